@@ -21,6 +21,7 @@ from capray.errors import InputError, show_us
 from capray.guarantees.trial_levels import LEVELS
 from capray.measures.story_expectations import ExpectationResult
 from capray.plain_data import Raw
+from capray.replica import SECOND
 from capray.report.prose.trial_violation import name_nodes
 from capray.scenario.stories.story import LETTERS, Story, read_story, story_toml
 from capray.searching.claims import (
@@ -35,7 +36,7 @@ from capray.searching.claims import (
 )
 from capray.searching.evaluate import REST_US, RUNS, ClaimChecker, run, run_and_check_claim
 from capray.searching.finished_trial import SETTLED_US, FinishedTrial, Undecided
-from capray.searching.generate import EVENT, SECOND, Schedule
+from capray.searching.generate import EVENT, Schedule
 from capray.searching.generate import parse_scenario_quietly as parse_scenario_quietly  # noqa: PLC0414 (others take it from here)
 from capray.searching.invariant_monitor import InvariantMonitor
 from capray.searching.shrink import shrink

@@ -67,8 +67,7 @@ def _mark_requests(ended: FinishedTrial, claim: str, title: str) -> tuple[list[O
             shown = shown_operations(history, evidence)
             offending = [index for index in shown if index in evidence.offending]
             others = [index for index in shown if index not in offending][::-1]
-            marks = dict.fromkeys(offending, "violation") | dict.fromkeys(others, "conflicts")
-            return history, dict([*marks.items()][:MOST_MARKED])
+            return history, dict.fromkeys([*offending, *others][:MOST_MARKED], "in conflict")
     history = ended.record.history
     if claim == "fresh-in-the-end":
         stale = [i for i, it in wrong_answers(ended.record).items() if it.how != LOST]
@@ -78,7 +77,7 @@ def _mark_requests(ended: FinishedTrial, claim: str, title: str) -> tuple[list[O
     # A write that a client has read but that was never acknowledged is only in the description.
     lost = [i for i, op in enumerate(history) if op.f not in READS and _is_named(op, title)]
     lost = lost or [i for i, it in wrong_answers(ended.record).items() if it.how == LOST]
-    marks = dict.fromkeys(lost[: MOST_MARKED // 2], "lost")
+    marks = dict.fromkeys(lost[: MOST_MARKED // 2], "later lost")
     for write in [history[index] for index in marks]:
         reads = [
             index

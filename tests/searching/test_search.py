@@ -55,7 +55,7 @@ def test_a_counterexample_is_saved_as_a_short_script_that_reproduces_the_violati
     record = simulate(story.scenario(), story.seed)
     assert measure(record)["linearizable"] == "invalid"
     page = Path(find.figure).read_text()
-    assert story.story[1:40] in page and " n0 " not in page.split('"data"')[-1]
+    assert story.story[1:40] in page and page.count("(in conflict)") >= 4  # There are two layouts.
 
 
 class CountsTwice(Abd):

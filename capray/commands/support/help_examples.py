@@ -96,13 +96,13 @@ def run_examples() -> str:
 
 
 def _list_names() -> str:
-    from capray.choose.named_fault_templates import KINDS, parse_fault_profile
+    from capray.scenario.named_faults import KINDS, parse_fault_profile
     from capray.policies import POLICIES
     from capray.scenario.partition_shapes import SHAPES
 
     return RUN.format(
         policies="  " + ", ".join(sorted(POLICIES)),
-        faults="\n".join(f"  {name:15}  {parse_fault_profile(name).said(True)}" for name in KINDS),
+        faults="\n".join(f"  {name:17}  {parse_fault_profile(name).said(True)}" for name in KINDS),
         shapes="  Others: " + ", ".join(name for name in SHAPES if name not in COMMON_SHAPES),
     )
 

@@ -206,9 +206,9 @@ Fault = Annotated[
     list[str],
     Option(
         "--fault",
-        help="A fault to inject: isolate-leader, isolate-region, crash-process, crash-host, "
-        "crash-two-hosts, crash-region, pause, slow-disk or skew. Repeat the option to inject "
-        "several faults in sequence.",
+        help="A fault to inject, such as isolate-leader, isolate-region, crash-process, crash-host "
+        "or pause. `capray run --help` lists them all. Repeat the option to inject several faults "
+        "in sequence.",
         metavar="NAME",
     ),
 ]
@@ -352,7 +352,8 @@ FaultKinds = Annotated[
     Option(
         "--fault",
         help="Inject only faults of this kind: partition, crash-process, crash-host, "
-        "crash-all-hosts, pause, slow, skew, link, disk-full or members. Repeatable.",
+        "crash-all-hosts, pause, slow, skew, link, disk-full, members, or any other kind, such "
+        "as wipe or switchover. Repeatable.",
         metavar="KIND",
     ),
 ]

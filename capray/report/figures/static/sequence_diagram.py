@@ -17,6 +17,7 @@ from typing import NamedTuple
 from capray.record.record import FaultWindow, TraceEvent
 from capray.report.figures.static.canvas import Drawing, wrap_evenly
 from capray.report.prose.trial_headline import name_fault
+from capray.scenario.fault_kinds import kind_named
 from capray.theme import LIGHT
 
 ROW, THIN_ROW = 21, 7  # The heights of an event with a label and without one, in pixels.
@@ -108,6 +109,7 @@ class _SequenceLayout:
             y += THIN_ROW if kind == ARRIVAL else ROW
             self.rows[kind, index] = y
         self.bottom = y + ROW
+        self.bar_x = self._place_bars()
 
     def x_of(self, node: int) -> float:
         return self.left + self.column * (node + 0.5)
@@ -122,7 +124,7 @@ class _SequenceLayout:
             figure.path(f"M{self.x_of(node):g} {self.top:g}V{self.bottom:g}", "rule", 1.5)
         for index, message in enumerate(excerpt.messages):
             self._draw_arrow(index, message)
-        for index, x in enumerate(self._place_bars()):
+        for index, x in enumerate(self.bar_x):
             self._draw_bar(index, x)
         shown_time = ""
         for at_us, kind, index in self.events:
@@ -158,6 +160,7 @@ class _SequenceLayout:
             self.figure.path(f"M{to_x - 4:g} {y - 4:g}l8 8m0 -8l-8 8", "cut", 1.8)
             return
         to_y = self.rows.get((ARRIVAL, index), y - 4) + 4
+        to_x -= BAR / 2 * (1 if to_x > x else -1)  # A request's bar must not cover the tip.
         turn = f'transform="rotate({degrees(atan2(to_y - y, to_x - x)):.1f} {to_x:g} {to_y:g})"'
         self.figure.path(f"M{x:g} {y:g}L{to_x:g} {to_y:g}", "missing", 1.1)
         self.figure.path(f"M{to_x - 9:g} {to_y - 3.5:g}l8 3.5l-8 3.5", "missing", 1.3, turn)
@@ -167,15 +170,15 @@ class _SequenceLayout:
 
     def _place_bars(self) -> list[float]:
         """Return the x of each request's bar. Concurrent requests of a node stand side by side."""
-        self.bar_x = [0.0] * len(self.excerpt.requests)
+        bar_x = [0.0] * len(self.excerpt.requests)
         busy_until: dict[tuple[int, int], float] = {}
-        for index in sorted(range(len(self.bar_x)), key=self._span):
+        for index in sorted(range(len(bar_x)), key=self._span):
             node, slot, (top, end) = self.excerpt.requests[index].node, 0, self._span(index)
             while busy_until.get((node, slot), 0) > top:
                 slot += 1
             busy_until[node, slot] = end
-            self.bar_x[index] = self.x_of(node) + self._inwards(node) * slot * (BAR + 2)
-        return self.bar_x
+            bar_x[index] = self.x_of(node) + self._inwards(node) * slot * (BAR + 2)
+        return bar_x
 
     def _inwards(self, node: int) -> int:
         """Return the direction, 1 or -1, in which a node has more room for labels."""
@@ -246,5 +249,5 @@ def _describe_fault(fault: FaultWindow, names: Sequence[str]) -> str:
 def _describe_end(fault: FaultWindow) -> str:
     if fault.kind == "partition":
         return "the partition heals"
-    is_restart = fault.kind.startswith("crash") or fault.kind == "wipe"
+    is_restart = kind_named(fault.kind).restarts_from_disk
     return "restart" if is_restart else f"the {name_fault(fault)} ends"

@@ -1,0 +1,48 @@
+"""A counterexample's diagram shows its requests, the conflict, message names and the fault."""
+
+from xml.etree import ElementTree
+
+import pytest
+from msgspec.structs import replace
+
+from capray.report.figures.static.sequence_diagram import draw_sequence_diagram
+from capray.scenario.stories.story import story_from_dict
+from capray.searching.diagram import MOST_MESSAGES, excerpt_violation
+from capray.searching.evaluate import run
+
+STALE_READ = """
+    1s  write x = 1 at A
+    2s  partition C
+    3s  write x = 2 at A
+    4s  crash-process B
+    5s  write y = 3 at A
+    6s  read x at C
+"""
+
+
+def excerpt_of(claim, at_us=None, title="<b>A title</b>"):
+    scenario = story_from_dict({"policy": "crdt", "nodes": 3, "steps": STALE_READ}).scenario()
+    ended = run(replace(scenario, trace_us=(0, scenario.end_us)), 0)
+    return excerpt_violation(ended, claim, title, "ABC", at_us)
+
+
+def test_only_the_requests_that_prove_the_violation_are_marked():
+    marked = {(it.asked, it.outcome) for it in excerpt_of("linearizable").requests if it.remark}
+    assert marked >= {("write x = 2", "acknowledged"), ("read x", "returned 1")}
+    assert not any("y" in asked for asked, _ in marked)
+
+
+@pytest.mark.parametrize("is_wide", [True, False])
+def test_the_diagram_labels_requests_and_messages_and_shades_only_the_crashed_node(is_wide):
+    excerpt = excerpt_of("converges", at_us=6_000_000)
+    svg = ElementTree.fromstring(draw_sequence_diagram(excerpt, is_wide))
+    x_of = {text.text: float(text.get("x")) for text in svg.findall(".//{*}text")}
+    assert {"<b>A title</b>", "write x = 2", "The violation occurs here"} <= x_of.keys()
+    assert 0 < len(excerpt.messages) <= MOST_MESSAGES
+    assert all(any(text.startswith(it.label) for text in x_of) for it in excerpt.messages)
+    [shade] = svg.findall(".//{*}rect")
+    left, width = float(shade.get("x")), float(shade.get("width"))
+    assert [name for name in "ABC" if left < x_of[name] < left + width] == ["B"]
+    bars = [it.get("d") for it in svg.findall(".//{*}path[@class='request']")]
+    columns = [float(way[1:].split()[0]) for way in bars]
+    assert columns == pytest.approx([x_of[name] for name in "AAAC"], abs=0.01)
