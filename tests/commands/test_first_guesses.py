@@ -45,6 +45,7 @@ def scenario_of(run, monkeypatch):
     """Return the scenario that `capray run` would simulate with the given options."""
     requests = []
     monkeypatch.setattr("capray.commands.run.run_one", requests.append)
+    monkeypatch.setattr("capray.commands.run_seeds.run_seeds", lambda it, *_: requests.append(it))
 
     def parse(options):
         status, _, err = run(f"run {options}")
@@ -66,7 +67,7 @@ def scenario_of(run, monkeypatch):
         ("run --policy MongoDB", "Did you mean mongodb?"),
         ("run --database mysql", "Did you mean --policy mysql?"),
         ("run etcd --require rto<=3s", "Did you mean write_outage?"),
-        ("run etcd --feer pause", "lists the arguments and options"),
+        ("run etcd --fearr pause", "lists the arguments and options"),
         ("search etcd --claim balance", "Did you mean balance-conserved?"),
         ("search etcd --fault crash-hst", "Did you mean crash-host?"),
         ("why etcd --failure stale", "Did you mean stale-reads?"),

@@ -12,7 +12,7 @@ from capray.searching.evaluate import run
 
 STALE_READ = """
     1s  write x = 1 at A
-    2s  partition C
+    2s  partition C|rest
     3s  write x = 2 at A
     4s  crash-process B
     5s  write y = 3 at A

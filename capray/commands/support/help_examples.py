@@ -96,8 +96,8 @@ def run_examples() -> str:
 
 
 def _list_names() -> str:
-    from capray.scenario.named_faults import KINDS, parse_fault_profile
     from capray.policies import POLICIES
+    from capray.scenario.named_faults import KINDS, parse_fault_profile
     from capray.scenario.partition_shapes import SHAPES
 
     return RUN.format(

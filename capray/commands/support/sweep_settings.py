@@ -43,8 +43,10 @@ def parse_grid_options(sweep: Sweep, texts: Sequence[str]) -> dict[str, tuple[An
 def _translate_axis(policy: str, text: str) -> tuple[str, tuple[Any, ...]] | None:
     """Return the setting and the values that `--grid` means to a policy, or None if it has none."""
     typed, _, listed = (part.strip() for part in text.partition("="))
-    target = find_field_varied_by_axis(typed.replace("-", "_"), policy)
-    if target is not None and target.part != SETTINGS:
+    # A policy's own setting, such as a lease's ttl, takes precedence over a field of the workload.
+    plain = typed.replace("-", "_")
+    target = find_field_varied_by_axis(f"{SETTINGS}.{plain}", policy)
+    if (target := target or find_field_varied_by_axis(plain, policy)) and target.part != SETTINGS:
         return None
     prefix = f"{SETTINGS}." if typed.startswith(f"{SETTINGS}.") else ""
     pairs = [f"{typed.removeprefix(prefix)}={value.strip()}" for value in listed.split(",")]

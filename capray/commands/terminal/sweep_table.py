@@ -144,8 +144,10 @@ def _consistency_columns(cut: PartitionSummary) -> list[SweepColumn]:
         return SweepColumn("", below, cells, True, ranges)
 
     table = [column("reads", lambda store: store.stale_shares, percent)._replace(above="Stale")]
-    if any(store.lost_writes for store in stores):
+    if any(store.lost_writes or store.overwrites for store in stores):
         lost = [column("count", lambda store: store.lost_counts, format_mean_count)]
+        for store in stores:
+            lost[0].cells[store.label] += "*" * store.overwrites
         if any(store.lost_time_us for store in stores):  # Earlier releases stored only the count.
             lost.append(column("RPO", lambda store: store.lost_times_us, _format_lost_time))
         table += [*lost[:-1], lost[-1]._replace(above="Lost writes")]
@@ -237,6 +239,11 @@ def _footnotes(cut: PartitionSummary, table: Sequence[SweepColumn]) -> Iterator[
     if not all(store.checked for store in cut.stores):
         sentences.append(f"A value of {UNKNOWN} was not measured or checked")
     yield ". ".join(sentences) + "."
+    for store in _listed(cut):
+        if store.overwrites:
+            counts = store.discarded_counts
+            count = format_mean_count(typical_value(counts, False)) if counts else "some"
+            yield f"* {store.name}: last-write-wins also discarded {count} acknowledged writes."
     for store in _listed(cut):
         if 0 < store.checked < store.trials:
             yield f"{store.name}: {store.trials - store.checked} of {store.trials} trials have no verdict."

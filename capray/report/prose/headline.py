@@ -168,12 +168,14 @@ def _verdict(members: Sequence[DatabaseSummary]) -> str:
 def _what_it_gave_up(store: DatabaseSummary) -> str:
     """Return the worst result of one configuration with its number, as a predicate."""
     if store.lost_writes:
-        count = _describe_typical(store.lost_counts, format_mean_count)
+        count = _describe_typical(store.lost_counts or (store.lost_writes,), format_mean_count)
         if not count:
             return f"lost acknowledged writes {_in_some_trials(store.lost_counts)}"
-        return f"lost {count} acknowledged {'write' if count in ('1', '<1') else 'writes'}"
+        return (
+            f"lost {count} acknowledged {'write' if count.split()[-1] in ('1', '<1') else 'writes'}"
+        )
     if store.stale:
-        stale = _describe_typical(store.stale_shares, percent)
+        stale = _describe_typical(store.stale_shares or (store.stale,), percent)
         rarely = f"served stale reads {_in_some_trials(store.stale_shares)}"
         return f"served {stale} stale reads" if stale else rarely
     if store.truth is False:
@@ -208,8 +210,7 @@ def _in_some_trials(values: Sequence[float]) -> str:
 
 def _availability(store: DatabaseSummary) -> float:
     """Return the availability of the whole cluster in a typical trial."""
-    values = store.sides[0].values if len(store.sides) == 1 else ()
-    return typical_value(values, True) if values else store.answered
+    return typical_value(store.availabilities or (store.answered,), True)
 
 
 def _headline_where_some_did_both(
@@ -260,14 +261,14 @@ def _list_anomalies(store: DatabaseSummary) -> list[str]:
     """Return a clause for each kind of anomaly, the worst first."""
     clauses = []
     if store.lost_writes:
-        count = _describe_typical(store.lost_counts, format_mean_count)
-        writes = "write was" if count == "1" else "writes were"
+        count = _describe_typical(store.lost_counts or (store.lost_writes,), format_mean_count)
+        writes = "write was" if count.split()[-1:] == ["1"] else "writes were"
         time_us = typical_value(store.lost_times_us, False) if store.lost_times_us else 0
         time = f" ({format_duration(time_us)} of writes)" if time_us else ""
         rarely = f"acknowledged writes were lost {_in_some_trials(store.lost_counts)}"
         clauses.append(f"{count} acknowledged {writes} lost{time}" if count else rarely)
     if store.stale:
-        stale = _describe_typical(store.stale_shares, percent)
+        stale = _describe_typical(store.stale_shares or (store.stale,), percent)
         rarely = f"reads were stale {_in_some_trials(store.stale_shares)}"
         clauses.append(f"{stale} of reads were stale" if stale else rarely)
     return clauses or ["some trials were not linearizable"]
