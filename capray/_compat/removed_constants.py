@@ -260,6 +260,8 @@ VALUES: dict[str, dict[str, object]] = {
         "STORES": "a policy that supports transactions: rdbms, postgres, patroni or mysql"
     },
     "capray.searching.counterexample": {
+        "ENOUGH": 8,
+        "WINDOWS_US": (20_000, 100_000, 500_000, 5_000_000),
         "OF_LAST_READS": ("eventual", "fresh-in-the-end", "answers", "runs"),
         "SENTENCES": {
             "no-lost-writes": "no acknowledged write is lost",

@@ -442,10 +442,9 @@ def test_the_terminal_table_has_the_same_rows_and_headings_as_the_figure(width: 
     for text in ("\n".join(lines), draw_headline_dots(cut, titled=False)):
         places = [text.index(word) for word in words]
         assert places == sorted(places)
-    (loser,) = [line for line in lines if "loser" in line]
-    assert re.fullmatch(r"  loser +100% +50% +10% +20 +8 s +0/1", loser)
-    (heading,) = [line for line in lines if line.endswith(" izable")]
-    assert {len(line) for line in lines if re.search(r"(\d/1|n/a)$", line)} == {len(heading)}
+    assert re.search(r"  loser\s+100% +50% +10% +20 +8 s +0 of 1\n", "\n".join(lines))
+    (heading,) = [line for line in lines if line.endswith(" Linearizable")]
+    assert {len(line) for line in lines if re.search(r"(\d of 1|  n/a)$", line)} == {len(heading)}
 
 
 def table_of(*rows: dict[str, Any]) -> str:
@@ -458,7 +457,9 @@ def test_the_table_shows_ranges_and_describes_bimodal_outcomes() -> None:
     split = [row("split", 0.3, x, seed=i, lost_writes=i % 3) for i, x in enumerate(shares)]
     even = [row("even", 0.3, 0.6 + i / 25, seed=i, lost_writes=0) for i in range(6)]
     text = table_of(*split, *even)
-    assert re.search(r"split +30% +76% +0% +1 +6/6\n +65-82% +0-2\n", text)
+    assert re.search(r"split +30% +8[01]% +0% +1 +6 of 6\n +65-82% +0-2\n", text), "the median"
+    assert re.search(r"even +30% +70% ", text), "the mean"
+    assert "split lost a median of 1 acknowledged write," in text
     assert "majority was 80 to 82% in 4 trials and 65 to 66% in 2. Writes were lost in 4 of" in text
     assert "60-80%" in text and "even had distinct" not in text
 
@@ -469,9 +470,15 @@ def test_the_table_gives_the_shortest_partition_that_lost_a_write() -> None:
         for seconds, lost in ((4, 0), (12, 3), (8, 1))
     ]
     text = table_of(LOSER, SLOW | {"lost_writes": 0}, SERVER, *shorter)
-    assert re.search(r"loser .* 20 +8 s +8 s +0/1", text) and re.search(r"slow .* none +1/1", text)
-    assert re.search(r"server +0% +100% +0% +n/a +n/a +n/a", text)  # It was not measured.
-    assert "from" not in table_of(LOSER, SLOW)
+    assert "partitions that lost a write: 8 s for loser." in text
+    assert re.search(r"server +0% +100% +0% +n/a +n/a ", text)  # It was not measured.
+    assert "shortest" not in table_of(LOSER, SLOW)
+
+
+def test_a_rare_loss_is_reported_although_its_median_is_zero() -> None:
+    rare = [row("rare", 0.3, 0.8, seed=i, lost_writes=300 * (i == 0)) for i in range(5)]
+    text = table_of(*rare)
+    assert "acknowledged writes were lost in 1 of 5 trials" in text and "0-300" in text
 
 
 def test_the_table_states_how_many_trials_a_mean_omits() -> None:
