@@ -209,6 +209,7 @@ VALUES: dict[str, dict[str, object]] = {
             "#fee838",
         )
     },
+    "capray.policies.postgres.repmgr": {"PING_US": 2_000_000},
     "capray.report.prose.headline": {"PARTS": {2: " in two", 3: " in three"}},
     "capray.report.pages.first_screen": {
         "DOTS_HEADING": "<h2>Outcomes of the requests in one partition</h2>",
