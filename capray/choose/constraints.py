@@ -16,7 +16,14 @@ from itertools import combinations
 from typing import NamedTuple
 
 from capray.errors import UNITS_US, duration_us, invalid_value
-from capray.measures.conditions import NEVER, Metrics, missing_success, value_in_condition
+from capray.measures.conditions import (
+    NEVER,
+    Metrics,
+    contradicting_column,
+    describe_contradiction,
+    missing_success,
+    value_in_condition,
+)
 from capray.measures.measure import DEFINITIONS, find_column, unknown_metric
 from capray.sweep.adaptive_seeds import standard_metric_names
 from capray.sweep.stats import summarize, verdict_to_bool
@@ -48,7 +55,9 @@ class Constraint(NamedTuple):
         The number is infinite for an event that never happened.
         """
         value = value_in_condition(trial, self.measure)
-        if value in (0, "valid") and missing_success(trial, self.measure):
+        if value in (0, "valid") and (
+            missing_success(trial, self.measure) or self._contradicted_by(trial)
+        ):
             return None
         number: float | None = verdict_to_bool(value)
         return number
@@ -68,8 +77,10 @@ class Constraint(NamedTuple):
         value = self.value_in(trial)
         return value is not None and not HOLDS[self.sign](value, self.limit)
 
-    def why_unknown(self, trial: Metrics) -> str:
+    def why_unknown(self, trial: Metrics, is_story: bool = False) -> str:
         """Return the reason why a trial cannot decide this requirement, or "" if it can."""
+        if other := self._contradicted_by(trial, is_story):
+            return describe_contradiction(trial, other)
         if self.value_in(trial) is not None:
             return ""
         if kind := missing_success(trial, self.measure):
@@ -77,6 +88,14 @@ class Constraint(NamedTuple):
         if trial.get(self.measure) == "unknown":
             return "the checker reached no verdict"
         return f"the trial has no value for {metric_name(self.measure).removesuffix('_us')}"
+
+    def _contradicted_by(self, trial: Metrics, is_story: bool = False) -> str:
+        """Return a column whose anomalies this requirement's zero omits and would not allow."""
+        if self.text.lstrip().startswith(metric_name("stale_share")):  # This asks for a bound.
+            return ""
+        other = contradicting_column(trial, self.measure, is_story)
+        is_decisive = other and HOLDS[self.sign](0, self.limit)
+        return other if is_decisive and not HOLDS[self.sign](trial[other], self.limit) else ""
 
     def granted(self, means: Means) -> bool:
         """Return whether a configuration's means meet this requirement. A missing mean does not."""

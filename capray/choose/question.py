@@ -16,16 +16,16 @@ from types import MappingProxyType, UnionType
 from typing import Annotated, Any, Literal, NamedTuple, Union, get_args, get_origin
 
 from capray.choose.constraints import Constraint
-from capray.choose.named_fault_templates import (
-    FaultProfile,
-    apply_fault_profiles,
-    default_fault_profiles,
-)
 from capray.choose.transaction_comparison_metrics import default_transaction_settings
 from capray.choose.yearly_cost import validate_frequencies
 from capray.errors import InputError, InputWarning, invalid_value, warn_input
 from capray.plain_data import Raw
 from capray.policies import load
+from capray.scenario.named_faults import (
+    FaultProfile,
+    apply_fault_profiles,
+    default_fault_profiles,
+)
 from capray.scenario.parse_settings import fields_of, unknown_setting
 from capray.scenario.remote_clients import ClientGroup, library_of
 from capray.scenario.scenario import Scenario, from_dict

@@ -98,9 +98,9 @@ def choose(
     move: Move = [],  # noqa: B006
 ) -> None:
     """Compare configurations of a database under faults, recommend one, and show the trade-offs."""
-    from capray.choose.named_fault_templates import note_ambiguous_crash
     from capray.commands.support.trial_options import require_parent_option
     from capray.engines.engine import EngineConfig
+    from capray.scenario.named_faults import note_ambiguous_crash
 
     given = {"accept-unmodelled": " ".join(accept_unmodelled) or None}
     require_parent_option("--config FILE", config or None, **given)
@@ -200,12 +200,12 @@ def _question(
 ) -> TuningQuestion:
     """Build the tuning question for one cluster. `file` is empty if only options describe it."""
     from capray.choose.constraints import parse_constraint
-    from capray.choose.named_fault_templates import parse_fault_profile
     from capray.choose.question import TuningQuestion, parse_settings_to_vary
     from capray.commands.support.trial_options import parse_settings
     from capray.configs.requirements import accept_unmodelled_keys
     from capray.configs.set_options import translate_moves, translate_set_options
     from capray.configs.tuning import start_from_config
+    from capray.scenario.named_faults import parse_fault_profile
     from capray.scenario.toml_format import read_toml
     from capray.scenario.transaction_clients import apply_setting_overrides
 
@@ -281,7 +281,7 @@ def _merge_choose_table(table: object, from_options: dict[str, list[str]]) -> di
     """Validate a file's `[choose]` table, and use its values for the options that were not
     given.
     """
-    from capray.choose.named_fault_templates import note_ambiguous_crash
+    from capray.scenario.named_faults import note_ambiguous_crash
 
     merged = {FORMER_KEYS.get(key, key): values for key, values in from_options.items()}
     if not isinstance(table, dict) or not table.keys() <= {*merged, *FORMER_KEYS}:

@@ -18,30 +18,42 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
+from capray.vocabulary import metric_name
+
 Metrics = Mapping[str, Any]
 NEVER = math.inf
 # The reason why the metrics that need the replicas' versions can be null.
 NO_VERSIONS = "the trial does not record which writes the replicas hold"
 # An outage that lasts until the trial ends is recorded with its length so far. These flags show
-# that it did not end.
+# that it did not end, if the row has no flag for the column itself, as in older results.
 _UNFINISHED = {
     "gap_read_us": ("failover_read_censored",),
     "gap_write_us": ("failover_write_censored",),
     "recovery_last_us": ("recovery_first_read_censored", "recovery_first_write_censored"),
 }
 _OF_STALE_READS = re.compile(r"(?:staleness|versions_behind)_max(\w*?)(?:_us)?")
+PROVABLY_STALE = re.compile(r"^(?:stale_reads|stale_share|staleness_max)(?!_ordered)")
+_DISCARDED = ("discarded_writes", "never_visible_writes")  # Real trials have only the second.
 _BOOT = re.compile(r"boot_(read|write)_us")  # These are absent if the first request succeeded.
 # A trial has these columns only if it could measure them, so null always means 0.
 _NULL_IS_ZERO = ("gone_early_us", "there_late_us")
 # The metrics that count anomalies, by the kind of request that must succeed before one can occur.
 _NEEDS_SUCCESS = {
-    "write": re.compile(r"lost_write|never_visible|conflicts|written_twice"),
+    "write": re.compile(r"lost_write|never_visible|discarded_writes|conflicts|written_twice"),
     "read": re.compile(r"(?!\w*_final)(stale|versions_behind|read_your_writes|monotonic|writes_f)"),
     "request": re.compile(
         r"linearizable|gamma|lost_updates|money_|transfers_lost|overdrawn|paid_twice|anomalies"
         r"|harmful|nobody_on_call"
     ),
 }
+
+
+def never_ended(metrics: Metrics, column: str) -> bool:
+    """Return whether the trial ended before the event that a duration waits for."""
+    own = column.removesuffix("_us") + "_censored"
+    if own in metrics or column not in _UNFINISHED:
+        return bool(metrics.get(own))
+    return any(metrics.get(flag) for flag in _UNFINISHED[column])
 
 
 def value_in_condition(metrics: Metrics, column: str) -> Any:
@@ -52,8 +64,7 @@ def value_in_condition(metrics: Metrics, column: str) -> Any:
     >>> value_in_condition({"staleness_max_us": None, "stale_share": 0.0}, "staleness_max_us")
     0
     """
-    flags = _UNFINISHED.get(column, (column.removesuffix("_us") + "_censored",))
-    if any(metrics.get(flag) for flag in flags):
+    if never_ended(metrics, column):
         return NEVER
     value = metrics.get(column)
     if value is not None:
@@ -63,6 +74,38 @@ def value_in_condition(metrics: Metrics, column: str) -> Any:
     if boot := _BOOT.fullmatch(column):
         return 0 if metrics.get(f"availability_{boot[1]}") else None
     return 0 if column in _NULL_IS_ZERO and column in metrics else None
+
+
+def contradicting_column(metrics: Metrics, column: str, is_story: bool = False) -> str:
+    """Return a column that reports the anomalies of which `column` counts none, or "".
+
+    The history alone proves only some of the stale reads that summaries report. A story also
+    reports a write that last-write-wins discarded as lost. Under a random workload, such a database
+    discards concurrent writes by design, so there only `discarded_writes` counts them.
+
+    >>> contradicting_column({"stale_reads": 0, "stale_reads_ordered": 3}, "stale_reads")
+    'stale_reads_ordered'
+    """
+    if value_in_condition(metrics, column) != 0:
+        return ""
+    if is_story and column == "lost_writes":
+        return next((it for it in _DISCARDED if metrics.get(it)), "")
+    ordered = by_write_order(column)
+    return ordered if metrics.get(ordered) else ""
+
+
+def by_write_order(column: str) -> str:
+    """Return the column that also uses the database's write order, if `column` counts stale reads."""
+    return PROVABLY_STALE.sub(r"\g<0>_ordered", column)
+
+
+def describe_contradiction(metrics: Metrics, column: str) -> str:
+    """Say what a result of `contradicting_column` reports."""
+    count = metrics[column]
+    if column not in _DISCARDED:
+        return f"the database's write order shows stale reads ({metric_name(column)})"
+    noun = "write" if count == 1 else "writes"
+    return f"last-write-wins discarded {count:,} acknowledged {noun} ({column})"
 
 
 def missing_success(metrics: Metrics, column: str) -> str:

@@ -10,6 +10,7 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 from capray.measures.measure import current_name, definition_of
+from capray.vocabulary import metric_names
 
 
 class Correction(NamedTuple):
@@ -44,6 +45,12 @@ CORRECTIONS = (
         "has not converged.",
     ),
     Correction(1, ("linearizable",), "A trial in which no operation succeeded is now unknown."),
+    Correction(
+        2,
+        ("gap",),
+        "The outage now follows the serving side of each fault and the worst shard, and a write "
+        "that is later lost no longer ends it.",
+    ),
 )
 REVISION = max(correction.revision for correction in CORRECTIONS)
 
@@ -54,7 +61,7 @@ def describe_corrections(since_revision: int, columns: Iterable[str]) -> list[st
     present = {definition.measure for definition in definitions if definition is not None}
     lines = []
     for correction in CORRECTIONS:
-        names = [name for name in correction.metrics if name in present]
+        names = [it for name in correction.metrics if name in present for it in metric_names(name)]
         if names and correction.revision > since_revision:
             subject = f"{', '.join(names)} {'was' if len(names) == 1 else 'were'}"
             lines.append(f"{subject} corrected after these results were stored. {correction.rule}")

@@ -23,7 +23,15 @@ from capray.checkers.check import check
 from capray.checkers.verdict import describe_unknown, require_success
 from capray.checkers.weak.eventual import DOWN, check_eventual
 from capray.errors import duration_us, invalid_value, show_us
-from capray.measures.conditions import NEVER, NO_VERSIONS, value_in_condition
+from capray.measures.conditions import (
+    NEVER,
+    NO_VERSIONS,
+    PROVABLY_STALE,
+    by_write_order,
+    contradicting_column,
+    describe_contradiction,
+    value_in_condition,
+)
 from capray.measures.consistency.commuting import infer_set_or_counter
 from capray.measures.inputs.final_reads import mark_final_reads
 from capray.measures.inputs.leadership_spans import leaders_at, leadership_spans
@@ -59,7 +67,7 @@ SENTENCES = (
     "every node answers in the end, "
     "or a condition on a metric, such as write_outage < 3s"
 )
-STALE = re.compile("stale_reads|stale_share|staleness_max")
+STALE = PROVABLY_STALE
 _MEASURE = re.compile(r"(\w+) *(!=|<=|>=|=|<|>) *(.+)")
 _LAST = re.compile(
     r"the (?:last )?(?P<f>read|write|delete|poll|send)(?: of (?P<key>\S+))?(?: at (?P<node>\S+))?"
@@ -74,6 +82,7 @@ class MeasuredRecord(NamedTuple):
     record: Record
     measurement: Mapping[str, Any]
     names: Sequence[str]  # the names of the nodes
+    is_story: bool = True  # This is false for a schedule that the search drew.
 
 
 class ExpectationResult(msgspec.Struct, frozen=True, kw_only=True):
@@ -194,6 +203,8 @@ def _lost(parts: re.Match[str], seen: MeasuredRecord, at_us: int | None) -> Answ
     lost = seen.measurement.get("lost_writes")
     if lost is None:
         return False, UNKNOWN + NO_VERSIONS
+    if other := contradicting_column(seen.measurement, "lost_writes", seen.is_story):
+        return False, UNKNOWN + describe_contradiction(seen.measurement, other)
     return (lost > 0) == (parts["no"] is None), f"{lost} lost"
 
 
@@ -274,13 +285,27 @@ def _measure(parts: re.Match[str], seen: MeasuredRecord, at_us: int | None) -> A
     column = find_column(name, seen.measurement)
     if not column:
         raise unknown_metric("expect", name, name, seen.measurement)
-    if not name.startswith(metric_name("stale_share")):  # This name asks for the lower bound.
-        column = _by_order(column, seen.measurement)
+    holds, observed = _compare(column, compared, text, seen.measurement)
+    if name.startswith(metric_name("stale_share")):  # This name asks for the lower bound.
+        return holds, observed
+    other = contradicting_column(seen.measurement, column, seen.is_story)
+    if holds and other and not _compare(other, compared, text, seen.measurement)[0]:
+        return False, UNKNOWN + describe_contradiction(seen.measurement, other)
+    # A lower bound cannot refute that there were that many stale reads.
+    ordered = by_write_order(column)
+    if not holds and ordered != column and seen.measurement.get(ordered) is not None:
+        is_confirmed, count = _compare(ordered, compared, text, seen.measurement)
+        if is_confirmed:
+            return True, f"{count} by the database's write order"
+    return holds, observed
+
+
+def _compare(column: str, compared: str, text: str, measurement: Mapping[str, Any]) -> Answer:
     if text == "null":
-        recorded = seen.measurement[column]
+        recorded = measurement[column]
         holds = {"=": recorded is None, "!=": recorded is not None}.get(compared, False)
         return holds, show_measure(column, recorded)
-    value = value_in_condition(seen.measurement, column)
+    value = value_in_condition(measurement, column)
     if value == NEVER:
         return compared in (">", ">=", "!="), "did not happen before the trial ended"
     if value is None:
@@ -289,15 +314,6 @@ def _measure(parts: re.Match[str], seen: MeasuredRecord, at_us: int | None) -> A
         return False, UNKNOWN + "the checker reached no verdict"
     wanted = _wanted(text, value, column)
     return bool(COMPARED[compared](value, wanted)), show_measure(column, value)
-
-
-def _by_order(column: str, measurement: Mapping[str, Any]) -> str:
-    """Replace a stale-read column with its `_ordered` variant if that variant has a value, because
-    the history alone gives only a lower bound.
-    """
-    name = STALE.match(column)
-    ordered = f"{name[0]}_ordered{column[name.end() :]}" if name else column
-    return ordered if measurement.get(ordered) is not None else column
 
 
 def _wanted(text: str, like: Any, column: str) -> Any:

@@ -561,7 +561,7 @@ def check_expectation(record: Record, sentence: str) -> str:
     Raises MissingMeasureError if the expectation needs a metric that the trial does not have.
     """
     names = [str(node) for node in range(record.nodes)]
-    seen = story_expectations.MeasuredRecord(record, measure(record), names)
+    seen = story_expectations.MeasuredRecord(record, measure(record), names, is_story=False)
     try:
         judged = story_expectations.judge(sentence, seen)
     except InputError as error:

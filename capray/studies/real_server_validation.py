@@ -53,7 +53,8 @@ from msgspec.structs import replace
 
 from capray.checkers.verdict import NEVER_US
 from capray.errors import duration_us, invalid_value, show_us
-from capray.measures.inputs.phases import is_ok, kind_of
+from capray.measures.inputs.phases import FaultTimeline, is_ok, kind_of
+from capray.measures.service.availability import failover_columns
 from capray.plain_data import Row
 from capray.record.record import Record
 from capray.report.figures.interactive.style import (
@@ -345,8 +346,8 @@ COLUMNS = {
     "failover_w": "failover_write_us",
     "failover_w_all": "beside_failover_w_all",
     "failover_r_all": "beside_failover_r_all",
-    "maj_gap_w": "gap_write_us",
-    "maj_gap_r": "gap_read_us",
+    "maj_gap_w": "beside_maj_gap_w",
+    "maj_gap_r": "beside_maj_gap_r",
     "min_last_ok_r": "beside_min_last_ok_r",
     "min_last_ok_w": "beside_min_last_ok_w",
     "rec_first_ok_r": "recovery_first_read_us",
@@ -380,7 +381,11 @@ def script_measures(record: Record) -> Row:
     cut, heal = fault.at, fault.until or record.end
     sides = sorted(fault.groups, key=len) or [()]
     row: Row = {"info_applied": None}
+    # The real runs let a success on any key end an outage, so the shards are left out.
+    outages = failover_columns(history, FaultTimeline(record.faults, record.nodes))
     for kind in ("read", "write"):
+        gap_us = outages[f"gap_{kind}_us"]
+        row[f"maj_gap_{kind[0]}"] = None if gap_us is None else gap_us / SECOND
         # Completion times of requests since the partition began, by node.
         ended: dict[int | None, list[int]] = {}
         for op in history:

@@ -197,8 +197,10 @@ class Results:
         """Return all finished trials as a Polars data frame.
 
         Args:
-            *measures: The metric columns to include. The suffix `_us` is optional. By default all
-                columns are included, with `display_name` and the most common metrics first.
+            *measures: The metric columns to include. The suffix `_us` is optional. Each metric gets
+                a column with the given name. If that name lacks the suffix, the stored column is
+                included too. By default all columns are included, with `display_name` and the most
+                common metrics first.
 
         Returns:
             A data frame with one row per trial. The data frame starts with the columns `label`,

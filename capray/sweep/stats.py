@@ -24,6 +24,7 @@ from typing import Any, NamedTuple
 import numpy as np
 import numpy.typing as npt
 
+from capray.measures.conditions import never_ended
 from capray.measures.measure import censoring_of
 
 CONFIDENCE = 0.95
@@ -283,11 +284,19 @@ def summarize(values: Sequence[Any]) -> Summary:
 
 
 def is_censored(row: Mapping[str, Any], column: str) -> bool:
-    """Return whether a trial has no value in `column` because the measured event never happened.
+    """Return whether the event that `column` times never happened in a trial.
 
-    A custom metric `NAME_us` can report this in a column `NAME_censored`, as standard metrics do.
+    The column is then null, or holds the length so far of an outage. A custom metric `NAME_us` can
+    report this in a column `NAME_censored`, as standard metrics do.
     """
-    return row.get(column) is None and bool(row.get(column.removesuffix("_us") + "_censored"))
+    return never_ended(row, column) and (
+        row.get(column) is None or censoring_of(column) is not None
+    )
+
+
+def uncensored_value(row: Mapping[str, Any], column: str) -> Any:
+    """Return a trial's value in `column`, or None if the value is only a lower bound."""
+    return None if is_censored(row, column) else row.get(column)
 
 
 def describe_censoring(column: str) -> str:
@@ -305,7 +314,7 @@ def summarize_metric(rows: Iterable[Mapping[str, Any]], column: str) -> MetricSu
     """
     values, censored = [], 0
     for row in rows:
-        values.append(row.get(column))
+        values.append(uncensored_value(row, column))
         censored += is_censored(row, column)
     mean, low, high, trials, nulls = summarize(values)
     return MetricSummary(mean, low, high, trials, censored, nulls - censored)

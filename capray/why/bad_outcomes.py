@@ -17,7 +17,6 @@ from capray.measures.consistency.list_anomalous_operations import (
 )
 from capray.measures.consistency.lost_writes import lost_operations
 from capray.measures.inputs.phases import (
-    FAILED_KINDS,
     FaultTimeline,
     fault_spans_by_node,
     intended_start_us,
@@ -26,8 +25,9 @@ from capray.measures.inputs.phases import (
 from capray.measures.inputs.trial_data import LOCKS, TrialData
 from capray.measures.service.availability import drop_boot_operations, find_boot_ends
 from capray.record.record import Operation, Record
+from capray.scenario.fault_kinds import KindsWith
 
-DOWN = (*FAILED_KINDS, "disk-full")  # A node with one of these faults is not expected to respond.
+DOWN = KindsWith("can_stop_node")  # A node with one of these faults is not expected to respond.
 MANY = 0.05  # Failed requests count as a failure only above this fraction of all requests.
 
 

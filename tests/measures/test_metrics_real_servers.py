@@ -12,7 +12,7 @@ from support.recordings import REAL_SERVERS
 
 from capray.errors import InputError
 from capray.measures.consistency.stale_by_write_order import stale_by_order
-from capray.measures.measure import Measurement, measure
+from capray.measures.measure import Measurement, measure, measure_history
 from capray.record.record import Record
 from capray.sweep.import_runs import read_real_server_record, read_real_server_run_index
 
@@ -69,6 +69,9 @@ def test_availability_failover_outage_and_recovery_match_the_reference_values(na
     measured, row = INDEX[name]["measured"], run(name)[1]
     for theirs, ours in SHARES.items():
         assert row[ours] == pytest.approx(measured[theirs], abs=0.00006), ours
+    record = run(name)[0]
+    # The reference script lets a success on any key end an outage, so it knows no shards.
+    row = measure_history(record.history, record.faults, record.nodes)
     for theirs, ours in SECONDS.items():
         assert row[ours] / 1e6 == pytest.approx(measured[theirs], abs=0.0006), ours
 
@@ -166,3 +169,9 @@ def test_replica_placement_and_partition_sides_are_read_from_the_index_file() ->
 def test_folder_without_an_index_file_is_rejected(tmp_path: Path) -> None:
     with pytest.raises(InputError, match=r"index\.json: cannot be read"):
         read_real_server_record("etcd", tmp_path)
+
+
+def test_keys_without_a_quorum_on_the_majority_side_have_a_write_outage() -> None:
+    """The partition lasted 10 s, and two of the three replicas of some keys were behind it."""
+    name = "cassandra_rf3_quorum_minority2_D10"
+    assert INDEX[name]["measured"]["maj_gap_w"] < 1 and run(name)[1]["write_outage"] > 10_000_000

@@ -219,7 +219,11 @@ def format_whole_trial_rows(measurement: Measurement) -> Iterator[tuple[str, str
     for heading in VERDICTS_FIRST:
         for label, name in _lines(DEFINED[heading], measurement):
             if (censoring := censoring_of(name)) and censored(measurement, name):
-                yield label, censoring.outcome
+                so_far = measurement.get(name)
+                bound = (
+                    "" if so_far is None else f" (at least {format_measure_value(name, so_far)})"
+                )
+                yield label, censoring.outcome + bound
             elif "*" not in name and measurement.get(name) is not None:
                 yield label, format_measure_value(name, measurement[name])
 

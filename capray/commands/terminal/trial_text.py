@@ -10,6 +10,7 @@ from collections.abc import Iterator, Sequence
 from itertools import groupby
 
 from capray.errors import show_us
+from capray.measures.conditions import never_ended
 from capray.measures.inputs.leadership_spans import leaders_at
 from capray.policies.profiles import registered_profile
 from capray.record.record import FaultWindow, Record
@@ -27,12 +28,13 @@ from capray.report.prose.trial_headline import (
 )
 from capray.report.prose.workload import describe_workload
 from capray.report.request_tallies import OutcomeRow
+from capray.scenario.fault_kinds import KindsWith
 from capray.scenario.scenario import Scenario
 from capray.sweep.workload_and_fault_spec import build_offered_load
 from capray.theme import format_count, format_duration
 
 LONG_US = 1_000_000  # A shorter outage or lag is not worth a line.
-STOPPING = ("crash-process", "crash-host", "pause")
+STOPPING = KindsWith("is_node_down")
 MOST_FAULTS = 3  # Further faults are only counted, and --all lists them.
 MOST_SIDES = 4  # The sides of a partition into more parts are only counted.
 
@@ -155,6 +157,8 @@ def label_rows(trial: TrialSummary, record: Record, scenario: Scenario | None) -
         affected = len(_details(record, scenario).nodes or record.faults[0].nodes)
         counts = {"affected": affected, "others": record.nodes - affected}
         names = [f"{name} ({format_count(count, 'node')})" for name, count in counts.items()]
+    if not sides and trial.running and 0 < trial.running.asked < main.asked:
+        sides, names = [trial.running], ["at running nodes"]
     labels[2:2] = [f"  {name}" for name in names]
     return [row._replace(label=label) for row, label in zip([before, main, *sides, after], labels)]
 
@@ -242,23 +246,14 @@ def _list_failures(measurement: Measurement) -> Iterator[Pair]:
 
 
 def _list_outages(trial: TrialSummary, record: Record, measurement: Measurement) -> Iterator[Pair]:
-    if measurement.get("lasting_gap_us") is not None or measurement.get("reader_lag_us"):
-        gap_us, lag_us = (measurement.get(n) or 0 for n in ("lasting_gap_us", "reader_lag_us"))
-        if gap_us >= LONG_US:
-            several = len({op.key for op in record.history}) > 1
-            where = ", on the worst topic partition" if several else ""
-            yield "Write outage", f"{format_duration(gap_us)} without a durable write{where}"
-        if lag_us >= LONG_US:
-            yield "Consumer lag", f"up to {format_duration(lag_us)}"
-        return
-    # A long gap is an outage only if some request failed or waited. Otherwise nobody had asked.
-    delayed = {
-        request.kind
-        for request in trial.requests
-        if (request.wait_us or 0) >= LONG_US or request.mark == "missing"
-    }
-    for kind in ("write", "read"):
-        gap_us = measurement.get(f"gap_{kind}_us") or 0
-        if kind in delayed and gap_us >= LONG_US:
+    """Yield the write outage, or else the read outage, and the lag of a log's consumers."""
+    is_log = "reader_lag_us" in measurement
+    for kind in ("write",) if is_log else ("write", "read"):
+        column = f"gap_{kind}_us"
+        gap_us = measurement.get(column)
+        is_long = (gap_us or 0) >= LONG_US and trial.was_delayed(kind)
+        if gap_us is not None and (is_long or never_ended(measurement, column)):
             yield f"{kind.capitalize()} outage", describe_outage(record, kind, gap_us)
-            return
+            break
+    if (lag_us := measurement.get("reader_lag_us") or 0) >= LONG_US:
+        yield "Consumer lag", f"up to {format_duration(lag_us)}"

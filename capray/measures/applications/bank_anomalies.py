@@ -17,7 +17,7 @@ from capray.checkers.transactions import isolation
 from capray.measures.inputs.transaction_ledger import (
     ServerLedger,
     final_ledger,
-    has_written,
+    find_lost_transactions,
     transaction_attempts,
 )
 from capray.record.record import Operation, Record
@@ -94,12 +94,6 @@ def find_ledger_anomalies(record: Record, tries: Sequence[Operation]) -> list[Ba
         BankAnomaly(NOBODY, len(last), last),
     )
     return [harm for harm in candidates if harm.size > 0]
-
-
-def find_lost_transactions(tries: Sequence[Operation], kept: set[int]) -> list[Operation]:
-    """Return the acknowledged write transactions whose ids are not in `kept`."""
-    confirmed = (attempt for attempt in tries if attempt.type == "ok" and has_written(attempt))
-    return [attempt for attempt in confirmed if attempt.value["id"] not in kept]
 
 
 def _repeated(pays: Sequence[Operation]) -> list[Operation]:

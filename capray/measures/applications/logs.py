@@ -16,8 +16,9 @@ lost_writes_seen: The number of lost records that a consumer had already read.
 written_twice: The number of records that appear in a log more often than they were sent.
     [duplicate: jepsen.tests.kafka]
 lasting_gap: The longest time after the first fault in which some log acknowledged no durable
-    record, in microseconds. Records that were later lost do not end this outage. It is null if no
-    record was sent after the fault.
+    record, in microseconds. Records that were later lost do not end this outage. Unlike
+    `write_outage`, it counts the clients of all sides. It is null if no record was sent after the
+    fault.
 reader_lag: The maximum consumer lag, in microseconds. This is the longest time from the
     acknowledgement of a record to a poll that failed or still missed the record. It is null if no
     consumer polled. [realtime-lag: jepsen.tests.kafka]
@@ -29,13 +30,14 @@ from bisect import bisect_right
 from collections.abc import Iterable, Iterator
 from itertools import accumulate, pairwise
 
-from capray.checkers.append_only_logs import LOST, TWICE, Partition
+from capray.checkers.append_only_logs import TWICE, Partition
 from capray.checkers.verdict import NEVER_US, end_of
 from capray.measures.consistency.loss_periods import lost_write_time_us
 from capray.measures.consistency.lost_writes import lost_by_side
 from capray.measures.consistency.stale_by_write_order import stale_by_version_columns
 from capray.measures.definition import Definition, definitions_from_docstring
 from capray.measures.inputs.trial_data import TrialData
+from capray.measures.service.outages import OutageFinder
 from capray.plain_data import Row
 from capray.record.record import Operation
 
@@ -55,6 +57,7 @@ def measure(seen: TrialData) -> Row:
         return {}
     logs, lost, late = seen.logs.values(), lost_records(seen), late_polls(seen)
     gone, since = set(lost), seen.calendar.begins or 0
+    outage = OutageFinder(seen).longest("write", range(-1, seen.calendar.nodes))
     is_known = not _has_unverified_records(seen, gone)
     return {
         "lost_writes": len(lost) if is_known else None,
@@ -64,14 +67,14 @@ def measure(seen: TrialData) -> Row:
         "lost_writes_seen": sum(log.was_read(i) for log in logs for i in log.appends if i in gone),
         "written_twice": sum(fault.how == TWICE for log in logs for fault in log.faults),
         "lasting_gap_us": _longest(_lasting_gap(log, gone, since) for log in logs),
+        "lasting_gap_censored": outage and not outage.ended,
         "reader_lag_us": max(late.values(), default=0 if seen.history.is_read.any() else None),
     }
 
 
 def lost_records(seen: TrialData) -> list[int]:
     """Return the positions in the history of the acknowledged appends that were lost."""
-    logs = (seen.logs or {}).values()
-    return sorted(fault.at for log in logs for fault in log.faults if fault.how == LOST)
+    return [] if seen.logs is None else seen.lost
 
 
 def _has_unverified_records(seen: TrialData, lost: set[int]) -> bool:

@@ -9,8 +9,8 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from capray.checkers.weak.commuting import check_commuting_linearizable
-from capray.measures.applications.bank_anomalies import find_bank_anomalies, find_lost_transactions
-from capray.measures.applications.logs import lost_records, stale_polls
+from capray.measures.applications.bank_anomalies import find_bank_anomalies
+from capray.measures.applications.logs import stale_polls
 from capray.measures.consistency.commuting import (
     BUDGET,
     has_commuting_updates,
@@ -18,14 +18,11 @@ from capray.measures.consistency.commuting import (
     stale_reads_of_record,
 )
 from capray.measures.consistency.inconsistency import linearizability_status
-from capray.measures.consistency.lost_writes import lost_operations
 from capray.measures.consistency.stale_by_write_order import stale_ages
 from capray.measures.consistency.staleness import stale_reads
 from capray.measures.inputs.phases import FaultTimeline
 from capray.measures.inputs.transaction_ledger import (
-    final_ledger,
     is_transaction_attempt,
-    transaction_attempts,
 )
 from capray.measures.inputs.trial_data import TrialData
 from capray.record.record import Record
@@ -52,19 +49,10 @@ def wrong_answers(record: Record, seen: TrialData | None = None) -> dict[int, Wr
     """
     if seen is None:
         seen = TrialData(record.history, FaultTimeline(record.faults, record.nodes), record=record)
-    if "txn" in seen.history.functions and (tries := transaction_attempts(record.history)):
-        lost_ids = {
-            id(attempt)
-            for attempt in find_lost_transactions(tries, final_ledger(record).transactions)
-        }
-        return {
-            i: WrongAnswer(LOST)
-            for i, attempt in enumerate(record.history)
-            if id(attempt) in lost_ids
-        }
-    old = {i: WrongAnswer(OLD, age) for i, age in stale_read_ages(seen).items()}
-    lost = lost_operations(seen) if seen.logs is None else lost_records(seen)
-    return {**old, **dict.fromkeys(lost, WrongAnswer(LOST))}
+    lost = dict.fromkeys(seen.lost, WrongAnswer(LOST))
+    if "txn" in seen.history.functions and any(map(is_transaction_attempt, seen.history)):
+        return lost
+    return {i: WrongAnswer(OLD, age) for i, age in stale_read_ages(seen).items()} | lost
 
 
 def stale_read_ages(seen: TrialData) -> dict[int, int]:

@@ -82,8 +82,7 @@ def _route_of(op: Operation, seen: TrialData) -> Route:
     """Return the client that sent a write, and the shard that the write's key belongs to."""
     # A remote client keeps its session when it moves to another server.
     client = ("node", op.node) if op.session is None else ("session", op.session)
-    is_log = seen.logs is not None
-    return client, op.key if is_log else seen.record.placement.get(op.key or "")
+    return client, seen.shard_of(op.key)
 
 
 def _group(writes: list[LostWrite]) -> tuple[list[list[LostWrite]], list[list[LostWrite]]]:

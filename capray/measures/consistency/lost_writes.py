@@ -30,6 +30,10 @@ lost_write_time: The length of time in which the writes of some client were ackn
 never_visible_writes: The number of acknowledged writes that were stored but could never be read,
     because they were ordered before an existing value, for example by a slow clock. It is null if
     replica versions are unknown.
+discarded_writes: The number of acknowledged writes that last-write-wins discarded. Such a write
+    never became visible, or it was replaced only by writes that had not seen it, for example from
+    the other side of a partition. Writes that had been overwritten normally before do not count, and
+    neither do `lost_writes`. It is null if replica versions are unknown, and for real databases.
 conflicts: The number of pairs of acknowledged writes to one key where neither write was visible
     when the other was accepted, and the database kept one of them or both as siblings. It is null
     if replica versions are unknown, and for real databases. [DeCandia et al. 2007]
@@ -38,7 +42,7 @@ conflicts: The number of pairs of acknowledged writes to one key where neither w
 from __future__ import annotations
 
 from collections.abc import Sequence
-from itertools import combinations_with_replacement, pairwise
+from itertools import chain, combinations_with_replacement, pairwise
 
 import numpy as np
 
@@ -47,7 +51,7 @@ from capray.measures.consistency.loss_periods import lost_write_time_us
 from capray.measures.definition import Definition, definitions_from_docstring
 from capray.measures.inputs.history_columns import Flags, Times
 from capray.measures.inputs.phases import FaultTimeline, metric_column_name
-from capray.measures.inputs.replica_version_intervals import WRITES, KeyVersions, written_value
+from capray.measures.inputs.replica_version_intervals import KeyVersions
 from capray.measures.inputs.trial_data import TrialData
 from capray.plain_data import Row
 from capray.record.record import Record
@@ -58,6 +62,13 @@ DEFINITIONS = definitions_from_docstring(
     Definition("lost_writes_during", "V", how="count", since="2026-12-20"),
     Definition("lost_write_time", "V", how="us", since="2026-12-26", line="seconds of writes lost"),
     Definition("never_visible_writes", "V", how="count", line="acknowledged writes never visible"),
+    Definition(
+        "discarded_writes",
+        "V",
+        how="count",
+        since="2026-12-28",
+        line="acknowledged writes discarded by last-write-wins",
+    ),
     Definition("conflicts", "V", how="count", line="conflicting pairs of writes"),
 )
 BLOCK = 512  # writes are compared in blocks of this size to limit memory use
@@ -86,19 +97,47 @@ def measure_acknowledged_writes(
 
 def _acknowledged(seen: TrialData) -> Row:
     keys, versions = seen.keys, seen.record.versions
+    row: Row = dict.fromkeys(
+        ("lost_writes", "never_visible_writes", "discarded_writes", "conflicts")
+    )
     if keys is None or versions is None:
-        return {"lost_writes": None, "never_visible_writes": None, "conflicts": None}
+        return row
     at = np.array([version.at for version in versions], np.int64)
-    lost = hidden = conflicts = 0
+    lost = hidden = discarded = conflicts = 0
     for key, holdings in keys.items():
         kept = seen.kept[key]
         ok = {write for write, acked in enumerate(holdings.acked) if acked is not None}
         lost += len(ok - kept)
-        hidden += len((ok & kept) - holdings.visible)
-        conflicts += count_conflicts(holdings, kept, at)
+        invisible = (ok & kept) - holdings.visible
+        pairs = count_conflicts(holdings, kept, at)
+        hidden += len(invisible)
+        discarded += len(
+            invisible | replaced_unseen(holdings, ok & kept, at) if pairs else invisible
+        )
+        conflicts += pairs
+    row |= {"lost_writes": lost, "never_visible_writes": hidden}
     # Conflicts depend on the instant of each apply, which polling a real replica cannot provide.
-    counted = conflicts if seen.record.real is None else None
-    return {"lost_writes": lost, "never_visible_writes": hidden, "conflicts": counted}
+    if seen.record.real is None:
+        row |= {"discarded_writes": discarded, "conflicts": conflicts}
+    return row
+
+
+def replaced_unseen(holdings: KeyVersions, writes: set[int], at: Times) -> set[int]:
+    """Return those of a key's `writes` that were replaced only by writes that had not seen them.
+
+    A write has seen what it replaced on its first replica, or on any replica before it was
+    acknowledged. `at` holds the time at which each version of the record was applied.
+    """
+    if holdings.merges:
+        return set()
+    replicas = list(holdings.on.values())
+    when = np.append(at, NEVER_US)[np.minimum(holdings.turns, len(at))]
+    acked = np.array([-1 if ack_us is None else ack_us for ack_us in holdings.acked], np.int64)
+    in_time = zip(*(index.tolist() for index in np.nonzero(when <= acked[:, None])))
+    unseen = writes.difference(*[replica.newest for replica in replicas])
+    for write, column in chain(holdings.origins, in_time):
+        unseen.difference_update(replicas[column].replaced.get(write, ()))
+    return unseen
 
 
 def lost_by_side(seen: TrialData, lost: Sequence[int] | None) -> Row:
@@ -122,23 +161,7 @@ def lost_by_side(seen: TrialData, lost: Sequence[int] | None) -> Row:
 
 def lost_operations(seen: TrialData) -> list[int]:
     """Return the positions in the history of the acknowledged writes that were lost."""
-    lost = {
-        (key, write)
-        for key, holdings in (seen.keys or {}).items()
-        for write, acked in enumerate(holdings.acked)
-        if acked is not None and write not in seen.kept[key]
-    }
-    if not lost:
-        return []
-    keys = seen.keys or {}
-    return [
-        i
-        for i, op in enumerate(seen.history)
-        if op.f in WRITES
-        and op.type == "ok"
-        and op.key in keys
-        and (op.key, keys[op.key].number[written_value(op)]) in lost
-    ]
+    return seen.lost_in_registers
 
 
 def writes_are_serial(found: KeyVersions) -> bool:

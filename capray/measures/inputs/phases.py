@@ -26,9 +26,9 @@ from typing import NamedTuple
 
 from capray.checkers.verdict import NEVER_US
 from capray.record.record import FaultWindow, Operation
+from capray.scenario.fault_kinds import KindsWith
 
-CRASHES = ("crash-process", "crash-host")
-FAILED_KINDS = (*CRASHES, "pause", "wipe")
+CRASHES, FAILED_KINDS = KindsWith("restarts_from_disk"), KindsWith("is_node_down")
 PHASES = ("", "before", "during", "after")
 SIDES = ("", "majority", "minority", "largest")
 KINDS = ("", "read", "write")

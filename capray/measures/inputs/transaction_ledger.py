@@ -85,3 +85,9 @@ def primary_at(record: Record, at_us: int) -> int:
 def final_ledger(record: Record) -> ServerLedger:
     """Return the ledger of the primary at the end of a trial."""
     return ledger_at(record, primary_at(record, record.end), record.end)
+
+
+def find_lost_transactions(tries: Sequence[Operation], kept: set[int]) -> list[Operation]:
+    """Return the acknowledged write transactions whose ids are not in `kept`."""
+    confirmed = (attempt for attempt in tries if attempt.type == "ok" and has_written(attempt))
+    return [attempt for attempt in confirmed if attempt.value["id"] not in kept]

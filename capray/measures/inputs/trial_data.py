@@ -6,13 +6,13 @@ that several metrics need are computed on first use and then cached.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Hashable, Sequence
 from functools import cached_property
 from typing import Any
 
 import numpy as np
 
-from capray.checkers.append_only_logs import Partition, partitions
+from capray.checkers.append_only_logs import LOST, Partition, partitions
 from capray.checkers.linearizability.zones import ValueClusters
 from capray.measures.consistency.staleness import (
     StaleRead,
@@ -24,8 +24,18 @@ from capray.measures.consistency.staleness import (
 from capray.measures.inputs.history_columns import HistoryColumns, with_columns
 from capray.measures.inputs.phases import FaultTimeline
 from capray.measures.inputs.replica_values import logs_at_end
-from capray.measures.inputs.replica_version_intervals import KeyVersions, build_key_versions
+from capray.measures.inputs.replica_version_intervals import (
+    WRITES,
+    KeyVersions,
+    build_key_versions,
+    written_value,
+)
 from capray.measures.inputs.surviving_writes import surviving_writes
+from capray.measures.inputs.transaction_ledger import (
+    final_ledger,
+    find_lost_transactions,
+    transaction_attempts,
+)
 from capray.record.record import Operation, Record
 
 LOCKS = frozenset(("acquire", "release", "lost"))
@@ -69,6 +79,10 @@ class TrialData:
         return self._record
 
     @property
+    def has_record(self) -> bool:
+        return self._record is not None
+
+    @property
     def from_boot(self) -> bool:
         """Whether the history starts when the cluster boots.
 
@@ -108,6 +122,47 @@ class TrialData:
         unknown.
         """
         return surviving_writes(self.record, self.history, self.keys or {}, self.calendar)
+
+    @cached_property
+    def lost_in_registers(self) -> list[int]:
+        """The positions in the history of the lost writes that replica versions show."""
+        keys = (self.keys if self.has_record else None) or {}
+        lost = {
+            (key, write)
+            for key, holdings in keys.items()
+            for write, acked in enumerate(holdings.acked)
+            if acked is not None and write not in self.kept[key]
+        }
+        return [
+            i
+            for i, op in enumerate(self.history if lost else ())
+            if op.f in WRITES
+            and op.type == "ok"
+            and op.key in keys
+            and (op.key, keys[op.key].number[written_value(op)]) in lost
+        ]
+
+    @cached_property
+    def lost(self) -> list[int]:
+        """The positions of all writes, log records or transactions that are known to be lost."""
+        if self.logs is not None:
+            faults = (fault for log in self.logs.values() for fault in log.faults)
+            return sorted(fault.at for fault in faults if fault.how == LOST)
+        if self.has_record and "txn" in self.history.functions:
+            tries = transaction_attempts(self.history)
+            kept = final_ledger(self.record).transactions if tries else set()
+            lost_ids = {id(attempt) for attempt in find_lost_transactions(tries, kept)}
+            if tries:
+                return [i for i, op in enumerate(self.history) if id(op) in lost_ids]
+        return self.lost_in_registers
+
+    def shard_of(self, key: str | None) -> Hashable:
+        """Return the shard of a key, which is its log or its replicas, or None if it is unknown."""
+        if self.logs is not None:
+            return key
+        nodes = self.record.placement.get(key or "") if self.has_record else None
+        # The order of the replicas can only matter if it decides which of them leads.
+        return tuple(sorted(nodes)) if nodes and self.record.roles is None else nodes
 
     # ---- results that need only the history ------------------------------------------------------
     @cached_property

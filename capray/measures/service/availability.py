@@ -30,9 +30,11 @@ boot: The time from the first request to the first successful read or write, or 
 failover: The time from the start of the first fault until a request sent after that moment succeeds
     on the largest side, in microseconds. It is null if there is no fault or no such request
     succeeds.
-gap: The longest read or write outage on the largest side, in microseconds. This is the longest time
-    without a successful response between the first fault and the last request. It is null if there
-    is no fault or no later request.
+gap: The longest time without a durable write, or without a successful read, between the first fault
+    and the last request, in microseconds. Only the serving side of each fault counts, a write that
+    is later lost does not end an outage, and the worst shard or topic partition decides. If an
+    outage never ended, the value is a lower bound and the `_censored` flag is true. It is null if
+    there is no fault or no later request.
 recovery_first: The time from the end of the last fault until a new request has succeeded on every
     node that received one, in microseconds. It is null if a fault never ends or a node does not
     recover during the trial.
@@ -54,6 +56,7 @@ from capray.measures.definition import Definition, definitions_from_docstring
 from capray.measures.inputs.history_columns import Flags, HistoryColumns, Times, with_columns
 from capray.measures.inputs.phases import KINDS, FaultTimeline, metric_column_name
 from capray.measures.inputs.trial_data import TrialData
+from capray.measures.service.outages import OutageFinder
 from capray.plain_data import Row
 from capray.record.record import Operation
 
@@ -86,7 +89,14 @@ DEFINITIONS = definitions_from_docstring(
     Definition("operations", "H", how="count", lines={"operations": "operations*"}),
     Definition("boot", "H", how="us", line="time to the first {kind} after boot"),
     Definition("failover", "H", how="us", line="{kind} failover time"),
-    Definition("gap", "H", how="us", line="longest {kind} outage, largest side"),
+    Definition(
+        "gap",
+        "H",
+        how="us",
+        line="{kind} outage",
+        since="2026-12-28",
+        always=("gap_read_us", "gap_write_us"),
+    ),
     Definition("recovery_first", "H", how="us", line="recovery of {kind}s on every node"),
     Definition("recovery_last", "H", how="us", line="last failure after healing"),
 )
@@ -322,31 +332,29 @@ def cap_availability_columns(found: dict[TallyKey, Tally], calendar: FaultTimeli
 # ---- failover, gap, recovery ---------------------------------------------------------------------
 
 
-def failover_columns(history: Sequence[Operation], calendar: FaultTimeline) -> Row:
-    """Return the failover time and the longest outage on the serving side of the first fault.
+def failover_columns(
+    history: Sequence[Operation], calendar: FaultTimeline, seen: TrialData | None = None
+) -> Row:
+    """Return the failover time on the serving side of the first fault, and the longest outages.
 
-    The serving side is the largest side of a partition, or the nodes that another fault leaves up.
-    Outages are measured past the end of the fault, so that an outage caused by healing is included.
+    Outages are measured past the end of a fault, so that an outage caused by healing is included.
+    Without `seen`, only the history shows which writes were lost and which keys form a shard.
     """
     row: Row = {}
     ops, cut = with_columns(history), calendar.begins
+    outages = OutageFinder(seen or TrialData(ops, calendar))
     if cut is not None:
         side, (places, place) = calendar.serving_side(), ops.places(calendar)
         on_side = np.array([node in side for _, node in places], bool)[place]
     for kind in ("read", "write"):
-        names = (f"failover_{kind}_us", f"failover_{kind}_censored", f"gap_{kind}_us")
+        names = (f"failover_{kind}_us", f"failover_{kind}_censored")
         row.update(dict.fromkeys(names))
-        if cut is None:
-            continue
-        selected = ops.of[kind] & on_side
-        later = selected & (ops.invoke >= cut)
-        if later.any():
+        if cut is not None and (later := ops.of[kind] & on_side & (ops.invoke >= cut)).any():
             first = int(ops.complete[later & ops.ok].min(initial=NEVER_US))
-            answered = ops.complete[selected & ops.ok & (ops.complete >= cut)]
-            points = np.concatenate(([cut], np.sort(answered), [ops.due[later].max()]))
-            censored = first == NEVER_US
-            gap = int(np.diff(points).max())
-            row.update(zip(names, (None if censored else first - cut, censored, gap)))
+            row.update(zip(names, (None, True) if first == NEVER_US else (first - cut, False)))
+        outage = outages.longest(kind)
+        row[f"gap_{kind}_us"] = outage and outage.length_us
+        row[f"gap_{kind}_censored"] = outage and not outage.ended
     return row
 
 
@@ -393,12 +401,15 @@ def availability_of_nodes(
 
 
 def measure_availability(
-    history: Sequence[Operation], calendar: FaultTimeline, from_boot: bool = False
+    history: Sequence[Operation],
+    calendar: FaultTimeline,
+    from_boot: bool = False,
+    seen: TrialData | None = None,
 ) -> Row:
     """Return all availability, latency, failover and recovery columns of a history.
 
     Pass `from_boot` if the history starts when the cluster boots, as in a simulated trial. A real
-    database is normally already running when the recording starts.
+    database is normally already running when the recording starts. `seen` adds what the trial's record shows.
     """
     history = with_columns(history)
     booting = find_boot_ends(history, calendar) if from_boot else {}
@@ -409,11 +420,11 @@ def measure_availability(
         **row,
         **availability_columns(by_place, calendar),
         **cap_availability_columns(by_place, calendar),
-        **failover_columns(history, calendar),
+        **failover_columns(history, calendar, seen),
         **recovery_columns(history, calendar),
     }
 
 
 def measure(seen: TrialData) -> Row:
     """Return the availability, latency, failover and recovery columns of a trial or history."""
-    return measure_availability(seen.history, seen.calendar, seen.from_boot)
+    return measure_availability(seen.history, seen.calendar, seen.from_boot, seen)

@@ -86,6 +86,11 @@ def _group(
         row[metric_column_name("client_gap_us", side=group, kind=kind)] = _median(
             gap for gap in gaps if gap is not None
         )
+        # An outage that never ended is the longest, so the flag says whether the median is one.
+        ends = [_ends_in_outage(own, kind) for own, gap in zip(clients, gaps) if gap is not None]
+        row[metric_column_name("client_gap", side=group, kind=kind) + "_censored"] = (
+            bool(_median(ends)) if ends else None
+        )
     return row
 
 
@@ -102,6 +107,11 @@ def _gap(client: list[Operation], reads: bool, since: int) -> int | None:
     answered = sorted(op.complete for op in relevant if op.type == "ok" and op.complete is not None)
     points = [since, *answered, max(op.invoke for op in relevant)]
     return max(b - a for a, b in pairwise(points))
+
+
+def _ends_in_outage(client: list[Operation], kind: str) -> bool:
+    """Return whether a client's last read, or its last write, was unsuccessful."""
+    return max((op for op in client if kind_of(op) == kind), key=lambda op: op.invoke).type != "ok"
 
 
 def _moves(client: list[Operation]) -> int:

@@ -1,20 +1,21 @@
 """Describe how the sides of a fault served requests: their outages, and writes on several sides.
 
-The length of an outage is the metric `gap`, which looks only at the largest side. The outage is
-attributed to the whole cluster only if all other nodes had about the same outage.
+capray.measures.service.outages finds the outage. It is attributed to the whole cluster only if all
+other nodes had about the same outage.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection
 from itertools import combinations
-from typing import NamedTuple
 
 import numpy as np
 
-from capray.measures.inputs.history_columns import HistoryColumns, with_columns
-from capray.measures.inputs.leadership_spans import leadership_spans
+from capray.measures.inputs.history_columns import with_columns
+from capray.measures.inputs.leadership_spans import leadership_spans, records_by_shard
 from capray.measures.inputs.phases import FaultTimeline, span_of
+from capray.measures.inputs.trial_data import TrialData
+from capray.measures.service.outages import Outage, OutageFinder
 from capray.record.record import FaultWindow, Record
 from capray.report.prose.story_formatting import is_partial
 from capray.theme import format_duration, join_names
@@ -23,67 +24,60 @@ SAME_US = 1_000_000  # Outages whose starts and ends differ by less than this ar
 MOST_SIDES = 3  # Further sides that acknowledged writes are only counted.
 
 
-class Outage(NamedTuple):
-    """The longest time without a successful response. `ended` is false if the trial ended first."""
-
-    since: int
-    until: int
-    ended: bool
-
-    def describe(self, where: str) -> str:
-        length = format_duration(self.until - self.since)
-        return (
-            f"{length} on {where}" if self.ended else f"at least {length} on {where} (never ended)"
-        )
+def describe_outage_length(outage: Outage) -> str:
+    """Return an outage's length, as in `32 s`, or `at least 20 s` if it never ended."""
+    return f"{'' if outage.ended else 'at least '}{format_duration(outage.length_us)}"
 
 
 def describe_outage(record: Record, kind: str, gap_us: int) -> str:
     """Return a phrase such as `32 s on the majority side, ended by a failover`, followed by the
     outage of another side of a partition if that outage was longer. `gap_us` is the trial's `gap`
     for this kind of request."""
-    calendar, ops = FaultTimeline(record.faults, record.nodes), with_columns(record.history)
-    side, first = calendar.serving_side(), min(record.faults, key=lambda fault: fault.at)
-    main = _longest_outage(ops, kind, side, first.at)
+    seen = TrialData(record.history, FaultTimeline(record.faults, record.nodes), record=record)
+    finder = OutageFinder(seen)
+    main = finder.longest(kind)
     assert main is not None, "the metric has a value only if the side received requests"
     main = main._replace(until=main.since + gap_us)
-    rest = [group for group in first.groups if side.isdisjoint(group)]
+    middle_us = (main.since + main.until) // 2
+    serving = finder.side_at(middle_us)
+    cut, side = serving.partition, serving.running if serving.partition is None else serving.side
+    rest = [group for group in (cut.groups if cut else ()) if side.isdisjoint(group)]
     others = {
         nodes: outage
         for nodes in rest or [tuple(frozenset(range(record.nodes)) - side)]
-        if (outage := _longest_outage(ops, kind, nodes, first.at))
+        if (outage := finder.longest(kind, nodes))
     }
     is_shared = all(
         abs(other.since - main.since) < SAME_US and abs(other.until - main.until) < SAME_US
         for other in others.values()
     )
-    is_everywhere = is_shared and len(side) + sum(map(len, others)) == record.nodes
-    text = main.describe("every node" if is_everywhere else _name_side(record, first, side))
-    if main.ended and _led_anew(record, (main.since + main.until) // 2, main.until):
+    where = "the running nodes" if len(side) > 1 else "the running node"
+    if is_shared and len(side) + sum(map(len, others)) == record.nodes:
+        where = "every node"
+    elif cut is not None:
+        where = _name_side(record, cut, side)
+    if main.shard is not None:
+        where += f" for the worst {'shard' if seen.logs is None else 'topic partition'}"
+    text = _describe_where(main, where)
+    if main.ended and _led_anew(record, middle_us, main.until):
         text += ", ended by a failover"
-    nodes = max(others, key=lambda it: others[it].until - others[it].since, default=None)
-    if rest and nodes and others[nodes].until - others[nodes].since >= gap_us + SAME_US:
-        text += f"; {others[nodes].describe(_name_side(record, first, nodes))}"
+    # The clients of a side that lost writes saw no outage, and the loss has a line of its own.
+    losers = {seen.history[position].node for position in seen.lost}
+    nodes = max(
+        filter(losers.isdisjoint, others), key=lambda it: others[it].length_us, default=None
+    )
+    if cut and rest and nodes and others[nodes].length_us >= gap_us + SAME_US:
+        text += f"; {_describe_where(others[nodes], _name_side(record, cut, nodes))}"
     return text
 
 
-def _longest_outage(
-    ops: HistoryColumns, kind: str, nodes: Collection[int], begins: int
-) -> Outage | None:
-    """Return the longest outage of `nodes` after `begins`, or None if they received no request."""
-    asked = ops.of[kind] & np.isin(ops.node, list(nodes))
-    if not (asked & (ops.invoke >= begins)).any():
-        return None
-    ends = np.sort(ops.complete[asked & ops.ok & (ops.complete >= begins)])
-    times = np.concatenate(([begins], ends, [ops.due[asked].max()]))
-    at = int(np.diff(times).argmax())
-    return Outage(int(times[at]), int(times[at + 1]), at < len(ends))
+def _describe_where(outage: Outage, where: str) -> str:
+    return f"{describe_outage_length(outage)} on {where}{'' if outage.ended else ' (never ended)'}"
 
 
 def _name_side(record: Record, fault: FaultWindow, side: Collection[int]) -> str:
     """Name the nodes on one side of a fault, for example as `the majority side`."""
     sizes = [len(group) for group in fault.groups]
-    if not sizes:
-        return "the unaffected nodes" if len(side) > 1 else "the unaffected node"
     if sizes.count(len(side)) == 1 and set(side) in map(set, fault.groups):
         if len(side) == max(sizes):
             return "the majority side" if 2 * len(side) > record.nodes else "the largest side"
@@ -96,6 +90,8 @@ def _led_anew(record: Record, since: int, until: int) -> bool:
     """Return whether a node other than the first leader became leader between `since` and
     `until`.
     """
+    if record.shard_roles:
+        return any(_led_anew(shard, since, until) for shard in records_by_shard(record))
     first, *others = sorted(leadership_spans(record)) or [(0, 0, 0)]
     return any(node != first[2] and since <= begins <= until for begins, _, node in others)
 
@@ -135,6 +131,8 @@ def _describe_counts(record: Record, fault: FaultWindow, counts: dict[tuple[int,
 
 
 def _had_two_leaders(record: Record, fault: FaultWindow) -> bool:
+    if record.shard_roles:
+        return any(_had_two_leaders(shard, fault) for shard in records_by_shard(record))
     since, until = span_of(fault)
     spans = [span for span in leadership_spans(record) if span[0] < until and span[1] > since]
     return any(

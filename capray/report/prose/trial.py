@@ -26,15 +26,17 @@ from capray.measures.consistency.list_anomalous_operations import (
 from capray.measures.consistency.lost_updates import lost_updates
 from capray.measures.inputs.history_columns import HistoryColumns, with_columns
 from capray.measures.inputs.phases import (
-    FAILED_KINDS,
     FaultTimeline,
+    fault_spans_by_node,
     intended_start_us,
     is_ok,
     is_unanswered,
     kind_of,
+    with_latest_ends,
 )
 from capray.measures.inputs.trial_data import TrialData
 from capray.measures.service.availability import drop_boot_operations, find_boot_ends
+from capray.measures.service.outages import Outage, OutageFinder
 from capray.record.record import FaultWindow, Operation, Record
 from capray.report.prose.story_formatting import is_partial
 from capray.report.prose.trial_faults import (
@@ -46,6 +48,7 @@ from capray.report.prose.trial_faults import (
 )
 from capray.report.request_tallies import OutcomeRow, TrialRows, tally_requests
 from capray.report.request_tallies import RequestOutcome as RequestOutcome  # noqa: PLC0414
+from capray.scenario.fault_kinds import KindsWith
 from capray.theme import format_duration, percent
 
 S = 1_000_000
@@ -58,7 +61,7 @@ MARKS = {OLD: "stale", LOST: "lost"}
 MOST_SHOWN = 6  # the most faults that a figure shows
 MOST_NAMED = 3  # the most nodes that a row's label names
 BAD = ("stale", "missing", "lost")
-DOWN = (*FAILED_KINDS, "disk-full")  # faults during which a node is not expected to serve requests
+DOWN = KindsWith("can_stop_node")  # faults during which a node is not expected to serve requests
 
 
 class OutcomePhase(NamedTuple):
@@ -106,6 +109,20 @@ class TrialSummary(NamedTuple):
     truth: bool | None
     others: tuple[FaultWindow, ...] = ()  # further faults, as many as a figure shows
     harm: str = ""  # the worst violation of the bank workload's invariants
+    write_outage: Outage | None = None
+    # The requests during the faults whose node was running, if some node was down.
+    running: OutcomeRow | None = None
+
+    def was_delayed(self, kind: str) -> bool:
+        """Return whether a read or a write failed, was lost or waited for a second.
+
+        A long time between two successes is an outage only then. Otherwise nobody had asked.
+        """
+        return any(
+            (request.wait_us or 0) >= S or request.mark in ("missing", "lost")
+            for request in self.requests
+            if request.kind == kind
+        )
 
     @property
     def partial(self) -> bool:
@@ -149,7 +166,32 @@ def summarize_trial(record: Record, asked: FaultDetails = UNASKED) -> TrialSumma
         if truth is False
         else ""
     )
-    return TrialSummary(requests, groups, fault, end, wrong, broke, rows, truth, others, harm)
+    summary = TrialSummary(requests, groups, fault, end, wrong, broke, rows, truth, others, harm)
+    return summary._replace(
+        write_outage=OutageFinder(seen).longest("write"),
+        running=_tally_running(record, calendar, requests),
+    )
+
+
+def _tally_running(
+    record: Record, calendar: FaultTimeline, requests: Sequence[RequestOutcome]
+) -> OutcomeRow | None:
+    """Count the requests during the faults, without those of clients that were down with their node.
+
+    The result is None if no node was down. A remote client outlives the server that it used.
+    """
+    down = fault_spans_by_node(record.faults, DOWN)
+    if not down:
+        return None
+    spans = {node: with_latest_ends(own) for node, own in down.items()}
+
+    def is_running(request: RequestOutcome) -> bool:
+        at_us, own = round(request.at * S), spans.get(request.node, [])
+        begun = bisect_right(own, at_us, key=lambda span: span[0])
+        return bool(request.group) or not begun or own[begun - 1][1] <= at_us
+
+    during = [it for it in requests if _phase(calendar, round(it.at * S)) == "during"]
+    return tally_requests("the running nodes", list(filter(is_running, during)))
 
 
 def _requests(

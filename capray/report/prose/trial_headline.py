@@ -9,33 +9,20 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from capray.measures.conditions import NO_VERSIONS
+from capray.measures.consistency.list_anomalous_operations import LOST
 from capray.measures.inputs.phases import FaultTimeline
 from capray.record.record import FaultWindow, Record
-from capray.report.prose.outage import describe_writes_on_both_sides
+from capray.replica import SECOND
+from capray.report.prose.outage import describe_outage_length, describe_writes_on_both_sides
 from capray.report.prose.story_formatting import is_partial
-from capray.report.prose.trial import TrialSummary
-from capray.report.prose.trial_faults import describe_server_stop
+from capray.report.prose.trial import NONE, WELL, TrialSummary
+from capray.report.prose.trial_faults import describe_server_stop, fault_wording
 from capray.report.prose.trial_violation import describe_trial_violation
 from capray.report.request_tallies import OutcomeRow
 from capray.theme import format_count, format_duration, percent, with_article
 
 Pair = tuple[str, str]  # A label and its text.
 Measurement = Mapping[str, Any]
-FAULT_NOUNS = {
-    "partition": "network partition",
-    "crash-process": "process crash",
-    "crash-host": "host crash",
-    "pause": "process pause",
-    "slow": "slowdown",
-    "skew": "clock skew",
-    "link": "link degradation",
-    "disk-full": "full disk",
-    "wipe": "disk loss",
-    "add": "node addition",
-    "remove": "node removal",
-    "replace": "node replacement",
-    "force-new-cluster": "forced new cluster",
-}
 
 
 def describe_trial_outcome(
@@ -47,31 +34,60 @@ def describe_trial_outcome(
     """
     before, main, _, after = trial.rows
     when = "with stalling disks" if has_stalls and not record.faults else _describe_period(record)
+    is_crash = trial.running is not None and bool(main.asked)
     if not main.asked:  # The fault was instantaneous.
         main = after if after.asked else before
     if not main.asked:
         return f"{name} received no requests {when}."
-    succeeded = f"{percent(main.share)} of requests succeeded"
+    served = trial.running if trial.running and is_crash else main
+    where = " at the running nodes" if served.asked < main.asked else ""
+    succeeded = f"{percent(served.share)} of requests{where} succeeded"
+    if not served.asked:
+        succeeded = "no node was running"
+    outage = _describe_write_outage(trial, record)
     if main.lost:
         lost = f"{main.lost:,} ({percent(main.lost / main.by_kind['write'][1])})"
         acknowledged = format_count(main.by_kind["write"][1], "write")
-        return f"{name} lost {lost} of the {acknowledged} that it acknowledged {when}."
+        rest = f" Meanwhile, {succeeded}." if is_crash else ""
+        return (
+            f"{name} lost {lost} of the {acknowledged} that it acknowledged {when}.{outage}{rest}"
+        )
     if main.wrong:
-        return f"{name} {_describe_anomaly(main)} {when}, and {succeeded}."
+        return f"{name} {_describe_anomaly(main)} {when}, and {succeeded}.{outage}"
     for row, period in ((after, "afterwards"), (before, "before that")):
         if row.wrong:
-            return f"{succeeded} {when}, but {name} {_describe_anomaly(row)} {period}."
+            opening = f"{succeeded[0].upper()}{succeeded[1:]} {when}"
+            return f"{opening}, but {name} {_describe_anomaly(row)} {period}.{outage}"
     if trial.harm:
-        return f"{name} broke an invariant {when}: {trial.harm}."
+        return f"{name} broke an invariant {when}: {trial.harm}.{outage}"
     if trial.truth is False:
-        return f"{name} was not consistent {when}, and {succeeded}."
+        return f"{name} was not consistent {when}, and {succeeded}.{outage}"
     if not any(op.type == "ok" for op in record.history):
         return f"{name} answered no request successfully {when}, so its consistency is unknown."
+    if (served.share or 0) <= NONE:  # A database that answers nothing is consistent in vain.
+        reason = (
+            succeeded if served.answered or not served.asked else f"no request{where} succeeded"
+        )
+        return f"{name} was unavailable {when}: {reason}.{outage}"
     verdict = "stayed consistent" if trial.truth else "showed no anomaly"
-    if not main.answered:
-        return f"{name} {verdict} {when}, but no request succeeded."
-    link = "and" if (main.share or 0) >= 0.95 else "but only"
-    return f"{name} {verdict} {when}, {link} {succeeded}."
+    link = "and" if (served.share or 0) >= WELL else "but only"
+    return f"{name} {verdict} {when}, {link} {succeeded}.{outage}"
+
+
+def _describe_write_outage(trial: TrialSummary, record: Record) -> str:
+    """Return a sentence on the write outage with a space in front, unless all faults are network
+    partitions, whose sides have outages of their own.
+    """
+    outage = trial.write_outage
+    if outage is None or all(fault.groups for fault in record.faults):
+        return ""
+    if not outage.ended:
+        return f" The write outage lasted {describe_outage_length(outage)} and never ended."
+    if trial.running is None and not trial.was_delayed("write"):
+        return ""
+    if not trial.was_delayed("write") or outage.length_us < SECOND:
+        return f" Writes never paused for more than {describe_outage_length(outage)}."
+    return f" The write outage lasted {describe_outage_length(outage)}."
 
 
 def _describe_anomaly(row: OutcomeRow) -> str:
@@ -111,6 +127,9 @@ def list_verdicts(trial: TrialSummary, record: Record, measurement: Measurement)
         provable = measurement.get("lost_writes_provable")
         at_least = f"at least {format_count(provable or 0, 'write')}, as the final reads show"
         yield "Data loss", at_least if provable else f"unknown, because {NO_VERSIONS}"
+    if discarded := measurement.get("discarded_writes") or measurement.get("never_visible_writes"):
+        writes = format_count(discarded, "acknowledged write")
+        yield "Discarded", f"{writes}, by last-write-wins (not counted as lost)"
     if both := describe_writes_on_both_sides(record):
         yield "Both sides", both
 
@@ -125,7 +144,11 @@ def _judge_consistency(trial: TrialSummary, record: Record, status: str | None) 
     Logs and transactions have no such verdict, because they are judged by their anomalies.
     """
     if status == "valid":
-        yield "Linearizable", "yes"
+        is_lossy = any(wrong.how == LOST for wrong in trial.wrong.values())
+        yield (
+            "Linearizable",
+            "yes, but only because no read exposed the lost writes" if is_lossy else "yes",
+        )
     elif status == "invalid":
         yield "Linearizable", f"no: {describe_trial_violation(record)}"
     elif trial.truth is False and not (status or trial.wrong or trial.harm):
@@ -161,7 +184,7 @@ def list_recovery(trial: TrialSummary, record: Record, measurement: Measurement)
 
 
 def name_fault(fault: FaultWindow) -> str:
-    noun = FAULT_NOUNS.get(fault.kind, f"{fault.kind.rpartition(':')[2]} fault")
+    noun = fault_wording(fault).noun
     return f"partial {noun}" if is_partial_partition(fault) else noun
 
 

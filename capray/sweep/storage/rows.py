@@ -70,6 +70,7 @@ class LazyRows(Sequence[Row]):
         name_of = make_display_name_lookup(read_manifest(self.path.parent) if has_manifest else {})
         rows = self.in_table_order()
         schema = infer_table_schema(rows, has_names=True)
+        columns = {name: name for name in schema}
         if measures:
             coordinates = [
                 *COORDINATE_COLUMNS,
@@ -79,9 +80,11 @@ class LazyRows(Sequence[Row]):
             for name in measures:  # A column has the name that the caller used for its metric.
                 column = resolve_metric_column(name, schema)
                 is_whole = column in (current_name(name), metric_column(name))
-                columns[name if is_whole else column] = column
+                columns |= dict.fromkeys([name] if is_whole else [column, name], column)
             schema = {name: schema[column] for name, column in columns.items()}
-        cells = [select_row_cells(row, schema, name_of) for row in rows]
+        cells = [select_row_cells(row, columns.values(), name_of) for row in rows]
+        if measures:
+            cells = [{name: row[column] for name, column in columns.items()} for row in cells]
         return polars.DataFrame(cells, schema=schema, strict=False)
 
 

@@ -1,0 +1,194 @@
+"""Find a trial's longest write outage or read outage. Every reader of an outage starts here.
+
+An outage is the time between two consecutive successes on the serving side (see
+capray.measures.inputs.serving_side), from the first fault to the last request. A write that is
+later lost counts as a failure.
+
+Each shard is also examined alone, because a success on one topic partition says nothing about
+another. A shard can go without requests for a long time, so its interval counts in full only if a
+request failed in it. Otherwise it counts for as long as a request was waiting.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Hashable, Iterator
+from functools import cached_property
+from typing import NamedTuple
+
+import numpy as np
+
+from capray.checkers.verdict import NEVER_US
+from capray.measures.inputs.history_columns import Flags, Times
+from capray.measures.inputs.leadership_spans import leaders_at
+from capray.measures.inputs.serving_side import ServingSide, serving_sides
+from capray.measures.inputs.trial_data import TrialData
+
+
+class Outage(NamedTuple):
+    """The longest outage of one kind of request, with its times in microseconds.
+
+    Attributes:
+        ended: False if this outage or a shorter one was still going on at the last request. The
+            length is then only a lower bound.
+        shard: The key or the replicas of the only shard that is known to have had this outage.
+    """
+
+    since: int
+    until: int
+    ended: bool
+    shard: Hashable = None
+
+    @property
+    def length_us(self) -> int:
+        return self.until - self.since
+
+
+class OutageFinder:
+    """Finds the outages of a trial or a history. Its arrays are shared by reads and writes."""
+
+    def __init__(self, seen: TrialData) -> None:
+        self.seen, self.ops, self.calendar = seen, seen.history, seen.calendar
+
+    @cached_property
+    def sides(self) -> list[ServingSide]:
+        """The serving side in each time segment of the trial."""
+        seen = self.seen
+        return serving_sides(
+            self.calendar, lambda at: leaders_at(seen.record, at) if seen.has_record else ()
+        )
+
+    def side_at(self, at_us: int) -> ServingSide:
+        return self.sides[int(np.searchsorted(self.calendar.edges, at_us, "right"))]
+
+    def longest(self, kind: str, nodes: Collection[int] | None = None) -> Outage | None:
+        """Return the longest outage of the serving side, or of `nodes`, for `read` or `write`.
+
+        The result is None if there was no fault or no later request.
+        """
+        begins, ops = self.calendar.begins, self.ops
+        if begins is None:
+            return None
+        served, asked = self._on_side if nodes is None else (np.isin(ops.node, [*nodes]),) * 2
+        succeeded, failed = self._outcomes
+        good = succeeded & served & ops.of[kind] & (ops.complete >= begins)
+        sent = asked & ops.of[kind] & (ops.invoke >= begins)
+        if not sent.any():
+            return None
+        requests = _Requests(self, good, sent, sent & failed)
+        positions = np.flatnonzero(good | sent)
+        outages = [requests.longest(positions, None)]
+        outages += [requests.longest(own, shard) for shard, own in self._by_shard(positions)]
+        worst = max(outages, key=lambda outage: outage.length_us)
+        return worst._replace(ended=all(outage.ended for outage in outages))
+
+    @cached_property
+    def _outcomes(self) -> tuple[Flags, Flags]:
+        """Flag the requests that succeeded for good, and those that failed or were lost."""
+        ops, lost = self.ops, self.seen.lost
+        succeeded, failed = ops.ok.copy(), ~ops.ok
+        if lost:
+            # A deposed leader also answers deletes and failed conditions, which leave no evidence.
+            unchecked = np.array([op.f == "delete" for op in ops], bool) | ~ops.said_ok
+            succeeded &= ~(unchecked & ops.of["write"])
+            succeeded[lost], failed[lost] = False, True
+        return succeeded, failed
+
+    @cached_property
+    def _on_side(self) -> tuple[Flags, Flags]:
+        """Flag the requests that the serving side answered, and those that it was to answer.
+
+        The second group includes a remote client on that side that only tried other servers.
+        """
+        ops, edges = self.ops, np.array(self.calendar.edges, np.int64)
+        count = self.calendar.nodes
+        # The last column stands for an unknown node.
+        running, side = np.zeros((2, len(self.sides), count + 1), bool)
+        for cell, serving in enumerate(self.sides):
+            running[cell, list(serving.running)] = side[cell, list(serving.side)] = True
+        nodes = np.minimum(ops.node, count)
+        when_due = np.searchsorted(edges, ops.due, "right")
+        served = running[np.searchsorted(edges, ops.complete, "right"), nodes]
+        asked = running[when_due, nodes]
+        if self.seen.has_record and (clients := self.seen.record.visitors):
+            beside = np.array(
+                [count if op.session is None else clients[op.session].beside for op in ops],
+                np.int64,
+            )
+            asked |= ~ops.ok & ((beside < 0) | side[when_due, beside])
+        return served, asked
+
+    @cached_property
+    def _shards(self) -> tuple[list[Hashable], Times | None]:
+        """The shards, and the index of each request's shard if there are several."""
+        shard_of = {key: self.seen.shard_of(key) for key in {op.key for op in self.ops}}
+        shards = sorted(set(shard_of.values()), key=str)
+        if len(shards) < 2:
+            return shards, None
+        index = {shard: number for number, shard in enumerate(shards)}
+        numbers = {key: index[shard] for key, shard in shard_of.items()}
+        return shards, np.array([numbers[op.key] for op in self.ops], np.int64)
+
+    def _by_shard(self, positions: Times) -> Iterator[tuple[Hashable, Times]]:
+        """Yield each shard with its part of `positions`, unless there is only one shard."""
+        shards, numbers = self._shards
+        if numbers is None:
+            return
+        ordered = positions[np.argsort(numbers[positions], kind="stable")]
+        ends = np.cumsum(np.bincount(numbers[positions], minlength=len(shards))).tolist()
+        for shard, start, end in zip(shards, [0, *ends], ends):
+            if start < end and shard is not None:
+                yield shard, ordered[start:end]
+
+
+class _Requests(NamedTuple):
+    """The requests of one kind on one side: the lasting successes, all that were sent after the
+    first fault, and the failures among those.
+    """
+
+    finder: OutageFinder
+    good: Flags
+    sent: Flags
+    failed: Flags
+
+    def longest(self, positions: Times, shard: Hashable) -> Outage:
+        """Return the longest outage of the requests at `positions`, which may be those of a shard."""
+        ops, begins = self.finder.ops, self.finder.calendar.begins or 0
+        good, failed = positions[self.good[positions]], positions[self.failed[positions]]
+        good = good[np.argsort(ops.complete[good], kind="stable")]
+        starts = np.concatenate(([begins], ops.complete[good]))
+        last_due = int(ops.due[positions[self.sent[positions]]].max(initial=begins))
+        ends = np.concatenate((starts[1:], [max(last_due, int(starts[-1]))]))
+        # A request that was sent before a success and failed after it shows no new outage.
+        has_failure = np.zeros(len(starts), bool)
+        has_failure[np.searchsorted(starts[1:], ops.due[failed], "right")] = True
+        since = starts
+        if shard is not None:
+            waiting = np.minimum.accumulate(np.append(ops.due[good], NEVER_US)[::-1])[::-1]
+            since = np.where(has_failure, starts, np.clip(waiting, starts, ends))
+        at = int((ends - since).argmax())
+        ended = not has_failure[-1] or bool(len(good)) and self._is_routine(good, failed)
+        return Outage(int(since[at]), int(ends[at]), ended, shard)
+
+    def _is_routine(self, good: Times, failed: Times) -> bool:
+        """Return whether the failures after the last success are no sign of an outage.
+
+        Under packet loss, or with read-only replicas, some requests fail although the cluster
+        works. A failure is routine if it came within one timeout of the success, or if its node's
+        previous request had failed too. No fault may have begun in the meantime.
+        """
+        ops = self.finder.ops
+        last_success_us = int(ops.complete[good[-1]])
+        trailing = failed[ops.due[failed] >= last_success_us]
+        last_failure_us = int(ops.due[trailing].max())
+        starts = (fault.at for fault in self.finder.calendar.faults)
+        last_fault_us = max((at for at in starts if at <= last_failure_us), default=0)
+        timeouts = ops.deadline[trailing] - ops.due[trailing]
+        is_brief = (ops.due[trailing] - last_success_us < timeouts) & (
+            timeouts < last_success_us - last_fault_us
+        )
+        earlier = failed[ops.due[failed] < last_success_us]
+        for node in set(ops.node[trailing[~is_brief]].tolist()):
+            failed_us = ops.due[earlier[ops.node[earlier] == node]].max(initial=-1)
+            if failed_us < ops.due[good[ops.node[good] == node]].max(initial=last_fault_us):
+                return False
+        return True
