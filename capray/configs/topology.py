@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Callable, Sequence
+from pathlib import Path
 
 from capray.configs.cluster import Draft
 from capray.configs.entries import Entry, Section, normalize
@@ -101,3 +102,16 @@ def drop_entries(sections: Sequence[Section], is_dropped: Callable[[Entry], obje
     """Remove the entries for which `is_dropped` is true."""
     for section in sections:
         section.entries = [entry for entry in section.entries if not is_dropped(entry)]
+
+
+def mounted_files(draft: Draft, server: Section) -> list[Section]:
+    """Return the given files that a container mounts, by their path or else by a unique name."""
+    files = [(s, s.path) for s in draft.sections if s.kind == "file" and s.path and server.unread]
+    paths = [(file, path.resolve()) for file, path in files]
+    folder = server.path.parent if server.path else Path()
+    own: list[Section] = []
+    for mount in [(folder / source).resolve() for source in server.unread]:
+        exact = [file for file, path in paths if path.is_relative_to(mount)]
+        named = [file for file, path in paths if path.name == mount.name]
+        own += exact or (named if len(named) == 1 else [])
+    return own

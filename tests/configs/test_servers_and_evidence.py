@@ -91,6 +91,20 @@ READ = {
         ),
         (6, {"unclean_leader_election_enable": True, "eligible_leader_replicas": False}, []),
     ),
+    "a broker's roles are in its mounted file": (
+        compose(k="image: kafka, scale: 3, volumes: ['./server.properties:/a/server.properties']")
+        | {"server.properties": "process.roles=broker,controller\ncontroller.quorum.voters=a,b,c"},
+        (3, {"controllers": None}, []),
+    ),
+    "a script adds members in a loop": (
+        compose(m="image: mongo, scale: 3, command: mongod --replSet a")
+        | {"a.js": "rs.initiate()\nhosts.forEach(host => rs.add(host))"},
+        (3, {}, ["rs.add"]),
+    ),
+    "each replica has a file": (
+        {f"redis{n}.conf": "replicaof a 1\n" for n in range(3)},
+        (4, {}, []),
+    ),
     "a patch replaces its base": (
         {
             name: resource("acid.zalan.do/v1", "postgresql", spec)

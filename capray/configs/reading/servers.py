@@ -9,13 +9,12 @@ unconfirmed. The comparison also yields every place that a recommended change ha
 from __future__ import annotations
 
 from collections.abc import Sequence
-from pathlib import Path
 from typing import NamedTuple
 
 from capray.configs.cluster import Draft
 from capray.configs.entries import Entry, Place, Section, last_entry, normalize
 from capray.configs.products import formats
-from capray.configs.topology import drop_entries
+from capray.configs.topology import drop_entries, mounted_files
 from capray.configs.values import UnmodelledValue, UnreadableValue, convert_value, keys_by_name
 from capray.errors import InputError
 from capray.policies import load
@@ -74,18 +73,8 @@ def _server(policy: str, sections: list[Section]) -> Server:
 
 def _by_container(policy: str, draft: Draft) -> list[Server]:
     """Return each section that starts servers, together with the given files that it mounts."""
-    files = [section for section in draft.sections if section.kind == "file" and section.path]
-    paths = [file.path.resolve() if file.path else Path() for file in files]
-    servers = []
-    for section in filter(lambda section: section.nodes, draft.sections):
-        folder = section.path.parent if section.path else Path()
-        own: list[Section] = []
-        for mount in [(folder / source).resolve() for source in section.unread]:
-            exact = [file for file, path in zip(files, paths) if path.is_relative_to(mount)]
-            named = [file for file, path in zip(files, paths) if path.name == mount.name]
-            own += exact or (named if len(named) == 1 else [])
-        servers.append(_server(policy, [*own, section]))
-    return servers
+    servers = [section for section in draft.sections if section.nodes]
+    return [_server(policy, [*mounted_files(draft, server), server]) for server in servers]
 
 
 def _by_file(policy: str, draft: Draft) -> list[Server]:

@@ -16,6 +16,7 @@ from capray.configs.topology import (
     image_version,
     keep_largest_cluster,
     keep_weakest,
+    mounted_files,
 )
 from capray.configs.values import parse_boolean
 from capray.errors import InputError
@@ -190,9 +191,14 @@ def complete_kafka(draft: Draft) -> None:
 def _roles(draft: Draft) -> list[str]:
     """Return the roles of each node, or an empty list if the files do not give the nodes."""
 
+    files = [section for section in draft.sections if section.kind == "file"]
+    in_files = {draft.value("process.roles", section=file).lower() for file in files} - {""}
+    common = min(in_files) if len(in_files) == 1 else ""  # Every container may use these files.
+
     def roles_of(section: Section) -> str:
-        roles = draft.value("process.roles", section=section).lower()
-        roles = roles or (section.role if section.kind != "container" else "")
+        own = [entry for one in (*mounted_files(draft, section), section) for entry in one.entries]
+        roles = last_value(own, "process.roles").lower()
+        roles = roles or (section.role if section.kind != "container" else common)
         return roles if "controller" in roles else "broker"
 
     roles = list(map(roles_of, draft.servers))

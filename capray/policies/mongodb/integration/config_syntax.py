@@ -14,6 +14,7 @@ _URI = re.compile(r"mongodb(?:\+srv)?://([^\s\"']+)")
 _MEMBERS = re.compile(r"\bmembers[\\\"']{0,2}\s*:\s*\[")
 _FIELD = re.compile(r"\b(\w+)[\\\"']{0,2}\s*[:=]\s*(?:\w+\()?[\\\"']{0,2}([\w.$:-]+)")
 _ADDED_MEMBER = re.compile(r"\brs\.add(Arb)?\(([^()]{0,500})")
+_COMPUTED_MEMBER = re.compile(r"\brs\.add(?:Arb)?\(\s*[A-Za-z_]")
 _ASSIGNED_FIELD = re.compile(r"\bmembers\[(\d{1,2})\]\.(\w+)\s*=\s*([\w.]+)")
 _SET_OPTION = re.compile(r"(?:election|heartbeat|catchUp|chaining|writeConcernMajority)[A-Z]\w+")
 _DEFAULT_CONCERN = re.compile(r"\bdefault(Write|Read)Concern[\\\"']{0,2}\s*:\s*\{([^{}]{0,200})")
@@ -29,7 +30,9 @@ def find_in_scripts(text: str) -> list[Section]:
     text = re.sub(r"(?m)(^|\s)//.*", "", text)
     first, *others = re.split(r"(?=\brs\.initiate\(\s*\{)", text)
     for part in [first, *others] if _MEMBERS.search(first) else others or [first]:
-        if entries := parse_replica_set(part):
+        if _COMPUTED_MEMBER.search(part):  # Only running the script would reveal the members.
+            sections.append(Section(unsafe=["rs.add"], hints="replset"))
+        elif entries := parse_replica_set(part):
             is_config = re.search(r"configsvr\W{1,5}true", part)
             sections.append(
                 Section(entries, role="members", hints="configsvr" if is_config else "")

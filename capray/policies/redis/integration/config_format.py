@@ -106,6 +106,9 @@ def _count(draft: Draft) -> tuple[int, int]:
 
     sentinels = sentinels or known("num-other-sentinels", "known-sentinel")
     servers = servers or known("num-slaves", "known-replica", "known-slave")
+    files = [section for section in draft.sections if section.kind == "file"]
+    replica_files = sum(_is_replica(file.entries) for file in files)
+    servers = servers or (replica_files + 1 if replica_files > 1 else 0)
     if sentinels and not servers and not draft.nodes:
         servers = sentinels
         draft.decide(f"each of the {sentinels} Sentinels runs beside a server")
