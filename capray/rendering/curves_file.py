@@ -35,13 +35,14 @@ from capray.report.pages.curves_html import curves_as_page
 from capray.report.pages.sweep_page import add_display_names, variants_of
 from capray.report.plot_series import normalize_rows, sort_rows
 from capray.sweep.results import LazyRows, Results
+from capray.sweep.storage.rows import results_directory
 from capray.theme import DARK, LIGHT
 
 if TYPE_CHECKING:
     import plotly.graph_objects as go
 
 REAL_TITLE = "A network partition in the simulation (lines) and on real servers (markers)"
-ResultsSource = str | Path | Results | Iterable[Row]
+ResultsSource = str | Path | Results | Iterable[Row] | tuple[str, LazyRows]
 
 
 @dataclass
@@ -134,6 +135,8 @@ class _Options(TypedDict, total=False):
     width: float
     font: str
     overlay: bool | None
+    x: str
+    by: str
 
 
 @overload
@@ -152,14 +155,17 @@ def plot_curves(
     width: float = 0,
     font: str = "",
     overlay: bool | None = None,
+    x: str = "",
+    by: str = "",
 ) -> Path | CurvesFigure:
-    """Plot a sweep's metrics against every axis that the sweep varies.
+    """Plot a sweep's metrics at every point of its grid.
 
-    Each point is a mean over seeds with its 95% confidence interval. Trials that never converged or
-    never recovered are counted in a band above the axis.
+    A sweep with two axes gets a line for each value of the second, and further axes add panels. A
+    point is a mean with its 95% confidence interval, or a median with its range if the trials have
+    distinct outcomes. Trials that never recovered are counted in a band above the axis.
 
     Args:
-        results: A results directory, or the rows that `run_sweep` returns.
+        results: A results directory, a `Results` object, or what `run_sweep` returns.
         path: The file to write, beside which the numbers are written as CSV. The formats `.html` and
             `.svg` need no further packages, and `.pdf` and `.png` need the optional extra `png`.
         metrics: The result columns to plot. By default, each configuration gets a row with the
@@ -173,6 +179,8 @@ def plot_curves(
         font: The font family of a picture.
         overlay: Whether the configurations share their panels instead of having a row each. By
             default they do if `metrics` is given and there are at most six configurations.
+        x: The horizontal axis: `duration`, `nodes` or a name in `Grid.over`.
+        by: The axis whose values become the lines, or `configuration`.
 
     Returns:
         The path of the figure. Without `path`, a `CurvesFigure` that a notebook shows, and that has
@@ -187,7 +195,9 @@ def plot_curves(
     require_picture_options((), width)
     if path is not None:
         _require_format(Path(path), width, font)
-    curves = load_curves(results, metrics, labels, "" if real is None else REAL_TITLE, overlay)
+    curves = load_curves(
+        results, metrics, labels, "" if real is None else REAL_TITLE, overlay, x, by
+    )
     if real is not None:
         curves = _with_real_trials(curves, real)
     names = {line.label: line.name for line in curves.printed_lines}
@@ -220,6 +230,8 @@ def load_curves(
     labels: Sequence[str] = (),
     title: str = "",
     overlay: bool | None = None,
+    x: str = "",
+    by: str = "",
 ) -> Curves:
     """Read the results and compute their curves. The arguments are those of `plot_curves`."""
     rows, manifest = _read(results)
@@ -231,7 +243,7 @@ def load_curves(
             raise invalid_value("labels", label, "one of " + "; ".join(known_labels))
     chosen = [require_metric(name, rows) for name in metrics]
     default_title = join_titles([metric.title for metric in chosen]) if chosen else TITLE
-    curves = build_curves(rows, manifest, chosen, title or default_title, labels, overlay)
+    curves = build_curves(rows, manifest, chosen, title or default_title, labels, overlay, x, by)
     if not curves.panels:
         columns = ", ".join(metrics) or AVAILABILITY.column
         raise invalid_value("metrics", columns, "metrics that the plotted trials have values for")
@@ -240,12 +252,11 @@ def load_curves(
 
 def _read(results: ResultsSource) -> tuple[list[Row], Mapping[str, Any]]:
     """Return the rows and their manifest, which is empty for rows without a directory."""
-    if isinstance(results, LazyRows):
-        results = results.path.parent
-    if isinstance(results, str | Path):
-        results = Results(results)
+    is_returned = isinstance(results, tuple) and any(isinstance(it, LazyRows) for it in results)
+    if is_returned or isinstance(results, str | Path | LazyRows):
+        results = Results(results_directory(results, "results"))
     manifest = results.manifest() if isinstance(results, Results) else {}
-    rows = list(results.ordered() if isinstance(results, Results) else results)
+    rows: list[Any] = list(results.ordered() if isinstance(results, Results) else results)
     if not rows or not all(isinstance(row, dict) for row in rows):
         source = str(results.path) if isinstance(results, Results) else type(results).__name__
         raise invalid_value("results", source, "a directory or rows with at least one trial")

@@ -22,19 +22,24 @@ from capray.plain_data import Row
 from capray.real.stored_records import is_real, load_record
 from capray.record.record import Record
 from capray.rendering.fault_caveats import extract_fault_details, fault_notes
+from capray.report.curve_axes import arrange_trials
 from capray.report.pages.html import LESSON
 from capray.report.pages.run_page import StorySection, write_run
+from capray.report.plot_series import normalize_rows, project_columns
 from capray.report.summary_by_database import default_size_and_duration
 from capray.studies.framework.measured_vs_published import as_csv
 from capray.studies.framework.study import StudyResults, read_study_results, write_study_report
 from capray.studies.pbs import page as pbs
 from capray.sweep.grid import variant_display_names
 from capray.sweep.import_runs import iter_first_record_per_label
-from capray.sweep.results import Results, require_coordinate_columns
+from capray.sweep.results import LazyRows, Results, require_coordinate_columns
 from capray.sweep.run import message_trace_window
+from capray.sweep.storage.rows import results_directory
 from capray.sweep.trial_replay import replay, scenario_of_row
 from capray.theme import database_name
 
+ResultsLike = str | Path | Results | LazyRows | tuple[str, LazyRows]
+PLACE = ("label", "nodes", "duration")  # the columns that identify a grid point
 WHY = "why.json"  # the findings of `capray why`, stored with a single trial
 FEW = 16  # the most configurations for which a study's report shows individual trials
 # The file names of a sweep's exported figures, by each figure's key in the report. Earlier versions
@@ -123,7 +128,12 @@ def draw_study(found: StudyResults, directory: Path) -> Path:
 
 
 def save_figures(
-    directory: str | Path, *formats: str, width: float = 0, font: str = ""
+    directory: ResultsLike,
+    *formats: str,
+    width: float = 0,
+    font: str = "",
+    x: str = "",
+    by: str = "",
 ) -> list[Path]:
     """Write the figures of a results directory into its `figures/` folder.
 
@@ -133,13 +143,15 @@ def save_figures(
     links to these files.
 
     Args:
-        directory: A results directory.
+        directory: A results directory, a `Results` object or what `run_sweep` returns.
         formats: Any of `svg`, `pdf` and `png`. Without a format, only the CSV files are written.
             The line plots of the metrics and the dot chart of request outcomes can be written as
             SVG without further packages. All other images need capray's optional extra `png`. A
             note lists the SVG files that were skipped because the extra is missing.
         width: The width of each figure in points, for example the width of a column in a paper.
         font: The font family of the figures' text.
+        x: The horizontal axis of the figure `curves`, as in `plot_curves`.
+        by: The axis whose values become the lines of that figure, or `configuration`.
 
     Returns:
         The paths of the files and the links that were written.
@@ -155,8 +167,9 @@ def save_figures(
     from capray.report.figures import files
 
     files.require_picture_options(formats, width)
-    results = Results(Path(directory))
-    drawn, numbers = _figures(results, width)
+    results = Results(results_directory(directory, "directory"))
+    _require_roles(results, x, by)
+    drawn, numbers = _figures(results, width, x, by)
     folder = results.path / "figures"
     wanted = {
         folder / f"{name}.{extension}": figure
@@ -205,7 +218,22 @@ def _drop_plotly_figures(wanted: dict[Path, Any]) -> dict[Path, Any]:
     return kept
 
 
-def _figures(results: Results, width: float) -> tuple[dict[str, Any], dict[str, str]]:
+def _require_roles(results: Results, x: str, by: str) -> None:
+    """Raise InputError if the directory's report has no curves to which `x` and `by` apply."""
+    if not x and not by:
+        return
+    manifest = results.manifest()
+    if manifest["spec"].get("study") or manifest["kind"] not in ("sweep", "recorded"):
+        accepts = "a value only for the results of a sweep that is not a study"
+        raise invalid_value("x" if x else "by", x or by, accepts)
+    rows = normalize_rows(project_columns(results.ordered(), ("shape", "duration_us", *PLACE)))
+    if rows:
+        arrange_trials(rows, default_size_and_duration(manifest, rows), x, by)
+
+
+def _figures(
+    results: Results, width: float, x: str = "", by: str = ""
+) -> tuple[dict[str, Any], dict[str, str]]:
     """Build the figures of a results directory and the CSV tables to write beside them, both by
     name.
 
@@ -297,21 +325,26 @@ def load_custom_figures(directory: Path) -> list[tuple[str, str]]:
 
 
 def write_report(
-    directory: str | Path,
+    directory: ResultsLike,
     known: dict[str, Record] | None = None,
     ended: Callable[[], None] = lambda: None,
+    *,
+    x: str = "",
+    by: str = "",
 ) -> Path:
     """Render the HTML report of a results directory, as `capray report` does.
 
     `capray.draw` is an earlier name of this function.
 
     Args:
-        directory: A results directory with at least one finished trial.
+        directory: A results directory, a `Results` object or what `run_sweep` returns.
         known: A cache of trial records, keyed by each record's hash. A cached trial does not have
             to be simulated again to draw its timeline.
         ended: A function that blocks until a running sweep has written its final manifest.json.
             Passing the function lets the report be rendered while the sweep is still writing its
             tables.
+        x: The horizontal axis of the curves, as in `plot_curves`.
+        by: The axis whose values become the lines, or `configuration`.
 
     Returns:
         The path of the report, which is `report.html` in the directory.
@@ -325,12 +358,13 @@ def write_report(
     """
     from capray.report.pages import sweep_page
 
-    directory = Path(directory)
+    directory = results_directory(directory, "directory")
     results = Results(directory)
     manifest, rows = results.manifest(), require_coordinate_columns(results.ordered(), directory)
     if not len(rows):
         accepts = "a results directory with at least one finished trial"
         raise invalid_value("directory", str(directory), accepts)
+    _require_roles(results, x, by)
     if manifest["spec"].get("study"):
         return draw_study(read_study_results(directory), directory)
     if manifest["kind"] == "pbs":
@@ -365,7 +399,9 @@ def write_report(
         return results.manifest()
 
     custom_figures = load_custom_figures(directory)
-    sweep_page.write_report(rows, manifest, trials, page, custom_figures, notes, at_last, asked)
+    sweep_page.write_report(
+        rows, manifest, trials, page, custom_figures, notes, at_last, asked
+    )
     return page
 
 

@@ -1,7 +1,11 @@
-"""Find the axes that a sweep varies, and the trials that lie on each axis.
+"""Arrange the trials of a sweep along horizontal axes, so that a figure shows every point.
 
-An axis is the partition duration, the cluster size or a setting from `Grid.over`. Along one axis
-all other axes are held at a fixed value, which the axis names so that a caption can state it.
+One dimension of the grid is the horizontal axis (`x`), and the lines stand either for the
+configurations or for the values of a second dimension (`by`). Every combination of the remaining
+dimensions gets an axis of its own, which names the values that it holds fixed.
+
+Some sweeps vary one dimension at a time, as the built-in partition sweep does with the duration and
+the cluster size. Such a sweep gets one axis for each dimension instead.
 """
 
 from __future__ import annotations
@@ -9,26 +13,22 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from typing import NamedTuple, TypeVar
 
+from capray.errors import invalid_value, unknown_name
 from capray.plain_data import Row
-from capray.report.figures.interactive.measure_vs_setting import swept_settings
-from capray.report.plot_series import pick_size_and_duration
+from capray.report.curve_dimensions import DURATION, NODES, Dimension, Tick, find_dimensions
 from capray.sweep.user_measures import AXIS_PREFIX
 
-# A setting, a cluster size or a duration gets a log scale if its values span this factor.
-LOG_FROM, SIZE_LOG_FROM, DURATION_LOG_FROM = 20, 8, 200
-DURATION, NODES = "duration", "nodes"
+__all__ = ["DURATION", "NODES", "Tick"]
+CONFIGURATION = "configuration"  # The value of `by` that gives each configuration a line.
 Value = TypeVar("Value")
 
 
-class Tick(NamedTuple):
-    """A value that a sweep tried, with its position on the axis and its text."""
-
-    position: float
-    text: str
-
-
 class CurveAxis(NamedTuple):
-    """A horizontal axis. `trials` holds the rows of each line at each tick."""
+    """A horizontal axis. `trials` holds the rows of each line at each tick.
+
+    `fixed` has a phrase for each value that all these trials share. If the lines stand for the
+    values of a dimension, `configuration` is the label of the configuration that they belong to.
+    """
 
     name: str
     title: str
@@ -36,6 +36,8 @@ class CurveAxis(NamedTuple):
     is_log: bool
     trials: Mapping[str, Mapping[Tick, list[Row]]]
     is_numeric: bool = True  # Otherwise the positions only put the values in order.
+    noun: str = ""
+    configuration: str = ""
 
     @property
     def ticks(self) -> list[Tick]:
@@ -43,23 +45,29 @@ class CurveAxis(NamedTuple):
         return sorted({tick for points in self.trials.values() for tick in points})
 
     @property
+    def rows(self) -> list[Row]:
+        """The trials of all lines."""
+        return [row for ticks in self.trials.values() for rows in ticks.values() for row in rows]
+
+    @property
     def full_title(self) -> str:
-        """The axis title with the first of the fixed values, for example `Nodes, 60 s
-        partition`.
+        """The axis title with the fixed values, for example `Nodes, 60 s partition`.
+
+        The axis of a single configuration leaves them out, because its heading names them.
         """
         scale = ["log scale"] if self.is_log else []
-        return ", ".join([self.title, *self.fixed[:1], *scale])
+        return ", ".join([self.title, *(() if self.configuration else self.fixed), *scale])
 
     def restricted_to(self, labels: Collection[str]) -> CurveAxis:
         """Return the axis with the trials of these lines only."""
         return self._replace(trials={key: own for key, own in self.trials.items() if key in labels})
 
-    def followed_seed(self, label: str) -> int | None:
-        """Return the seed that most ticks of a line have as their only seed, if all ticks have it."""
-        seeds = [{row["seed"] for row in rows} for rows in self.trials[label].values()]
-        common = set.intersection(*seeds)
-        is_usual = len(common) == 1 and 2 * seeds.count(common) > len(seeds)
-        return common.pop() if is_usual else None
+
+class Arrangement(NamedTuple):
+    """The axes of a figure. `series` names each line that stands for a value, by its label."""
+
+    axes: list[CurveAxis]
+    series: Mapping[str, str] = {}
 
 
 def line_label(row: Row) -> str:
@@ -67,99 +75,149 @@ def line_label(row: Row) -> str:
     return str(row.get(f"{AXIS_PREFIX}label") or row["label"])
 
 
+def point_of(row: Row) -> tuple[str, int, str]:
+    """Return the label, the cluster size and the partition duration that identify a grid point."""
+    return row["label"], row[NODES], row[DURATION]
+
+
 def find_curve_axes(rows: Sequence[Row], featured: tuple[int, str]) -> list[CurveAxis]:
-    """Return the axes with at least two values, or the duration axis alone if there is none.
+    """Return axes on which each configuration is a line.
 
     `featured` is the cluster size and the partition duration to hold fixed where possible.
     """
-    settings = swept_settings(rows)
-    unswept, fixed = _hold_settings(rows, settings)
-    axes = [
-        _duration_axis(unswept, featured[0], fixed),
-        _size_axis(unswept, featured[1], fixed),
-        *(_setting_axis(rows, name, settings, featured) for name in settings),
-    ]
-    return [axis for axis in axes if len(axis.ticks) > 1] or axes[:1]
+    dimensions = find_dimensions(rows)
+    separate = _one_axis_per_dimension(rows, dimensions, featured)
+    return separate or split_into_axes(rows, _in_role_order(dimensions))
 
 
-def _hold_settings(rows: Sequence[Row], settings: Sequence[str]) -> tuple[list[Row], list[str]]:
-    """Keep the rows at the lowest value of each setting, and describe these values.
+def arrange_trials(
+    rows: Sequence[Row], featured: tuple[int, str], x: str = "", by: str = "", overlay: bool = False
+) -> Arrangement:
+    """Give each dimension a role. `x` and `by` are a user's choices, and "" chooses the default.
 
-    A configuration that also ran without a swept value keeps those rows instead.
+    With `overlay`, the lines stand for the configurations if there are several. Raises InputError
+    if `x` or `by` names no dimension of the sweep, or if the arguments contradict each other.
     """
-    kept, fixed = list(rows), []
-    for name in settings:
-        column = AXIS_PREFIX + name
-        unswept = {line_label(row) for row in kept if row.get(column) is None}
-        swept = [row for row in kept if line_label(row) not in unswept]
-        kept = [row for row in kept if row.get(column) is None]
-        if swept:
-            value = min(swept, key=lambda row: _setting_order(row, name))[column]
-            kept += [row for row in swept if row[column] == value]
-            fixed.append(f"{name} = {value}")
-    return kept, fixed
+    dimensions = find_dimensions(rows)
+    across = _require_dimension("x", x, dimensions) if x else None
+    lines = _require_dimension("by", by, dimensions) if by and by != CONFIGURATION else None
+    if lines and lines is across:
+        raise invalid_value("by", by, f"another axis than x, or {CONFIGURATION}")
+    is_overlaid = overlay and len(set(map(line_label, rows))) > 1
+    if lines and is_overlaid:
+        raise invalid_value("by", by, f"only {CONFIGURATION} if the configurations are overlaid")
+    separate = [] if across or lines else _one_axis_per_dimension(rows, dimensions, featured)
+    if separate:
+        return Arrangement(separate)
+    ordered = sorted(_in_role_order(dimensions), key=lambda it: it is not across)
+    if not by and not is_overlaid:
+        lines = next((other for other in ordered[1:] if other.varies), None)
+    series = {} if lines is None else lines.phrases
+    labels = {_series_label(tick): series[tick] for tick in sorted(series)}
+    return Arrangement(split_into_axes(rows, ordered, lines), labels)
 
 
-def _setting_order(row: Row, name: str) -> tuple[bool, float, str]:
-    number = _setting_number(row, name)
-    return number is None, number or 0.0, str(row[AXIS_PREFIX + name])
+def _require_dimension(field: str, name: str, dimensions: Sequence[Dimension]) -> Dimension:
+    known = {dimension.name: dimension for dimension in dimensions}
+    typed = str(name).replace("-", "_").replace(".", "_").removesuffix("_us")
+    if typed in known:
+        return known[typed]
+    names = [*known, *([CONFIGURATION] if field == "by" else [])]
+    raise unknown_name(field, str(name), names, "an axis of the sweep", typed=typed)
 
 
-def _setting_number(row: Row, name: str) -> float | None:
-    """Return a setting as a number (a time in seconds), or None if the setting is not numeric."""
-    if (time_us := row.get(f"{AXIS_PREFIX}{name.removesuffix('_us')}_us")) is not None:
-        return float(time_us) / 1e6
-    value = row[AXIS_PREFIX + name]
-    return float(value) if isinstance(value, int | float) and not isinstance(value, bool) else None
+def _in_role_order(dimensions: Sequence[Dimension]) -> list[Dimension]:
+    """Sort the dimensions by their claim to be the horizontal axis, and then to be the lines.
+
+    Numeric settings keep the order of the sweep. The duration and the cluster size go before them
+    if they have at least as many values as the first of these settings.
+    """
+    built_in = sorted(dimensions[:2], key=lambda dimension: -len(dimension.phrases))
+    settings = dimensions[2:]
+    least = next((len(it.phrases) for it in settings if it.varies and it.log_from), 0)
+    ahead = [dimension for dimension in built_in if len(dimension.phrases) >= least]
+    ordered = [*ahead, *settings, *built_in[len(ahead) :]]
+    return sorted(ordered, key=lambda dimension: (not dimension.varies, not dimension.log_from))
 
 
-def _duration_axis(rows: Sequence[Row], nodes: int, fixed: Sequence[str]) -> CurveAxis:
-    nodes = value_with_most(rows, NODES, DURATION, nodes)
-    rows = [row for row in rows if row[NODES] == nodes]
-    # A trial without a partition has no "during the partition", so it only completes a short axis.
-    if len({row[DURATION] for row in rows if row["duration_us"]}) > 1:
-        rows = [row for row in rows if row["duration_us"]]
-    durations_us: dict[str, list[float]] = {}
+def _series_label(tick: Tick) -> str:
+    return f"\0{tick.position!r} {tick.text}"  # No configuration has such a label.
+
+
+def split_into_axes(
+    rows: Sequence[Row], dimensions: Sequence[Dimension], by: Dimension | None = None
+) -> list[CurveAxis]:
+    """Return an axis along the first dimension for each combination of the others.
+
+    The lines stand for the values of `by`, or else for the configurations. Trials that did not set
+    the first dimension, because their policy lacks that setting, lie along the next one they have.
+    """
+    candidates = sorted(dimensions, key=lambda dimension: (not dimension.varies, dimension is by))
+    candidates = candidates if dimensions[0] is by else [dimensions[0], *candidates]
+    # The duration and the cluster size are named first.
+    named = sorted(dimensions, key=lambda it: (it.column != DURATION, it.column != NODES))
+    configurations = list(dict.fromkeys(map(line_label, rows))) if by else []
+    groups: dict[
+        tuple[int, int, tuple[tuple[int, Tick], ...]], dict[str, dict[Tick, list[Row]]]
+    ] = {}
     for row in rows:
-        durations_us.setdefault(row[DURATION], []).append(row["duration_us"])
-    ticks = {}
-    for text, values in durations_us.items():
-        seconds = sum(values) / len(values) / 1e6
-        ticks[text] = Tick(seconds, f"{seconds:.4g}" if text[:1].isdigit() else text)
-    trials = _group(rows, [ticks[row[DURATION]] for row in rows])
-    is_log = _needs_log(list(ticks.values()), DURATION_LOG_FROM)
-    return CurveAxis(DURATION, "Partition duration (s)", (_nodes(nodes), *fixed), is_log, trials)
+        place, tick = next((i, t) for i, it in enumerate(candidates) if (t := it.tick_of(row)))
+        line = by.tick_of(row) if by and by is not candidates[place] else None
+        others = (
+            (i, it) for i, it in enumerate(named) if it is not by and it is not candidates[place]
+        )
+        fixed = tuple((i, value) for i, other in others if (value := other.tick_of(row)))
+        key = configurations.index(line_label(row)) if by else -1, place, fixed
+        label = _series_label(line) if line else line_label(row)
+        groups.setdefault(key, {}).setdefault(label, {}).setdefault(tick, []).append(row)
+    return [
+        _build_axis(candidates[place], trials)._replace(
+            fixed=tuple(named[i].phrases[tick] for i, tick in fixed),
+            configuration=configurations[configuration] if by else "",
+        )
+        for (configuration, place, fixed), trials in sorted(groups.items())
+    ]
 
 
-def _size_axis(rows: Sequence[Row], duration: str, fixed: Sequence[str]) -> CurveAxis:
-    partitioned = [row for row in rows if row["duration_us"]] or rows
-    duration = value_with_most(partitioned, DURATION, NODES, duration)
-    rows = [row for row in rows if row[DURATION] == duration]
-    ticks = [Tick(row[NODES], str(row[NODES])) for row in rows]
-    held = (_partition(rows[0]), *fixed)
-    return CurveAxis(NODES, "Nodes", held, _needs_log(ticks, SIZE_LOG_FROM), _group(rows, ticks))
+def _build_axis(dimension: Dimension, trials: Mapping[str, Mapping[Tick, list[Row]]]) -> CurveAxis:
+    ticks = {tick for points in trials.values() for tick in points}
+    # A trial without a partition has no "during the partition", so it only completes a short axis.
+    if dimension.column == DURATION and sum(tick.position > 0 for tick in ticks) > 1:
+        ticks = {tick for tick in ticks if tick.position}
+        kept = {key: {t: own[t] for t in own if t in ticks} for key, own in trials.items()}
+        trials = {label: points for label, points in kept.items() if points}
+    lowest, highest = min(ticks).position, max(ticks).position
+    is_log = len(ticks) > 2 and 0 < lowest * dimension.log_from <= highest
+    name, noun, title, *_ = dimension
+    return CurveAxis(name, title, (), is_log, trials, bool(dimension.log_from), noun)
 
 
-def _setting_axis(
-    rows: Sequence[Row], name: str, settings: Sequence[str], featured: tuple[int, str]
-) -> CurveAxis:
-    column = AXIS_PREFIX + name
-    rows = [row for row in rows if row.get(column) is not None]
-    places = {(row[NODES], row[DURATION], row["duration_us"]) for row in rows}
-    if featured not in {place[:2] for place in places}:
-        featured = pick_size_and_duration(sorted(places))
-    rows = [row for row in rows if (row[NODES], row[DURATION]) == featured]
-    rows, fixed = _hold_settings(rows, [other for other in settings if other != name])
-    held = (_partition(rows[0]), _nodes(featured[0]), *fixed)
-    numbers = [_setting_number(row, name) for row in rows]
-    if None in numbers:
-        texts = [text for *_, text in sorted({_setting_order(row, name) for row in rows})]
-        ticks = [Tick(texts.index(str(row[column])) + 1, str(row[column])) for row in rows]
-        return CurveAxis(name, name, held, False, _group(rows, ticks), is_numeric=False)
-    ticks = [Tick(number, f"{number:g}") for number in numbers if number is not None]
-    is_time = f"{AXIS_PREFIX}{name.removesuffix('_us')}_us" in rows[0]
-    title = f"{name.removesuffix('_us')} (s)" if is_time else name
-    return CurveAxis(name, title, held, _needs_log(ticks), _group(rows, ticks))
+def _one_axis_per_dimension(
+    rows: Sequence[Row], dimensions: Sequence[Dimension], featured: tuple[int, str]
+) -> list[CurveAxis]:
+    """Return the longest axis along each varied dimension, or [] if these would miss a point.
+
+    Trials without a partition and configurations with a single point do not count as missed.
+    """
+
+    def rank(axis: CurveAxis) -> tuple[bool, int, bool]:
+        own = axis.rows
+        is_featured = any((row[NODES], row[DURATION]) == featured for row in own)
+        return any(row["duration_us"] for row in own), len(axis.ticks), is_featured
+
+    axes = []
+    for dimension in (dimension for dimension in dimensions if dimension.varies):
+        own = [row for row in rows if dimension.tick_of(row)]
+        ordered = sorted(dimensions, key=lambda other: other is not dimension)
+        if len((longest := max(split_into_axes(own, ordered), key=rank)).ticks) > 1:
+            axes.append(longest)
+    drawn = {point_of(row) for axis in axes for row in axis.rows}
+    has_durations = sum(tick.position > 0 for tick in dimensions[0].phrases) > 1
+    points: dict[str, set[tuple[str, int, str]]] = {}
+    for row in rows:
+        if not has_durations or dimensions[0].ticks[row[DURATION]].position:
+            points.setdefault(line_label(row), set()).add(point_of(row))
+    return axes if all(len(own) == 1 or own <= drawn for own in points.values()) else []
 
 
 def value_with_most(rows: Sequence[Row], column: str, varied: str, preferred: Value) -> Value:
@@ -168,27 +226,3 @@ def value_with_most(rows: Sequence[Row], column: str, varied: str, preferred: Va
     for row in rows:
         seen.setdefault(row[column], set()).add(row[varied])
     return max(seen, key=lambda value: (len(seen[value]), value == preferred))
-
-
-def _group(rows: Sequence[Row], ticks: Sequence[Tick]) -> dict[str, dict[Tick, list[Row]]]:
-    trials: dict[str, dict[Tick, list[Row]]] = {}
-    for row, tick in zip(rows, ticks, strict=True):
-        trials.setdefault(line_label(row), {}).setdefault(tick, []).append(row)
-    return trials
-
-
-def _needs_log(ticks: Sequence[Tick], factor: float = LOG_FROM) -> bool:
-    lowest, highest = min(ticks).position, max(ticks).position
-    return lowest > 0 and highest / lowest >= factor and len(set(ticks)) > 2
-
-
-def _nodes(count: int) -> str:
-    return "1 node" if count == 1 else f"{count} nodes"
-
-
-def _partition(row: Row) -> str:
-    if not row["duration_us"]:
-        return "no partition"
-    if not row[DURATION][:1].isdigit():
-        return f"partition durations from {row[DURATION]}"
-    return f"{row['duration_us'] / 1e6:.4g} s partition"

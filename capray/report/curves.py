@@ -1,46 +1,48 @@
 """Compute the curves figure: each metric of each configuration against each axis of a sweep.
 
-This module holds the figure's numbers, its caption and its CSV. `figures/static/curve_rows.py` draws
-it with one row for each configuration, and `figures/static/curves_svg.py` with the configurations
-overlaid. A trial is never dropped silently. If the event that a metric times never happened in some
-trial of a point, the point has no mean, because a mean of the other trials would flatter it.
+This module holds the figure's numbers, its caption and its CSV. `curve_axes.py` arranges the trials
+along axes, and `curve_points.py` summarizes each point. Every plot of a metric against an axis draws
+the panels that this module builds. A trial is never dropped silently: the caption counts the points
+that the figure omits, and the CSV lists them.
 """
 
 from __future__ import annotations
 
 import math
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import chain
 from typing import Any, NamedTuple
 
 from capray.errors import invalid_value
 from capray.measures.measure import definition_of
 from capray.plain_data import Row
-from capray.report.configuration_styles import (
-    assign_configuration_styles,
-)
-from capray.report.curve_axes import NODES, CurveAxis, Tick, find_curve_axes, line_label
+from capray.report.applicability import is_loss_measurable
+from capray.report.configuration_styles import PALETTE, assign_configuration_styles
+from capray.report.curve_axes import NODES, CurveAxis, Tick, arrange_trials, line_label, point_of
 from capray.report.curve_marks import find_axis_marks
-from capray.report.figures.interactive.style import LineStyle
+from capray.report.curve_points import PointSummary, summarize_point
+from capray.report.figures.interactive.style import DASHES, MARKERS, LineStyle
 from capray.report.metric_titles import title_of
-from capray.report.plot_series import Estimate, best_estimate, merge_names_across_sizes
+from capray.report.plot_series import Estimate, merge_names_across_sizes
 from capray.report.prose.curves_caption import (
     describe_curves,
     describe_missing_values,
+    describe_omitted_points,
     describe_real_servers,
 )
 from capray.report.summary_by_database import default_size_and_duration
 from capray.sweep.results import resolve_metric_column
 from capray.sweep.stats import is_censored
 from capray.text_files import format_csv
-from capray.theme import format_count
 
 TITLE = "Availability and inconsistency during a network partition"
 CSV_HEADER = (
     *("axis", "value", "fixed", "configuration", "label", "metric", *Estimate._fields),
-    *("censored", "omitted"),
+    *("censored", "omitted", "median", "min", "max", "plotted", "line", "point", "nodes"),
+    "duration",
 )
 MOST_OVERLAID = 6  # More lines than this cannot be told apart in one panel.
-MOST_ROWS = 40  # The number of configurations that a figure has room for.
+MOST_ROWS = 40  # The number of configurations or rows of panels that a figure has room for.
 LOG_FROM = 100  # A vertical axis gets a log scale if its values span this factor.
 MILLISECONDS = "milliseconds"
 
@@ -80,7 +82,7 @@ SHARE_UNITS = {"availability": AVAILABILITY.unit, "stale": STALE_READS.unit}  # 
 
 
 class CurveLine(NamedTuple):
-    """A configuration: its label, its display name, its style, and whether it is drawn."""
+    """A configuration or a swept value: its label, its display name, its style, and whether it is drawn."""
 
     label: str
     name: str
@@ -89,11 +91,12 @@ class CurveLine(NamedTuple):
 
 
 class CurvePoint(NamedTuple):
-    """The mean of a metric at one tick, with the trials that it was computed from."""
+    """The centre and the interval of a metric at one tick, with the trials behind them."""
 
     tick: Tick
     estimate: Estimate
     trials: Sequence[Row]
+    is_median: bool = False
 
 
 class CensoredPoint(NamedTuple):
@@ -113,7 +116,7 @@ class Panel(NamedTuple):
     # Single trials on real servers. If a panel has these, its lines are drawn without markers.
     real_points: Mapping[str, Sequence[CurvePoint]] = {}
     censored: Mapping[str, Sequence[CensoredPoint]] = {}
-    # Trials that have a value but are in no mean, so that each is drawn on its own.
+    # The trials of points that have a median or no centre, each of which is drawn on its own.
     singles: Mapping[str, Sequence[CurvePoint]] = {}
     # The same metric for each side of the partition. These panels are drawn instead of this one.
     sides: Sequence[Panel] = ()
@@ -137,6 +140,8 @@ class Curves(NamedTuple):
     """The whole figure. `panels` has one entry for each axis, with a panel for each metric.
 
     `marks` holds the setting that explains a curve, by the axis's name and the line's label.
+    `lines` holds the configurations. If the lines stand for the values of a dimension instead,
+    `series` holds them, and each axis belongs to one configuration.
     """
 
     title: str
@@ -145,6 +150,9 @@ class Curves(NamedTuple):
     caption: str
     marks: Mapping[tuple[str, str], Tick] = {}
     is_overlay: bool = False
+    series: Sequence[CurveLine] = ()
+    omitted: Sequence[Row] = ()  # The trials that only the CSV has.
+    across: int = 0  # The most panels side by side in an overlay, or 0 for as many as fit.
 
     @property
     def varies(self) -> bool:
@@ -155,6 +163,21 @@ class Curves(NamedTuple):
     def printed_lines(self) -> list[CurveLine]:
         """The lines that the figure shows."""
         return [line for line in self.lines if line.is_shown]
+
+    @property
+    def printed_panels(self) -> list[Sequence[Panel]]:
+        """The rows of panels that have a line to show."""
+        return [row for row in self.panels if self.lines_on(row[0].axis)]
+
+    def lines_on(self, axis: CurveAxis) -> list[CurveLine]:
+        """Return the lines that the figure shows along an axis."""
+        if axis.configuration and not self.name_of(axis.configuration):
+            return []
+        return [line for line in (*self.series, *self.printed_lines) if line.label in axis.trials]
+
+    def name_of(self, label: str) -> str:
+        """Return the display name of a configuration, or "" if the figure does not show it."""
+        return next((line.name or label for line in self.printed_lines if line.label == label), "")
 
 
 def default_metrics(rows: Sequence[Row]) -> list[Metric]:
@@ -185,6 +208,8 @@ def require_metric(name: str, rows: Sequence[Row]) -> Metric:
         isinstance(row.get(column), int | float) or is_censored(row, column) for row in rows
     ):
         raise invalid_value("metrics", name, "a metric for which some trial has a number")
+    if any(isinstance(row.get(column), bool) for row in rows):
+        return Metric(column, title_of(column), "% of trials", "share")
     return metric_for(column)
 
 
@@ -195,50 +220,75 @@ def build_curves(
     title: str = TITLE,
     labels: Sequence[str] = (),
     overlay: bool | None = None,
+    x: str = "",
+    by: str = "",
 ) -> Curves:
     """Compute the figure from normalized rows. A metric that no trial has gets no column.
 
     If `labels` is not empty, the figure has only these configurations. Without `metrics`, it shows
     the availability of each side, stale reads and lost writes. By default, the configurations are
-    overlaid if there are `metrics` and at most `MOST_OVERLAID` configurations.
+    overlaid if there are `metrics` and at most `MOST_OVERLAID` configurations. `x` and `by` name the
+    dimensions that become the horizontal axis and the lines.
     """
     lines = [line for line in build_lines(rows) if not labels or line.label in labels]
     rows = [row for row in rows if not labels or line_label(row) in labels]
-    axes = find_curve_axes(rows, default_size_and_duration(manifest, rows))
-    shown, omission = _choose_lines(lines, axes, keeps_all=bool(labels))
-    axes = [axis.restricted_to(shown) for axis in axes]
-    axes = [axis for axis in axes if axis.trials]
+    featured = default_size_and_duration(manifest, rows)
+    axes, series = arrange_trials(rows, featured, x, by, bool(overlay))
+    if not series and not labels:
+        axes = _without_lone_points(lines, axes)
+    axes = axes[:MOST_ROWS]
+    drawn = [row for axis in axes for row in axis.rows]
+    shown, drawn_points = set(map(line_label, drawn)), set(map(point_of, drawn))
+    omitted = [row for row in rows if point_of(row) not in drawn_points]
     columns = [[build_panel(axis, metric) for axis in axes] for metric in metrics]
     columns = columns or _build_default_columns(rows, axes)
     columns = [_in_fitting_unit(own) for own in columns if any(map(_has_trials, own))]
-    notes = [omission]
+    notes = describe_omitted_points(omitted, shown)
     if not metrics:
         notes += [NONE_SEEN[own[0].metric.title] for own in columns if _is_harmless(own)]
         columns = [own for own in columns if not _is_harmless(own)]
-    caption = describe_curves(axes, manifest, [own[0].metric.column for own in columns])
+    plotted = [own[0].metric.column for own in columns]
+    caption = describe_curves(axes, manifest, plotted, has_medians(chain(*columns)))
+    if overlay is None:
+        overlay = bool(metrics or by) and len(shown) <= MOST_OVERLAID
+    # A mark belongs to a line's settings, which differ between the axes of one dimension.
+    has_marks = not series and len({axis.name for axis in axes}) == len(axes)
     return Curves(
         title,
         [line._replace(is_shown=line.label in shown) for line in lines],
         list(zip(*columns)),
-        " ".join(filter(None, [caption, *notes])),
-        find_axis_marks(axes, manifest),
-        bool(metrics) and len(shown) <= MOST_OVERLAID if overlay is None else overlay,
+        " ".join([caption, *notes]),
+        find_axis_marks(axes, manifest) if has_marks else {},
+        overlay or bool(series),
+        [CurveLine(*named, _series_style(number)) for number, named in enumerate(series.items())],
+        omitted,
     )
 
 
-def _choose_lines(
-    lines: Sequence[CurveLine], axes: Sequence[CurveAxis], keeps_all: bool
-) -> tuple[list[str], str]:
-    """Return the labels to draw, and a sentence about the others. A lone point is not a curve."""
-    every = [line.label for line in lines]
-    curved = [label for label in every if any(len(ax.trials.get(label, ())) > 1 for ax in axes)]
-    if keeps_all:
-        return every, ""
-    shown = curved or every
-    if len(shown) > MOST_ROWS:
-        return shown[:MOST_ROWS], f"The figure shows {MOST_ROWS} of {len(every):,} configurations."
-    others = format_count(len(every) - len(shown), "configuration")
-    return shown, f"The figure omits {others} with only one point." if shown != every else ""
+def _without_lone_points(lines: Sequence[CurveLine], axes: Sequence[CurveAxis]) -> list[CurveAxis]:
+    """Leave out configurations with a single point if others have a curve, and any excess lines."""
+    counts = {
+        line.label: {tick for ax in axes for tick in _points(ax, line.label)} for line in lines
+    }
+    shown = [label for label, points in counts.items() if len(points) > 1] or list(counts)
+    restricted = (axis.restricted_to(shown[:MOST_ROWS]) for axis in axes)
+    return [axis for axis in restricted if axis.trials]
+
+
+def _points(axis: CurveAxis, label: str) -> Iterator[tuple[str, int, str]]:
+    return (point_of(rows[0]) for rows in axis.trials.get(label, {}).values())
+
+
+def _series_style(number: int) -> LineStyle:
+    """Return the style of a swept value. Lines that coincide stay visible through dashes and rings."""
+    marker = MARKERS[(number + number // len(PALETTE)) % len(MARKERS)] + "-open" * (number % 2)
+    return LineStyle(PALETTE[number % len(PALETTE)], marker, DASHES[number % len(DASHES)])
+
+
+def has_medians(panels: Iterable[Panel]) -> bool:
+    """Return whether any drawn point is the median of trials with distinct outcomes."""
+    lines = (points for panel in panels for side in panel.drawn for points in side.points.values())
+    return any(point.is_median for points in lines for point in points)
 
 
 def _build_default_columns(rows: Sequence[Row], axes: Sequence[CurveAxis]) -> list[list[Panel]]:
@@ -247,7 +297,8 @@ def _build_default_columns(rows: Sequence[Row], axes: Sequence[CurveAxis]) -> li
     Each metric gets one panel for each x axis, such as the partition duration and the cluster size.
     """
     lost = default_metrics(rows)[-1]
-    if axes[0].name != NODES and any(row.get(ALL_LOST_WRITES.column) is not None for row in rows):
+    has_one_size = len({row[NODES] for row in axes[0].rows}) == 1
+    if has_one_size and any(row.get(ALL_LOST_WRITES.column) is not None for row in rows):
         lost = ALL_LOST_WRITES  # The number of clients is fixed, so counts are comparable.
     return [
         [_build_panel_by_side(axis) for axis in axes],
@@ -265,7 +316,8 @@ def _build_panel_by_side(axis: CurveAxis) -> Panel:
         label
         for label, points in whole.points.items()
         if len(minority.get(label, ())) == len(points)
-        and any(point.trials[0]["duration_us"] for point in points)
+        # Without a partition, each side has the value of the whole cluster.
+        and any(row["duration_us"] for row in _rows_of_configuration(axis, label))
     ]
     others = [label for label in axis.trials if label not in split]
     sides = [
@@ -274,6 +326,10 @@ def _build_panel_by_side(axis: CurveAxis) -> Panel:
         for metric in metrics
     ]
     return whole._replace(sides=[panel for panel in sides if panel.points])
+
+
+def _rows_of_configuration(axis: CurveAxis, label: str) -> list[Row]:
+    return (axis if axis.configuration else axis.restricted_to([label])).rows
 
 
 def _has_trials(panel: Panel) -> bool:
@@ -312,33 +368,27 @@ def build_lines(rows: Sequence[Row]) -> list[CurveLine]:
 
 
 def build_panel(axis: CurveAxis, metric: Metric) -> Panel:
-    """Average the metric over the seeds at every tick of every line.
-
-    If most ticks of a line have one seed, the line follows that seed at every tick, because a mean
-    at one tick would put a kink into it. The further trials are then drawn singly.
-    """
+    """Summarize the metric at every tick of every line, by the rule of `curve_points.py`."""
     points: dict[str, list[CurvePoint]] = {}
     singles: dict[str, list[CurvePoint]] = {}
     censored: dict[str, list[CensoredPoint]] = {}
     for label, ticks in axis.trials.items():
-        seed = axis.followed_seed(label)
         for tick, trials in sorted(ticks.items()):
-            averaged = [row for row in trials if seed in (None, row["seed"])]
-            if count := sum(is_censored(row, metric.column) for row in trials):
-                censored.setdefault(label, []).append(CensoredPoint(tick, count, trials))
-                averaged = []
-            if estimate := best_estimate(averaged, metric.column):
-                points.setdefault(label, []).append(CurvePoint(tick, estimate, averaged))
-            if len(averaged) < len(trials):
-                others = (row for row in trials if not averaged or row["seed"] != seed)
-                singles.setdefault(label, []).extend(_single_points(tick, others, metric))
+            summary = summarize_point(trials, metric.column)
+            if summary.censored:
+                censored.setdefault(label, []).append(CensoredPoint(tick, summary.censored, trials))
+            if centre := summary.plotted:
+                point = CurvePoint(tick, centre, trials, summary.is_median)
+                points.setdefault(label, []).append(point)
+            if summary.censored or summary.is_median:
+                singles.setdefault(label, []).extend(_single_points(tick, summary))
     return Panel(axis, metric, points, censored=censored, singles=singles)
 
 
-def _single_points(tick: Tick, rows: Iterable[Row], metric: Metric) -> Iterator[CurvePoint]:
-    for row in rows:
-        if estimate := best_estimate([row], metric.column):
-            yield CurvePoint(tick, estimate, [row])
+def _single_points(tick: Tick, summary: PointSummary) -> Iterator[CurvePoint]:
+    return (
+        CurvePoint(tick, Estimate(value, None, None, 1), [row]) for value, row in summary.values
+    )
 
 
 def add_real_trials(curves: Curves, rows: Sequence[Row]) -> Curves:
@@ -347,15 +397,15 @@ def add_real_trials(curves: Curves, rows: Sequence[Row]) -> Curves:
     A real trial is shown where the simulated result has the same label, size and duration.
     """
 
-    def place_of(row: Row) -> tuple[Any, ...]:
-        return row["label"], row["nodes"], row["duration"]
-
     def with_real_points(panel: Panel) -> Panel:
         points: dict[str, list[CurvePoint]] = {}
         for label in filter(panel.has, panel.axis.trials):
             for tick, simulated in sorted(panel.axis.trials[label].items()):
-                real = (row for row in rows if place_of(row) == place_of(simulated[0]))
-                points.setdefault(label, []).extend(_single_points(tick, real, panel.metric))
+                real = [row for row in rows if point_of(row) == point_of(simulated[0])]
+                if panel.metric.title == LOST_WRITES.title:
+                    real = list(filter(is_loss_measurable, real))
+                summary = summarize_point(real, panel.metric.column)
+                points.setdefault(label, []).extend(_single_points(tick, summary))
         return panel._replace(real_points=points, sides=list(map(with_real_points, panel.sides)))
 
     of_lines = curves.caption.replace("The trials are simulated", "The lines are simulated")
@@ -446,31 +496,59 @@ def readable_ticks(axis: CurveAxis, width_px: float) -> list[Tick]:
 
 
 def curves_as_csv(curves: Curves) -> str:
-    """Return one line for each point of the figure, with the metric in its stored unit.
+    """Return one line for each point of the sweep and each metric, in the metric's stored unit.
 
     `trials` counts the trials in the mean, `censored` those in which the timed event never happened,
-    and `omitted` those without a value for another reason.
+    and `omitted` those without a value for another reason. `plotted` says what the figure shows:
+    `mean`, `median`, `never`, `trial` for a single trial, or `nothing`.
     """
-    table: list[tuple[object, ...]] = [CSV_HEADER]
-    for whole in (panel for row in curves.panels for panel in row):
+    table: list[Sequence[object]] = [CSV_HEADER]
+    metrics: dict[str, None] = {}
+    for whole in (panel for row in curves.printed_panels for panel in row):
         for panel in {own.metric: own for own in (*whole.sides, whole)}.values():
-            axis, fixed = panel.axis, "; ".join(panel.axis.fixed)
-            table += [
-                (axis.title, tick.text, fixed, name, line.label, panel.metric.column, *numbers)
-                for line in curves.lines
-                for tick, name, numbers in _csv_entries(panel, line)
-            ]
+            metrics[panel.metric.column] = None
+            sides = [side for side in whole.drawn if side.metric == panel.metric]
+            for line in curves.lines_on(panel.axis):
+                if panel is whole or panel.has(line.label):
+                    is_drawn = any(side.has(line.label) for side in sides)
+                    table += _csv_lines(curves, panel, line, is_drawn)
+    omitted: dict[tuple[str, int, str], list[Row]] = {}
+    for row in curves.omitted:
+        omitted.setdefault(point_of(row), []).append(row)
+    for place, trials in omitted.items():
+        label = line_label(trials[0])
+        name = curves.name_of(label) or trials[0].get("name") or label
+        for column in metrics:
+            numbers = _csv_numbers(trials, column, False)
+            table.append(("", "", "", name, label, column, *numbers, "", *place))
     return format_csv(table)
 
 
-def _csv_entries(panel: Panel, line: CurveLine) -> Iterator[tuple[Tick, str, tuple[Any, ...]]]:
-    singles = panel.singles.get(line.label, ())
-    for tick, estimate, trials in panel.points.get(line.label, ()):
-        yield tick, line.name, (*estimate, 0, len(trials) - estimate.trials)
-    for tick, count, trials in panel.censored.get(line.label, ()):
-        omitted = len(trials) - count - sum(single.tick == tick for single in singles)
-        yield tick, line.name, (None, None, None, 0, count, omitted)
-    for tick, estimate, [trial] in singles:
-        yield tick, f"{line.name}, seed {trial['seed']}", (*estimate, 0, 0)
-    for tick, estimate, _ in panel.real_points.get(line.label, ()):
-        yield tick, f"{line.name}, real", (*estimate, 0, 0)
+def _csv_lines(
+    curves: Curves, panel: Panel, line: CurveLine, is_drawn: bool
+) -> Iterator[Sequence[object]]:
+    axis, column = panel.axis, panel.metric.column
+    label = axis.configuration or line.label
+    entries = [
+        (tick, "", trials[0], _csv_numbers(trials, column, is_drawn))
+        for tick, trials in sorted(axis.trials[line.label].items())
+    ]
+    for group in (panel.singles, panel.real_points):
+        for tick, estimate, [trial], _ in group.get(line.label, ()):
+            suffix = f", seed {trial['seed']}" if group is panel.singles else ", real"
+            numbers = (*estimate, 0, 0, None, None, None, "trial" if is_drawn else "nothing")
+            entries.append((tick, suffix, trial, numbers))
+    for tick, suffix, trial, numbers in entries:
+        place = axis.title, tick.text, "; ".join(axis.fixed), curves.name_of(label) + suffix
+        yield *place, label, column, *numbers, line.name, *point_of(trial)
+
+
+def _csv_numbers(trials: Sequence[Row], column: str, is_drawn: bool) -> tuple[Any, ...]:
+    """Return the cells from `mean` to `plotted` for the trials of one point."""
+    summary = summarize_point(trials, column)
+    counts = summary.censored, len(trials) - summary.censored - len(summary.values)
+    if summary.mean is None:
+        plotted = "never" if is_drawn and summary.censored else "nothing"
+        return None, None, None, 0, *counts, None, None, None, plotted
+    plotted = "nothing" if not is_drawn else "median" if summary.is_median else "mean"
+    return *summary.mean, *counts, *summary.spread[:3], plotted

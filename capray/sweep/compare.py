@@ -46,6 +46,7 @@ from capray.sweep.stats import (
     summarize,
     verdict_to_bool,
 )
+from capray.sweep.storage.rows import LazyRows, results_directory
 from capray.sweep.user_measures import AXIS_PREFIX, NON_METRIC_COLUMNS, is_user_measure_column
 
 if TYPE_CHECKING:
@@ -472,8 +473,8 @@ class Comparison:
 
 
 def compare_results(
-    first: str | Path | Results,
-    second: str | Path | Results,
+    first: str | Path | Results | LazyRows | tuple[str, LazyRows],
+    second: str | Path | Results | LazyRows | tuple[str, LazyRows],
     metrics: Sequence[str] = (),
     threshold: float | Mapping[str, float] | Thresholds = 0.0,
     pairs: Mapping[str, str] | None = None,
@@ -481,7 +482,7 @@ def compare_results(
     """Compare two results directories at every point that they share, as `capray compare` does.
 
     Args:
-        first: The baseline, as a directory or a `Results` object.
+        first: The baseline, as a directory, a `Results` object or what `run_sweep` returns.
         second: The results to compare with the baseline.
         metrics: The metrics to compare. By default, the most common metrics are compared.
         threshold: The largest difference that is tolerated, either for all metrics or by metric.
@@ -501,7 +502,7 @@ def compare_results(
         >>> same.passed, same.spec_differences
         (True, [])
     """
-    results = [side if isinstance(side, Results) else Results(side) for side in (first, second)]
+    results = [Results(results_directory(*side)) for side in zip((first, second), SIDES)]
     manifests = [side.manifest() for side in results]
     a, b = (require_coordinate_columns(side.ordered(), side.path) for side in results)
     if not isinstance(threshold, Thresholds):

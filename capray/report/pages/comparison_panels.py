@@ -27,7 +27,7 @@ from capray.report.figures.static.curves_svg import draw_curve_panel, shared_val
 from capray.report.figures.static.plot_frame import PlotArea
 from capray.report.pages.curves_html import line_sample_svg
 from capray.report.pages.html import collapsible_section
-from capray.report.prose.curves_caption import AXIS_NAMES, describe_curves
+from capray.report.prose.curves_caption import describe_curves
 from capray.report.summary_by_database import default_size_and_duration
 from capray.sweep.user_measures import AXIS_PREFIX
 
@@ -72,9 +72,7 @@ def render_comparison_panels(
     )
     figures = [_figure(axis, metrics, configurations, names, legend) for axis in axes]
     folded = (
-        collapsible_section(
-            f"overlay-{number}", f"Both results by {AXIS_NAMES.get(axis.name, axis.name)}", figure
-        )
+        collapsible_section(f"overlay-{number}", f"Both results by {axis.noun}", figure)
         for number, (axis, figure) in enumerate(zip(axes, figures))
         if number and figure
     )

@@ -3,40 +3,42 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any
 
 from capray.errors import InputError
 from capray.plain_data import Row
 from capray.policies.profiles import registered_profile
-from capray.report.curve_axes import DURATION, NODES, CurveAxis
+from capray.report.curve_axes import CurveAxis, line_label, point_of
 from capray.report.metric_titles import title_of
 from capray.report.plot_series import BROKE, WORKLOAD, describe_missing
 from capray.sweep.partition_side_sizes import side_sizes
 from capray.theme import format_count, join_names
 
-AXIS_NAMES = {DURATION: "partition duration", NODES: "cluster size"}
+MEDIANS = (
+    "If the trials of a point fall into distinct outcomes, the point is their median and its bar is "
+    "their range."
+)
 _RATE = re.compile(r"([\d.]+) (requests/s) per node(.*)")
 
 
 def describe_curves(
-    axes: Sequence[CurveAxis], manifest: Mapping[str, Any], columns: Sequence[str]
+    axes: Sequence[CurveAxis],
+    manifest: Mapping[str, Any],
+    columns: Sequence[str],
+    has_medians: bool = False,
 ) -> str:
     """Return the caption for a figure of the metrics `columns` against these axes."""
     points = [rows for axis in axes for ticks in axis.trials.values() for rows in ticks.values()]
     rows = list({id(row): row for point in points for row in point}.values())  # Axes can cross.
     sentences = [
         _describe_source(manifest, columns, rows),
-        *(
-            f"The plots by {AXIS_NAMES.get(axis.name, axis.name)} use {_fixed_values(axis)}."
-            for axis in axes
-            if len(axis.fixed) > 1  # The axis's title has the first fixed value.
-        ),
+        *_describe_fixed_values(axes),
         _describe_partition(rows),
         "The trials also contain other faults." if any(BROKE in row for row in rows) else "",
         _describe_workload(rows),
-        _describe_followed_seed(axes)
-        or _describe_seeds([len({row["seed"] for row in point}) for point in points]),
+        _describe_seeds([len({row["seed"] for row in point}) for point in points]),
+        MEDIANS if has_medians else "",
         *describe_missing_values(rows, columns),
     ]
     return " ".join(sentence for sentence in sentences if sentence)
@@ -53,10 +55,45 @@ def describe_missing_values(
     return [f"{title}: {group}{', ' if group else ''}{note}." for title, note in notes if note]
 
 
-def _fixed_values(axis: CurveAxis) -> str:
-    return join_names(
-        [re.sub(r"^(\S+ s) partition$", r"a partition of \1", value) for value in axis.fixed]
+def describe_omitted_points(omitted: Sequence[Row], shown: Collection[str]) -> list[str]:
+    """Count what a figure leaves out, given those trials and the labels that the figure shows."""
+    hidden: dict[str, set[tuple[str, int, str]]] = {}
+    healthy, others = set(), set()
+    for row in omitted:
+        if line_label(row) not in shown:
+            hidden.setdefault(line_label(row), set()).add(point_of(row))
+        else:
+            (others if row["duration_us"] else healthy).add(point_of(row))
+    lone = sum(len(points) == 1 for points in hidden.values())
+    others.update(*(points for points in hidden.values() if len(points) > 1))
+    counts = (
+        (lone, "configuration", "with only one point"),
+        (len(healthy), "point", "without a partition"),
+        (len(others), "further point", "for lack of room"),
     )
+    parts = [f"{format_count(count, noun)} {which}" for count, noun, which in counts if count]
+    return [f"The figure omits {join_names(parts)}."] if parts else []
+
+
+def common_fixed_values(axes: Sequence[CurveAxis]) -> list[str]:
+    """Return the phrases of the values that every axis holds fixed."""
+    return [value for value in axes[0].fixed if all(value in axis.fixed for axis in axes)]
+
+
+def _describe_fixed_values(axes: Sequence[CurveAxis]) -> list[str]:
+    if len({axis.name for axis in axes}) < len(axes) or axes[0].configuration:
+        common = common_fixed_values(axes)
+        return [f"All points use {_join_values(common)}."] if common else []
+    return [
+        f"The plots by {axis.noun} use {_join_values(axis.fixed)}."
+        for axis in axes
+        if len(axis.fixed) > 1  # A single value is easy to see in the axis's title.
+    ]
+
+
+def _join_values(values: Sequence[str]) -> str:
+    values = sorted(values, key=lambda value: not re.fullmatch(r"\S+ nodes?", value))
+    return join_names([re.sub(r"^(\S+ s) partition$", r"a partition of \1", it) for it in values])
 
 
 def describe_real_servers(rows: Sequence[Row]) -> str:
@@ -119,7 +156,9 @@ def _has_minority(shape: str, nodes: int) -> bool:
 
 def _isolates_leader(shape: str, nodes: int) -> bool:
     first_side = shape.partition("|")[0].split(",")
-    return shape == "leader-minority" or ("leader" in first_side and 2 * len(first_side) < nodes)
+    return shape.startswith("leader-minority") or (
+        "leader" in first_side and 2 * len(first_side) < nodes
+    )
 
 
 def _describe_workload(rows: Sequence[Row]) -> str:
@@ -143,19 +182,6 @@ def _total_workload(rows: Sequence[Row]) -> str:
             return ""
         totals.add(f"{float(f'{float(match[1]) * nodes:.3g}'):g} {match[2]} in total{match[3]}")
     return totals.pop() if len(totals) == 1 else ""
-
-
-def _describe_followed_seed(axes: Sequence[CurveAxis]) -> str:
-    """Explain the dots of further trials if lines follow one seed, and else return ""."""
-    lines = [(axis, label) for axis in axes for label in axis.trials]
-    following = [(axis, label) for axis, label in lines if axis.followed_seed(label) is not None]
-    most = max((len(rows) for ax, key in following for rows in ax.trials[key].values()), default=1)
-    if most == 1:
-        return ""
-    dots = f"small rings show up to {format_count(most - 1, 'further seed')}"
-    if len(following) == len(lines):
-        return f"Each line follows one seed, and {dots}."
-    return f"Points with a bar are means with 95% confidence intervals. Other lines follow one seed, and {dots}."
 
 
 def _describe_seeds(counts: Sequence[int]) -> str:

@@ -6,6 +6,7 @@ import hashlib
 import json
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from copy import copy
+from os import PathLike
 from pathlib import Path
 from typing import TYPE_CHECKING, overload
 
@@ -86,6 +87,22 @@ class LazyRows(Sequence[Row]):
         if measures:
             cells = [{name: row[column] for name, column in columns.items()} for row in cells]
         return polars.DataFrame(cells, schema=schema, strict=False)
+
+
+def results_directory(source: object, field: str) -> Path:
+    """Return the directory that a path, a `Results` object or the value of `run_sweep` denotes.
+
+    Raises InputError for anything else. `field` is the name of the user's argument.
+    """
+    if isinstance(source, tuple) and len(source) == 2 and isinstance(source[1], LazyRows):
+        source = source[1]
+    if isinstance(source, LazyRows):
+        return source.path.parent
+    path = source if isinstance(source, str | PathLike) else getattr(source, "path", None)
+    if not isinstance(path, str | PathLike):
+        accepts = "a results directory, a Results object or what run_sweep returns"
+        raise invalid_value(field, type(source).__name__, accepts)
+    return Path(path)
 
 
 def resolve_metric_column(name: str, columns: Collection[str]) -> str:

@@ -15,12 +15,13 @@ from support.command_line import run_cli
 import capray
 from capray.rendering.curves_file import load_curves
 from capray.report.configuration_styles import assign_configuration_styles
-from capray.report.curves import Curves, build_curves
+from capray.report.curves import Curves, build_curves, curves_as_csv
 from capray.report.figures.interactive.curves_plot import plot_curves_figure
 from capray.report.figures.interactive.outage_vs_timeout import plot_outage_vs_timeout
 from capray.report.figures.interactive.sweep_figures import plot_by_duration
 from capray.report.figures.static.curves_svg import draw_curves_svg
 from capray.report.pages.comparison_panels import render_comparison_panels
+from capray.report.pages.curves_html import curves_as_html
 from capray.report.pages.sweep_page import write_report
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.run import build_sweep_manifest
@@ -75,30 +76,6 @@ def test_the_duration_axis_is_linear_in_both_plotly_and_svg() -> None:
     assert (third - second) / (second - first) == pytest.approx(24 / 4, abs=0.02)
 
 
-def test_a_setting_is_an_axis_and_other_settings_are_held_at_their_lowest_value() -> None:
-    rows = [
-        row
-        for timeout in (10, 2)
-        for rate in (30, 6)
-        for row in trials(
-            f"mine, timeout {timeout}s, rate {rate}",
-            5,
-            9,
-            grid_label="mine",
-            grid_timeout=f"{timeout}s",
-            grid_timeout_us=timeout * 1_000_000,
-            grid_rate=rate,
-            failover_write_us=timeout * 1_000_000 + rate,
-        )
-    ]
-    curves = load_curves(rows, metrics=["failover_write_us"])
-    panels = {panel.axis.title: panel for [panel] in curves.panels}
-    assert [line.name for line in curves.lines] == ["mine"] and len(panels) == 2
-    means = [point.estimate.mean for point in panels["timeout (s)"].points["mine"]]
-    assert means == [2_000_006, 10_000_006] and "rate = 6" in panels["timeout (s)"].axis.fixed
-    assert "timeout = 2s" in panels["rate"].axis.fixed
-
-
 def test_a_configuration_with_a_single_point_is_omitted_and_noted_in_the_caption() -> None:
     curves = load_curves(grid("first") + trials("lone", 7, 8) + grid("second"))
     assert [line.label for line in curves.printed_lines] == ["first", "second"]
@@ -132,11 +109,41 @@ def test_an_anomaly_absent_from_all_trials_gets_a_caption_note_instead_of_a_colu
     assert "Lost writes" not in texts_of(curves) and "No plotted trial lost" in curves.caption
 
 
-def test_a_line_uses_the_seed_common_to_all_points_and_plots_extra_seeds_separately() -> None:
+def test_a_point_averages_all_its_seeds_even_if_the_other_points_have_one() -> None:
     rows = [row for row in grid() if not row["seed"] or row["duration"] == "32s"]
     [panel], _ = load_curves(rows, metrics=["availability_during"]).panels
-    assert [point.estimate.mean for point in panel.points["mine"]] == [0.03, 0.07, 0.31]
-    assert [point.estimate.mean for point in panel.singles["mine"]] == [0.32, 0.33]
+    assert [point.estimate.mean for point in panel.points["mine"]] == [0.03, 0.07, 0.32]
+    assert not panel.singles
+
+
+def test_trials_with_distinct_outcomes_are_drawn_as_their_median_range_and_rings() -> None:
+    rows = [row | {"lost_writes": (0, 300, 320)[row["seed"]]} for row in grid()]
+    curves = load_curves(rows, metrics=["lost_writes"])
+    [panel], _ = curves.panels
+    assert {point.estimate for point in panel.points["mine"]} == {(300, 0, 320, 3)}
+    assert "their median" in curves.caption and "Single trial" in texts_of(curves)
+    first = next(csv.DictReader(curves_as_csv(curves).splitlines()))
+    assert (first["plotted"], first["median"], first["mean"]) == ("median", "300.0", "206.666667")
+
+
+def test_a_rare_loss_is_never_described_as_none_seen_although_its_median_is_zero() -> None:
+    rows = [row | {"lost_writes": 300 * (row["seed"] == 2)} for row in grid()]
+    texts = texts_of(load_curves(rows))
+    assert "already at 4 s" in texts and "none seen" not in texts
+
+
+def test_a_true_or_false_metric_is_a_percentage_of_trials_with_a_wilson_interval() -> None:
+    curves = load_curves([row | {"lost_any": row["seed"] > 0} for row in grid()], ["lost_any"])
+    estimate = curves.panels[0][0].points["mine"][0].estimate
+    assert estimate == pytest.approx((2 / 3, 0.2077, 0.9385, 3), abs=1e-4)
+    assert "% of trials" in texts_of(curves)
+
+
+def test_stale_reads_of_a_log_are_not_drawn_as_zero() -> None:
+    log = [row | {"stale_share_ordered_during": 0, "reader_lag_us": 9} for row in grid("log")]
+    curves = load_curves(log + grid())
+    assert "does not apply" in texts_of(curves)
+    assert "log. Stale reads" not in curves_as_html(curves)
 
 
 def slow_to_converge() -> Rows:
@@ -225,7 +232,7 @@ def test_svg_csv_and_html_export_work_without_kaleido_and_escape_labels(
     svg = capray.plot_curves(rows, tmp_path / "dark.svg", dark=True).read_text()
     assert "=<b>&" in ElementTree.fromstring(svg).itertext() and DARK["paper"] in svg
     table = list(csv.DictReader((tmp_path / "dark.csv").read_text().splitlines()))
-    assert len(table) == 18 and table[0]["label"] == "'=<b>&"
+    assert len(table) == 21 and table[0]["label"] == "'=<b>&"
     assert (table[0]["value"], table[0]["mean"], table[0]["trials"]) == ("4", "0.04", "3")
     page = capray.plot_curves(rows, tmp_path / "page.html").read_text()
     assert "=<b>" not in page and "=&lt;b&gt;&amp;</text>" in page

@@ -15,7 +15,6 @@ from capray.report.curves import CurveLine, Curves, Panel, axis_range, is_log_sc
 from capray.report.figures.interactive.style import (
     INK,
     escape_for_plotly,
-    format_estimate_briefly,
     format_trial_coverage,
     hollow_marker,
     legend_room,
@@ -25,6 +24,7 @@ from capray.report.figures.interactive.style import (
     scatter,
 )
 from capray.report.figures.static.curves_svg import shared_value_ticks
+from capray.report.figures.static.plot_frame import format_point, wrap_axis_title
 from capray.report.plot_series import describe_missing
 
 PLOT_HEIGHT, ABOVE, BELOW = 165, 28, 48  # pixels: a plot area, its title and its axis
@@ -35,12 +35,13 @@ LEFT = 62  # pixels for the ticks and the title of a vertical axis
 
 def plot_curves_figure(curves: Curves, narrow: bool = False) -> dict[str, Any]:
     """Return the figure as plotly.js reads it. With `narrow`, the panels form a single column."""
-    lines = curves.printed_lines
-    by_axis = [[side for panel in row for side in panel.drawn] for row in curves.panels]
+    by_axis = [[side for panel in row for side in panel.drawn] for row in curves.printed_panels]
     panels = [panel for row in by_axis for panel in row]
+    lines = list(dict.fromkeys(line for panel in panels for line in curves.lines_on(panel.axis)))
     across, width = (1, PHONE_WIDTH) if narrow else (len(by_axis[0]), DESKTOP_WIDTH)
+    titles = [_axis_title_lines(curves, panel, width / across) for panel in panels]
     plot_height = PLOT_HEIGHT if narrow or len(curves.panels) > 1 else 2 * PLOT_HEIGHT
-    row_height = ABOVE + plot_height + BELOW
+    row_height = ABOVE + plot_height + BELOW + 15 * (max(map(len, titles)) - 1)
     height, below = row_height * -(-len(panels) // across), legend_room([x.name for x in lines])
     layout = page_layout(escape_for_plotly(curves.title), TOP + height + below)
     common = layout.pop("xaxis") | {"automargin": False, "showline": True}
@@ -57,6 +58,7 @@ def plot_curves_figure(curves: Curves, narrow: bool = False) -> dict[str, Any]:
         layout[f"xaxis{suffix}"] = {
             **common,
             **_horizontal_axis(panel, (right - left) * (width - LEFT)),
+            "title": _axis_title(*titles[number]),
             "domain": [left, right],
             "anchor": f"y{suffix}",
         }
@@ -79,12 +81,16 @@ def plot_curves_figure(curves: Curves, narrow: bool = False) -> dict[str, Any]:
     return {"data": data, "layout": layout}
 
 
+def _axis_title_lines(curves: Curves, panel: Panel, width_px: float) -> list[str]:
+    """Return the title of a horizontal axis, with its configuration and every fixed value."""
+    name = [curves.name_of(panel.axis.configuration)] if panel.axis.configuration else []
+    axis = panel.axis._replace(fixed=(*name, *panel.axis.fixed), configuration="")
+    return wrap_axis_title(axis, width_px)
+
+
 def _horizontal_axis(panel: Panel, width_px: float) -> dict[str, Any]:
-    ticks, title = readable_ticks(panel.axis, width_px), panel.axis.full_title
-    if 6.4 * len(title) > width_px + LEFT:  # The caption names the fixed values too.
-        title = panel.axis.title + (", log scale" if panel.axis.is_log else "")
+    ticks = readable_ticks(panel.axis, width_px)
     return {
-        "title": _axis_title(title),
         "type": "log" if panel.axis.is_log else "linear",
         "range": axis_range(panel.axis),
         "tickvals": [tick.position for tick in ticks],
@@ -115,8 +121,8 @@ def _never(ticks: Sequence[Tick]) -> float:
     return 10 * last if is_log_scale(ticks) else 2 * last - ticks[-2].position
 
 
-def _axis_title(text: str) -> dict[str, Any]:
-    return {"text": escape_for_plotly(text), "standoff": 4, "font": {"size": 12}}
+def _axis_title(*lines: str) -> dict[str, Any]:
+    return {"text": "<br>".join(map(escape_for_plotly, lines)), "standoff": 4, "font": {"size": 12}}
 
 
 def _traces(panel: Panel, line: CurveLine, never: float) -> list[dict[str, Any]]:
@@ -135,7 +141,7 @@ def _traces(panel: Panel, line: CurveLine, never: float) -> list[dict[str, Any]]
         error_y={**make_error_bars(estimates, lambda y: y / metric.divisor), "color": colour},
         hovertext=[
             point
-            and f"{format_estimate_briefly(point.estimate, metric.how)}, "
+            and f"{format_point(point, metric)}, "
             f"{format_trial_coverage(point.estimate, point.trials)}"
             for point in points
         ],
@@ -143,7 +149,7 @@ def _traces(panel: Panel, line: CurveLine, never: float) -> list[dict[str, Any]]
     others = [
         (tick.position, estimate.mean / metric.divisor, f"seed {trial['seed']}")
         for group in (panel.singles, panel.real_points)
-        for tick, estimate, [trial] in group.get(line.label, ())
+        for tick, estimate, [trial], _ in group.get(line.label, ())
     ]
     others += [
         (tick.position, never, describe_missing(trials, metric.column))

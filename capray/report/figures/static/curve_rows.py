@@ -8,11 +8,13 @@ the cluster size becomes a block of tiles.
 
 from __future__ import annotations
 
+import math
 from collections.abc import Collection, Sequence
 from textwrap import wrap
 from typing import NamedTuple
 
 from capray.policies.profiles import registered_profile
+from capray.report.applicability import overwrites_conflicting_writes, stale_reads_apply
 from capray.report.curve_axes import DURATION, NODES, CurveAxis, Tick
 from capray.report.curves import (
     AVAILABILITY,
@@ -34,12 +36,12 @@ from capray.report.figures.interactive.style import LineStyle
 from capray.report.figures.static.canvas import Drawing, wrap_evenly
 from capray.report.figures.static.plot_frame import (
     MARGIN,
-    REAL_RADIUS,
     Pen,
     PlotArea,
     PlotFrame,
     draw_legend,
     text_width,
+    trial_legend,
     wrap_axis_title,
 )
 from capray.theme import LINES
@@ -53,6 +55,9 @@ SIDE_NAMES = {
     WORST_NODE: "Worst node",
     AVAILABILITY: "All clients",
 }
+MINORITY_COLOUR = "#b558b0"  # A purple that is legible on light and dark backgrounds.
+ABOVE_MARKERS = 9  # pixels from the top of a panel to the baseline of a label
+DOES_NOT_APPLY = "does not apply"
 DOTTED = 'stroke-dasharray="2 3"'
 
 
@@ -74,9 +79,9 @@ def draw_configuration_rows(figure: Drawing, curves: Curves) -> None:
     """Draw the legend and every block of the figure, and move `y` below them."""
     drawing = RowsDrawing(figure, curves)
     drawing.draw_legend()
-    blocks = [[drawing.column(panel) for panel in row] for row in curves.panels]
+    blocks = [[drawing.column(panel) for panel in row] for row in curves.printed_panels]
     is_default = bool(curves.panels[0][0].sides)
-    if is_default and len(blocks) > 1 and blocks[1][0].axis.name == NODES:
+    if is_default and [block[0].axis.name for block in blocks[:2]] == [DURATION, NODES]:
         panels = [panel for column in blocks[1] for panel in column.panels]
         shares = [panel for panel in panels if panel.metric.how == "share"]
         unit = "availability, stale reads" if shares[-1].metric == STALE_READS else "availability"
@@ -114,14 +119,15 @@ class RowsDrawing:
         return Column(panel.metric.title, unit, panel.drawn, ticks)
 
     def pen(self, metric: Metric) -> Pen:
-        """Return the pen of a metric. The two sides differ in width, so one never hides the other."""
+        """Return the pen of a metric. The two sides differ in colour, dash and marker."""
         colours, radius = self.figure.colours, 1.7 if self.is_wide else 1.3
 
-        def solid(colour: str, marker: str = "circle") -> LineStyle:
-            return LineStyle(colour, marker, "solid")
+        def solid(colour: str) -> LineStyle:
+            return LineStyle(colour, "circle", "solid")
 
         if metric in (MINORITY, WORST_NODE):
-            return Pen(solid(LINES["sky"], "square"), 5, 2, opacity=0.55)
+            # The line is wider and the marker is open, so that the other side never hides them.
+            return Pen(LineStyle(MINORITY_COLOUR, "square-open", "dash"), 2.4, radius - 0.1)
         if metric.title in NONE_SEEN:
             colour = LINES["red"] if metric.title == LOST_WRITES.title else colours["stale"]
             return Pen(solid(colour), 1.8, radius, fills=True)
@@ -137,11 +143,15 @@ class RowsDrawing:
             entries += [(metric.title, self.pen(metric)) for metric in anomalies]
         if any(panel.real_points for panel in panels):  # The lines then have no markers.
             entries = [(name, pen._replace(radius=0)) for name, pen in entries]
-            style = LineStyle(self.figure.colours["ink"], "circle", "solid")
-            entries.append(("Trial on real servers", Pen(style, 0, REAL_RADIUS)))
+        entries += trial_legend(panels, self.figure.colours["ink"])
         if any(axis == DURATION for axis, _ in self.curves.marks):
             style = LineStyle(self.figure.colours["faint"], "circle", "dot")
             entries.append(("Configured timeout", Pen(style, 1, 0)))
+        if any(axis == NODES for axis, _ in self.curves.marks):
+            style = LineStyle(self.figure.colours["rule"], "circle", "solid")
+            entries.append(
+                ("Depends on which nodes hold replicas or votes", Pen(style, 12, 0, 0.6))
+            )
         draw_legend(self.figure, entries)
 
     # ---- blocks ----------------------------------------------------------------------------------
@@ -167,7 +177,7 @@ class RowsDrawing:
             is_marked = any(
                 (column.axis.name, line.label) in self.curves.marks for column in columns
             )
-            figure.y += 17 if self.is_wide or is_marked else 9
+            figure.y += 21 if self.is_wide or is_marked else 9
             has_labels = line is lines[-1] or not self.is_wide
             for index, (column, area) in enumerate(zip(columns, areas)):
                 frame = self.draw_panel(column, line, area, has_labels)
@@ -191,7 +201,7 @@ class RowsDrawing:
             row = lines[start : start + across]
             names = [wrap(line.name, int(cell / 8.4))[:2] for line in row]
             is_marked = any((column.axis.name, line.label) in self.curves.marks for line in row)
-            top = 14 * max(map(len, names)) + (21 if is_marked else 13)
+            top = 14 * max(map(len, names)) + (27 if is_marked else 13)
             for index, (line, name) in enumerate(zip(row, names)):
                 left = round(index * cell)
                 for number, text in enumerate(name):
@@ -241,7 +251,7 @@ class RowsDrawing:
         if len(texts) > 4:
             texts[3:] = [(texts[3][0][:13] + "\N{HORIZONTAL ELLIPSIS}", *texts[3][1:])]
         for number, (text, size, colour, weight) in enumerate(texts):
-            down = 17 + height / 2 + 15 * (number - len(texts) / 2) + 11
+            down = 21 + height / 2 + 15 * (number - len(texts) / 2) + 11
             figure.text(MARGIN, text, size, colour, weight, down=down)
 
     def _split_name(self, line: CurveLine) -> tuple[str, str]:
@@ -259,6 +269,13 @@ class RowsDrawing:
         """Draw one configuration's lines of a column, and return their frame."""
         lanes = [line.label] if any(line.label in own.censored for own in column.panels) else []
         frame = PlotFrame(self.figure, area, column.axis, column.value_ticks, lanes)
+        mark = self.curves.marks.get((NODES, line.label)) if column.axis.name == NODES else None
+        if mark:  # The placement of the replicas decides from this size on, and not the size.
+            left = frame.x(mark.position) - 6
+            place = f'x="{left:g}" y="{frame.top:g}" height="{area.height:g}"'
+            look = f'fill="{self.figure.colours["rule"]}" opacity=".6"'
+            width = area.left + area.width - left
+            self.figure.parts.append(f'<rect {place} width="{width:g}" {look}/>')
         frame.draw_axes(10, has_labels)
         is_alone = len(column.panels) == 1
         for panel in column.panels:
@@ -266,28 +283,36 @@ class RowsDrawing:
             is_zero = not any(estimate.mean for estimate in panel.estimates([line.label]))
             if is_anomaly and is_zero and not is_alone:
                 continue  # The line would hide a side that is unavailable.
+            if is_anomaly and is_zero and _describe_zero(panel, line.label) == DOES_NOT_APPLY:
+                continue
             pen = self.pen(panel.metric)
             pen = pen._replace(fills=pen.fills and is_alone)
-            frame.draw_line(panel, line.label, f"{line.name}. {panel.metric.title}", pen)
+            name, break_at = (
+                f"{line.name}. {panel.metric.title}",
+                mark.position if mark else math.inf,
+            )
+            frame.draw_line(panel, line.label, name, pen, break_at)
         if is_alone:
             self.annotate(frame, column.panels[0], line.label)
         return frame
 
     def annotate(self, frame: PlotFrame, panel: Panel, label: str) -> None:
         """Say if a line has no values or no anomaly, or from which duration on writes were lost."""
-        right, above_zero = frame.area.left + frame.area.width, frame.floor - 6
+        right, above_zero = frame.area.left + frame.area.width, frame.floor - ABOVE_MARKERS
         if not panel.has(label):
             frame.write(right, above_zero, "no values", 10.5, "faint", "end")
         elif panel.metric.title in NONE_SEEN:
             points = (*panel.points.get(label, ()), *panel.singles.get(label, ()))
             harmful = [point.tick for point in points if point.estimate.mean]
             if not any(estimate.mean for estimate in panel.estimates([label])):
-                frame.write(right, above_zero, "none seen", 10.5, "faint", "end")
+                frame.write(right, above_zero, _describe_zero(panel, label), 10.5, "faint", "end")
             elif (
                 harmful and panel.metric.title == LOST_WRITES.title and panel.axis.name == DURATION
             ):
                 text = _describe_first_loss(min(harmful), panel.axis.trials[label])
-                self.figure.text(right, text, 11, "said", 700, "end", frame.area.top - 5)
+                self.figure.text(
+                    right, text, 11, "said", 700, "end", frame.area.top - ABOVE_MARKERS
+                )
 
     def draw_mark(self, frame: PlotFrame, line: CurveLine, has_text: bool) -> None:
         """Draw a labelled, dotted line at the x value of the database's decisive setting, such as
@@ -300,13 +325,21 @@ class RowsDrawing:
         is_inside = least < mark.position <= axis.ticks[-1].position
         left, right = frame.area.left, frame.area.left + frame.area.width
         x = frame.x(mark.position) if is_inside else left if mark.position <= least else right
-        if is_inside:
+        if is_inside and axis.name == DURATION:
             self.figure.path(f"M{x:g} {frame.top - 2:g}V{frame.bottom:g}", "faint", 1, DOTTED)
         if has_text:
             half = text_width(mark.text, 10.5) / 2
             # A text that is wider than the panel extends to the left first, above the scale.
             centre = max(left + half - SCALE_WIDTH + 4, min(max(x, left + half), right - half))
-            frame.write(centre, frame.top - 5, mark.text, 10.5, "faint", "middle")
+            frame.write(centre, frame.top - ABOVE_MARKERS, mark.text, 10.5, "faint", "middle")
+
+
+def _describe_zero(panel: Panel, label: str) -> str:
+    """Say what it means that a line's trials show no stale read or no lost write."""
+    rows = panel.axis.restricted_to([label]).rows
+    if panel.metric.title == STALE_READS.title:
+        return "none seen" if stale_reads_apply(rows) else DOES_NOT_APPLY
+    return "overwritten" if any(map(overwrites_conflicting_writes, rows)) else "none seen"
 
 
 def _describe_first_loss(first: Tick, ticks: Collection[Tick]) -> str:

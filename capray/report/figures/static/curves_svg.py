@@ -1,18 +1,19 @@
 """Draw the curves figure as an SVG that needs neither a browser nor a script.
 
 The report, the README and papers all use this drawing. This module writes the title and the caption,
-and draws the layout in which configurations are overlaid. `curve_rows.py` draws the layout with one
+and draws the layout in which lines share their panels. `curve_rows.py` draws the layout with one
 row for each configuration. The comparison page uses `draw_curve_panel` for its small panels.
 """
 
 from __future__ import annotations
 
+import math
 import textwrap
 from collections.abc import Mapping, Sequence
 from html import escape
 
-from capray.report.curve_axes import Tick
-from capray.report.curves import CurveLine, Curves, Panel, is_log_scale, value_ticks_for
+from capray.report.curve_axes import NODES, Tick
+from capray.report.curves import CurveLine, Curves, Metric, Panel, is_log_scale, value_ticks_for
 from capray.report.figures.interactive.style import LineStyle
 from capray.report.figures.static.canvas import Drawing, wrap_evenly
 from capray.report.figures.static.curve_rows import draw_configuration_rows
@@ -23,8 +24,10 @@ from capray.report.figures.static.plot_frame import (
     PlotArea,
     PlotFrame,
     draw_legend,
+    trial_legend,
     wrap_axis_title,
 )
+from capray.report.prose.curves_caption import common_fixed_values
 from capray.theme import LIGHT, make_units_nonbreaking
 
 WIDE, NARROW = 900, 372  # pixels
@@ -54,16 +57,55 @@ def draw_curves_svg(
 
 
 def _draw_overlay(figure: Drawing, curves: Curves) -> None:
-    """Draw a panel for each metric and axis, with as many panels side by side as fit."""
-    lines = curves.printed_lines
-    draw_legend(figure, [(line.name, Pen(line.style)) for line in lines])
-    by_axis = [[side for panel in row for side in panel.drawn] for row in curves.panels]
+    """Draw the legend and a panel for each metric and axis. A metric has one scale throughout.
+
+    If the lines stand for swept values, each axis gets a heading and a legend of its own.
+    """
+    by_axis = [[side for panel in row for side in panel.drawn] for row in curves.printed_panels]
     panels = [panel for row in by_axis for panel in row]
-    wanted = len(by_axis[0]) if len(by_axis[0]) > 1 else len(panels)
-    row_count = -(-wanted // max(1, int(figure.width // LEAST_CELL)))
+    lines = [*curves.series, *curves.printed_lines]
+    scales = {
+        metric: shared_value_ticks([panel for panel in panels if panel.metric == metric], lines)
+        for metric in dict.fromkeys(panel.metric for panel in panels)
+    }
+    if not curves.series:
+        _draw_line_legend(figure, curves.printed_lines, panels)
+        wanted = len(by_axis[0]) if len(by_axis[0]) > 1 else len(panels)
+        _draw_panels(figure, curves, panels, wanted, scales)
+        return
+    common = common_fixed_values([row[0].axis for row in by_axis])
+    if common:
+        _write_paragraph(figure, f"Held fixed: {', '.join(common)}", 12, "faint")
+    for row in by_axis:
+        axis = row[0].axis
+        own = (value for value in axis.fixed if value not in common)
+        figure.y += 4
+        _write_paragraph(
+            figure, ", ".join([curves.name_of(axis.configuration), *own]), 14, "ink", 700
+        )
+        _draw_line_legend(figure, curves.lines_on(axis), row)
+        _draw_panels(figure, curves, row, max(map(len, by_axis)), scales)
+
+
+def _draw_line_legend(figure: Drawing, lines: Sequence[CurveLine], panels: Sequence[Panel]) -> None:
+    radius = 0 if any(panel.real_points for panel in panels) else 4  # Such lines have no markers.
+    entries = [(line.name, Pen(line.style, radius=radius)) for line in lines]
+    draw_legend(figure, entries + trial_legend(panels, figure.colours["ink"]))
+
+
+def _draw_panels(
+    figure: Drawing,
+    curves: Curves,
+    panels: Sequence[Panel],
+    wanted: int,
+    scales: Mapping[Metric, Sequence[Tick]],
+) -> None:
+    """Draw panels in rows of equal length, with `wanted` panels side by side if they fit."""
+    row_count = -(-wanted // max(1, min(curves.across or wanted, int(figure.width // LEAST_CELL))))
     across = -(-wanted // row_count)
     cell = figure.width / across
     height = round(max(110, min(280, 0.62 * (cell - LEFT - RIGHT))))
+    breaks = {label: mark.position for (name, label), mark in curves.marks.items() if name == NODES}
     for start in range(0, len(panels), across):
         row = panels[start : start + across]
         titles = [wrap_evenly(panel.metric.title, int((cell - LEFT) / 7.8)) for panel in row]
@@ -73,10 +115,15 @@ def _draw_overlay(figure: Drawing, curves: Curves) -> None:
             for above, text in enumerate(reversed(title)):
                 centre, down = area.left + area.width / 2, top - 10 - 16 * above
                 figure.text(centre, text, 13, weight=600, anchor="middle", down=down)
-            same_metric = [other for other in panels if other.metric == panel.metric]
-            draw_curve_panel(figure, panel, lines, area, shared_value_ticks(same_metric, lines))
-        title_lines = max(len(wrap_axis_title(panel.axis, cell - LEFT + 20)) for panel in row)
-        figure.y += top + height + BELOW + 14 * (title_lines - 1)
+            own_breaks = breaks if panel.axis.name == NODES else {}
+            lines = curves.lines_on(panel.axis)
+            draw_curve_panel(figure, panel, lines, area, scales[panel.metric], own_breaks)
+        figure.y += top + height + max(room_below(panel, area) for panel in row)
+
+
+def room_below(panel: Panel, area: PlotArea) -> int:
+    """Return the height in pixels of a panel's horizontal scale and axis title."""
+    return BELOW + 14 * (len(wrap_axis_title(panel.axis, area.width + 2 * RIGHT)) - 1)
 
 
 def shared_value_ticks(panels: Sequence[Panel], lines: Sequence[CurveLine]) -> list[Tick]:
@@ -109,12 +156,16 @@ def draw_curve_panel(
     lines: Sequence[CurveLine],
     area: PlotArea,
     value_ticks: Sequence[Tick],
+    breaks: Mapping[str, float] = {},
 ) -> None:
-    """Draw the axes and the lines of a panel. `area.top` counts from the drawing's current `y`."""
+    """Draw the axes and the lines of a panel. `area.top` counts from the drawing's current `y`.
+
+    `breaks` holds the position at which a line is interrupted, by the line's label.
+    """
     lanes = [line.label for line in lines if line.label in panel.censored]
     frame = PlotFrame(figure, area, panel.axis, value_ticks, lanes)
     frame.draw_axes()
-    for number, text in enumerate(wrap_axis_title(panel.axis, area.width + 32)):
+    for number, text in enumerate(wrap_axis_title(panel.axis, area.width + 2 * RIGHT)):
         y = frame.bottom + 32 + 14 * number
         frame.write(area.left + area.width / 2, y, text, 12, "ink", "middle")
     unit = ", ".join(filter(None, (panel.metric.unit, "log scale" * is_log_scale(value_ticks))))
@@ -125,4 +176,5 @@ def draw_curve_panel(
     )
     for line in lines:
         radius = 4 if len(panel.axis.ticks) * 20 < area.width else 2.6
-        frame.draw_line(panel, line.label, line.name, Pen(line.style, radius=radius))
+        pen = Pen(line.style, radius=radius)
+        frame.draw_line(panel, line.label, line.name, pen, breaks.get(line.label, math.inf))

@@ -18,6 +18,7 @@ from capray.plain_data import Row
 from capray.report.curve_axes import CurveAxis, Tick
 from capray.report.curves import (
     CurvePoint,
+    Metric,
     Panel,
     axis_fraction,
     axis_range,
@@ -25,7 +26,7 @@ from capray.report.curves import (
     readable_ticks,
 )
 from capray.report.figures.interactive.style import LineStyle, format_estimate_briefly
-from capray.report.figures.static.canvas import Drawing
+from capray.report.figures.static.canvas import Drawing, wrap_evenly
 from capray.report.plot_series import describe_missing
 
 MARGIN = 12  # pixels around a figure
@@ -111,6 +112,33 @@ class Pen(NamedTuple):
         return f'<g class="{kind}"{opacity}>{elements}</g>'
 
 
+def single_trial_pen(colour: str) -> Pen:
+    """Return the pen of the small ring that stands for one simulated trial."""
+    return Pen(LineStyle(colour, "circle-open", "solid"), 0, 1.3)
+
+
+def real_trial_pen(colour: str) -> Pen:
+    """Return the pen of the dot that stands for one trial on real servers."""
+    return Pen(LineStyle(colour, "circle", "solid"), 0, REAL_RADIUS)
+
+
+def trial_legend(panels: Sequence[Panel], colour: str) -> list[tuple[str, Pen]]:
+    """Return the legend's entries for the kinds of single trials that the panels draw."""
+    drawn = [side for panel in panels for side in panel.drawn]
+    entries = []
+    if any(points for side in drawn for points in side.singles.values()):
+        entries.append(("Single trial", single_trial_pen(colour)))
+    if any(side.real_points for side in drawn):
+        entries.append(("Trial on real servers", real_trial_pen(colour)))
+    return entries
+
+
+def format_point(point: CurvePoint, metric: Metric) -> str:
+    """Format a point with its interval, and say if it is a median with a range."""
+    text = format_estimate_briefly(point.estimate, metric.how)
+    return f"median and range {text}" if point.is_median else text
+
+
 class PlotFrame:
     """A plot area with its scales. `area.top` counts from the drawing's `y` at construction.
 
@@ -175,12 +203,17 @@ class PlotFrame:
             y = self.bottom + size + 4
             self.write(self.x(tick.position), y, tick.text, size, "faint", "middle")
 
-    def draw_line(self, panel: Panel, label: str, name: str, pen: Pen) -> None:
-        """Draw the means of one line with their intervals, and its trials that are in no mean."""
+    def draw_line(
+        self, panel: Panel, label: str, name: str, pen: Pen, break_at: float = math.inf
+    ) -> None:
+        """Draw the points of one line with their intervals, and its single trials.
+
+        The points from the position `break_at` on are not joined to the earlier points.
+        """
         if not panel.has(label):
             return
         points = panel.points.get(label, ())
-        parts = [self._connect(panel, label, pen)]
+        parts = [self._connect(panel, label, pen, break_at)]
         for point in points:
             x, y = self._place(panel, point)
             _, low, high, trials = point.estimate
@@ -192,26 +225,28 @@ class PlotFrame:
                 parts.append(pen.marker(x, y))
             if trials < len(point.trials):
                 self.write(x, y - 7, f"{trials} of {len(point.trials)}", 9, "faint", "middle")
-        small = pen._replace(radius=max(1.8, 0.7 * pen.radius))
-        parts += [small.marker(*self._place(panel, p), True) for p in panel.singles.get(label, ())]
+        places = dict.fromkeys(self._place(panel, trial) for trial in panel.singles.get(label, ()))
+        parts += [single_trial_pen(pen.style.colour).marker(*place) for place in places]
         self.figure.parts.append(pen.group("".join(parts), "curve"))
         for point in panel.real_points.get(label, ()):  # The outline sets it off from its line.
-            marker = pen._replace(radius=REAL_RADIUS).marker(*self._place(panel, point))
+            marker = real_trial_pen(pen.style.colour).marker(*self._place(panel, point))
             self.figure.parts.append(f'<g stroke="{self.figure.colours["ink"]}">{marker}</g>')
         self._draw_censored(panel, label, name, pen)
         for point in points if self.figure.in_page else ():
-            value = format_estimate_briefly(point.estimate, panel.metric.how)
+            value = format_point(point, panel.metric)
             self._add_tooltip(*self._place(panel, point), panel, point.trials, f"{name}: {value}")
 
     def _place(self, panel: Panel, point: CurvePoint) -> tuple[float, float]:
         return self.x(point.tick.position), self.y(point.estimate.mean / panel.metric.divisor)
 
-    def _connect(self, panel: Panel, label: str, pen: Pen) -> str:
-        """Return the line through the means, which is interrupted at every tick without a mean."""
+    def _connect(self, panel: Panel, label: str, pen: Pen, break_at: float) -> str:
+        """Return the line through the points, which is interrupted at every tick without a value."""
         places = {point.tick: self._place(panel, point) for point in panel.points.get(label, ())}
         drawn = ""
-        for has_mean, ticks in groupby(sorted(self.axis.trials[label]), places.__contains__):
-            if has_mean:
+        for (has_value, _), ticks in groupby(
+            sorted(self.axis.trials[label]), lambda tick: (tick in places, tick.position < break_at)
+        ):
+            if has_value:
                 run = [places[tick] for tick in ticks]
                 path = "M" + "L".join(f"{x:g} {y:g}" for x, y in run)
                 if pen.fills:
@@ -257,7 +292,11 @@ def draw_legend(figure: Drawing, entries: Sequence[tuple[str, Pen]]) -> None:
         if x + width > figure.width:
             x, figure.y = MARGIN, figure.y + 18
         figure.parts.append(pen.sample(x, figure.y - 4))
-        figure.text(x + 33, name, 12)
+        first, *more = wrap_evenly(name, int((figure.width - MARGIN - 34) / 6.8)) or [""]
+        figure.text(x + 33, first, 12)
+        for text in more:  # A name that is wider than the figure continues below.
+            figure.y += 14
+            figure.text(x + 33, text, 12)
         x = round(x + width + 10)
     figure.y += 6
 
@@ -274,5 +313,5 @@ def wrap_axis_title(axis: CurveAxis, width: float) -> list[str]:
         if lines and text_width(f"{lines[-1]}, {part}", 12) <= width:
             lines[-1] += f", {part}"
         else:
-            lines.append(part)
+            lines += wrap_evenly(part, max(12, int(width / 6.6)))
     return lines
