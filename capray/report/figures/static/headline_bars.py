@@ -177,7 +177,7 @@ class BarsDrawing(Drawing):
             self.y -= 4
             is_wrong = store.truth is False or store.overwrites
             self._write_lines(wrap(_list_results(store), 52), 12, "said" if is_wrong else "faint")
-        notes = wrap(self._explain(store), 110 if self.is_wide else 52)
+        notes = [line for note in self._explain(store) for line in wrap(note, self.width // 7)]
         self._write_lines(notes, 11.5, "faint")
         self.y += 6 if notes or not self.is_wide else 0
 
@@ -188,7 +188,7 @@ class BarsDrawing(Drawing):
         self._write_lines(wrap(text, int(self.width / 6.3)), 11.5, "faint", MARGIN)
         self.y += 6
 
-    def _explain(self, store: DatabaseSummary) -> str:
+    def _explain(self, store: DatabaseSummary) -> list[str]:
         """Return how a configuration's faults differ from the others', and why it behaved so."""
         sizes = "|".join(str(side.machines) for side in store.sides)
         parts = (
@@ -196,7 +196,7 @@ class BarsDrawing(Drawing):
             f"with {store.broke or 'no other fault'}" if store.broke != self.cut.broke else "",
             store.why if len(self.cut.stores) <= MOST_EXPLAINED else "",
         )
-        return "; ".join(filter(None, parts))
+        return list(filter(None, parts))
 
     def _write_lines(
         self, lines: Sequence[str], size: float, colour: str, x: float = MARGIN + 8
@@ -351,7 +351,7 @@ def _describe_figure(cut: PartitionSummary, has_real: bool) -> Iterator[str]:
     if any(store.consumer_lag_us and not store.stale_shares for store in stores):
         yield "The consumers of a log lag instead of reading stale values."
     if any(store.overwrites and not store.lost_writes for store in stores):
-        yield "Overwritten writes were acknowledged, but last-write-wins discarded them."
+        yield "Last-write-wins overwrote the final write of one side, which counts once for each key."
     if any(store.lost_writes and format_verdict(store) == "yes" for store in stores):
         yield "A trial that loses writes is still linearizable if no read exposes the loss."
     least = min(store.before.answered for store in stores)
