@@ -100,6 +100,8 @@ def write_report(
     notes: Sequence[str] = (),
     at_last: Callable[[], Mapping[str, Any]] | None = None,
     asked: Sequence[FaultDetails] = (),
+    x: str = "",
+    by: str = "",
 ) -> None:
     """Write the HTML report of a finished sweep.
 
@@ -115,6 +117,8 @@ def write_report(
         at_last: A function that returns the final manifest with the digest. It is called after the
             figures are drawn.
         asked: The fault details from the scenario of each of `trials`.
+        x: The dimension on the horizontal axis of the curves, or "" for the default.
+        by: The dimension whose values become the lines, or "" for the default.
     """
     deadline_us, names = deadline_of(manifest), variants_of(manifest)
     if len(rows) > MOST_ROWS:
@@ -126,7 +130,7 @@ def write_report(
         table = trials_table(rows, manifest, deadline_us)
     normalized = normalize_rows(add_display_names(rows, manifest))
     overview = build_sweep_overview(normalized, manifest)
-    curves = build_curves(normalized, manifest)
+    curves = build_curves(normalized, manifest, x=x, by=by)
     plotted = {
         row[0].axis.name: [side.metric.column for panel in row for side in panel.drawn]
         for row in curves.panels[:1]

@@ -114,7 +114,8 @@ def test_a_figures_csv_data_matches_the_plotted_values() -> None:
     ]
     assert found["cut"] == "60s" and found["machines"] == "5" and found["trials"] == "3"
     percent = round(100 * float(found["mean"]))
-    assert f">{percent}% stale reads<" in drawn["headline"]
+    assert f">{percent}%<" in drawn["headline"]
+    assert f"{percent}% stale reads" in drawn["headline-narrow"]
 
 
 def test_confidence_intervals_are_clipped_to_the_valid_range_of_the_metric() -> None:
