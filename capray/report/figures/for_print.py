@@ -10,6 +10,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from capray.plain_data import Row
+from capray.report.curve_points import summarize_point
 from capray.report.curves import Curves, build_curves, curves_as_csv
 from capray.report.figures.interactive.sweep_figures import plot_sweep_figures
 from capray.report.figures.static.by_duration import (
@@ -58,6 +59,7 @@ HEAD = (
     "trials",
     "censored",
     "omitted",
+    "median",
 )
 DOTS = tuple(  # the result columns behind the bar figure
     f"{measure}_during{side}{kind}"
@@ -142,7 +144,7 @@ def as_csv(rows: Sequence[Row], columns: Sequence[str]) -> str:
 
     Each line has the mean over seeds, its 95% confidence interval and the number of trials in the
     mean. It also counts the trials whose timed event never happened, and the others without a
-    value.
+    value. Figures show the median instead of the mean if the trials have distinct outcomes.
     """
     table: list[Sequence[object]] = [HEAD]
     for nodes in sizes(rows):
@@ -154,5 +156,7 @@ def as_csv(rows: Sequence[Row], columns: Sequence[str]) -> str:
                     counts = count_missing(point.rows, column)
                     if counts.trials or counts.censored:
                         place = (name, label, nodes, point.duration, column)
-                        table.append((*place, *estimate, counts.censored, counts.omitted))
+                        summary = summarize_point(point.rows, column)
+                        median = summary.spread.mean if summary.mean else None
+                        table.append((*place, *estimate, counts.censored, counts.omitted, median))
     return format_csv(table)
