@@ -22,6 +22,11 @@ COMMANDS = {
     "sweep": "sweep --policy tinykv --durations 2s --nodes 3 --seeds 1 --engine local --out swept",
     "search": "search --policy tinykv --set reads=local --schedules 3",
     "choose": f"choose tinykv {SMALL} --fear leader-cut=2s",
+    "own fault": f"run --policy tinykv {SMALL} --fault compaction=3s --out compacted",
+    "own step": "run story.toml --engine local",
+    "own fault in choose": f"choose tinykv {SMALL} --fault compaction=2s",
+    "own fault in why": "why --policy tinykv --nodes 3 --rate 2 --fault compaction=3s",
+    "own fault in search": "search --policy tinykv --fault compaction --schedules 3",
 }
 SCENARIO = 'policy = "tinykv"\nnodes = 3\nduration = "1s"\n[[clients]]\nlibrary = "{}"\n'
 
@@ -38,6 +43,8 @@ def outputs(directory):
     shutil.copy(SAMPLE / "tinykv.conf", directory)
     for name, library in (("clients", ""), ("tinykv", "tinykv"), ("balancer", "balancer")):
         (directory / f"{name}.toml").write_text(SCENARIO.format(library))
+    steps = ["1s compaction at A for 3s", "2s read x at B, expect no answer"]
+    (directory / "story.toml").write_text(f'policy = "tinykv"\nnodes = 3\nsteps = {steps}\n')
     results = run_commands(directory, COMMANDS)
     assert {name: output for name, (code, output) in results.items() if code} == {}
     return {name: output for name, (_, output) in results.items()}
@@ -54,6 +61,15 @@ def test_remote_clients_default_to_the_client_library_of_the_database_package(ou
         for name in ("default client", "own client", "balancer")
     )
     assert default == own != balancer
+
+
+def test_the_fault_of_the_package_works_in_every_command(outputs, directory):
+    assert "3 s log compaction" in outputs["own fault"]
+    assert "compacted its log" in (directory / "compacted" / "report.html").read_text()
+    assert "compaction ends on A" in outputs["own step"]
+    assert "the leader compacts its log for 2 s" in outputs["own fault in choose"]
+    assert "log compaction" in outputs["own fault in why"]
+    assert "no violation was found in 3 schedules" in outputs["own fault in search"]
 
 
 def test_the_configuration_file_is_read(outputs):

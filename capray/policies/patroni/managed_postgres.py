@@ -106,6 +106,10 @@ class Instance(Server):
         """Kill the postmaster of a running server, which ends all its sessions."""
         if self.state == PRIMARY:
             self.crashed = self.killed = True
+        else:  # The next start replays all WAL that the standby has written.
+            for lsn in range(self.replay.applied + 1, self.log.lsn + 1):
+                self.sessions.show(lsn)
+            self.replay.applied = self.log.lsn
         self.stop(fast=False)
 
     # ---- starting --------------------------------------------------------------------------------

@@ -74,7 +74,7 @@ def describe_trial_faults(record: Record, asked: FaultDetails = UNASKED) -> str:
 
 
 def _describe_duration(record: Record, fault: FaultWindow) -> str:
-    if fault.until == fault.at:
+    if fault.until == fault.at or kind_named(fault.kind).is_command:
         return ""
     if fault.until is None:
         return f" from {format_duration(fault.at)} on"

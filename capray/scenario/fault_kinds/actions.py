@@ -31,7 +31,7 @@ class OperatorAction(FaultKind, frozen=True):
     """
 
     action_name: ClassVar[str] = ""
-    at_leader = True
+    at_leader = is_command = True
     search_choices: ClassVar[tuple[SearchChoice, ...]] = (
         SearchChoice(draw=lambda it: {**it.targets(), "for_us": 0}),
     )
@@ -92,10 +92,11 @@ class Promote(OperatorAction, frozen=True):
 
 class CrashOneProcess(OperatorAction, frozen=True):
     """One process of a node gets SIGKILL, and the others keep running. It restarts after the
-    duration `for`, unless another process restarts it sooner. Example: `process = "patroni"`."""
+    duration `for`, unless another process supervises it. Example: `process = "patroni"`."""
 
     action_name = "crash-one-process"
     takes = ("nodes", "process")
+    is_command = False
     guarantee_group = "crash"
     wording = FaultWording(
         "The {process} process of {who} was down",
@@ -109,7 +110,9 @@ class CrashOneProcess(OperatorAction, frozen=True):
         "kill {process} at {on}", "Only the program {process} crashes at {on}.", do="kill"
     )
     named_faults: ClassVar = {
-        "crash-one-process": FaultTemplate("only {whose} database server crashes, for up to {long}")
+        "crash-one-process": FaultTemplate(
+            "only {whose} database server crashes, and restarts after {long} or by itself"
+        )
     }
     search_choices = (
         SearchChoice(draw=lambda it: {**it.targets(), "process": it.pick(it.processes)}),

@@ -194,6 +194,8 @@ class FaultKind(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
         changes_members: Whether the fault is a membership change.
         adds_member: Whether a node joins the cluster.
         erases_disk: Whether the node returns with an empty disk.
+        is_command: Whether the fault is a command whose consequences outlast it, so that reports
+            do not state its duration.
         only_sets_clock: Whether the fault changes nothing but a wall clock.
         can_delay_responses: Whether a client may learn late that it has lost a lock.
         guarantee_group: The group of faults whose documented guarantees apply, which is `network`,
@@ -214,6 +216,7 @@ class FaultKind(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
     changes_members: ClassVar[bool] = False
     adds_member: ClassVar[bool] = False
     erases_disk: ClassVar[bool] = False
+    is_command: ClassVar[bool] = False
     only_sets_clock: ClassVar[bool] = False
     can_delay_responses: ClassVar[bool] = True
     guarantee_group: ClassVar[str] = ""

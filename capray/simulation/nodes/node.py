@@ -383,7 +383,6 @@ class Node(Process):
     def _on_action_end(self, t: int, fault: int) -> None:
         """Let the replica undo the unfinished actions of a fault whose duration is over."""
         for action in [action for action in self.open_actions if action.fault == fault]:
-            self._finish_action(t, action)
             self.replica.now = self.clock(t)
             self.replica.on_action_end(action)
             self.apply_effects(t, self.replica.effects)
