@@ -109,6 +109,7 @@ EXCEPTIONS = {
     "replica/replica.py",  # the default of `member_changes`
     "replica/invariant.py",  # the default of `void_after`
     "replica/membership.py",  # `Change.newcomer`
+    "scenario/stories/steps.py",  # `remove` is the verb of both a request and a fault
     "scenario/named_faults.py",  # the default faults of `capray choose`
     "configs/usual_faults.py",  # the default faults of `--config`
     "commands/maintenance/run_mitigations.py",  # the default fault of the incidents' mitigations

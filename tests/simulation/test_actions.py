@@ -6,8 +6,9 @@ import capray
 from capray.errors import InputError
 from capray.measures.inputs.leadership_spans import leaders_at
 from capray.measures.measure import measure
+from capray.replica import SECOND
+from capray.scenario.faults import Fault
 
-SECOND = 1_000_000
 KILL = "crash-one-process"
 PATRONI = {"ttl": "20s", "loop_wait": "2s", "retry_timeout": "3s"}
 
@@ -88,7 +89,7 @@ def test_postgres_without_patroni_stays_primary_beside_its_successor():
 def test_patroni_restarts_a_killed_standby_which_replays_what_it_had_received():
     cluster = capray.Cluster("patroni", 3, disk="disk", **PATRONI).advance("1s")
     cluster.write(0, "x", 1)
-    cluster.advance("1ms").begin(capray.Fault(kind=KILL, nodes=(1,)))
+    cluster.advance("1ms").begin(Fault(kind=KILL, nodes=(1,)))
     assert cluster.data("x")[0] == 1 and cluster.roles[1] == "down"
     assert cluster.advance("10s").data("x")[1] == 1 and cluster.roles[1] == "follower"
     assert cluster.record().faults[0].until is not None
