@@ -14,7 +14,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from capray.errors import duration_us, invalid_value, warn_unitless_duration
+from capray.errors import duration_us, invalid_value, refused_because, warn_unitless_duration
 from capray.scenario.latency.regions import OPTIONS, read_regions
 from capray.scenario.partition_shapes import links_to_shape
 from capray.text_files import UnreadableFile, file_extension, normalize_typography, read_text
@@ -133,7 +133,7 @@ def _parsed(text: str, path: str | Path) -> dict[str, Any]:
         return tomllib.loads(normalize_typography(text))
     except tomllib.TOMLDecodeError as error:
         hint = _syntax_hint(normalize_typography(text), file_extension(path)) or str(error)
-        raise invalid_value("file", str(path), f"TOML ({hint})") from None
+        raise refused_because("file", str(path), f"it is not valid TOML ({hint})") from None
 
 
 def _syntax_hint(text: str, kind: str) -> str:

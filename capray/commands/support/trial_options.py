@@ -22,6 +22,7 @@ from capray.errors import (
     InputWarning,
     duration_us,
     invalid_value,
+    refused_because,
     unknown_name,
     warn_input,
 )
@@ -214,7 +215,7 @@ def require_parent_option(option: str, given: object, **idle: str | None) -> Non
     """
     for name, value in idle.items():
         if value is not None and given is None:
-            raise invalid_value(name.strip("_"), value, f"effect only together with {option}")
+            raise refused_because(name.strip("_"), value, f"it has an effect only with {option}")
 
 
 def _table(raw: dict[str, Any], name: str) -> dict[str, Any]:
