@@ -242,8 +242,8 @@ class Node:
     async def act(self, action: Action) -> None:
         """Kill one process, or let the database begin an operator's action."""
         self.open_actions.add(action.fault)
-        if self.outage:
-            self._finish_action(action.fault, "the node is down")
+        if self.outage or not self.unpaused.is_set():
+            self._finish_action(action.fault, f"the node is {'down' if self.outage else 'paused'}")
         elif not action.process:
             self._spawn(self._carry_out(action))
         elif not self.servers.kill_one(self.database.process_commands[action.process]):

@@ -61,6 +61,12 @@ def _describe_cause(why: Why) -> str:
     if why.turn is None:
         if why.by_luck:
             return "No single event was decisive. The failure became more likely gradually."
+        if why.points[0].share > SYSTEMATIC_FRACTION and why.by_settings:
+            kind = why.by_settings[0]
+            return (
+                f"The failure also occurs with only the {kind_named(kind).wording.of(kind).noun} "
+                f"that a setting schedules. To examine that event, use the fault {kind} instead."
+            )
         if why.points[0].share > SYSTEMATIC_FRACTION:
             return "No fault is needed, because the failure also occurs without any."
         return "No single fault was found to be decisive."

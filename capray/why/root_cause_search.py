@@ -102,6 +102,7 @@ class Why(msgspec.Struct, frozen=True, kw_only=True):
         violation: If `end` is `truth`, a description of one violation.
         uncounted: If `end` is `unanswered`, the number of failed requests that `count` leaves out,
             because their node was crashed, paused or out of disk space.
+        by_settings: The kinds of the faults that the policy's settings scheduled, which no fork omits.
     """
 
     record: str
@@ -117,6 +118,7 @@ class Why(msgspec.Struct, frozen=True, kw_only=True):
     kinds: tuple[str, ...] = ()
     violation: str = ""
     uncounted: int = 0
+    by_settings: tuple[str, ...] = ()
 
 
 class RootCauseSearch:
@@ -273,6 +275,7 @@ def why(
         turn = search.which_fault(sorted({fault.at for fault in record.faults if fault.at < until}))
     else:
         turn = search.which_event(collect_event_times(Trial(scenario, seed), until))
+    scheduled = {index for _, index in _windows(scenario.faults, record)}
     return Why(
         record=record.digest(),
         end=end,
@@ -285,6 +288,9 @@ def why(
         events=[] if turn is None else _events(Trial(scenario, seed), turn, record, names),
         needed=list(_needed(search, seeds, names)),
         kinds=tuple(fault.kind for fault in record.faults),
+        by_settings=tuple(
+            fault.kind for index, fault in enumerate(record.faults) if index not in scheduled
+        ),
         violation=name_nodes(describe_trial_violation(record), names) if end == "truth" else "",
         uncounted=count_requests_to_failed_nodes(record) if end == "unanswered" else 0,
     )

@@ -55,6 +55,7 @@ def test_an_action_that_the_policy_does_not_model_is_rejected(policy, fault, mes
     [
         ([], "the member is not a writable primary"),
         ([{"kind": "crash-process", "nodes": [1], "at": "1s"}], "the node is down"),
+        ([{"kind": "pause", "nodes": [1], "at": "1s"}], "the node is paused"),
     ],
 )
 def test_a_refused_action_ends_at_once_with_the_reason(earlier, note):

@@ -370,15 +370,15 @@ class Node(Process):
             self.apply_effects(t, self.replica.effects)
 
     def _on_action(self, t: int, fault: int, what: str, process: str) -> None:
-        """Pass an action to the replica, or refuse the action if the node is down."""
+        """Pass an action to the replica, or refuse the action if the node is down or paused."""
         action = Action(what, process, fault)
         self._open_action(t, action)
-        if self.up:
+        if self.up and not self.paused:
             self.replica.now = self.clock(t)
             self.replica.on_action(action)
             self.apply_effects(t, self.replica.effects)
         else:
-            self._finish_action(t, action, "the node is down")
+            self._finish_action(t, action, "the node is paused" if self.up else "the node is down")
 
     def _on_action_end(self, t: int, fault: int) -> None:
         """Let the replica undo the unfinished actions of a fault whose duration is over."""
@@ -483,4 +483,4 @@ NODE_FAULT_HANDLERS: Final[dict[str, Callable[..., None]]] = {
     "skew": lambda node, _, index, offset_us: node._set_clock_skew(index, offset_us),
     "end-skew": lambda node, _, index: node._set_clock_skew(index, 0),
 }
-HELD_BY_A_PAUSE: Final = ("start", "change", "act", "end-act")
+HELD_BY_A_PAUSE: Final = ("start", "change", "end-act")

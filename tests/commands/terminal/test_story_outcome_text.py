@@ -40,8 +40,11 @@ def test_a_failed_write_is_described_by_its_kind_of_failure(policy, settings, re
     assert write.result.startswith(result) and narrated.summary.endswith(summary)
 
 
-def test_a_server_that_a_setting_kills_is_reported_although_the_trial_has_no_fault():
+def test_a_server_that_a_setting_kills_is_reported_as_a_fault():
     scenario = {"policy": "redis", "nodes": 3, "duration": "3s"}
     assert describe_trial_faults(simulate(scenario, 0)) == "3 nodes ran without faults"
     killed = simulate({**scenario, "settings": {"kill_at": "2s"}}, 0)
-    assert describe_trial_faults(killed) == "The server process on node 0 stopped at 2 s"
+    assert (
+        describe_trial_faults(killed)
+        == "The redis process of 1 of 3 nodes, the leader, was down from 2 s on"
+    )
