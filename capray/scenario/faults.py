@@ -29,7 +29,7 @@ from capray.scenario.latency.distributions import (
 )
 from capray.scenario.membership_changes import NOBODY
 from capray.scenario.parse_settings import parse_settings_struct
-from capray.scenario.partition_shapes import NAMED, SHAPES, WHO_LEADS, resolve_nodes
+from capray.scenario.partition_shapes import WHO_LEADS, named_shape, resolve_nodes
 from capray.scenario.workload import FOLLOWER, LEADER
 
 FLAPPING_US = 2_000_000  # The default period of the shape `flapping`.
@@ -115,7 +115,7 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
         if self.nodes:
             return LEADER in self.nodes
         if self.kind == "partition":
-            return self.shape in SHAPES and NAMED[self.shape].by_leader
+            return (topology := named_shape(self.shape)) is not None and topology.by_leader
         return self.what.at_leader
 
     def numbered(self, count: int, regions: tuple[str, ...]) -> Fault:
@@ -196,8 +196,8 @@ def placed_by_leader(shape: str) -> bool:
     >>> placed_by_leader("dc:leader|rest"), placed_by_leader("leader>2"), placed_by_leader("0|rest")
     (True, True, False)
     """
-    if shape in SHAPES:
-        return NAMED[shape].by_leader
+    if topology := named_shape(shape):
+        return topology.by_leader
     members = re.split("[|,]" if "|" in shape else "[,>-]", shape)
     return WHO_LEADS in (member.strip().rpartition(":")[2] for member in members)
 

@@ -4,6 +4,7 @@
 description has one of these forms:
 
     majority          The name of a topology in SHAPES.
+    minority:2        Two followers and all other nodes. `leader-minority:2` includes the leader.
     0,1|2,3,4         Groups that cannot reach each other. Any other nodes form one more group.
     dc:0|rest         A region or data centre, by number or name, and all other nodes.
     0-3, 1>2          Single links, blocked in both directions or in one direction.
@@ -25,6 +26,7 @@ Sources:
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterable
 from typing import NamedTuple
 
@@ -275,6 +277,24 @@ NAMED: dict[str, Shape] = {
     "none": Shape(_none, 1),
 }
 SHAPES = tuple(NAMED)
+_SIZED = re.compile(r"(leader-)?minority:([1-9][0-9]{0,5})")
+
+
+def named_shape(shape: str) -> Shape | None:
+    """Return the topology that a name denotes, or None for groups, links and unknown names.
+
+    >>> named_shape("leader-minority:2").cut(7, 6, ()).groups
+    ((0, 6), (1, 2, 3, 4, 5))
+    """
+    if (match := _SIZED.fullmatch(shape)) is None:
+        return NAMED.get(shape)
+    first, size = 0 if match[1] else 1, int(match[2])
+
+    def cut(count: int, leader: int, nodes: tuple[int, ...]) -> ResolvedPartition:
+        minority = ((leader + first + i) % count for i in range(size))
+        return complete_partition(_sides(count, minority))
+
+    return Shape(cut, 2 * size + 1, by_leader=not first)
 
 
 # ---- Parsing groups and links --------------------------------------------------------------------
@@ -365,8 +385,8 @@ def resolve(
     `leader` is the current leader, or 0 if the policy has none. `nodes` are the nodes that the
     fault names. `regions` has the regions' names, and node `i` is in `regions[i % len(regions)]`.
     """
-    if shape in SHAPES:
-        return NAMED[shape].cut(count, leader, nodes)
+    if topology := named_shape(shape):
+        return topology.cut(count, leader, nodes)
     groups = _groups(shape, count, regions, leader) if "|" in shape else None
     if groups is not None:
         return complete_partition(groups)
@@ -394,8 +414,8 @@ def shape_problems(shape: str, count: int, regions: tuple[str, ...] = ()) -> lis
 
 def _accepted(shape: str, count: int, regions: tuple[str, ...]) -> str:
     """Describe what is accepted instead of an invalid partition, or return "" if it is valid."""
-    if shape in SHAPES:
-        least = NAMED[shape].least
+    if topology := named_shape(shape):
+        least = topology.least
         if count < 2 and least == 2:
             return "only none in a cluster of one node"
         return f"a cluster of {least} or more nodes" if count < least else ""
