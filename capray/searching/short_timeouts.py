@@ -14,11 +14,10 @@ from typing import Any
 from capray.engines.watchdog import watch_for_stall
 from capray.guarantees.database_guarantees import guarantees_of
 from capray.policies.profiles import profile_of, registered_profile
-from capray.replica import Replica
+from capray.replica import SECOND, Replica
 from capray.scenario.scenario import Scenario
 from capray.simulation.trial import Trial
 
-SECOND = 1_000_000
 # When the leader is isolated, and the longest wait for a failover.
 CUT_US, LONGEST_US = 6 * SECOND, 90 * SECOND
 

@@ -11,11 +11,11 @@ from collections.abc import Sequence
 from typing import TypeVar
 
 from capray.plain_data import Raw
+from capray.replica import MS, SECOND
 from capray.replica.random_streams import Stream
 from capray.scenario.workload import LEADER
 
 T = TypeVar("T")
-MS, SECOND = 1_000, 1_000_000
 WRITES = (3, 5, 8, 14)  # The possible numbers of writes in a schedule.
 # This workload is so slow that it issues only the final reads.
 SILENT = {"rate": 0.001, "arrivals": "even"}

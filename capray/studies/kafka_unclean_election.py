@@ -28,6 +28,7 @@ from capray.measures.consistency.list_anomalous_operations import wrong_answers
 from capray.measures.inputs.phases import intended_start_us, is_ok
 from capray.plain_data import Row
 from capray.record.record import Record
+from capray.replica import SECOND
 from capray.report.figures.static.canvas import PAGE, render_responsive
 from capray.report.figures.static.message_outcomes_by_config import MessageOutcomes, draw_messages
 from capray.scenario.scenario import Scenario
@@ -37,7 +38,6 @@ from capray.studies.framework.study import Study, all_answers_section
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.theme import LIGHT, percent
 
-SECOND = 1_000_000
 AT_S, ALONE_S, GONE_S = 10, 20, 80
 FATES = ("arrived", "lost", "no answer")
 TITLE = "When the last in-sync replica is unreachable, Kafka either waits for it or loses messages."

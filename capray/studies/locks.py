@@ -32,6 +32,7 @@ from capray.errors import duration_us
 from capray.measures.applications.locks import find_lock_holds, overlapping_holds
 from capray.plain_data import Row
 from capray.record.record import Record
+from capray.replica import SECOND
 from capray.report.figures.interactive.style import INK, SHADE, apply_common_layout
 from capray.scenario.scenario import Scenario
 from capray.studies.framework.drawing import make_panels
@@ -42,7 +43,6 @@ from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.run import build_default_row
 from capray.theme import LIGHT
 
-SECOND = 1_000_000
 NODES = 5
 HOLDER = NODES  # The hosts of clients are numbered after the nodes.
 BEGINS_S = 10

@@ -57,6 +57,7 @@ from capray.measures.inputs.phases import FaultTimeline, is_ok, kind_of
 from capray.measures.service.availability import failover_columns
 from capray.plain_data import Row
 from capray.record.record import Record
+from capray.replica import SECOND
 from capray.report.figures.interactive.style import (
     FAINT,
     INK,
@@ -93,7 +94,6 @@ from capray.studies.real_servers_data import (
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.run import build_default_row
 
-SECOND = 1_000_000
 MEASURED, MEASURED_CUT = measured_servers(), "10s"
 # A real partition lasted LIFTING_US longer than its nominal duration D. The command that started it
 # returned about 1 ms after it took effect, and D was counted from then. The command that healed it

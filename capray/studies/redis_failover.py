@@ -40,6 +40,7 @@ from msgspec.structs import replace
 
 from capray.errors import duration_us, invalid_value
 from capray.plain_data import Row
+from capray.replica import SECOND
 from capray.report.figures.interactive.style import LineStyle, apply_common_layout
 from capray.report.prose.headline import spell_out_duration
 from capray.scenario.partition_shapes import parse_groups
@@ -56,7 +57,6 @@ CUTS = {
     "default": ("10s", "20s", "30s", "60s"),
     "full": ("10s", "15s", "20s", "30s", "45s", "60s", "120s"),
 }
-SECOND = 1_000_000
 # The time from the heal until the minority learns of the new primary. Each of about two dozen
 # connections retries after 1 s, 2 s, 4 s and so on.
 HEARD_WITHIN_S = 4

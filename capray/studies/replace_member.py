@@ -27,7 +27,7 @@ import plotly.graph_objects as go
 
 from capray.plain_data import Row
 from capray.record.record import Record
-from capray.replica import majority
+from capray.replica import SECOND, majority
 from capray.scenario.scenario import Scenario
 from capray.studies.framework.drawing import ColouredCell, describe_trial_count, plot_cell_table
 from capray.studies.framework.measured_vs_published import Answer, group_by, render_html_table
@@ -37,7 +37,6 @@ from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.run import build_default_row
 from capray.theme import DARK, LIGHT
 
-SECOND = 1_000_000
 DIED, STEP_1, STEP_2, AGAIN, LAST_LOSS, END = 10, 30, 70, 80, 150, 180  # In seconds.
 STARTS = 20  # The seconds from adding the new server until its process starts.
 SURVIVED = 160  # A successful write after this second shows that the last failure was survived.

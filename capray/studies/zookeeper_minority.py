@@ -44,6 +44,7 @@ from capray.errors import duration_us, invalid_value, show_us
 from capray.measures.inputs.phases import is_ok, kind_of
 from capray.plain_data import Row
 from capray.record.record import Record
+from capray.replica import SECOND
 from capray.report.figures.interactive.style import FAINT, INK, LineStyle, apply_common_layout
 from capray.scenario.scenario import Scenario
 from capray.studies.framework.drawing import describe_trial_count, plot_against_setting
@@ -55,7 +56,6 @@ from capray.studies.real_servers_data import LONGER_PARTITIONS, MEASUREMENTS
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.run import build_default_row
 
-SECOND = 1_000_000
 SHAPES = {"follower_cut": "majority", "leader_cut": "leader-minority"}
 TICK, LIMIT = "2s", 5  # The defaults in zoo_sample.cfg of ZooKeeper 3.8.
 TICKS = {

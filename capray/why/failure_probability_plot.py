@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from html import escape
 
+from capray.replica import SECOND as S
 from capray.report.figures.static.canvas import PAGE, render_responsive
 from capray.report.figures.static.request_strips import StripsDrawing
 from capray.report.prose.trial import TrialSummary
@@ -17,7 +18,6 @@ from capray.why.bad_outcomes import ENDS
 from capray.why.describe_findings import explain_bad_outcome, format_event_time
 from capray.why.root_cause_search import ForkResult, Why
 
-S = 1_000_000
 # The height of the curve in pixels, in the wide and the narrow layout.
 HIGH = {True: 110, False: 90}
 NEAR = 9  # Of points that are closer than this many pixels, only one shows its confidence interval.

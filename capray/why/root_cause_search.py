@@ -27,6 +27,7 @@ from msgspec.structs import replace
 
 from capray.errors import unknown_name
 from capray.record.record import Record
+from capray.replica import SECOND as S
 from capray.report.prose.trial_violation import describe_trial_violation, name_nodes
 from capray.scenario.faults import Fault
 from capray.scenario.scenario import Scenario
@@ -43,7 +44,6 @@ from capray.why.narrate_events import (
 )
 from capray.why.reseeded_trial_forks import START, ForkRunner
 
-S = 1_000_000
 WORK = 1_000_000  # The budget in messages for all forks, which is about 20 s on a slow CPU.
 AT_LEAST = 50  # The budget covers at least this many forks, even of a long trial.
 EACH = 3_000  # The fixed cost of forking and evaluating a trial, expressed in messages.

@@ -22,8 +22,7 @@ from capray.policies.common.expiring_keys import (
     try_acquire_lock,
     unexpired_value,
 )
-
-SECOND_US = 1_000_000
+from capray.replica import SECOND as SECOND_US
 
 
 class IfEqual(msgspec.Struct, frozen=True):

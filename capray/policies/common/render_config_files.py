@@ -20,6 +20,8 @@ from typing import NamedTuple
 
 from capray.errors import duration_us
 from capray.policies.profiles import registered_profile
+from capray.replica import MS as MILLISECOND_US
+from capray.replica import SECOND as SECOND_US
 
 
 class Line(NamedTuple):
@@ -64,7 +66,6 @@ class ConfigKey(NamedTuple):
 
 # A file's name -> a setting -> its line. An entry `setting=value` is the line for that one value.
 Files = Mapping[str, Mapping[str, str | Line]]
-SECOND_US, MILLISECOND_US = 1_000_000, 1_000
 _KEY_AND_VALUE = re.compile(
     r"\s*(?:sentinel |ALTER TABLE t WITH )?'?([A-Za-z][\w.-]*)'?(?:\s*[=:]\s*| )"
     r"(?:mymaster (?:HOST 6379 )?)?('[^']*'|[^ ;]+);?"

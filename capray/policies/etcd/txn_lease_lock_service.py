@@ -20,13 +20,13 @@ from capray.policies.common.distributed_locks import Grant, Locks
 from capray.policies.etcd.lease_renewals import EXPIRY_US, Renewals
 from capray.policies.etcd.leases import Lessor
 from capray.policies.etcd.raft_messages import Entry
+from capray.replica import SECOND as SECOND_US
 from capray.replica import Request
 
 if TYPE_CHECKING:
     from capray.policies.etcd.replica import Etcd
 
 COMPARED = "compare failed: the value differs"
-SECOND_US = 1_000_000
 NO_LEASE = "etcdserver: requested lease not found"
 COMMANDS = ("cas", "write-for", "grant", "acquire", "release")
 

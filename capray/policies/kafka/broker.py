@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING, Any
 
 from msgspec.structs import replace
 
-from capray.policies.kafka.connections import MS
 from capray.policies.kafka.fetcher import Fetcher
 from capray.policies.kafka.lifecycle import ControllerChannel, Lifecycle
 from capray.policies.kafka.log import NO_PRODUCER
@@ -40,6 +39,7 @@ from capray.policies.kafka.messages import (
 )
 from capray.policies.kafka.metadata import NOBODY, Image, Partition
 from capray.policies.kafka.partition import PartitionReplica
+from capray.replica import MS
 
 if TYPE_CHECKING:
     from capray.policies.kafka.replica import Kafka

@@ -23,10 +23,9 @@ from typing import Any
 import msgspec
 
 from capray.policies.kafka.messages import Answer, AskVersions, Question
-from capray.replica import LONG_AGO_US, Replica
+from capray.replica import LONG_AGO_US, MS, Replica
 from capray.replica.tcp import JIFFY_US
 
-MS = 1_000
 SLACK_US = 100_000  # Linux's timer slack is 0.1% of a sleep, up to this limit (select.c, MAX_SLACK)
 DIAL_US = (10_000_000, 30_000_000)  # socket.connection.setup.timeout.ms, and its .max
 RECONNECT_US = (50_000, 1_000_000)  # reconnect.backoff.ms, and its .max

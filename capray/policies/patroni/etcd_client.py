@@ -30,11 +30,10 @@ from capray.policies.patroni.etcd_member import (
     Watch,
 )
 from capray.replica import LONG_AGO_US
+from capray.replica import SECOND as SECOND_US
 
 if TYPE_CHECKING:
     from capray.policies.patroni.replica import Patroni
-
-SECOND_US = 1_000_000
 
 
 class Unreachable(Exception):

@@ -10,8 +10,8 @@ from msgspec.structs import replace
 
 from capray.errors import show_us
 from capray.policies.postgres.server_settings import Check, ServerSettings, Time, are_distinct_nodes
+from capray.replica import SECOND as SECOND_US
 
-SECOND_US = 1_000_000
 # The minimum values in Patroni 4.1.5 (config.py, _validate_and_adjust_timeouts).
 LEAST_TTL_US, LEAST_LOOP_WAIT_US, LEAST_RETRY_TIMEOUT_US = 20_000_000, 1_000_000, 3_000_000
 

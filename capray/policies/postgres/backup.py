@@ -15,8 +15,8 @@ from capray.policies.common.generator_threads import FOREVER, Thread, Threads, W
 from capray.policies.postgres.server import PRIMARY, Server
 from capray.policies.postgres.wal import Entry, Fork
 from capray.replica import READ, WRITE, Message, messages_in
+from capray.replica import SECOND as SECOND_US
 
-SECOND_US = 1_000_000
 MOST_PARTS = 100
 CONNECT_US = 2_000_000  # how long a backup waits for the source's first response
 RECORD_BYTES = 100  # the size of the WAL record of one write

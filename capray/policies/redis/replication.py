@@ -39,7 +39,6 @@ from capray.policies.redis.messages import (
 )
 from capray.policies.redis.node_connections import REPLICATION, connection_name
 from capray.policies.redis.replication_ids import (
-    SECOND_US,
     Attached,
     branch_rank,
     count_good_replicas,
@@ -47,6 +46,7 @@ from capray.policies.redis.replication_ids import (
     shared_offset,
 )
 from capray.policies.redis.settings import RedisSettings
+from capray.replica import SECOND as SECOND_US
 from capray.replica import Message, Replica
 
 CONNECT, HANDSHAKE, ONLINE = range(3)  # the states of a replica's link to its primary

@@ -14,8 +14,7 @@ from collections.abc import Iterable
 import msgspec
 
 from capray.policies.redis.messages import Lineage
-
-SECOND_US = 1_000_000
+from capray.replica import SECOND as SECOND_US
 
 
 class Attached(msgspec.Struct):

@@ -22,6 +22,7 @@ from msgspec.structs import replace
 from capray.errors import invalid_value
 from capray.plain_data import Row
 from capray.record.record import Operation, Record
+from capray.replica import SECOND
 from capray.scenario.scenario import Scenario
 from capray.studies.framework.measured_vs_published import (
     Answer,
@@ -46,7 +47,6 @@ from capray.studies.kafka_cuts.real_data import (
 )
 from capray.sweep.grid import Grid, Sweep, Variant
 
-SECOND = 1_000_000
 NO_GAP_S = 0.5  # A shorter gap is no outage, because producers write only every 200 ms.
 PLACES = ("out", "min", "maj")
 QUICK = ("leader_10", "leader_30")

@@ -13,9 +13,9 @@ from __future__ import annotations
 from typing import Any
 
 from capray.guarantees.documented import FaultColumn
+from capray.replica import SECOND
 from capray.studies.ladder.configurations import RUNGS
 
-SECOND = 1_000_000
 AT_US, FOR_US, LOAD_US = 7 * SECOND, 8 * SECOND, 23 * SECOND
 NODES = 5
 EXP = {"shape": "exponential", "mean_us": 2000}

@@ -23,6 +23,7 @@ from capray.errors import invalid_value
 from capray.measures.consistency.list_anomalous_operations import wrong_answers
 from capray.plain_data import Row
 from capray.record.record import Record
+from capray.replica import SECOND
 from capray.scenario.scenario import Scenario
 from capray.studies.framework.measured_vs_published import (
     UNKNOWN_CAUSE,
@@ -50,7 +51,6 @@ from capray.sweep.run import build_default_row
 from capray.sweep.stats import summarize_metric
 from capray.theme import format_duration, percent
 
-SECOND = 1_000_000
 AT_S, CUT_S, AFTER_S = 10, 60, 25
 QUESTION = "question"
 

@@ -17,11 +17,11 @@ from capray.measures.inputs.transaction_ledger import has_written, transaction_a
 from capray.measures.inputs.trial_data import TrialData
 from capray.plain_data import Row
 from capray.record.record import Operation, Record
+from capray.replica import SECOND
 from capray.scenario.scenario import Scenario
 from capray.studies.mysql.real_data import FAULT_AT_S
 from capray.studies.transactions.trial_metrics import measure_bank, measure_on_call
 
-SECOND = 1_000_000
 FAULT_AT_US = round(FAULT_AT_S * SECOND)
 ERRANT_AT_US = FAULT_AT_US + 29 * SECOND  # when the real servers' GTID sets were compared
 APPLY_WITHIN_US = SECOND  # A replica acknowledges a write first, and applies it a disk sync later.

@@ -30,6 +30,7 @@ from typing import Any, NamedTuple
 from capray.measures.measure import measure
 from capray.plain_data import Row
 from capray.record.record import Operation, Record
+from capray.replica import SECOND
 from capray.scenario.scenario import Scenario
 from capray.studies.framework.measured_vs_published import (
     Answer,
@@ -39,7 +40,6 @@ from capray.studies.framework.measured_vs_published import (
 from capray.studies.policy_presets import STORES
 from capray.sweep.stats import Summary, summarize
 
-SECOND = 1_000_000
 NODES = 5
 # Requests before AT_US are left out of the latencies, because the cluster is still starting.
 AT_US, CUT_US = 4 * SECOND, 20 * SECOND

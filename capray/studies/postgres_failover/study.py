@@ -31,6 +31,7 @@ from capray.measures.inputs.phases import FaultTimeline
 from capray.measures.inputs.trial_data import TrialData
 from capray.plain_data import Row
 from capray.record.record import Record
+from capray.replica import SECOND
 from capray.report.figures.interactive.style import apply_common_layout, assign_line_styles
 from capray.scenario.scenario import Scenario
 from capray.studies.framework.drawing import describe_trial_count, make_scatter
@@ -59,7 +60,6 @@ from capray.studies.postgres_failover.real_data import (
 )
 from capray.sweep.grid import Grid, Sweep, Variant
 
-SECOND = 1_000_000
 REPMGR = {"standby": 1, "promotion": "automatic", "rejoin": "never"}
 
 

@@ -9,7 +9,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
-S = 1_000_000
+from capray.replica import SECOND as S
+
 Plain = dict[str, Any]
 Given = Mapping[str, Any]
 # The real hosts shared one machine. A statement's round trip took 0.2 ms, a COMMIT took 0.5 to 0.8

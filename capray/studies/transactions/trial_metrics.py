@@ -22,8 +22,9 @@ from capray.measures.inputs.transaction_ledger import (
 )
 from capray.plain_data import Row
 from capray.record.record import Operation, Record
+from capray.replica import SECOND as S
 from capray.scenario.scenario import Scenario
-from capray.studies.transactions.configurations import FAILS_AT_US, SILENT_AT_US, S
+from capray.studies.transactions.configurations import FAILS_AT_US, SILENT_AT_US
 
 NEAR = 16  # States that are more commits apart than this are not checked for a long fork.
 
