@@ -12,14 +12,13 @@ from capray.configs.advice import advice_of
 from capray.configs.advice.find_fix import IMPROVEMENT, Fix
 from capray.configs.cluster import ClusterConfig
 from capray.configs.fault_table import FaultTable
-from capray.configs.fault_trials import LEAST_OUTAGE_US, MEASURED_BY, FaultRow, worst_row
+from capray.configs.fault_trials import LEAST_OUTAGE_US, MEASURED_BY, OUTAGE, FaultRow, worst_row
 from capray.configs.requirements import POWER_FAILURE, UNEXPIRED_TIMEOUT, describe_unsafe_keys
 from capray.configs.usual_faults import leader_word
 from capray.policies.common.render_config_files import format_value
 from capray.theme import format_duration, join_names, policy_name
 
 HEADINGS = (("Write outage", "(RTO)"), ("Writes lost", "(RPO)"), ("Stale", "reads"))
-WHOLE_FAULT = "until it ends"
 CHECKS = {
     "passed": "Pasted into a copy of your files, these lines gave the same settings.",
     "untested": "Not all of these lines can be tested on your files, so check them before use.",
@@ -45,10 +44,11 @@ def headline(table: FaultTable) -> str:
         result = f"if {worst.fault.name}{level}, {_harm(worst, is_safe)}"
     else:
         harms = ["loses a write"] if is_safe else []
-        harms += ["interrupts writes"]
+        if not any(row.count_unmeasured(OUTAGE) for row in table.rows):
+            harms.append("interrupts writes")
         if not any(row.count_unmeasured("stale_share_ordered") for row in table.rows):
             harms.append("causes a stale read")
-        result = f"none of these faults {join_names(harms, 'or')}"
+        result = f"none of these faults {join_names(harms or ['has a known result'], 'or')}"
     if config and config.deciding:
         result += f", assuming that {config.deciding[-1]}"
     return f"{_capitalize(result)}."
@@ -246,8 +246,9 @@ def cells(row: FaultRow, config: ClusterConfig | None = None) -> tuple[str, str,
     _, outage_us, stale_share = row.outcome
     outage = format_duration(outage_us)
     if row.outlasts_trial or row.lasts_whole_fault:
-        outage = f"over {outage}" if row.outlasts_trial else WHOLE_FAULT
-    harmless = ("unknown" if describe_unsafe_keys(config) else "none", "none", "none")
+        outage = f"over {outage}" if row.outlasts_trial else f"{outage}+"
+    brief = f"under {format_duration(LEAST_OUTAGE_US)}"
+    harmless = ("unknown" if describe_unsafe_keys(config) else "none", brief, "none")
     texts = (_format_row_loss(row), outage, _format_share(stale_share))
     lost, outage, stale = (
         (text if value else "unknown") + "*"
@@ -281,7 +282,7 @@ def footnotes(table: FaultTable) -> list[str]:
             f"Each kind of {advice_of(table.scenario.policy).follower} is tried that often."
         )
     if any(row.lasts_whole_fault and not row.outlasts_trial for row in table.rows):
-        notes.append(f'"{WHOLE_FAULT.capitalize()}" means that writes resume only after the fault.')
+        notes.append("A + means that writes resume only after the fault has ended.")
     if any(row.outlasts_trial for row in table.rows):
         notes.append('An outage of "over" some time still lasted when the trial ended.')
     if any(row.has("loses_all_writes") for row in table.rows):
@@ -351,7 +352,7 @@ def _row_as_json(row: FaultRow) -> dict[str, Any]:
         "name": row.fault.name,
         "consistency": row.level or None,
         "fault": row.fault.fault,
-        "write_outage_us": row.outcome.outage_us,
+        "write_outage_us": worst(row.write_outage_us, OUTAGE),
         "outage_lasts_whole_fault": row.lasts_whole_fault,
         "outage_outlasts_trial": row.outlasts_trial,
         "lost_write_time_us": worst(row.outcome.lost_us, "lost_writes"),

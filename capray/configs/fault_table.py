@@ -25,9 +25,11 @@ from capray.configs.requirements import (
 from capray.configs.usual_faults import LEADER_ALONE, LONGEST_DETECTION_US, usual_faults
 from capray.engines.engine import Engine, EngineConfig
 from capray.plain_data import Raw
+from capray.replica import SECOND
 from capray.scenario.scenario import Scenario
 from capray.theme import format_duration
 
+DAY_US = 24 * 3600 * SECOND
 REQUESTS_PER_SECOND = 15  # This is the total of all clients, so that large clusters stay fast.
 
 
@@ -75,8 +77,9 @@ class FaultTable(NamedTuple):
         if self.scenario.nodes == 1:
             return risks
         if (timeout_us := advice.longest_timeout_us(settings)) > LONGEST_DETECTION_US:
+            length = format_duration(timeout_us) if timeout_us <= DAY_US else "over a day"
             risks[UNEXPIRED_TIMEOUT] = (
-                f"a timeout of {format_duration(timeout_us)} never expires in the table, so a "
+                f"a timeout of {length} never expires in the table, so a "
                 "longer fault may lose writes"
             )
         if reason := advice.describe_unsynced_default(settings):

@@ -4,24 +4,25 @@ from __future__ import annotations
 
 import warnings
 from collections.abc import Callable, Mapping, Sequence
-from itertools import pairwise
 from typing import Any, NamedTuple
 
 from capray.configs.advice import Settings
 from capray.configs.usual_faults import UsualFault
 from capray.engines.engine import Engine
 from capray.errors import InputWarning, TrialFailure, TrialsFailed
+from capray.measures.conditions import never_ended
 from capray.measures.measure import measure
 from capray.plain_data import Raw
-from capray.record.record import Operation, Record
+from capray.record.record import Record
 from capray.replica import SECOND
 from capray.scenario.scenario import Scenario, from_dict
 
 # A shorter time without a write is only the distance between two requests.
 LEAST_OUTAGE_US = 2 * SECOND
 Progress = Callable[[str, int, int], None]  # the stage, the finished trials and all its trials
+OUTAGE = "gap_write_us"  # This is the column of the metric `write_outage`.
 # The metric that a trial needs for each field of `Outcome`.
-MEASURED_BY = ("lost_writes", "gap_write_us", "stale_share_ordered")
+MEASURED_BY = ("lost_writes", OUTAGE, "stale_share_ordered")
 
 
 class Outcome(NamedTuple):
@@ -76,11 +77,13 @@ class FaultRow(NamedTuple):
 
     @property
     def outlasts_trial(self) -> bool:
-        """Whether a trial ended during its longest write outage, which is therefore a minimum."""
-        return any(
-            0 < outcome_of(trial).outage_us <= trial.get("time_since_last_write_us", 0)
-            for trial in self.all_trials
-        )
+        """Whether a trial ended during a write outage, whose length is therefore a minimum."""
+        return any(never_ended(trial, OUTAGE) for trial in self.all_trials)
+
+    @property
+    def write_outage_us(self) -> int:
+        """The longest write outage in any trial, also if it is too short to count as harm."""
+        return max(trial.get(OUTAGE) or 0 for trial in self.all_trials)
 
     @property
     def is_split_brain(self) -> bool:
@@ -105,11 +108,11 @@ def outcome_of(metrics: Mapping[str, Any]) -> Outcome:
 
     A null metric becomes 0, so a caller that reports a 0 must ask `FaultRow.count_unmeasured`.
     """
-    gap_us = 0 if metrics.get("every_write_succeeds") else metrics.get("gap_write_us") or 0
-    outage_us = max(gap_us, metrics.get("lasting_gap_us") or 0)
+    outage_us = metrics.get(OUTAGE) or 0
+    is_outage = outage_us >= LEAST_OUTAGE_US or never_ended(metrics, OUTAGE)
     lost_us = max(metrics.get("lost_write_time_us") or 0, 1) if metrics.get("lost_writes") else 0
     stale = metrics.get("stale_share_ordered") or 0.0
-    return Outcome(lost_us, outage_us if outage_us >= LEAST_OUTAGE_US else 0, stale)
+    return Outcome(lost_us, max(outage_us, 1) if is_outage else 0, stale)
 
 
 def measure_fault_trial(scenario: Scenario, record: Record) -> dict[str, Any]:
@@ -118,52 +121,32 @@ def measure_fault_trial(scenario: Scenario, record: Record) -> dict[str, Any]:
     - `writes_before`: a write succeeded before the fault.
     - `loses_all_writes`: a crash lost as many writes as preceded it, so a server that has run for
       longer may lose more.
-    - `every_write_succeeds`: the largest side served all of its writes promptly, so even a long gap
-      between two of them is no outage.
-    - `writes_resume`: the largest side acknowledged a write in the last quarter of the fault. If two
-      nodes are partitioned from each other, both must resume.
+    - `writes_resume`: the largest side acknowledged a write in the last quarter of the fault. Of two
+      nodes, that is the one without the isolated leader.
     - `both_sides_acknowledge`: several sides acknowledged writes during the fault.
     - `both_sides_write`: they did so in the same period.
     - `write_time_by_side_us`: for how much of the fault each side went on acknowledging writes.
-    - `time_since_last_write_us`: the outage of the largest side at the end of the workload.
     """
     metrics, window = measure(record), record.faults[0]
-    end_us, load_us = window.until or record.end, scenario.load_us
+    end_us = window.until or record.end
     late_us = end_us - (end_us - window.at) // 4
     groups = window.groups or [tuple(range(scenario.nodes))]
-    attempts = [op for op in record.history if op.f not in ("read", "poll")]
-    writes = [op for op in attempts if op.type == "ok"]
+    writes = [op for op in record.history if op.f not in ("read", "poll") and op.type == "ok"]
     later = [op for op in writes if op.invoke >= window.at]
     sides = [sorted(op.complete or 0 for op in later if op.node in group) for group in groups]
-    # If no side is larger than another, the outage is that of the side that waits longer.
-    is_tie = scenario.nodes == len(groups) <= 2
-    largest = max(groups, key=len)
-    serving = sides if is_tie else [sides[groups.index(largest)]]
-    unaffected = {*range(scenario.nodes)} if is_tie else {*largest}
-    unaffected -= set(() if window.groups else window.nodes)
-    if is_tie or metrics.get("gap_write_us") is None:
-        spans = [span for times in serving for span in pairwise([window.at, *times, load_us])]
-        metrics["gap_write_us"] = max(b - a for a, b in spans)
+    serving = sides[groups.index(max(reversed(groups), key=len))]
     inside = [[at for at in times if at < end_us] for times in sides]
     during = list(filter(None, inside))
     earlier = sum((op.complete or 0) < window.at for op in writes)
     return metrics | {
         "writes_before": earlier > 0,
         "loses_all_writes": not window.groups and 0 < earlier <= (metrics["lost_writes"] or 0),
-        "every_write_succeeds": _all_succeed([op for op in attempts if op.node in unaffected]),
-        "writes_resume": all(any(late_us <= at < end_us for at in times) for times in serving),
+        "writes_resume": any(late_us <= at < end_us for at in serving),
         "both_sides_acknowledge": len(during) > 1,
         "both_sides_write": len(during) > 1
         and max(times[0] for times in during) < min(times[-1] for times in during),
         "write_time_by_side_us": [max([window.at, *times]) - window.at for times in inside],
-        "time_since_last_write_us": load_us - min(max([window.at, *times]) for times in serving),
     }
-
-
-def _all_succeed(writes: Sequence[Operation]) -> bool:
-    return bool(writes) and all(
-        op.type == "ok" and (op.complete or 0) - op.invoke < LEAST_OUTAGE_US // 2 for op in writes
-    )
 
 
 class FaultRunner(NamedTuple):

@@ -121,6 +121,12 @@ def _cells(row: FaultRow, is_worst: bool, config: ClusterConfig) -> list[TableCe
         bar = (
             f'<i class="bar" style="width:{min(share, 1) * BAR_WIDTH:.0f}px"></i>' if share else ""
         )
-        style = "harmless" if text == "none" else "worst" if is_worst and share else ""
+        style = (
+            "harmless"
+            if not share and "unknown" not in text
+            else "worst"
+            if is_worst and share
+            else ""
+        )
         cells.append(TableCell(html=_text(text) + bar, attributes={"class": style}))
     return cells

@@ -247,7 +247,7 @@ def compare_rows(real: FaultRow, simulated: FaultRow, scenario: Scenario) -> lis
     compared = []
     for at, column in enumerate(COMPARED):
         precision = precision_of(column, scenario)
-        if column == "gap_write_us":  # The table shows a shorter outage as none.
+        if column == "gap_write_us":  # The table shows a shorter outage as no harm.
             precision = max(precision, LEAST_OUTAGE_US)
         [value] = values(real, at)
         compared.append(compare_metric(column, value, values(simulated, at), precision))

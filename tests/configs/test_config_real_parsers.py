@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import re
 import shutil
+import socket
 import subprocess
 import tempfile
+import threading
 import time
 from pathlib import Path
 
@@ -78,13 +81,17 @@ def ask_redis(path: Path, *forms: list[str]) -> list[str]:
     """Start a server with a file, and return `CONFIG GET *` in each of the client's forms."""
     server, client = program("redis-server"), program("redis-cli")
     with tempfile.TemporaryDirectory() as short:  # The path of a socket has at most 107 bytes.
-        socket = Path(short, "socket")
-        options = ["--port", "0", "--unixsocket", socket, "--dir", path.parent]
+        address = Path(short, "socket")
+        options = ["--port", "0", "--unixsocket", address, "--dir", path.parent]
         process = subprocess.Popen([server, path, *options], stdout=subprocess.DEVNULL)
         try:
-            while process.poll() is None and "PONG" not in run(client, "-s", socket, "PING").stdout:
+            while (
+                process.poll() is None and "PONG" not in run(client, "-s", address, "PING").stdout
+            ):
                 time.sleep(0.02)
-            return [run(client, "-s", socket, *form, "CONFIG", "GET", "*").stdout for form in forms]
+            return [
+                run(client, "-s", address, *form, "CONFIG", "GET", "*").stdout for form in forms
+            ]
         finally:
             process.kill()
             process.wait()
@@ -134,3 +141,56 @@ def test_redis_reads_the_recommended_lines(tmp_path):
     assert (expected | {"appendfsync": "always"}).items() <= dict(
         zip(words[::2], words[1::2])
     ).items()
+
+
+def free_address() -> str:
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        return f"127.0.0.1:{listener.getsockname()[1]}"
+
+
+def log_until(pattern: str, *command: object) -> str:
+    """Start a server, and return its log up to the first line that matches a pattern."""
+    log, words = "", list(map(str, command))
+    with subprocess.Popen(
+        words, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
+    ) as server:
+        timer = threading.Timer(60, server.kill)
+        timer.start()
+        while not re.search(pattern, log) and (line := server.stdout.readline()):
+            log += line
+        timer.cancel()
+        server.kill()
+    return log
+
+
+@pytest.mark.extended
+def test_etcd_reads_the_recommended_lines(tmp_path):
+    path, client, peer = tmp_path / "etcd.conf.yml", free_address(), free_address()
+    path.write_text(
+        f"name: a\ndata-dir: {tmp_path}/data\ninitial-cluster: a=http://{peer}\n"
+        f"listen-client-urls: http://{client}\nadvertise-client-urls: http://{client}\n"
+        f"listen-peer-urls: http://{peer}\ninitial-advertise-peer-urls: http://{peer}\n"
+        "logger: zap\n"
+    )
+    paste_fixes(path, {"heartbeat_interval": "200ms", "election_timeout": "2s", "pre_vote": "true"})
+    log = log_until("starting an etcd server", program("etcd"), "--config-file", path)
+    expected = ('"heartbeat-interval":"200ms"', '"election-timeout":"2s"', '"pre-vote":true')
+    assert all(text in log for text in expected), log
+
+
+@pytest.mark.extended
+def test_zookeeper_reads_the_recommended_lines(tmp_path):
+    jars = Path("/usr/share/java")
+    if not (jars / "zookeeper.jar").exists():
+        pytest.skip("ZooKeeper is not installed")
+    path, election = tmp_path / "zoo.cfg", free_address().partition(":")[2]
+    (tmp_path / "myid").write_text("1")
+    path.write_text(
+        f"tickTime=2000\nsyncLimit=5\ninitLimit=5\ndataDir={tmp_path}\nstandaloneEnabled=false\n"
+        f"admin.enableServer=false\nserver.1={free_address()}:{election};{free_address()}\n"
+    )
+    paste_fixes(path, {"tick_time": "1s", "sync_limit": "2"})
+    classes = f"{jars}/zookeeper.jar:{jars}/slf4j-simple.jar"
+    main = "org.apache.zookeeper.server.quorum.QuorumPeerMain"
+    log = log_until("syncLimit set to", program("java"), "-cp", classes, main, path)
+    assert "tickTime set to 1000" in log and "syncLimit set to 2" in log, log

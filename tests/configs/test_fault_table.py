@@ -17,6 +17,7 @@ from capray.engines.engine import Engine, EngineConfig
 from capray.engines.trial_jobs import run_local
 from capray.errors import InputWarning, TrialsFailed
 from capray.scenario.scenario import from_dict
+from capray.theme import format_duration
 
 SECOND_US = 1_000_000
 HARMLESS = {
@@ -93,7 +94,7 @@ def test_accepting_a_key_that_is_not_in_the_config_only_warns():
 
 def test_trial_with_a_null_metric_is_shown_as_unknown_and_fails_the_requirement():
     table = table_of(row({}, {"lost_writes": None}, {"stale_share_ordered": 0.2}))
-    assert describe.cells(table.rows[0]) == ("none", "unknown*", "20%")
+    assert describe.cells(table.rows[0]) == ("under 2 s", "unknown*", "20%")
     assert "1 of 3 trials gave no value" in " ".join(describe.footnotes(table))
     assert "Whether writes are lost is unknown" in summary(table)
     assert describe.as_json(table.config, table, [])["faults"][0]["lost_writes"] is None
@@ -145,9 +146,9 @@ def test_numbers_of_nodes_do_not_read_as_counts():
 # ---- the rows ------------------------------------------------------------------------------------
 def test_outage_cell_distinguishes_finished_from_unfinished_outages():
     stalled = {"gap_write_us": 10 * SECOND_US, "writes_resume": False}
-    assert describe.cells(row(stalled))[0] == "until it ends"
+    assert describe.cells(row(stalled))[0] == "10 s+"
     assert describe.cells(row(stalled, is_short=True))[0] == "10 s"
-    endless = stalled | {"time_since_last_write_us": 11 * SECOND_US}
+    endless = stalled | {"gap_write_censored": True}
     assert describe.cells(row(endless, is_short=True))[0] == "over 10 s"
 
 
@@ -161,13 +162,20 @@ def test_faults_outlast_a_slow_failover_tool_and_the_semisync_timeout():
     assert length_s(**semisync, rpl_semi_sync_source_timeout="1h") == 130
 
 
-def test_a_gap_between_two_successful_writes_is_no_outage():
-    crash = {"kind": "crash-host", "nodes": [0], "at": "1s", "for": "5s"}
-    writes = [{"at": at, "node": 1, "f": "write", "value": at} for at in ("2s", "7s")]
-    raw = {"policy": "cassandra", "nodes": 3, "workload": {"rate": 0}, "duration": "8s"}
-    scenario = from_dict(raw | {"faults": [crash], "requests": writes})
-    metrics = measure_fault_trial(scenario, capray.simulate(scenario, seed=0))
-    assert metrics["gap_write_us"] > 4 * SECOND_US and not row(metrics).outcome.outage_us
+@pytest.mark.parametrize("nodes", [2, 3])
+def test_table_prints_and_tests_the_trials_own_write_outage(nodes):
+    fault = {"shape": "leader|rest", "at": "1s", "for": "5s"}
+    raw = {"policy": "redis", "nodes": nodes, "workload": {"rate": 5}, "duration": "8s"}
+    scenario = from_dict(raw | {"faults": [fault]})
+    record = capray.simulate(scenario, seed=0)
+    outage_us = capray.measure(record)["write_outage"]
+    table = table_of(row(measure_fault_trial(scenario, record)))
+    assert outage_us > 4 * SECOND_US
+    assert describe.cells(table.rows[0])[0] == f"{format_duration(outage_us)}+"
+    assert describe.as_json(table.config, table, [])["faults"][0]["write_outage_us"] == outage_us
+    for limit_us, violations in ((outage_us, 0), (outage_us - 1, 1)):
+        limit = parse_constraint(f"write_outage<={limit_us}us")
+        assert len(table.violations([limit])) == violations
 
 
 def test_data_center_fault_crashes_all_nodes_of_the_data_center():

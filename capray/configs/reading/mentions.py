@@ -39,6 +39,7 @@ from capray.configs.values import (
 from capray.policies.common.render_config_files import ConfigKey
 
 ANY_VALUE = "?"  # The value of another key does not matter.
+ALL_VALUES = "??"  # This counts the entries of a key whatever their values.
 LONGEST_PLAIN_WORD = 8  # Keys such as `ttl` and `priority` are also ordinary words.
 MAX_LINES_SHOWN = 3
 _NAME = re.compile(r"[A-Za-z][\w.-]*")
@@ -46,7 +47,7 @@ _WORD_START = re.compile(r"(?<=[_.-])\w|(?<=[a-z0-9])[A-Z]|(?<=^D)[a-z]")
 _USED_VARIABLE = re.compile(
     r"\$[{(]?\w+(?=[^\w=]|$)|\{\{[^{}\n=:]*\}\}|\{%[^{}\n:]*%\}|\bf:[\w.-]+"
 )
-_BASE64 = re.compile(r"[A-Za-z0-9+/]{8,}={0,2}(?=[\"',\s}]|$)")
+_BASE64 = re.compile(r"(?<![A-Za-z0-9+/])[A-Za-z0-9+/]{8,}+={0,2}(?=[\"',\s}]|$)")
 _SEPARATOR = re.compile(
     r"""[\\"']{0,2}(?:,?\s+"?value"?:|,|[ \t]*\n\s*-(?= )|[ \t]*(?P<sign>[=:])|(?=\s|$))[ \t]*"""
 )
@@ -114,9 +115,11 @@ def report_unread_mentions(
 ) -> None:
     """Report each key with a mention that neither `explained` nor an `inactive` text accounts for."""
     explained = explained.copy()
-    for text in inactive:
+    for text, count in Counter(inactive).items():
         for mention in find_mentions(policy, without_comments(text)):
-            explained[mention.key, next(iter(mention.values[-1:]), ANY_VALUE)] += 1
+            explained[mention.key, next(iter(mention.values[-1:]), ANY_VALUE)] += count
+    for (name, _), count in list(explained.items()):
+        explained[name, ALL_VALUES] += count
     found = [
         (file, mention)
         for loader in loaders
@@ -145,13 +148,10 @@ def report_unread_mentions(
 
 def _take_explanation(explained: Explanations, mention: Mention) -> bool:
     """Use up one entry that explains a mention, and return whether there was one."""
-    wanted = [(mention.key, value) for value in mention.values]
-    wanted = wanted or [pair for pair in explained if pair[0] == mention.key]
-    for pair in (*wanted, (mention.spelling, ANY_VALUE)):
-        if explained[pair] > 0:
-            explained[pair] -= 1
-            if not explained[pair]:
-                del explained[pair]
+    values = mention.values or (ALL_VALUES,)
+    for name, value in (*((mention.key, one) for one in values), (mention.spelling, ANY_VALUE)):
+        if explained[name, value] > 0 and explained[name, ALL_VALUES] > 0:
+            explained.subtract({(name, value), (name, ALL_VALUES)})
             return True
     return False
 

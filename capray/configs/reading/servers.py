@@ -96,12 +96,14 @@ def _entries_by_section(draft: Draft, names: Sequence[str]) -> list[tuple[Sectio
 
 
 def _effective(
-    server: Server, servers: Sequence[Server], found: Sequence[tuple[Section, Entry]]
-) -> Entry | None:
-    """Return the last of the entries in a server's own sections and in those that all share."""
-    foreign = {id(one) for other in servers for one in other.sections}
-    foreign -= set(map(id, server.sections))
-    return next((entry for section, entry in reversed(found) if id(section) not in foreign), None)
+    users: Sequence[Server], servers: Sequence[Server], found: Sequence[tuple[Section, Entry]]
+) -> list[Entry | None]:
+    """Return each user's last entry in its own sections and in those that all servers share."""
+    owned = {id(section) for server in servers for section in server.sections}
+    rank = {id(section): number for number, (section, _) in enumerate(found)}
+    shared = max((number for section, number in rank.items() if section not in owned), default=-1)
+    last = (max(shared, *(rank.get(id(one), -1) for one in user.sections)) for user in users)
+    return [found[number][1] if number >= 0 else None for number in last]
 
 
 def _note_places(
@@ -116,15 +118,18 @@ def _note_places(
     if len(servers) < 2 or setting in draft.placed_elsewhere:
         return
     owned = {id(section) for server in servers for section in server.sections}
-    shared = [section for section in draft.sections if id(section) not in owned]
-    for server in users:
-        entry = _effective(server, servers, found)
+    shared = [s for s in draft.sections if s.homes and id(s) not in owned]
+    places: dict[str, Place] = {}
+    for server, entry in zip(users, _effective(users, servers, found)):
         # A file of the product's own is a better home than a container.
         sections = sorted([*server.sections, *shared], key=lambda section: section.kind != "file")
-        homes = [s.homes.get(setting) or s.homes.get(file) for s in sections]
-        place: Place | None = (entry and entry.place) or next(filter(None, homes), None)
-        if place and place not in draft.peers.setdefault(setting, []):
-            draft.peers[setting].append(place)
+        homes = (s.homes.get(setting) or s.homes.get(file) for s in sections)
+        if place := (entry and entry.place) or next(filter(None, homes), None):
+            places[repr(place)] = place
+    if places:
+        draft.peers[setting] = list(
+            (places | {repr(p): p for p in draft.peers.get(setting, [])}).values()
+        )
 
 
 def _compare_key(
@@ -143,12 +148,15 @@ def _compare_key(
         draft.disputed_settings.add(keys[0].setting)
         draft.report(name, reason=f"{name} is set only on servers whose role does not use it")
         return
-    entries = [_effective(server, servers, found) for server in users]
+    entries = _effective(users, servers, found)
     primaries = [server for server in users if not server.is_replica]
     is_known = len(primaries) == 1 < len(users) and primaries[0].sections[-1].nodes <= 1
     if not any(entries):
         draft.notes.append(f"{name} is ignored, because only servers of another role set it.")
-    if len({_meaning(policy, keys, entry) for entry in entries}) > 1:
+    if (
+        len({_meaning(policy, keys, text) for text in {entry and entry.value for entry in entries}})
+        > 1
+    ):
         draft.disputed_settings.add(keys[0].setting)
         whose = "the primary's value" if is_known else "the last value"
         draft.decide(f"{whose} of {name} applies to every server")
@@ -164,17 +172,17 @@ def _compare_key(
     )
 
 
-def _meaning(policy: str, keys: Sequence[ConfigKey], entry: Entry | None) -> str:
+def _meaning(policy: str, keys: Sequence[ConfigKey], given: str | None) -> str:
     """Return a text that is equal for equal values, and that is empty for the default."""
-    if entry is None:
+    if given is None:
         return ""
     spell = formats()[policy].spell
     try:
-        text = spell(keys[0], entry.value) if spell else entry.value
+        text = spell(keys[0], given) if spell else given
         setting, value = convert_value(policy, keys, text or "")
         is_default = settings_of(load(policy), {setting: value}) == settings_of(load(policy), {})
     except (UnreadableValue, UnmodelledValue, InputError):
-        return entry.value
+        return given
     # A key that refines a switch has the default that the switch alone selects.
     switch = keys_by_name(policy).get(normalize(keys[0].line.needs), [])
     is_default = is_default or any(value in key.line.words.values() for key in switch)

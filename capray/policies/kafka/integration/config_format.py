@@ -55,7 +55,8 @@ def _uses(draft: Draft, sections: Sequence[Section], setting: str) -> bool:
     last = sections[-1]
     roles = last_value([entry for one in sections for entry in one.entries], "process.roles")
     roles = roles.lower() or (last.role if last.kind in ("pool", "chart") else "")
-    if not roles or "$" in roles or draft.value("zookeeper.connect"):
+    # The chart's roles say nothing if the values select ZooKeeper.
+    if not roles or "$" in roles or (last.kind == "chart" and draft.value("zookeeper.connect")):
         return True
     return ("controller" if setting in _controller_settings(draft) else "broker") in roles
 
@@ -117,9 +118,7 @@ def _keep_weakest_topic(draft: Draft, topics: Sequence[Section]) -> None:
         if setting in weakest.homes or any(
             setting == TOPIC_KEYS.get(e.key) for e in weakest.entries
         ):
-            draft.peers[setting] = [
-                home for n, home in enumerate(homes) if home and home not in homes[:n]
-            ]
+            draft.peers[setting] = list({repr(home): home for home in homes if home}.values())
             draft.placed_elsewhere.add(setting)
     own = {entry.names[0] for entry in weakest.entries}
     drop_entries(draft.sections, lambda entry: entry.names[1] in own)

@@ -189,10 +189,7 @@ def _place_store(draft: Draft, servers: int, is_operated: bool) -> None:
     elif words.intersection(_OTHER_STORES):
         draft.decide("every node runs a member of the consensus store, which behaves like etcd")
     else:
-        draft.decide(
-            "every node runs an etcd member",
-            "Every node is assumed to run an etcd member beside PostgreSQL.",
-        )
+        draft.decide("every node runs an etcd member")
 
 
 def _spell(key: ConfigKey, text: str) -> str | None:
