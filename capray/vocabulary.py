@@ -30,6 +30,7 @@ FAILURES = {  # The failures that `capray why` explains.
     "old": "stale-reads",
     "truth": "not-linearizable",
     "unanswered": "unavailable",
+    "discarded": "discarded-writes",
 }
 CLAIMS = {
     "tells-the-record": "applied-matches-state",

@@ -29,8 +29,8 @@ SEEDS = 200 if FULL else 1
 # 200 trials a test, on a machine that may be busy
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(3000 if FULL else 300)]
 # Sentinels of successive epochs can promote different replicas and then demote each other's choice.
-# With this seed, the trial ends before a further failover has settled that.
-UNSETTLED = {("redis_two_candidates", 84)}
+# With this seed, the trial must last until a further failover has settled that.
+LONGER = {("redis_two_candidates", 84): "90s"}
 TRIED = [bug for bug in BUGS if FULL or bug.quick]
 BY_SCHEDULE = {
     bug.schedule: [other for other in BUGS if other.schedule == bug.schedule] for bug in TRIED
@@ -43,6 +43,8 @@ def scenario(bug: Bug, broken: bool) -> Scenario:
 
 
 def trial(bug: Bug, broken: bool, seed: int) -> Record:
+    if duration := LONGER.get((bug.schedule, seed)):
+        return simulate(from_dict(bug.scenario(broken) | {"duration": duration}), seed)
     return simulate(scenario(bug, broken), seed)
 
 
@@ -63,7 +65,7 @@ def test_correct_policy_passes_the_same_fault_schedule(schedule: str) -> None:
         assert all(not fault.touched_nothing for fault in record.faults if fault.at < record.end), (
             f"seed {seed}: a fault touched nothing"
         )
-        assert (schedule, seed) in UNSETTLED or not broken_claims(record, claims), f"seed {seed}"
+        assert not broken_claims(record, claims), f"seed {seed}"
 
 
 def test_every_policy_has_at_least_three_seeded_bugs_with_matching_schedules() -> None:

@@ -53,9 +53,7 @@ class Criterion(NamedTuple):
 
         The time until an event that never happened is infinite.
         """
-        value = row.get(self.column)
-        if value is None:
-            value = value_in_condition(row, self.column)
+        value = value_in_condition(row, self.column)
         if isinstance(value, str):
             return {"valid": 1.0, "invalid": 0.0}.get(value)
         return None if value is None else float(value)
@@ -195,9 +193,17 @@ NO_WRITE = Criterion(
     -1,
     500_000,
     0.1,
-    format_duration,
-    lambda us: f"accepts writes again after {format_duration(us)}",
-    lambda us, _: f"a write outage of {format_duration(us)}",
+    lambda us: "never ends" if us == NEVER else format_duration(us),
+    lambda us: (
+        f"accepts writes again after {format_duration(us)}"
+        if us != NEVER
+        else "stops accepting writes"
+    ),
+    lambda us, _: (
+        f"a write outage of {format_duration(us)}"
+        if us != NEVER
+        else "a write outage that never ends"
+    ),
 )
 LEADERS = Criterion(
     ("leader", "changes"),

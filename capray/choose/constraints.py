@@ -49,6 +49,15 @@ class Constraint(NamedTuple):
     sign: str
     limit: float
 
+    @property
+    def name(self) -> str:
+        """The metric's name in the manual, or its column if the user typed that."""
+        return (
+            self.measure
+            if self.measure.removesuffix("_us") in self.text
+            else metric_name(self.measure).removesuffix("_us")
+        )
+
     def value_in(self, trial: Metrics) -> float | None:
         """Return the number that this requirement compares in one trial, or None if it is unknown.
 

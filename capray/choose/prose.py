@@ -7,7 +7,7 @@ these sentences.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 from capray.choose.comparison_metrics import CUT_OFF, LEADERS, LOST, NO_WRITE, Criterion
 from capray.choose.constraints import is_cap_tradeoff
@@ -15,7 +15,7 @@ from capray.choose.question import Candidate, differing_setting_names
 from capray.choose.ranking import Findings
 from capray.choose.setting_advice_and_safety import is_safer, phrase_advice
 from capray.errors import UNITS_US, duration_us
-from capray.theme import join_names, policy_name
+from capray.theme import format_count, join_names, policy_name
 
 CUT_WISH = "No configuration stayed both linearizable and available on both sides."
 CUT_WHY = (
@@ -40,7 +40,8 @@ class RecommendationText:
         self.found, self.settings = found, found.trials.settings
         self.stores = len({candidate.policy for candidate in self.settings}) > 1
         self.advised = found.best[:1]
-        self.said = self._granted() if found.wishes else self._dilemma() or self._best()
+        advice = self._granted() if found.wishes else self._dilemma() or self._best()
+        self.said = " ".join(filter(None, (advice, *self._describe_losses())))
 
     def about(self) -> str:
         """Describe the compared databases, the cluster and the faults, without a final full
@@ -166,21 +167,59 @@ class RecommendationText:
         return f"{_capitalize(self._advice(truth))}. {then}"
 
     def _granted(self) -> str:
-        """Recommend a candidate that meets the requirements, or name those that cannot be met."""
+        """Recommend a candidate that meets the requirements, or name those that cannot be met.
+
+        If that candidate loses acknowledged writes, the first sentence says so.
+        """
         findings = self.found
         first, conflicting = findings.best[0], findings.excluded()
+        loses = any(findings.losses(first))
+        warning = ", but the recommended one loses acknowledged writes" if loses else ""
         if not conflicting:
             wished = join_names([wish.text for wish in findings.wishes])
             if all(map(findings.grants, range(len(self.settings)))):
-                return f"Every configuration meets {wished}. {_capitalize(self._advice(first))}."
-            return f"To meet {wished}, {self._advice(first, findings.deciding(first))}."
+                advice = _capitalize(self._advice(first))
+                said = f"Every configuration meets {wished}{warning}. {advice}."
+            else:
+                cost = ", which loses acknowledged writes" if loses else ""
+                said = f"To meet {wished}, {self._advice(first, findings.deciding(first))}{cost}."
+            return " ".join([said, *self._describe_violating_trials(first)])
         means = findings.required[first]
-        nearest = join_names([f"{wish.measure} is {wish.shown(means)}" for wish in conflicting])
+        nearest = join_names([f"{wish.name} is {wish.shown(means)}" for wish in conflicting])
         texts = join_names([wish.text for wish in conflicting])
         near = f"To come closest, {self._advice(first)}. With that, {nearest}."
+        warning = ", and the closest one loses acknowledged writes" if loses else ""
         if len(conflicting) == 1:
-            return f"None of the {len(self.settings)} configurations meets {texts}. {near}"
-        return f"No configuration meets {texts} at the same time. {near}"
+            return f"None of the {len(self.settings)} configurations meets {texts}{warning}. {near}"
+        return f"No configuration meets {texts} at the same time{warning}. {near}"
+
+    def _describe_violating_trials(self, candidate: int) -> Iterator[str]:
+        """Yield a sentence for each requirement that only the mean of the trials meets."""
+        rows = self.found.trials.rows[candidate].values()
+        for wish in self.found.wishes:
+            if count := sum(map(wish.is_violated_by, rows)):
+                yield f"The mean meets {wish.text}, but {count} of {len(rows)} trials did not."
+
+    def _describe_losses(self) -> Iterator[str]:
+        """Yield a sentence for each recommended candidate that lost writes, or may have."""
+        findings = self.found
+        names = (
+            ["The first option", "The second option"]
+            if self.advised[1:]
+            else ["This configuration"]
+        )
+        for name, candidate in zip(names, self.advised):
+            losses, rows = findings.losses(candidate), findings.trials.rows[candidate].values()
+            if lossy := [count for count in losses if count]:
+                trials = f"{len(lossy)} of {format_count(len(losses), 'trial')}"
+                yield f"{name} lost acknowledged writes in {trials} (up to {max(lossy):,} in one)."
+            elif None in losses:
+                yield f"{name} may lose writes, which capray cannot count for this workload."
+            elif discarded := max(row.get("discarded_writes") or 0 for row in rows):
+                most = format_count(discarded, "acknowledged write")
+                yield f"{name} let last-write-wins discard up to {most} in a trial."
+        if all(any(findings.losses(it)) for it in range(len(self.settings))):
+            yield "Every configuration that was tried lost some."
 
     # ---- what else -------------------------------------------------------------------------------
     def remark(self) -> str:

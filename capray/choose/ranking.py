@@ -14,6 +14,7 @@ from capray.choose.comparison_metrics import ALL, CUT_OFF, OTHERS, TRUTH, Criter
 from capray.choose.constraints import Constraint, find_conflicting_constraints
 from capray.choose.elimination_race import Standing, ranking_key
 from capray.choose.trials import CandidateTrials
+from capray.measures.conditions import NEVER
 from capray.plain_data import Row
 from capray.sweep.stats import paired_difference, summarize_metric
 
@@ -31,7 +32,10 @@ class Findings:
             {count.column: summarize_metric(rows.values(), count.column) for count in self.counts}
             for rows in trials.rows.values()
         ]
-        self.means = [{column: own[column].mean for column in own} for own in self.summaries]
+        self.means = [
+            {column: NEVER if it.censored else it.mean for column, it in own.items()}
+            for own in self.summaries
+        ]
         # Unlike `means`, these means are None or infinite if any trial lacks the metric.
         self.required = [
             {wish.measure: wish.mean_over(rows.values()) for wish in self.wishes}
@@ -60,12 +64,15 @@ class Findings:
 
         They do if the 95% confidence interval of their paired differences excludes 0 or cannot be
         computed. They also do if only one of them ever had a nonzero value, because a single lost
-        write proves that a configuration can lose writes.
+        write proves that a configuration can lose writes. The same holds for an outage that never
+        ended.
         """
         ours, theirs = (
             {seed: count.value(row) for seed, row in self.trials.rows[it].items()}
             for it in (candidate, other)
         )
+        if NEVER in (*ours.values(), *theirs.values()):
+            return True
         never = [not any(values.values()) for values in (ours, theirs)]
         return never[0] != never[1] or paired_difference(ours, theirs).apart is not False
 
@@ -163,6 +170,13 @@ class Findings:
     def answers_all(self, one: int) -> bool:
         """Return whether a candidate's mean availability was at least 95% on both sides."""
         return all((self.means[one][count.column] or 0.0) >= ALL for count in (CUT_OFF, OTHERS))
+
+    def losses(self, one: int) -> list[int | None]:
+        """Return the lost writes or commits of each of a candidate's trials. None is unknown."""
+        return [
+            row.get("lost_writes") if row.get("transfers_lost") is None else row["transfers_lost"]
+            for row in self.trials.rows[one].values()
+        ]
 
     def tells_truth(self, one: int) -> bool:
         """Return whether a candidate was linearizable in every trial. An unknown verdict is not."""

@@ -32,6 +32,7 @@ from capray.choose.question import (
 from capray.choose.ranking import Findings
 from capray.choose.trials import CandidateTrials
 from capray.errors import show_us
+from capray.measures.conditions import NEVER
 from capray.policies.common.render_config_files import format_value, render_config_files
 from capray.scenario.scenario import Scenario
 from capray.theme import join_names, percent
@@ -205,17 +206,31 @@ def setting_values(scenario: Scenario) -> dict[str, str]:
 
 
 class _Table:
-    """A builder of table rows, whose columns are the criteria on which the candidates differ."""
+    """A builder of table rows, whose columns are the criteria on which the candidates differ.
+
+    Lost writes and required metrics have a column even if all candidates have the same value.
+    """
 
     def __init__(self, findings: Findings, numbers: Sequence[int]) -> None:
         self.found, self.trials = findings, findings.trials
         settings = [self.trials.settings[number] for number in numbers]
         self.named, names = name_candidates(settings, self.trials.settings)
         self.names = dict(zip(numbers, names))
+        differing = [it for it in findings.counts if it.head[1] and findings.tells(it, numbers)]
+        shown, required = differing or ALWAYS, {wish.measure for wish in findings.wishes}
         self.counts = [
-            count for count in findings.counts if count.head[1] and findings.tells(count, numbers)
+            count
+            for count in findings.counts
+            if count in shown
+            or self._loses(count, numbers)
+            or count.head[1]
+            and count.column in required
         ]
-        self.counts = self.counts or [count for count in findings.counts if count in ALWAYS]
+
+    def _loses(self, count: Criterion, candidates: Sequence[int]) -> bool:
+        """Return whether a criterion counts lost writes, and one of the candidates lost some."""
+        is_loss = count.column in ("lost_writes", "transfers_lost")
+        return is_loss and any(any(self.found.losses(candidate)) for candidate in candidates)
 
     def line(self, candidate: int) -> SettingRow:
         """Build the table row of a candidate."""
@@ -239,6 +254,8 @@ class _Table:
 
     def _range(self, candidate: int, count: Criterion) -> str:
         summary = self.trials.summary(candidate, count.column)
+        if self.found.means[candidate][count.column] == NEVER:
+            return "unbounded"
         if summary.low is None or summary.high is None:
             return ""
         most = 1.0 if count.show is percent else summary.high
@@ -246,8 +263,15 @@ class _Table:
         return low if low == high else f"{low} to {high}"
 
     def _gives_up(self, candidate: int) -> str:
-        """Describe a candidate's values on the criteria where a remaining candidate is better."""
+        """Describe a candidate's values on the criteria where a remaining candidate is better, and
+        the writes that it lost.
+        """
         row, lacks = self.found.row(candidate), self.found.lacks(candidate, self.found.left)
+        lacks += [
+            count
+            for count in self.counts
+            if count not in lacks and self._loses(count, [candidate]) and count.value(row)
+        ]
         costs = [
             count.gives_up(count.value(row) or 0.0, row) + self._unavoidable_loss(count)
             for count in lacks

@@ -22,12 +22,13 @@ from capray.choose.transaction_comparison_metrics import (
 from capray.choose.yearly_cost import add_yearly_cost, count_lost_writes_by_fault
 from capray.engines.engine import Engine
 from capray.errors import TrialFailure, TrialsFailed
+from capray.measures.conditions import NEVER
 from capray.measures.measure import measure
 from capray.plain_data import Row
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
 from capray.sweep.compare import is_regression
-from capray.sweep.stats import Summary, summarize
+from capray.sweep.stats import Summary, summarize, uncensored_value
 
 # The arguments are the finished trials, the trials scheduled so far, the messages and the latest
 # row.
@@ -121,7 +122,7 @@ class CandidateTrials:
 
     def summary(self, setting: int, column: str) -> Summary:
         """Return the mean and confidence interval of a metric over a candidate's trials."""
-        return summarize([row.get(column) for row in self.rows[setting].values()])
+        return summarize([uncensored_value(row, column) for row in self.rows[setting].values()])
 
     def typical_seed(self, shown: Sequence[int]) -> int:
         """Return the seed whose results best represent the means of the `shown` candidates.
@@ -165,6 +166,8 @@ def _distance_from_mean(
     value: float | None, values: Sequence[float | None], mean: float | None
 ) -> float:
     """Return a value's distance from the mean, as a fraction of the range of all values."""
-    known = [item for item in values if item is not None]
+    if value == NEVER:
+        return 1.0
+    known = [item for item in values if item is not None and item != NEVER]
     spread = max(known, default=0.0) - min(known, default=0.0)
     return 0.0 if value is None or mean is None or not spread else abs(value - mean) / spread

@@ -31,7 +31,8 @@ Failure = Annotated[
     typer.Option(
         "--failure",
         help="The failure to explain: lost-writes, two-lock-holders, stale-reads, "
-        "not-linearizable or unavailable. The default is the first of these that the trial has.",
+        "not-linearizable, unavailable or discarded-writes. The default is the first of these that "
+        "the trial has, but discarded-writes is a default only for stories.",
     ),
 ]
 End = Annotated[str, typer.Option("--end", hidden=True)]

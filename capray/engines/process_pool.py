@@ -7,6 +7,7 @@ first round of trials takes to run.
 from __future__ import annotations
 
 import os
+import pickle
 import signal
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ProcessPoolExecutor, as_completed
@@ -45,6 +46,15 @@ def open_process_pool(most_workers: int) -> Iterator[ProcessPoolExecutor]:
             ) from None
         finally:
             pool.shutdown(cancel_futures=True)
+
+
+def can_send_to_workers(jobs: Sequence[JobTuple], then: Then) -> bool:
+    """Return whether the jobs can be pickled. A pool never shuts down after a job that cannot."""
+    try:
+        pickle.dumps((then, [scenario for _, scenario, _ in jobs]))
+    except Exception:  # noqa: BLE001 (A user's class can raise anything while it is pickled.)
+        return False
+    return True
 
 
 def run_in_process_pool(jobs: Sequence[JobTuple], then: Then) -> Iterator[JobResult]:

@@ -51,6 +51,12 @@ CORRECTIONS = (
         "The outage now follows the serving side of each fault and the worst shard, and a write "
         "that is later lost no longer ends it.",
     ),
+    Correction(
+        2,
+        ("divergence_area", "divergence_final", "convergence"),
+        "A replica that restarts empty after a full disk no longer counts as holding the write "
+        "that it could not store.",
+    ),
 )
 REVISION = max(correction.revision for correction in CORRECTIONS)
 

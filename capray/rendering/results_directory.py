@@ -399,9 +399,7 @@ def write_report(
         return results.manifest()
 
     custom_figures = load_custom_figures(directory)
-    sweep_page.write_report(
-        rows, manifest, trials, page, custom_figures, notes, at_last, asked
-    )
+    sweep_page.write_report(rows, manifest, trials, page, custom_figures, notes, at_last, asked)
     return page
 
 

@@ -15,7 +15,7 @@ from capray.measures.consistency.list_anomalous_operations import (
     is_trial_consistent,
     stale_read_ages,
 )
-from capray.measures.consistency.lost_writes import lost_operations
+from capray.measures.consistency.lost_writes import lost_operations, measure_acknowledged_writes
 from capray.measures.inputs.phases import (
     FaultTimeline,
     fault_spans_by_node,
@@ -56,6 +56,11 @@ def _observed(record: Record) -> TrialData:
 def _count_lost_writes(record: Record) -> int:
     seen = _observed(record)
     return len(lost_operations(seen) if seen.logs is None else lost_records(seen))
+
+
+def _count_discarded_writes(record: Record) -> int:
+    seen = _observed(record)
+    return measure_acknowledged_writes(record, seen.keys, seen.calendar)["discarded_writes"] or 0
 
 
 def _count_stale_reads(record: Record) -> int:
@@ -132,6 +137,12 @@ ENDS = {
         "requests failed or timed out",
         MANY,
         "had failed requests",
+    ),
+    "discarded": BadOutcome(
+        _count_discarded_writes,
+        "acknowledged write was discarded by last-write-wins",
+        "acknowledged writes were discarded by last-write-wins",
+        did="discarded writes",
     ),
 }
 

@@ -237,8 +237,9 @@ def why(
         scenario: The scenario, as a `Scenario` or as a dict of its fields.
         seed: The seed of the trial.
         end: The failure to explain: `lost-writes`, `two-lock-holders`, `stale-reads`,
-            `not-linearizable` or `unavailable`. The spellings of `Why.end` are accepted too.
-            The default is the first of these that the trial has.
+            `not-linearizable`, `unavailable` or `discarded-writes`. The spellings of `Why.end` are
+            accepted too. The default is the first of these that the trial has, but the last is a
+            default only for a story, whose nodes have `names`.
         tick: A progress callback, which receives the examined time in microseconds and the number
             of forks so far.
         names: The names of the nodes, for the descriptions of events.
@@ -261,7 +262,8 @@ def why(
     scenario = resolve_scenario(scenario)
     record, early = _records(scenario, seed)
     failures = count_bad_outcomes(record)
-    end = end or next(iter(failures), "")
+    # Under a random workload, last-write-wins discards concurrent writes by design.
+    end = end or next((it for it in failures if it != "discarded" or names), "")
     if end not in failures:
         return None
     counts = [(partial.end, ENDS[end].count(partial)) for partial in early]

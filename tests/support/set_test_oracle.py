@@ -1,12 +1,14 @@
-"""Compute lost writes as Jepsen's set test does, from the clients' history alone.
+"""Compute lost writes as Jepsen's set test does, and from them the RPO and the write outage.
 
 Every acknowledged write has a key and a value of its own, and every node finally reads every key.
 This module imports nothing from capray, so it cannot share a mistake with `capray/measures/`.
 """
 
 from collections import defaultdict
-from itertools import groupby
+from itertools import groupby, pairwise
 
+WRITES = ("write", "append", "delete")
+DOWN = ("crash-host", "crash-process", "pause")
 PROBE = "probe"  # After the faults, each node is sent one write whose key begins with this word.
 
 
@@ -60,16 +62,24 @@ def possible_losses(history, views, has_leader):
     return losses
 
 
-def loss_bounds_us(history, lost_values):
+def loss_bounds_us(history, lost_values, shard_of, faults):
     """Return the least and the greatest time for which writes can be said to have been lost.
 
-    The least time is covered by the runs in which one client lost every write that it sent. The
-    greatest time reaches from the first lost write to the last.
+    The least time is covered by the runs in which one client lost every write that it sent, or
+    every write that it sent to one shard within one fault. An acknowledged delete may have been lost
+    too, so it ends no run. The greatest time reaches from the first lost write to the last.
     """
-    writes = sorted((op for op in history if op.f in ("write", "append")), key=lambda op: op.invoke)
+    writes = sorted(
+        (op for op in history if op.f in WRITES and (op.f, op.type) != ("delete", "ok")),
+        key=lambda op: op.invoke,
+    )
+    sequences = defaultdict(list)
+    for op in writes:
+        sequences[op.node].append(op)
+        begun = sum(fault.at <= op.invoke for fault in faults)
+        sequences[op.node, shard_of(op.key), begun].append(op)
     runs = []
-    for node in {op.node for op in writes}:
-        own = [op for op in writes if op.node == node]
+    for own in sequences.values():
         for is_lost, run in groupby(own, key=lambda op: op.value in lost_values):
             if is_lost:
                 run = list(run)
@@ -79,3 +89,54 @@ def loss_bounds_us(history, lost_values):
         least += max(0, end - max(start, reached))
         reached = max(reached, end)
     return least, reached - min((start for start, _ in runs), default=0)
+
+
+def serving_nodes(faults, nodes, at_us):
+    """Return the nodes that should serve at a time. The partitions must not overlap.
+
+    A partition's largest side serves until a fault begins after its end. Nodes that are down do not.
+    """
+    begun = [fault for fault in faults if fault.at <= at_us]
+    active = [fault for fault in begun if fault.until is None or at_us < fault.until]
+    down = {node for fault in active if fault.kind in DOWN for node in fault.nodes}
+    running = set(range(nodes)) - down or set(range(nodes))
+    cut = max((fault for fault in begun if fault.groups), key=lambda it: it.at, default=None)
+    if cut is None or (cut not in active and any(fault.at >= cut.until for fault in begun)):
+        return running
+    sides = [side for side in cut.groups if running & set(side)]
+    return running & {n for side in sides if len(side) == max(map(len, sides)) for n in side}
+
+
+def write_outage(history, lost_values, shard_of, faults, nodes):
+    """Return the longest write outage, and whether one never ended, or None if that is debatable.
+
+    It is debatable if only a few writes failed after the last durable write.
+    """
+    begins = min(fault.at for fault in faults)
+
+    def succeeded(op):
+        return op.type == "ok" and op.complete <= op.deadline and op.value not in lost_values
+
+    def on_side(op, at_us):
+        return at_us >= begins and op.node in serving_nodes(faults, nodes, at_us)
+
+    writes = [op for op in history if op.f in WRITES]
+    groups = defaultdict(list, {None: writes})
+    for op in writes if len({shard_of(op.key) for op in writes}) > 1 else ():
+        groups[shard_of(op.key)].append(op)
+    lengths, trailing = [], []
+    for shard, own in groups.items():
+        durable = [op for op in own if succeeded(op) and on_side(op, op.complete)]
+        durable = [op for op in durable if op.f != "delete" or not lost_values]
+        sent = [op for op in own if on_side(op, op.invoke)]
+        failures = [op.invoke for op in sent if not succeeded(op)]
+        times = [begins, *sorted(op.complete for op in durable)]
+        trailing.append([at - times[-1] for at in failures if at >= times[-1]])
+        for start, end in pairwise([*times, max([times[-1], *(op.invoke for op in sent)])]):
+            if shard is None or any(start <= at <= end for at in failures):
+                lengths.append(end - start)
+            else:
+                waits = [end - max(start, op.invoke) for op in durable if op.complete >= end]
+                lengths += waits
+    is_clear = not any(trailing) or max(map(len, trailing)) >= 4 * nodes
+    return max(lengths), any(trailing) if is_clear else None

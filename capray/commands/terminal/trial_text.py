@@ -78,10 +78,11 @@ def _list_settings(scenario: Scenario) -> list[str]:
     """
     settings = scenario.policy_settings
     usual = [f"{names.split()[-1]}_us" for names in settings.usual]
-    timeouts = [name for name in usual if getattr(settings, name, 0)]
+    timeouts = [name for name in usual if getattr(settings, name, 0)][:1]
+    timeouts += getattr(settings, "outage_timeouts", ())
     return [
         _format_setting(name, getattr(settings, name, scenario.settings.get(name)))
-        for name in dict.fromkeys([*timeouts[:1], *scenario.settings])
+        for name in dict.fromkeys([*timeouts, *scenario.settings])
     ]
 
 
@@ -116,10 +117,8 @@ def _describe_fault(fault: FaultWindow, record: Record, details: FaultDetails) -
     if any(record.faults[number] is fault for number, _, _ in record.whole):
         what += ", flapping"
     begins = _format_time(fault.at)
-    if fault.until == fault.at:
-        return f"{what}, at {begins}"
     ends = "the end" if fault.until is None else _format_time(fault.until)
-    return f"{what}, from {begins} to {ends}"
+    return f"{what}, at {begins}" if ends == begins else f"{what}, from {begins} to {ends}"
 
 
 def _format_time(us: int) -> str:

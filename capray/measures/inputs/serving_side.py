@@ -42,16 +42,14 @@ def serving_sides(calendar: FaultTimeline, leaders_at: LeadersAt) -> list[Servin
     everyone = frozenset(range(calendar.nodes))
     starts = {fault.at for fault in calendar.faults}
     active = active_spans_at([span_of(cut) for cut in calendar.cuts], calendar.edges)
-    side, partition = everyone, None
+    cuts: list[FaultWindow] = []
     sides = []
     for at, numbers in zip(calendar.edges, active):
-        up = calendar.up_at(at) or everyone
-        if numbers:
+        if numbers or at in starts:
             cuts = [calendar.cuts[number] for number in numbers]
-            side, partition = _largest_side(cuts, up, leaders_at) or everyone, cuts[-1]
-        elif at in starts or not side & up:
-            side, partition = everyone, None
-        sides.append(ServingSide(side, side & up, partition))
+        up = calendar.up_at(at) or everyone
+        side = _largest_side(cuts, up, leaders_at) if cuts else everyone
+        sides.append(ServingSide(side, side & up, cuts[-1] if cuts else None))
     return sides[:1] + sides
 
 
@@ -65,7 +63,7 @@ def _largest_side(cuts: Sequence[FaultWindow], up: Nodes, leaders_at: LeadersAt)
     if len(largest) > 1 and all(map(_is_complete, cuts)):
         leaders = leaders_at(cuts[-1].at - 1)
         largest = [group for group in largest if group.isdisjoint(leaders)] or largest
-    return frozenset().union(*largest)
+    return frozenset().union(*largest) or up
 
 
 def _is_complete(cut: FaultWindow) -> bool:

@@ -19,6 +19,7 @@ from capray.report.prose.trial import NONE, WELL, TrialSummary
 from capray.report.prose.trial_faults import describe_server_stop, fault_wording
 from capray.report.prose.trial_violation import describe_trial_violation
 from capray.report.request_tallies import OutcomeRow
+from capray.scenario.fault_kinds import kind_named
 from capray.theme import format_count, format_duration, percent, with_article
 
 Pair = tuple[str, str]  # A label and its text.
@@ -35,7 +36,8 @@ def describe_trial_outcome(
     before, main, _, after = trial.rows
     when = "with stalling disks" if has_stalls and not record.faults else _describe_period(record)
     is_crash = trial.running is not None and bool(main.asked)
-    if not main.asked:  # The fault was instantaneous.
+    is_command = bool(record.faults) and all(kind_named(it.kind).is_command for it in record.faults)
+    if not main.asked or is_command and after.asked:  # The fault was instantaneous, or nearly so.
         main = after if after.asked else before
     if not main.asked:
         return f"{name} received no requests {when}."
@@ -54,7 +56,11 @@ def describe_trial_outcome(
         )
     if main.wrong:
         return f"{name} {_describe_anomaly(main)} {when}, and {succeeded}.{outage}"
-    for row, period in ((after, "afterwards"), (before, "before that")):
+    for row, period in (
+        (after, "afterwards"),
+        (trial.rows.main, "meanwhile"),
+        (before, "before that"),
+    ):
         if row.wrong:
             opening = f"{succeeded[0].upper()}{succeeded[1:]} {when}"
             return f"{opening}, but {name} {_describe_anomaly(row)} {period}.{outage}"
@@ -83,11 +89,12 @@ def _describe_write_outage(trial: TrialSummary, record: Record) -> str:
         return ""
     if not outage.ended:
         return f" The write outage lasted {describe_outage_length(outage)} and never ended."
-    if trial.running is None and not trial.was_delayed("write"):
-        return ""
-    if not trial.was_delayed("write") or outage.length_us < SECOND:
+    if trial.was_delayed("write") and outage.length_us >= SECOND:
+        return f" The write outage lasted {describe_outage_length(outage)}."
+    kinds = [kind_named(fault.kind) for fault in record.faults]
+    if any(kind.can_stop_node or kind.is_command for kind in kinds):
         return f" Writes never paused for more than {describe_outage_length(outage)}."
-    return f" The write outage lasted {describe_outage_length(outage)}."
+    return ""
 
 
 def _describe_anomaly(row: OutcomeRow) -> str:
@@ -106,7 +113,7 @@ def _describe_period(record: Record) -> str:
     if len(record.faults) > 1:
         return f"during {len(record.faults):,} faults"
     fault = record.faults[0]
-    if fault.until is None or fault.until == fault.at:
+    if fault.until is None or fault.until == fault.at or kind_named(fault.kind).is_command:
         return f"after {with_article(name_fault(fault))}"
     length = format_duration(fault.until - fault.at)
     return f"during {with_article(f'{length} {name_fault(fault)}')}"

@@ -1,4 +1,4 @@
-"""Compare lost writes and the RPO with an independent oracle, for every policy under random faults."""
+"""Compare lost writes, the RPO and the write outage with an independent oracle, under random faults."""
 
 import os
 import random
@@ -16,6 +16,8 @@ LOAD_S, READ_S = 30, 75
 SEEDS = range(40 if os.environ.get("CAPRAY_FULL") else 2)
 # In these policies a key does not affect the outcome of a write, so a first run shows what to retry.
 RETRIED = ("mongodb", "patroni", "redis")
+DELETING = ("mongodb", "mysql", "patroni", "postgres", "rdbms", "redis")
+SHAPES = ("isolate-leader", "leader-minority", "0|rest", "isolate-leader", "bridge-leader-end")
 MYSQL_FAILOVER = {"routing": "local", "promote_after": "3s"}
 # These settings give up durability where the policy allows it, and make failovers fit into a trial.
 CONFIGURATIONS = [
@@ -40,27 +42,45 @@ CONFIGURATIONS = [
 
 
 def random_faults(rng, nodes):
-    """Return one or two faults, which all end before the final reads."""
-    faults, at = [], rng.uniform(3, 6)
-    for _ in range(rng.choice((1, 2))):
-        length = rng.uniform(2, 22 if not faults else 8)
+    """Return one to three faults. A crash can overlap other faults, and the last can outlast the
+    writes, but all end before the final reads.
+    """
+    faults, at, healed = [], rng.uniform(3, 6), 0
+    for _ in range(rng.choice((1, 2, 2, 3, 3))):
+        length = rng.uniform(2, 20 if not faults else 12)
+        kind = rng.choice(("partition",) * 4 + ("crash-host", "crash-process", "pause", "power"))
+        at = max(at, healed) if kind == "partition" else at
+        if at > LOAD_S - 3:
+            break
         fault = {"at": f"{at:.3f}s", "for": f"{length:.3f}s"}
-        kind = rng.choice(("partition", "partition", "partition", "crash-host", "pause"))
         if kind == "partition":
-            fault["shape"] = rng.choice(("isolate-leader", "leader-minority", "0|rest"))
+            fault["shape"] = rng.choice(SHAPES)
+            healed = at + length + 0.1
+        elif kind == "power":
+            fault |= {"kind": "crash-host", "nodes": list(range(nodes))}
         else:
             fault |= {"kind": kind, "nodes": [rng.choice(("leader", rng.randrange(nodes)))]}
         faults.append(fault)
-        at += length + rng.uniform(1, 3)
+        at += length * rng.choice((0.5, 1, 1)) + rng.uniform(1, 3)
     return faults
 
 
-def run_set_test(policy, settings, nodes, faults, rng, load_s=LOAD_S, rate=2):
-    """Run a trial in which each write has its own key, and every node finally reads every key."""
+def run_set_test(policy, settings, nodes, faults, rng, load_s=LOAD_S, rate=2, deletes=0):
+    """Run a trial in which each write has its own key, and every node finally reads every key.
+
+    A log keeps all its records, so three logs are enough. Each delete has an unused key.
+    """
     write, read = ("append", "poll") if load(policy).keeps_logs(None) else ("write", "read")
     times = sorted(rng.randrange(2 * S, load_s * S) for _ in range(rate * load_s))
+    count = 3 if write == "append" else len(times)
     requests = [
-        {"at_us": at, "node": rng.randrange(nodes), "f": write, "key": f"w{i}", "value": i + 1}
+        {
+            "at_us": at,
+            "node": rng.randrange(nodes),
+            "f": write,
+            "key": f"w{i % count}",
+            "value": i + 1,
+        }
         for i, at in enumerate(times)
     ]
     requests += [
@@ -73,12 +93,21 @@ def run_set_test(policy, settings, nodes, faults, rng, load_s=LOAD_S, rate=2):
         }
         for n in range(nodes)
     ]
-    keys = [request["key"] for request in requests]
+    keys = dict.fromkeys(request["key"] for request in requests)
     offset = {"value": 0} if read == "poll" else {}
     requests += [
         {"at_us": READ_S * S + 20_000 * i, "node": node, "f": read, "key": key, **offset}
         for i, key in enumerate(keys)
         for node in range(nodes)
+    ]
+    requests += [
+        {
+            "at_us": rng.randrange(2 * S, load_s * S),
+            "node": rng.randrange(nodes),
+            "f": "delete",
+            "key": f"d{i}",
+        }
+        for i in range(deletes)
     ]
     scenario = {"policy": policy, "settings": settings, "nodes": nodes, "faults": faults}
     scenario |= {"requests": requests, "workload": {"rate": 0}, "duration": f"{READ_S + 5}s"}
@@ -100,27 +129,49 @@ def retry_failed_writes(writes, history):
         request["key"] = next_key.get(request["node"], request["key"])
 
 
-def compare_with_oracle(record):
+def compare_with_oracle(record, can_stay_down=False):
     """Assert that the metrics agree with the oracle, and return the trial's metrics."""
     views = oracle.final_views(record.history, READ_S * S)
-    assert views, "no node answered its final reads"
+    assert views or can_stay_down, "no node answered its final reads"
     row = measure(record)
     losses = oracle.possible_losses(record.history, views, load(record.policy).has_leader)
+    losses = losses if views else [set()]  # A consensus group that stays down loses nothing.
     assert row["lost_writes"] in [len(values) for values in losses]
-    lost = next(values for values in losses if len(values) == row["lost_writes"])
-    least_us, greatest_us = oracle.loss_bounds_us(record.history, lost)
-    assert least_us <= row["lost_write_time_us"] <= greatest_us
+    shard_of = shards_of(record)
+    bounds = {
+        frozenset(values): oracle.loss_bounds_us(record.history, values, shard_of, record.faults)
+        for values in losses
+        if len(values) == row["lost_writes"]
+    }
+    fitting = [it for it, (low, high) in bounds.items() if low <= row["lost_write_time_us"] <= high]
+    assert fitting, f"an RPO of {row['lost_write_time_us']} us is outside {[*bounds.values()]}"
+    lost = fitting[0]
+    # The probes follow a long pause of the clients, which is no outage.
+    history = [op for op in record.history if not op.key.startswith(oracle.PROBE)]
+    outage_us, never = oracle.write_outage(history, lost, shard_of, record.faults, record.nodes)
+    unprobed = measure(record, history=history)
+    assert unprobed["gap_write_us"] == outage_us
+    assert never in (None, unprobed["gap_write_censored"])
     return row
+
+
+def shards_of(record):
+    """Return a function that names the shard of a key: its log, or the nodes that store it."""
+    if load(record.policy).keeps_logs(None):
+        return lambda key: key
+    return lambda key: frozenset(record.placement[key])
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("policy", "settings"), CONFIGURATIONS)
 @pytest.mark.parametrize("seed", SEEDS)
-def test_lost_writes_agree_with_the_final_reads(policy, settings, seed):
+def test_loss_and_outage_agree_with_the_oracle(policy, settings, seed):
     rng = random.Random(f"{policy} {seed}")
     nodes = rng.choice((3, 5))
-    record = run_set_test(policy, settings, nodes, random_faults(rng, nodes), rng)
-    compare_with_oracle(record)
+    deletes = 20 if policy in DELETING else 0
+    record = run_set_test(policy, settings, nodes, random_faults(rng, nodes), rng, deletes=deletes)
+    # A MySQL group that has lost its majority waits for an operator.
+    compare_with_oracle(record, can_stay_down=settings == {"replication": "group"})
 
 
 def test_a_mysql_split_brain_loses_the_writes_of_the_old_source():
@@ -135,3 +186,18 @@ def test_rejected_writes_of_the_majority_do_not_shorten_the_loss_of_the_minority
     partition = {"shape": "leader-minority", "at": "5s", "for": "29s"}
     record = run_set_test("redis", {}, 5, [partition], random.Random(1), load_s=45, rate=5)
     assert compare_with_oracle(record)["lost_write_time_us"] >= 29 * S
+
+
+def test_deletes_on_a_deposed_primary_do_not_shorten_the_loss():
+    partition = {"shape": "isolate-leader", "at": "5s", "for": "20s"}
+    settings = {"down_after": "3s", "failover_timeout": "6s"}
+    record = run_set_test("redis", settings, 3, [partition], random.Random(0), deletes=90)
+    assert compare_with_oracle(record)["lost_write_time_us"] > 15 * S
+
+
+def test_writes_to_other_topic_partitions_do_not_shorten_the_loss():
+    """The isolated broker's client loses its records in one topic partition, and times out in two."""
+    partition = {"shape": "isolate-leader", "at": "5s", "for": "20s"}
+    settings = dict(CONFIGURATIONS)["kafka"]
+    record = run_set_test("kafka", settings, 3, [partition], random.Random(0), rate=6)
+    assert compare_with_oracle(record)["lost_write_time_us"] > 15 * S
