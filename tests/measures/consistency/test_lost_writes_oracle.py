@@ -8,6 +8,7 @@ from support import set_test_oracle as oracle
 
 from capray.measures.measure import measure
 from capray.policies import load
+from capray.record.record import Operation, Record
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
 
@@ -201,3 +202,47 @@ def test_writes_to_other_topic_partitions_do_not_shorten_the_loss():
     settings = dict(CONFIGURATIONS)["kafka"]
     record = run_set_test("kafka", settings, 3, [partition], random.Random(0), rate=6)
     assert compare_with_oracle(record)["lost_write_time_us"] > 15 * S
+
+
+def test_a_shard_with_failures_does_not_shorten_the_loss_in_another():
+    """One client loses every record of the log `a`, and every second one of `b`."""
+
+    def operation(at_s, f, key, value, result, outcome="ok", final=False):
+        at = at_s * S
+        return Operation(
+            process=0,
+            node=0,
+            f=f,
+            key=key,
+            value=value,
+            result=result,
+            invoke=at,
+            complete=at + 1000,
+            type=outcome,
+            final=final,
+        )
+
+    history = []
+    for at_s in range(0, 30, 3):
+        history += [
+            operation(at_s, "append", "a", at_s, at_s),
+            operation(at_s + 1, "append", "b", at_s + 1, None, "fail"),
+            operation(at_s + 2, "append", "b", at_s + 2, at_s),
+        ]
+    lost = {op.value for op in history if op.type == "ok"}
+    bounds = oracle.loss_bounds_us(history, lost, lambda key: key, [])
+    history += [operation(40, "poll", key, 0, [], final=True) for key in "ab"]
+    record = Record(
+        policy="kafka",
+        nodes=1,
+        seed=0,
+        scenario="",
+        history=history,
+        faults=[],
+        versions=None,
+        placement={},
+        counters={},
+        end=41 * S,
+    )
+    row = measure(record)
+    assert row["lost_writes"] == 20 and 27 * S < bounds[0] <= row["lost_write_time_us"] <= bounds[1]
