@@ -80,7 +80,7 @@ def test_crashed_node_refuses_connections_and_recovers_its_data_on_restart() -> 
     assert cluster.data("x") == {0: 3, 1: 3, 2: 1}
     assert cluster.read(2, "x").result == 3
     cluster.crash(2, host=True)
-    assert "host down 2" in repr(cluster) and cluster.read(2, "x").error == "host down"
+    assert "power loss on 2" in repr(cluster) and cluster.read(2, "x").error == "host down"
 
 
 def test_paused_node_handles_queued_messages_after_resuming() -> None:
