@@ -25,7 +25,7 @@ COMMANDS = {
     "own fault": f"run --policy tinykv {SMALL} --fault compaction=3s --out compacted",
     "own step": "run story.toml --engine local",
     "own fault in choose": f"choose tinykv {SMALL} --fault compaction=2s",
-    "own fault in why": "why --policy tinykv --nodes 3 --rate 2 --fault compaction=3s",
+    "own fault in why": "why --policy tinykv --nodes 3 --rate 2 --fault compaction=10s",
     "own fault in search": "search --policy tinykv --fault compaction --schedules 3",
 }
 SCENARIO = 'policy = "tinykv"\nnodes = 3\nduration = "1s"\n[[clients]]\nlibrary = "{}"\n'
