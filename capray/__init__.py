@@ -33,6 +33,7 @@ if TYPE_CHECKING:
     from capray.configs.reader import read_config as read_config
     from capray.engines.interactive_cluster import Cluster as Cluster
     from capray.errors import InputError as InputError
+    from capray.errors import duration_us as duration_us
     from capray.measures.measure import measure as measure
     from capray.record.history_files import read_history as read_history
     from capray.record.history_files import write_history as write_history
@@ -82,6 +83,7 @@ _FACE = {
     "check": "checkers.check",
     "compare_results": "sweep.compare",
     "draw": "rendering.results_directory:write_report",  # The earlier name of `write_report`.
+    "duration_us": "errors",
     "measure": "measures.measure",
     "plot_curves": "rendering.curves_file",
     "read_config": "configs.reader",

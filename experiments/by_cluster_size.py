@@ -6,8 +6,9 @@ The script isolates just under half of the nodes, including the leader if there 
 The cluster as a whole receives 25 requests per second at every size, so that only the number of
 nodes changes. Every node of etcd and ZooKeeper votes, which real deployments avoid above 7 nodes.
 
-By default every node is a Ray actor, and all messages pass through a network actor, which applies
-the partition. Every engine gives identical results, and `--engine local` needs no Ray cluster.
+The script's default engine is `actors`, so every trial runs with one Ray actor for each node, and
+all messages pass through a network actor, which applies the partition. Every engine gives identical
+results, and `--engine local` needs no Ray.
 """
 
 import polars as pl

@@ -7,8 +7,9 @@ availability, stale reads and lost writes against the duration of the partition.
 a partition shorter than down-after-milliseconds (30 s), because TCP's backoff keeps its connections
 silent after the partition heals. `capray sweep` runs more databases and more cluster sizes.
 
-By default every node is a Ray actor, and all messages pass through a network actor, which applies
-the partition. Every engine gives identical results, and `--engine local` needs no Ray cluster.
+The script's default engine is `actors`, so every trial runs with one Ray actor for each node, and
+all messages pass through a network actor, which applies the partition. Every engine gives identical
+results, and `--engine local` needs no Ray.
 """
 
 import polars as pl

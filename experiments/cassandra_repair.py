@@ -9,8 +9,9 @@ bring a key's replicas together and hide whether a mechanism did. Clients read a
 because a read at ONE asks a single replica and so finds nothing to repair. The clients stop
 60 s after the heal. `capray experiment repair_ablation` adds anti-entropy repair and hint windows.
 
-By default every node is a Ray actor, and all messages pass through a network actor, which applies
-the partition. Every engine gives identical results, and `--engine local` needs no Ray cluster.
+The script's default engine is `actors`, so every trial runs with one Ray actor for each node, and
+all messages pass through a network actor, which applies the partition. Every engine gives identical
+results, and `--engine local` needs no Ray.
 """
 
 import polars as pl

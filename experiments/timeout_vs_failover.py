@@ -6,8 +6,9 @@ The script partitions the leader of a 3-node cluster from the other two nodes, a
 timeout after which they consider the leader dead. It plots the time until the majority acknowledges
 a write again. The plot is drawn with plotly from the table of trials, so that you can adapt it.
 
-By default every node is a Ray actor, and all messages pass through a network actor, which applies
-the partition. Every engine gives identical results, and `--engine local` needs no Ray cluster.
+The script's default engine is `actors`, so every trial runs with one Ray actor for each node, and
+all messages pass through a network actor, which applies the partition. Every engine gives identical
+results, and `--engine local` needs no Ray.
 """
 
 from pathlib import Path

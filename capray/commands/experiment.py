@@ -14,33 +14,21 @@ from collections.abc import Sequence
 from importlib.util import find_spec
 from pathlib import Path
 
-import msgspec
-
-from capray.commands.support.experiment_script_cli import main, parser, run, run_script
+from capray.commands.support.experiment_script_cli import main, parse_study_options, run, run_script
 from capray.errors import invalid_value, unknown_name
 from capray.rendering.results_directory import draw_study, store_custom_figures
 from capray.studies.framework.measured_vs_published import print_answers
+from capray.studies.framework.scripts import PACKAGE, scripts
 from capray.studies.framework.study import Study, read_study_results, study_named
 from capray.sweep.grid import Sweep
 from capray.sweep.ran_on import describe_where_trials_ran
 from capray.sweep.study_registry import (
     STUDIES,
-    convert_study_errors_to_input_errors,
     import_study_module,
 )
 
-PACKAGE = Path(__file__).parents[1]
-USUAL_SEEDS = Sweep(name="", variants=(), grids=()).seeds
-# setup.py copies the scripts into an installed package. In a checkout they are next to it.
-PLACES = (PACKAGE / "experiments", PACKAGE.parent / "experiments")
 # The experiments that answer capray's basic questions. Lists of experiments begin with them.
 MAIN = ("by_partition_duration", "by_cluster_size", "two_nodes", "cassandra_repair")
-
-
-def scripts() -> dict[str, Path]:
-    """Return the paths of the scripts in the `experiments` directory, by name."""
-    folder = next((place for place in PLACES if place.is_dir()), PLACES[0])
-    return {path.stem: path for path in folder.glob("*.py") if path.stem != "__init__"}
 
 
 def questions() -> dict[str, str]:
@@ -72,12 +60,9 @@ def run_experiment(name: str, options: list[str]) -> None:
         sys.argv = [f"capray experiment {name}", *options]
         start(name)
     name = name.removesuffix(".py").replace("-", "_")
-    if name in STUDIES:
-        sys.argv = [f"{name}.py", *options]
-        start(name)
     path = scripts().get(name)
     if path is None:
-        known = sorted({*STUDIES, *scripts()})
+        known = sorted(scripts())
         raise unknown_name(
             "experiment",
             name,
@@ -115,25 +100,7 @@ def parse_request(name: str, words: Sequence[str] | None = None) -> tuple[Study,
     `words` defaults to the process's arguments. Raises InputError for invalid input.
     """
     study = study_named(name)
-    options = parser(import_study_module(name).__doc__ or "", study.engine)
-    study.options(options)
-    if options.parse_args(words).engine == "mixed":
-        options.set_defaults(on_actors=study.on_actors)
-    arguments = options.parse_args(words)
-    requested_seeds = arguments.seeds
-    arguments.seeds = study.seeds[arguments.scale] if requested_seeds is None else requested_seeds
-    with convert_study_errors_to_input_errors(name):
-        sweep = study.sweep(arguments)
-    if requested_seeds is None and arguments.scale == "default" and sweep.seeds != USUAL_SEEDS:
-        arguments.seeds = sweep.seeds  # The study's sweep sets its own number of seeds.
-    scaled = arguments.scale not in ("default", *sweep.name.split("-"))
-    sweep = msgspec.structs.replace(
-        sweep,
-        name=f"{arguments.scale}-{sweep.name}" if scaled else sweep.name,
-        seeds=sweep.seeds if sweep.until else arguments.seeds,
-        study="" if study.is_any_sweep else name,
-    )
-    sweep.validate()
+    sweep, arguments = parse_study_options(study, name, import_study_module(name).__doc__, words)
     return study, sweep, arguments
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+import json
 import runpy
 import sys
 from pathlib import Path
@@ -12,7 +13,9 @@ import pytest
 
 import capray
 from capray.commands.support import experiment_script_cli
+from capray.studies.partition_sweep import build_partition_sweep
 from capray.sweep.grid import build_trial_scenario, points
+from capray.sweep.study_registry import STUDIES
 
 pytestmark = pytest.mark.extended
 
@@ -26,11 +29,14 @@ def run_script(monkeypatch: pytest.MonkeyPatch, name: str, *options: str) -> Non
 
 
 @pytest.mark.parametrize("name", EXAMPLES)
-def test_an_example_runs_its_trials_and_plots_every_database(name, monkeypatch, tmp_path):
+def test_an_example_runs_its_trials_and_plots_every_database(name, monkeypatch, tmp_path, capsys):
     run_script(monkeypatch, name, "--scale", "ci", "--engine", "local", "--out", str(tmp_path))
     rows = list(capray.Results(tmp_path).ordered())
     page = (tmp_path / "plot.html").read_text(encoding="utf-8")
     assert len(rows) >= 6 and all(row["label"].partition(",")[0] in page for row in rows)
+    printed = capsys.readouterr().out
+    assert "Minority" in printed.title() and f"Report: {tmp_path}/report.html" in printed
+    assert (tmp_path / "report.html").exists()
     if name == "timeout_vs_failover":
         for row in rows:
             timeout_s = int(row["label"].split()[-2])
@@ -39,17 +45,48 @@ def test_an_example_runs_its_trials_and_plots_every_database(name, monkeypatch, 
 
 @pytest.mark.parametrize("name", EXAMPLES)
 def test_an_example_uses_actors_by_default_and_reports_bad_input(name, monkeypatch, capsys):
-    def reject(sweep: capray.Sweep, out: str, **options: Any) -> None:
-        sweep.validate()
-        raise capray.InputError(f"{options['engine']} at {options['address']}")
+    def reject(sweep: capray.Sweep, out: Path, where: Any, *_: Any, **__: Any) -> None:
+        raise capray.InputError(f"{where.engine} at {where.address}")
 
-    monkeypatch.setattr(experiment_script_cli, "run_sweep", reject)
+    monkeypatch.setattr(experiment_script_cli, "sweep_and_report", reject)
     with pytest.raises(SystemExit) as ended:
         run_script(monkeypatch, name, "--address", "my-cluster")
     assert ended.value.code == 2 and capsys.readouterr().err.endswith(": actors at my-cluster\n")
 
 
-@pytest.mark.parametrize("name", EXAMPLES)
+def test_two_nodes_keeps_its_stored_digest_and_prints_only_json(monkeypatch, tmp_path, capsys):
+    run_script(monkeypatch, "two_nodes", "--scale", "ci", "--json", "--out", str(tmp_path))
+    lines = [json.loads(line) for line in capsys.readouterr().out.splitlines()]
+    stored = capray.Results(EXPERIMENTS.parent / "results/ci-two-nodes").manifest()
+    assert lines[0]["asked"] == "write x = 1" and lines[-1]["digest"] == stored["digest"]
+    assert (tmp_path / "report.html").exists() and (tmp_path / "plot.html").exists()
+
+
+@pytest.mark.parametrize(
+    ("options", "scale", "seeds"),
+    [("", "default", None), ("--scale ci", "ci", None), ("--scale full --seeds 2", "full", 2)],
+)
+def test_the_main_script_runs_the_sweep_of_the_sweep_command(options, scale, seeds, monkeypatch):
+    def compare(sweep: capray.Sweep, out: Path, where: Any, *_: Any, **__: Any) -> None:
+        sys.exit(f"{sweep == build_partition_sweep(scale, seeds)} on {where.engine}")
+
+    monkeypatch.setattr(experiment_script_cli, "sweep_and_report", compare)
+    with pytest.raises(SystemExit, match="True on mixed"):
+        run_script(monkeypatch, "partition_sweep", *options.split(), "--out", "unused")
+
+
+def test_a_study_with_its_own_answers_is_sent_to_the_experiment_command(capsys):
+    study = capray.Study(question="?", sweep=print, answers=lambda *_: [])
+    with pytest.raises(SystemExit, match="2"):
+        capray.run_sweep_script(study, None)
+    assert "capray experiment FILE" in capsys.readouterr().err
+
+
+def test_every_built_in_study_has_a_script():
+    assert set(STUDIES) <= {path.stem for path in EXPERIMENTS.glob("*.py")}
+
+
+@pytest.mark.parametrize("name", [*EXAMPLES, "partition_sweep", "two_nodes"])
 def test_an_example_uses_only_the_public_api(name):
     nodes = list(ast.walk(ast.parse((EXPERIMENTS / f"{name}.py").read_text())))
     used = {

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import argparse
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from inspect import signature
 from pathlib import Path
 from typing import Any, NoReturn, get_args, get_type_hints
@@ -26,10 +26,12 @@ from capray.commands.sweep_progress_and_report import run_sweep_with_progress, s
 from capray.commands.terminal.exit_status import run_to_end
 from capray.engines.engine import ENGINES, EngineConfig
 from capray.errors import InputError
+from capray.studies.framework.study import Study
 from capray.sweep.grid import Sweep, apply_seed_stopping_options
 from capray.sweep.results import LazyRows, Results
-from capray.sweep.run import run_sweep
+from capray.sweep.study_registry import convert_study_errors_to_input_errors
 
+USUAL_SEEDS = Sweep(name="", variants=(), grids=()).seeds
 SCALES = ("ci", "default", "full")
 CHOICES = {"engine": ENGINES, "scale": SCALES}
 # These options of `capray sweep` are not offered by the scripts.
@@ -116,6 +118,35 @@ def apply_script_options(sweep: Sweep, given: argparse.Namespace) -> tuple[Sweep
     return resolve_name_and_directory(wanted, given.own_question, given.out)
 
 
+def parse_study_options(
+    study: Study, name: str, description: str | None, words: Sequence[str] | None = None
+) -> tuple[Sweep, argparse.Namespace]:
+    """Parse the command line of the study `name`, and return its sweep and the parsed options.
+
+    `words` defaults to the process's arguments. Raises InputError for invalid input.
+    """
+    options = parser(description or "", study.engine)
+    study.options(options)
+    if options.parse_args(words).engine == "mixed":
+        options.set_defaults(on_actors=study.on_actors)
+    arguments = options.parse_args(words)
+    requested_seeds = arguments.seeds
+    arguments.seeds = study.seeds[arguments.scale] if requested_seeds is None else requested_seeds
+    with convert_study_errors_to_input_errors(name):
+        sweep = study.sweep(arguments)
+    if requested_seeds is None and arguments.scale == "default" and sweep.seeds != USUAL_SEEDS:
+        arguments.seeds = sweep.seeds  # The study's sweep sets its own number of seeds.
+    scaled = arguments.scale not in ("default", *sweep.name.split("-"))
+    sweep = msgspec.structs.replace(
+        sweep,
+        name=f"{arguments.scale}-{sweep.name}" if scaled else sweep.name,
+        seeds=sweep.seeds if sweep.until else arguments.seeds,
+        study="" if study.is_any_sweep else name,
+    )
+    sweep.validate()
+    return sweep, arguments
+
+
 def run_script(sweep: Sweep, given: argparse.Namespace) -> tuple[str, LazyRows, Path]:
     """Run a script's sweep with a progress display, and return its digest, rows and directory.
 
@@ -128,11 +159,12 @@ def run_script(sweep: Sweep, given: argparse.Namespace) -> tuple[str, LazyRows, 
     return digest, rows, directory
 
 
-def run(sweep: Sweep, given: argparse.Namespace) -> None:
-    """Run a script's sweep with the given options, render the report and print the summary."""
+def run(sweep: Sweep, given: argparse.Namespace) -> Path:
+    """Run a script's sweep, render the report, print the summary, and return the directory."""
     wanted, directory = apply_script_options(sweep, given)
     how = engine_config_from_args(given), given.json, command_line()
     sweep_and_report(wanted, directory, *how, fresh=given.fresh, every=True)
+    return directory
 
 
 def main(script: Callable[[], int | None]) -> None:
@@ -142,16 +174,21 @@ def main(script: Callable[[], int | None]) -> None:
     run_to_end(Path(sys.argv[0]).name, script)
 
 
-def run_sweep_script(build_sweep: Callable[[bool], Sweep], description: str | None) -> Results:
+def run_sweep_script(
+    build_sweep: Callable[[bool], Sweep] | Study, description: str | None
+) -> Results:
     """Parse the command line of an experiment script, run its sweep, and return the results.
 
-    The script gets the options `--engine`, `--address`, `--scale`, `--seeds`, `--out` and `--fresh`.
-    By default, every node runs as a Ray actor. Invalid input ends the process with one line of text
-    and exit code 2.
+    Like `capray sweep`, the function prints a summary and writes report.html. The script gets the
+    options `--engine`, `--address`, `--scale`, `--seeds`, `--out` and `--fresh`. By default, every
+    trial runs with one Ray actor for each node. Invalid input, a failed trial, Ctrl-C and SIGTERM
+    end the process with one line of text and the exit code of `capray sweep`.
 
     Args:
         build_sweep: A function that returns the sweep. Its argument is true for `--scale ci`, which
-            asks for a few short trials.
+            asks for a few short trials. A script with options of its own passes a `Study` instead.
+            That script also gets the other engine options, `--until-interval` and `--json`, and its
+            default engine is that of the study.
         description: The text that `--help` prints, usually the script's `__doc__`.
 
     Returns:
@@ -161,6 +198,35 @@ def run_sweep_script(build_sweep: Callable[[bool], Sweep], description: str | No
         >>> results = run_sweep_script(build_sweep, __doc__)  # doctest: +SKIP
         >>> plot_curves(results.path, "curves.html")  # doctest: +SKIP
     """
+    finished: list[Path] = []
+
+    def script() -> None:
+        if isinstance(build_sweep, Study):
+            finished.append(_run_study_script(build_sweep, description))
+        else:
+            finished.append(_run_plain_script(build_sweep, description))
+
+    try:
+        main(script)
+    except SystemExit:
+        if not finished:
+            raise
+    return Results(finished[0])
+
+
+def _run_study_script(study: Study, description: str | None) -> Path:
+    if not study.is_any_sweep:
+        raise InputError(
+            "study: run_sweep_script takes a Study without `answers`, `page` and `row_of`; "
+            "run this study with `capray experiment FILE`"
+        )
+    sweep, given = parse_study_options(study, "", description)
+    if study.before is not None:
+        study.before(given)
+    return run(sweep, given)
+
+
+def _run_plain_script(build_sweep: Callable[[bool], Sweep], description: str | None) -> Path:
     options = argparse.ArgumentParser(description=description, formatter_class=Help)
     engines, scales = ["actors", "mixed", "tasks", "local"], ["default", "ci"]
     add = options.add_argument
@@ -173,14 +239,11 @@ def run_sweep_script(build_sweep: Callable[[bool], Sweep], description: str | No
     add("--out", help="The results directory, by default results/ plus the sweep's name.")
     add("--fresh", action="store_true", help="Delete the directory's existing results first.")
     given = options.parse_args()
-    try:
-        sweep = build_sweep(given.scale == "ci")
-        if given.seeds is not None:
-            sweep = msgspec.structs.replace(sweep, seeds=given.seeds)
-        out = given.out or f"results/{sweep.name}"
-        where = {"engine": given.engine, "address": given.address, "fresh": given.fresh}
-        digest, rows = run_sweep(sweep, out, command=command_line(), **where)
-    except InputError as error:
-        options.exit(2, f"{options.prog}: {error}\n")
-    print(f"{len(rows)} trials, digest {digest}")
-    return Results(out)
+    sweep = build_sweep(given.scale == "ci")
+    if given.seeds is not None:
+        sweep = msgspec.structs.replace(sweep, seeds=given.seeds)
+    sweep.validate()
+    directory = Path(given.out or f"results/{sweep.name}")
+    where = EngineConfig(engine=given.engine, address=given.address)
+    sweep_and_report(sweep, directory, where, False, command_line(), fresh=given.fresh, every=True)
+    return directory
