@@ -12,24 +12,28 @@ markdown_extensions: [tables, pymdownx.highlight, pymdownx.superfences]
 validation:
   omitted_files: warn
   anchors: warn
-# These retired pages only link to their successors.
+plugins:
+  - search
+  - redirects: # The addresses of retired pages lead to their successors.
+      redirect_maps:
+        choosing.md: operators.md#choosing-settings
+        config.md: config-files.md
+        course.md: teachers.md#setting-exercises
+        extending.md: python.md#custom-metrics
+        failover.md: operators.md
+        latency.md: scenarios.md#your-own-latency-measurements
+        measured-servers.md: validation.md
+        play.md: teachers.md#the-cap-theorem-in-two-minutes
+        results.md: researchers.md#the-results-directory
+        troubleshooting.md: ray-cluster.md#troubleshooting
 not_in_nav: |
-  /choosing.md
-  /config.md
-  /course.md
-  /extending.md
-  /failover.md
-  /latency.md
-  /measured-servers.md
-  /play.md
-  /results.md
   /sweeps.md
-  /troubleshooting.md
 nav:
   - index.md
   - getting-started.md
   - Guides:
       - operators.md
+      - config-files.md
       - researchers.md
       - own-policy.md
       - teachers.md

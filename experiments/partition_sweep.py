@@ -58,7 +58,7 @@ CONFIGURATIONS = (
     configuration("zookeeper, leader in minority", "ZooKeeper", "zookeeper"),
     configuration("etcd", "etcd", "etcd"),
     configuration("cassandra QUORUM, RF n", "Cassandra QUORUM, RF={nodes}", "cassandra", "majority", **QUORUM, **EVERY_NODE),
-    configuration("rdbms, server in minority", "Single server", "rdbms"),
+    configuration("rdbms, server in minority", "Single server, in the minority", "rdbms"),
     configuration("patroni, synchronous", "PostgreSQL, Patroni sync, worst case", "patroni", synchronous_mode=True),
     configuration("mongodb", "MongoDB w:majority", "mongodb"),
     configuration("cassandra QUORUM, RF 3", "Cassandra QUORUM, RF=3", "cassandra", "majority", **QUORUM),
