@@ -13,7 +13,7 @@ from functools import partial
 import msgspec
 
 from capray.choose.constraints import Constraint, parse_constraint
-from capray.commands.run import RunRequest, compute_user_measures
+from capray.commands.run import RunRequest, compute_user_measures, describe_tested_value
 from capray.commands.support.narrate_story import narrate_story
 from capray.commands.terminal.seeds_summary import (
     SeededTrial,
@@ -149,11 +149,14 @@ def _find_problems(
     def count(some: Sequence[SeededTrial]) -> str:
         return f"{len(some)} of {len(trials)} trials ({list_seeds([it.seed for it in some])})"
 
+    is_story = request.story is not None
     for constraint in constraints:
         if violating := [it for it in trials if constraint.is_violated_by(it.measurement)]:
-            yield f"{constraint.text} is violated in {count(violating)}"
-        elif unknown := [it for it in trials if constraint.why_unknown(it.measurement)]:
-            reason = constraint.why_unknown(unknown[0].measurement)
+            value = describe_tested_value(constraint, violating[0].measurement)
+            example = f"With seed {violating[0].seed}, {value}"
+            yield f"{constraint.text} is violated in {count(violating)}. {example}"
+        elif unknown := [it for it in trials if constraint.why_unknown(it.measurement, is_story)]:
+            reason = constraint.why_unknown(unknown[0].measurement, is_story)
             yield f"{constraint.text} cannot be confirmed in {count(unknown)}, because {reason}"
         elif reason := why_requirements_cannot_pass(request.config):
             yield f"{constraint.text} cannot be confirmed, because {reason}"

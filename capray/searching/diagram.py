@@ -24,7 +24,7 @@ MOST_REQUESTS, MOST_MARKED, MOST_MESSAGES = 12, 8, 40
 MESSAGES_PER_REQUEST = 12
 REPLICATION_US = 20_000  # Asynchronous replication can follow a response by about this long.
 LOSS_CLAIMS = ("no-lost-writes", "keeps-acknowledged")
-READS = ("read", "poll")
+READS, WRITES = ("read", "poll"), ("write", "append")
 Marks = dict[int, str]  # The remark on each request of the violation, by its position.
 
 
@@ -119,7 +119,7 @@ def _as_bar(op: Operation, remark: str, record: Record) -> RequestBar:
     if op.value is not None and op.f != "poll":
         asked += f" = {op.value}" if op.f == "write" else f" {op.value}"
     outcome = "failed" if op.type == "fail" else "outcome unknown"
-    if op.type == "ok" and (op.f in READS or op.result is not None and op.f != "write"):
+    if op.type == "ok" and (op.f in READS or op.result is not None and op.f not in WRITES):
         outcome = f"returned {'nothing' if op.result is None else op.result}"
     elif op.type == "ok":
         outcome = "acknowledged"

@@ -99,3 +99,21 @@ def test_options_that_cannot_apply_are_refused(run, tmp_path, monkeypatch, optio
     status, out, err = run(options)
     assert (status, out) == (2, "") and reason in err
     assert [file.name for file in tmp_path.iterdir()] == ["zoo.cfg"]
+
+
+@pytest.mark.parametrize("seeds", ["", "--seeds 2"])
+def test_an_outage_that_never_ends_violates_every_limit(run, tmp_path, seeds):
+    file = tmp_path / "quorum-lost.toml"
+    crash = '{ kind = "crash-host", nodes = [0, 1], at = "3s" }'
+    file.write_text(f'policy = "etcd"\nnodes = 3\nduration = "8s"\nfaults = [{crash}]')
+    status, out, err = run(f"{file} --rate 3 --require 'write_outage<=1h' {seeds}")
+    assert status == 1 and "write_outage had not ended when the trial did" in err
+    assert "never ended" in " ".join(out.split())
+
+
+def test_a_story_whose_write_is_discarded_does_not_confirm_that_none_was_lost(run, tmp_path):
+    steps = "1s partition A|B\n2s write x = 1 at A\n3s write x = 2 at B\n4s heal\n20s read x at A"
+    (tmp_path / "story.toml").write_text(f'policy = "crdt"\nnodes = 2\nsteps = """{steps}"""')
+    status, out, err = run(f"{tmp_path / 'story.toml'} --seeds 2 --require lost_writes=0")
+    assert status == 1 and "cannot be confirmed in 2 of 2 trials" in err
+    assert "last-write-wins discarded acknowledged writes" in " ".join(out.split())

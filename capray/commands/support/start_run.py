@@ -1,17 +1,61 @@
-"""Apply the last options of `capray run`, and start one trial, several or the table of faults."""
+"""Combine the options of `capray run`, and start one trial, several or the table of faults."""
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from pathlib import Path
+from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
 from capray.choose.constraints import parse_constraint
 from capray.commands import run
-from capray.commands.support.trial_options import FaultOptions, NamedTrial, require_parent_option
+from capray.commands.support.options import command_line
+from capray.commands.support.trial_options import (
+    FaultOptions,
+    NamedTrial,
+    require_parent_option,
+    trial_from_options,
+)
 from capray.configs.requirements import accept_unmodelled_keys
-from capray.errors import duration_us, refused_because
+from capray.engines.engine import EngineConfig
+from capray.errors import duration_us, refused_because, require_writable
 from capray.scenario.faults import FIELD_DURATIONS
+
+
+class TrialSource(NamedTuple):
+    """The options that define a trial apart from its seed. `fields` are fields of the scenario."""
+
+    file: Path | None
+    variant: str
+    cut: FaultOptions
+    rate: float | None
+    settings: list[str]
+    config_files: list[Path]
+    fields: dict[str, Any]
+    after: str | None
+
+    def trial(self, seed: int | None) -> NamedTrial:
+        """Build the trial with a seed, or with its file's seed. Raises InputError."""
+        options = self.cut, self.rate, self.settings, self.config_files
+        trial = trial_from_options(self.file, self.variant, seed, *options, **self.fields)
+        return trial if self.after is None else continue_after_faults(trial, self.after)
+
+
+class OutputFiles(NamedTuple):
+    """The options for the files of a single trial, with the names that `RunRequest` gives them."""
+
+    out: Path | None
+    fresh: bool
+    history: Path | None
+    shiviz: Path | None
+    trace: str | None
+    figure: Path | None
+
+    def validate(self) -> None:
+        """Raise InputError if an option would have no effect or a file cannot be written."""
+        require_parent_option("--shiviz FILE", self.shiviz, trace=self.trace)
+        require_parent_option("--out DIR", self.out, fresh="--fresh" if self.fresh else None)
+        require_writable(history=self.history, shiviz=self.shiviz)
 
 
 def continue_after_faults(trial: NamedTrial, after: str) -> NamedTrial:
@@ -36,21 +80,38 @@ def accept_unmodelled_risks(trial: NamedTrial, keys: list[str]) -> NamedTrial:
     return replace(trial, config=trial.config and accept_unmodelled_keys(trial.config, keys))
 
 
-def start_run(
-    request: run.RunRequest,
+def build_request(
     trial: NamedTrial,
+    where: EngineConfig,
+    files: OutputFiles,
+    measures: list[str],
     require: list[str],
-    cut: FaultOptions,
-    seeds: int | None,
-    trial_with: Callable[[int], NamedTrial],
-) -> None:
-    """Run one trial, `seeds` trials, or the usual faults if `--config` was given without a fault.
+    every_measure: bool,
+    as_json: bool,
+) -> run.RunRequest:
+    """Combine the parsed options. Raises InputError for an invalid condition of `--require`."""
+    custom = None if measures else ()  # Custom metrics are checked after the trial.
+    return run.RunRequest(
+        scenario=trial.scenario,
+        seed=trial.seed,
+        where=where,
+        story=trial.story,
+        told_from=trial.told_from,
+        config=trial.config,
+        command=command_line(),
+        measures=tuple(measures),
+        constraints=tuple(parse_constraint(it, custom) for it in require),
+        every_measure=every_measure,
+        as_json=as_json,
+        **files._asdict(),
+    )
 
-    `trial_with` applies the command's options again with another seed.
-    """
-    request = replace(request, story=trial.story, told_from=trial.told_from, config=trial.config)
-    custom = None if request.measures else ()  # Custom metrics are checked after the trial.
-    request = replace(request, constraints=tuple(parse_constraint(it, custom) for it in require))
+
+def start_run(
+    request: run.RunRequest, trial: NamedTrial, source: TrialSource, seeds: int | None
+) -> None:
+    """Run one trial, `seeds` trials, or the usual faults if `--config` was given without a fault."""
+    cut = source.cut
     if trial.config is not None:
         if cut.shape is None and not (cut.fears or trial.scenario.faults or trial.story):
             if seeds is not None:
@@ -69,4 +130,4 @@ def start_run(
     from capray.commands.run_seeds import run_seeds
 
     is_sampled = cut.lasts in FIELD_DURATIONS
-    run_seeds(request, seeds, lambda seed: (trial_with(seed) if is_sampled else trial).scenario)
+    run_seeds(request, seeds, lambda seed: (source.trial(seed) if is_sampled else trial).scenario)

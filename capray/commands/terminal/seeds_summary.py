@@ -20,13 +20,15 @@ from capray.scenario.scenario import Scenario
 from capray.theme import database_name, format_count, format_duration, percent
 from capray.vocabulary import metric_name
 
-# The metrics that are always shown, each as the condition that a perfect trial meets.
+# The headline metrics, each as the condition that a perfect trial meets. Most databases never
+# discard a write by last-write-wins, so that row appears only if a trial did.
 HEADLINE = (
     "availability>=1",
     "availability_during>=1",
     "write_outage<=0",
     "lost_writes<=0",
     "lost_write_time<=0",
+    "discarded_writes<=0",
     "stale_read_fraction<=0",
     "linearizable>=1",
 )
@@ -92,7 +94,12 @@ def summarize_metrics(
     asked = {name: Constraint(name, name, "", 0) for name in custom}
     asked |= {it.measure: it for it in required}
     metrics = [_summarize(trials, it) for it in (headline | asked).values()]
-    return [metric for metric in metrics if metric.values or metric.column in asked]
+    return [
+        metric
+        for metric in metrics
+        if metric.column in asked
+        or any(value or metric.name != "discarded_writes" for value in metric.values.values())
+    ]
 
 
 def _summarize(trials: Sequence[SeededTrial], constraint: Constraint) -> MetricOverSeeds:
@@ -148,6 +155,9 @@ def _headline(metrics: dict[str, MetricOverSeeds]) -> Iterator[str]:
     elif lossy := sum(map(bool, lost.values.values())):
         most = lost.show(max(lost.values.values()))
         yield f"acknowledged writes were lost in {lossy} of them, {most} at worst."
+    elif (discarded := metrics.get("discarded_writes")) and any(discarded.values.values()):
+        count = sum(map(bool, discarded.values.values()))
+        yield f"last-write-wins discarded acknowledged writes in {count} of them."
     elif lost.unknown:
         yield f"{len(lost.values)} lost no acknowledged write, and the others are unknown."
     else:

@@ -16,7 +16,7 @@ from typing import NamedTuple
 
 from capray.record.record import FaultWindow, TraceEvent
 from capray.report.figures.static.canvas import Drawing, wrap_evenly
-from capray.report.prose.trial_headline import name_fault
+from capray.report.prose.trial_headline import is_partial_partition, name_fault
 from capray.scenario.fault_kinds import kind_named
 from capray.theme import LIGHT
 
@@ -241,6 +241,9 @@ def _describe_fault(fault: FaultWindow, names: Sequence[str]) -> str:
     def listed(nodes: Sequence[int]) -> str:
         return ", ".join(names[node] for node in nodes if node < len(names))
 
+    if is_partial_partition(fault):
+        links = sorted({(min(link), max(link)) for link in fault.blocked if max(link) < len(names)})
+        return f"{name_fault(fault)} of {', '.join(f'{names[a]}-{names[b]}' for a, b in links)}"
     if fault.kind == "partition":
         return f"{name_fault(fault)} {' | '.join(map(listed, fault.groups))}".rstrip()
     return f"{name_fault(fault)} of {listed(fault.nodes)}" if fault.nodes else name_fault(fault)
