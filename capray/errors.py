@@ -313,7 +313,19 @@ def error_text(error: BaseException) -> str:
 def duration_us(text: object, field: str = "duration") -> int:
     """Parse a duration such as `200ms`, `10s` or `5min` into microseconds, without rounding.
 
-    An integer is taken as microseconds. Raises InputError, naming `field`, for an invalid value.
+    Args:
+        text: A duration with a unit, or an integer, which is taken as microseconds.
+        field: The name that an error message gives to the value.
+
+    Returns:
+        The number of microseconds.
+
+    Raises:
+        InputError: The value is not a duration, or not a whole number of microseconds.
+
+    Example:
+        >>> duration_us("1.5s")
+        1500000
     """
     if isinstance(text, int) and not isinstance(text, bool) and text >= 0:
         return text

@@ -36,7 +36,8 @@ Engine = Annotated[
     str,
     Option(
         help="Where trials run: actors (each node is a Ray actor), tasks (each trial is a Ray "
-        "task), mixed (some trials on actors, the others in tasks) or local (without Ray). "
+        "task), mixed (runs trials in workers, runs the first seed of each point of up to 9 nodes "
+        "again on actors, and checks that the results are identical) or local (without Ray). "
         "With run and sweep, real uses real database servers instead of the simulation."
     ),
 ]

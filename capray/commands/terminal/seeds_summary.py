@@ -16,6 +16,7 @@ from capray.choose.constraints import Constraint, parse_constraint
 from capray.display_table import DisplayTable
 from capray.measures.conditions import NEVER
 from capray.measures.measure import definition_of
+from capray.scenario.fault_kinds import kind_named
 from capray.scenario.scenario import Scenario
 from capray.theme import database_name, format_count, format_duration, percent
 from capray.vocabulary import metric_name
@@ -25,6 +26,7 @@ from capray.vocabulary import metric_name
 HEADLINE = (
     "availability>=1",
     "availability_during>=1",
+    "availability_worst_node_during>=1",
     "write_outage<=0",
     "lost_writes<=0",
     "lost_write_time<=0",
@@ -143,7 +145,7 @@ def format_seeds_summary(
     head = [("Metric", "Median", "Range", "Worst seed")]
     yield from DisplayTable([_row(metric) for metric in metrics], head, "<>").text_lines()
     yield ""
-    yield from _remarks(trials, metrics)
+    yield from _remarks(scenario, trials, metrics)
     yield "To see one of these trials, replace --seeds with --seed and the trial's seed."
 
 
@@ -196,16 +198,22 @@ def _row(metric: MetricOverSeeds) -> tuple[str, ...]:
     return metric.name, metric.show(median(values)), f"{low} to {high}", worst
 
 
-def _remarks(trials: Sequence[SeededTrial], metrics: Sequence[MetricOverSeeds]) -> Iterator[str]:
+def _remarks(
+    scenario: Scenario, trials: Sequence[SeededTrial], metrics: Sequence[MetricOverSeeds]
+) -> Iterator[str]:
     """Yield the trials that a row omits, and the notes about faults that had no effect."""
     for metric in metrics:
         if metric.unknown and metric.values:
             omitted = format_count(len(metric.unknown), "trial")
             yield f"{metric.name} omits {omitted} without a value ({list_seeds(metric.unknown)})."
+    if any(kind_named(fault.kind).is_node_down for fault in scenario.faults):
+        yield (
+            "Only availability_worst_node_during leaves out the requests to nodes that were down."
+        )
     seeds_by_note: dict[str, list[int]] = {}
     for trial in trials:
         for note in trial.notes:
-            seeds_by_note.setdefault(note, []).append(trial.seed)
+            seeds_by_note.setdefault(f"{note.removesuffix('.')}.", []).append(trial.seed)
     for note, seeds in list(seeds_by_note.items())[:MOST_LISTED]:
         yield note if len(seeds) == len(trials) else f"With {list_seeds(seeds)}: {note}"
     if len(seeds_by_note) > MOST_LISTED:

@@ -77,7 +77,7 @@ def test_missing_check_is_generated_from_a_wrong_answer_and_saved(folder, monkey
         ("policy.py", "x = 1", "one hole"),
         ("policy.py", "x = y  # your turn", "policy.py: line 1: NameError"),
         ("policy.py", NO_CLAIMS, "linearizable, sequential, "),
-        ("checks/a.toml", "steps = [", "a.toml' is not accepted; it takes TOML"),
+        ("checks/a.toml", "steps = [", "a.toml' is not accepted, because it is not valid TOML"),
         ("checks/a.toml", 'steps = "1s jump"', "a.toml, with the right answer: "),
         ("task.md", "", "its title"),
     ],
