@@ -1,39 +1,42 @@
-"""The README's numbers and pictures match what capray computes, and its links reach every page.
+"""The README's numbers and pictures match the stored results, and its links reach every page.
 
-`python tests/test_readme.py` reruns the built-in sweep into results/main-experiment, and then writes
-the README's numbers and pictures. With `--no-sweep`, it uses the stored results as they are. The
-real trials are always those in results/main-experiment-real.
+`python tests/test_readme.py` reruns the README's command into results/main-experiment, and then
+writes the generated parts of the README and of docs/main-experiment.md. With `--no-sweep`, it uses
+the stored results as they are. It never reruns results/main-experiment-real or
+results/loss-probability.
 """
 
 from __future__ import annotations
 
 import re
-import shlex
 import subprocess
 import sys
-from functools import cache
+import tomllib
 from pathlib import Path
-from textwrap import fill
 
 import pytest
-from support.doc_pages import PAGES, ROOT, code_blocks, markdown_table
+from support.doc_pages import PAGES, ROOT, code_blocks
+from support.front_page import (
+    GENERATED,
+    LOSSES,
+    PARTS,
+    PLACED,
+    fill_generated_parts,
+    full_curves,
+    loss_experiment,
+    loss_fractions,
+    pictures,
+    placement_trials,
+    readme_curves,
+    summary,
+)
 from support.stored_real_trials import COLUMNS, REAL, compare_readme_rows
 
-from capray.commands.terminal.sweep_table import SweepColumn, build_sweep_columns
-from capray.rendering.curves_file import load_curves
-from capray.report.curves import Curves, add_real_trials
-from capray.report.figures.static.canvas import render_svg_versions
-from capray.report.figures.static.curves_svg import NARROW, WIDE, draw_curves_svg
-from capray.report.figures.static.headline_dots import draw_headline_dots
-from capray.report.pages.sweep_page import summarize_default_partition
-from capray.report.plot_series import normalize_rows
-from capray.report.prose.spread import describe_hidden_results
-from capray.report.summary_by_database import BOTH, NONE_DID, PartitionSummary
-from capray.studies.partition_sweep import build_partition_sweep
-from capray.sweep.grid import build_trial_scenario, points, trial_key
+import capray
+from capray.studies.partition_sweep import STANDBY_IN_MAJORITY, build_partition_sweep
+from capray.sweep.grid import Sweep, build_trial_scenario, points, trial_key
 from capray.sweep.results import Results
 from capray.sweep.run import rerun_row
-from capray.theme import percent
 
 pytestmark = pytest.mark.extended
 
@@ -41,122 +44,132 @@ README, RESULTS = ROOT / "README.md", "results/main-experiment"
 MANUAL = ROOT / "docs" / "main-experiment.md"
 ANEW = "run: python tests/test_readme.py"
 SHOWN = ("record", "availability_during_minority", "stale_share_ordered_during", "lost_writes")
-LOSS = r"lost ([\d,]+) \(\S+\) of the ([\d,]+) writes"  # in the output of `capray run`
-NUMBER = "The simulated Redis loses {} of the {} writes that it acknowledged during the partition."
 
 
-def capray(*words: str) -> str:
-    """What a command prints."""
-    command = [sys.executable, "-m", "capray", *words]
-    return subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, text=True, check=True).stdout
+def test_the_generated_sentences_and_tables_are_up_to_date() -> None:
+    pages = [page.read_text() for page in (README, MANUAL)]
+    assert {name for page in pages for name in GENERATED.findall(page)} == PARTS.keys()
+    assert [fill_generated_parts(page) for page in pages] == pages, ANEW
 
 
-@cache
-def summary() -> PartitionSummary:
-    """Return the stored results of the partition that the main table shows."""
-    results = Results(ROOT / RESULTS)
-    return summarize_default_partition(results.ordered(), results.manifest())
-
-
-def results_table() -> str:
-    """Return the table of `capray sweep` as Markdown, with each range and real value."""
-    headings = {
-        "minority": "Availability, minority side",
-        "majority": "Availability, majority side",
-        "reads": "Stale reads",
-        "count": "Acknowledged writes lost",
-        "from": "Shortest partition that lost a write",
-    }
-    columns = [column for column in build_sweep_columns(summary()) if column.below in headings]
-
-    def cell(column: SweepColumn, label: str) -> str:
-        spread = column.ranges.get(label, "").replace("-", "\N{EN DASH}")
-        simulated = column.cells[label] + (f" ({spread})" if spread else "")
-        if (name := dict(zip(headings, COLUMNS)).get(column.below)) is None:
-            return simulated
-        metric = compare_readme_rows()[label].metrics[name]
-        real = f"{metric.real:,}" if name == "lost_writes" else percent(metric.real)
-        return f"{simulated}<br>{'**real {}**' if metric.is_outside else 'real {}'}".format(real)
-
-    body = [(row.name, *(cell(each, row.label) for each in columns)) for row in summary().stores]
-    table = markdown_table(("Configuration", *(headings[column.below] for column in columns)), body)
-    return table.replace("|---" * (len(columns) + 1), "|---" + "|---:" * len(columns))
-
-
-def with_outcomes(text: str) -> str:
-    """Return the manual's page with the distinct outcomes that `capray sweep` prints."""
-    sentences = describe_hidden_results(summary().stores)
-    items = "".join(f"{fill(f'- {each}', 100, subsequent_indent='  ')}\n" for each in sentences)
-    return re.sub(r"(?s)(?<=<!-- outcomes -->\n).*?(?=<!-- end of outcomes -->)", items, text)
-
-
-@cache
-def curves() -> Curves:
-    return add_real_trials(load_curves(ROOT / RESULTS), normalize_rows(Results(REAL).ordered()))
-
-
-def pictures() -> dict[str, str]:
-    """Return the curves and the dot figure by file name: wide and narrow, light and dark."""
-    return render_svg_versions(
-        "curves", lambda wide, colours: draw_curves_svg(curves(), WIDE if wide else NARROW, colours)
-    ) | render_svg_versions(
-        "headline", lambda *look: draw_headline_dots(summary(), *look, titled=False)
-    )
-
-
-def with_numbers(text: str) -> str:
-    """Return the README with its results table and the numbers that its `capray run` prints."""
-    lines = (line for block in code_blocks(README) for line in block.text.splitlines())
-    command = next(line for line in lines if line.startswith("capray run"))
-    output = " ".join(capray(*shlex.split(command)[1:]).split())
-    [(lost, acknowledged)] = re.findall(LOSS, output)
-    text = re.sub(r"(?<=<!-- number -->\n).*", NUMBER.format(lost, acknowledged), text)
-    return re.sub(r"(?s)(?<=<!-- results -->\n).*?(?=<!-- end -->)", results_table(), text)
-
-
-def test_readme_numbers_match_the_computed_results() -> None:
-    text = README.read_text()
-    assert "<!-- number -->" in text and "<!-- results -->" in text
-    assert with_numbers(text) == text, ANEW
-    assert summary().shows_theorem
-    assert with_outcomes(MANUAL.read_text()) == MANUAL.read_text(), ANEW
-
-
-def test_readme_figures_are_up_to_date_and_show_the_cap_trade_off() -> None:
+def test_the_figures_are_up_to_date() -> None:
     for name, svg in pictures().items():
         assert (ROOT / "docs" / name).read_text() == svg, ANEW
-    assert BOTH in pictures()["headline.svg"] and NONE_DID in pictures()["headline.svg"]
 
 
-def test_the_stored_trials_are_those_that_the_built_in_sweep_runs() -> None:
-    sweep = build_partition_sweep("default")
-    stored = {row["key"]: row for row in Results(ROOT / RESULTS).rows()}
-    planned = {
+def test_the_readme_has_no_typed_number_but_the_supported_pythons() -> None:
+    not_prose = r"(?s)```.*?```|<[^>]*>|\]\([^)]*\)"
+    prose = re.sub(not_prose, "", GENERATED.sub("", README.read_text()))
+    project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
+    pythons = re.findall(r"Python :: (3\.\d+)", " ".join(project["classifiers"]))
+    assert re.findall(r"\d+(?:\.\d+)?", prose) == [pythons[0], pythons[-1]]
+
+
+def test_the_single_trial_has_the_partition_and_the_workload_of_the_first_figure() -> None:
+    [block] = [
+        block.text for block in code_blocks(README) if block.text.startswith("capray run redis")
+    ]
+    words = block.replace("\\\n", "").splitlines()[0].split()
+    command = [sys.executable, "-m", *words, "--engine", "local"]
+    output = " ".join(subprocess.check_output(command, cwd=ROOT, text=True).split())
+    cut = summary()
+    assert f"Workload {cut.workload}" in output and f"{cut.nodes} simulated nodes" in output
+    assert cut.length in words and f"minority ({cut.sides[0]} nodes)" in output
+
+
+def test_links_to_code_lead_to_the_definitions_that_they_name() -> None:
+    links = re.findall(r"\[`(\w+)`\]\((capray/\S+\.py)\)", README.read_text())
+    assert [name for name, _ in links] == ["NodeActor", "NetworkActor", "drop_or_hold"]
+    for name, path in links:
+        assert re.search(rf"(class|def) {name}\b", (ROOT / path).read_text())
+    files = (path for path in (ROOT / "capray").rglob("*.py"))
+    assert sum(bool(re.search(r"class NetworkActor\b", it.read_text())) for it in files) == 1
+
+
+def test_the_stored_trials_come_from_the_default_engine() -> None:
+    manifest = Results(ROOT / RESULTS).manifest()
+    assert manifest["engine"] == "mixed" and manifest["cross_checked"] > 0, ANEW
+
+
+def planned_scenarios(sweep: Sweep) -> dict[str, str]:
+    """Return the digest of each trial's scenario, by the trial's key."""
+    return {
         trial_key(point, seed): digest
         for point in points(sweep)
         for digest in [build_trial_scenario(sweep, point, 0).digest()]
         for seed in filter(point.has_seed, range(sweep.seeds))
     }
-    assert {key: row["scenario"] for key, row in stored.items()} == planned, ANEW
+
+
+@pytest.mark.parametrize("directory", [ROOT / RESULTS, LOSSES], ids=lambda path: path.name)
+def test_the_stored_trials_are_those_that_their_command_runs(directory: Path) -> None:
+    sweep, hint = build_partition_sweep("default"), ANEW
+    if directory == LOSSES:
+        sweep = loss_experiment()["build_sweep"](False)
+        hint = "run: python experiments/loss_probability.py --engine local --fresh"
+    rows = Results(directory).rows()
+    assert {row["key"]: row["scenario"] for row in rows} == planned_scenarios(sweep), hint
     # The first trial that loses a write is cheap, and it shows a changed policy or metric.
-    lossy = {
-        row.label: f"{row.first_loss_us / 1e6:g}s" for row in summary().stores if row.first_loss_us
+    lossy = (row for row in rows if row["lost_writes"] and row["nodes"] == summary().nodes)
+    ordered = sorted(lossy, key=lambda row: (row["duration_us"], row["seed"]), reverse=True)
+    for row in {row["label"]: row for row in ordered}.values():
+        rerun = rerun_row(sweep, row)
+        assert [rerun[name] for name in SHOWN] == [row[name] for name in SHOWN], hint
+
+
+def test_the_durations_enclose_the_transition_of_every_configuration_that_loses_writes() -> None:
+    assert loss_fractions().keys() == {it.name for it in summary().stores if it.lost_writes}
+    for name, fractions in loss_fractions().items():
+        assert list(fractions) == list(range(min(fractions), max(fractions) + 1, 1_000_000))
+        assert list(fractions.values())[:2] == [0, 0], name
+    # Every seed that loses a write in the main experiment's 60 s does so at the end of its range.
+    at_the_end = {
+        (row["label"], row["seed"]): row["lost_writes"]
+        for row in sorted(Results(LOSSES).rows(), key=lambda row: row["duration_us"])
     }
-    for point in points(sweep):
-        if (point.nodes, point.duration) == (summary().nodes, lossy.get(point.variant.label)):
-            row = stored[trial_key(point, 0)]
-            rerun = rerun_row(sweep, row)
-            assert [rerun[name] for name in SHOWN] == [row[name] for name in SHOWN], ANEW
+    for row in Results(ROOT / RESULTS).rows():
+        if row["duration"] == summary().length and row["lost_writes"]:
+            assert at_the_end[row["label"], row["seed"]], row["key"]
+    main = planned_scenarios(build_partition_sweep("default"))
+    own = planned_scenarios(loss_experiment()["build_sweep"](False))
+    assert (shared := main.keys() & own.keys()) and all(main[key] == own[key] for key in shared)
+
+
+def test_placement_and_not_size_favours_the_minority_of_kafka_and_mongodb() -> None:
+    is_reversed = [minority > majority for *_, minority, majority in placement_trials()]
+    assert is_reversed == [False, True, False] * len(PLACED)
+    assert not {line.label for line in readme_curves("nodes").printed_lines} & set(PLACED)
+
+
+def test_synchronous_patroni_serves_a_commit_that_timed_out_and_then_discards_it() -> None:
+    sweep = build_partition_sweep("default")
+    [point] = [it for it in points(sweep) if it.variant.label == STANDBY_IN_MAJORITY]
+    history = capray.simulate(build_trial_scenario(sweep, point, 0), seed=0).history
+    writes = {(op.key, op.value): op for op in history if op.f == "write"}
+    reads = [(op, writes.get((op.key, op.result))) for op in history if op.f == "read"]
+    seen = [(read, write) for read, write in reads if write and read.type == "ok"]
+    assert any(
+        later.key == read.key and later.invoke > read.complete and older.invoke < write.invoke
+        for read, write in seen
+        if write.error == "timeout"
+        for later, older in seen
+        if older.type == "ok"
+    )
 
 
 def test_the_figure_has_every_database_at_many_durations_and_sizes() -> None:
-    by_duration, by_size = (row[0].axis for row in curves().panels)
-    assert len(curves().printed_lines) == 10 and len({line.label for line in curves().lines}) == 15
+    by_duration, by_size = (row[0].axis for row in full_curves().panels)
+    assert (
+        len(full_curves().printed_lines) == 10
+        and len({line.label for line in full_curves().lines}) == 15
+    )
     assert all(len(ticks) >= 12 for ticks in by_duration.trials.values())
     assert all(
         [tick.position for tick in sorted(own)] == [3, 5, 9, 25] for own in by_size.trials.values()
     )
-    assert sum(axis == "duration" for axis, _ in curves().marks) == 9  # One server has no timeout.
+    assert (
+        sum(axis == "duration" for axis, _ in full_curves().marks) == 9
+    )  # One server has no timeout.
 
 
 def test_every_results_row_has_a_real_server_trial_from_an_idle_machine() -> None:
@@ -169,9 +182,9 @@ def test_every_results_row_has_a_real_server_trial_from_an_idle_machine() -> Non
 
 
 def test_figure_has_real_server_trials_below_and_above_the_failover_thresholds() -> None:
-    lost = curves().panels[0][-1]
-    assert {line.label for line in curves().printed_lines} == {
-        label for label, points in lost.real_points.items() if points
+    availability, *_, lost = full_curves().panels[0]
+    assert {line.label for line in full_curves().printed_lines} == {
+        label for label, points in availability.sides[0].real_points.items() if points
     }
     for label, column in (
         ("redis", "lost_writes"),
@@ -196,8 +209,9 @@ def test_every_docs_page_is_within_two_clicks_of_the_readme() -> None:
 
 if __name__ == "__main__":
     if "--no-sweep" not in sys.argv:
-        capray("sweep", "--fresh", "--engine", "tasks", "--out", RESULTS)
-    MANUAL.write_text(with_outcomes(MANUAL.read_text()))
-    README.write_text(with_numbers(README.read_text()))
+        sweep_command = [sys.executable, "-m", "capray", "sweep", "--fresh", "--out", RESULTS]
+        subprocess.run(sweep_command, cwd=ROOT, check=True)
+    for page in (README, MANUAL):
+        page.write_text(fill_generated_parts(page.read_text()))
     for name, svg in pictures().items():
         (ROOT / "docs" / name).write_text(svg)

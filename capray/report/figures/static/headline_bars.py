@@ -351,7 +351,7 @@ def _describe_figure(cut: PartitionSummary, has_real: bool) -> Iterator[str]:
     if any(store.consumer_lag_us and not store.stale_shares for store in stores):
         yield "The consumers of a log lag instead of reading stale values."
     if any(store.overwrites and not store.lost_writes for store in stores):
-        yield "Last-write-wins overwrote the final write of one side, which counts once for each key."
+        yield "Overwritten writes lost a last-write-wins conflict."
     if any(store.lost_writes and format_verdict(store) == "yes" for store in stores):
         yield "A trial that loses writes is still linearizable if no read exposes the loss."
     least = min(store.before.answered for store in stores)
