@@ -232,8 +232,6 @@ def readme_curves(axis: str) -> Curves:
     lost, omitted = without_overwriting(lost)
     names = {store.label: store.name for store in summary().stores if axis == "duration"}
     lines = [line._replace(name=names.get(line.label, line.name)) for line in curves.lines]
-    # The lines of Redis and MySQL often coincide, and an open marker encloses the other marker.
-    lines[0] = lines[0]._replace(style=lines[0].style._replace(marker="square-open"))
     unplotted = join_names([bracketed(line.name) for line in lines if line.label in omitted])
     caption = (
         f"{describe_seeds(lost)} The cluster receives the same workload as in the first figure. "
