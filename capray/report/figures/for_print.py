@@ -96,7 +96,7 @@ def build_print_figures(
     svgs = {
         name.removesuffix(".svg"): svg
         for name, svg in render_svg_versions(
-            "headline", lambda *look: draw_headline_bars(cut, *look, titled=True)
+            "headline", lambda wide, colours: draw_headline_bars(cut, wide, colours, titled=True)
         ).items()
     }
     if width:  # In a paper, the caption replaces the headline.

@@ -177,7 +177,9 @@ class BarsDrawing(Drawing):
             self.y -= 4
             is_wrong = store.truth is False or store.overwrites
             self._write_lines(wrap(_list_results(store), 52), 12, "said" if is_wrong else "faint")
-        notes = [line for note in self._explain(store) for line in wrap(note, self.width // 7)]
+        notes = [
+            line for note in self._explain(store) for line in wrap(note, self.layout.width // 7)
+        ]
         self._write_lines(notes, 11.5, "faint")
         self.y += 6 if notes or not self.is_wide else 0
 
