@@ -55,6 +55,8 @@ def title_of(column: str) -> str:
         return _capitalize(name.replace("_", " "))
     parts = name.removeprefix(definition.measure).split("_")[1:]
     stem = "_".join([definition.measure, *(part for part in parts if part not in QUALIFIERS)])
+    if stem == "gap" and parts in (["write"], ["read"]):
+        return f"{parts[0].capitalize()} outage"
     title = TITLES.get(stem) or _label_of(definition, stem)
     return _capitalize(title) + "".join(text for part, text in QUALIFIERS.items() if part in parts)
 

@@ -210,8 +210,10 @@ def measure_value(row: Row, column: str) -> float | None:
     """Return the value of a numeric metric in one trial, or None if it was not measured.
 
     A trial without a partition has no `during` phase and no sides, so the same metric over the
-    whole trial is returned instead.
+    whole trial is returned instead. An outage that never ended has no value either.
     """
+    if is_censored(row, column):
+        return None
     value = row.get(column)
     if value is None and not row["duration_us"]:
         value = row.get(_NARROWED.sub("", column))

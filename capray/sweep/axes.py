@@ -8,12 +8,14 @@ A name is looked up first among the fields of the scenario, its workload and its
 among the policy's settings. A prefix (`workload.rate` or `settings.rate`) resolves an ambiguity. If
 a policy has no such setting, its configuration is not repeated along that axis. Cluster sizes and
 partition durations are handled in capray.sweep.grid.
+
+The axis `minority` varies how many nodes the sweep's own partition isolates.
 """
 
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from difflib import get_close_matches
 from itertools import product
 from typing import Any, NamedTuple
@@ -30,6 +32,12 @@ from capray.sweep.user_measures import AXIS_PREFIX
 AxisValues = Mapping[str, Any]  # the value of each axis, by the name that the user gave
 SCENARIO_PARTS: dict[str, Any] = {"scenario": Scenario, "workload": Workload, "link": Link}
 SETTINGS = "settings"
+MINORITY = "minority"
+# The topologies whose minority can be resized, each with the name that takes a size.
+SIZED_SHAPES = {
+    **dict.fromkeys(("majority", "isolate"), "minority"),
+    **dict.fromkeys(("leader-minority", "isolate-leader"), "leader-minority"),
+}
 # The fields that cannot be an axis, each with a hint on where a sweep sets that field.
 NON_AXIS_FIELDS = {
     "policy": "the policy is set in [[variants]]",
@@ -60,7 +68,31 @@ def find_field_varied_by_axis(name: str, policy: str) -> AxisTarget | None:
                 return AxisTarget(part_name, field, True)
             if field in fields and (part_name != "scenario" or field not in NON_AXIS_FIELDS):
                 return AxisTarget(part_name, field, field.endswith("_us"))
-    return None
+    return AxisTarget(MINORITY, MINORITY, False) if name == MINORITY else None
+
+
+def varies_minority(over: Mapping[str, Any], policy: str) -> bool:
+    """Return whether the axes vary the minority's size, and not a setting of that name."""
+    target = find_field_varied_by_axis(MINORITY, policy) if MINORITY in over else None
+    return target is not None and target.part == MINORITY
+
+
+def validate_minority_axis(sizes: Iterable[Any], shape: str, nodes: int) -> None:
+    """Raise InputError unless each size is a minority of `nodes` that the topology can isolate."""
+    if shape not in SIZED_SHAPES:
+        accepts = f"one of {', '.join(SIZED_SHAPES)} if the minority's size is an axis"
+        raise invalid_value("shape", shape, accepts)
+    for size in sizes:
+        if type(size) is not int or not 0 < 2 * size < nodes:
+            accepts = (
+                f"a whole number of 1 or more that is less than half of the grid's {nodes} nodes"
+            )
+            raise invalid_value(f"over.{MINORITY}", size, accepts)
+
+
+def shape_with_minority(shape: str, values: AxisValues, policy: str) -> str:
+    """Return the topology of a configuration at these axis values."""
+    return f"{SIZED_SHAPES[shape]}:{values[MINORITY]}" if varies_minority(values, policy) else shape
 
 
 def _settings_class(policy: str) -> Any:
@@ -83,9 +115,12 @@ def validate_axis(name: str, values: Any, policies: list[str]) -> None:
             if parsed[i] in parsed[:i]:
                 raise invalid_value(f"over.{name}", value, "each value only once")
         return
+    if name == "shape":
+        accepts = f"{MINORITY} for the minority's size, or one configuration for each topology"
+        raise invalid_value("over", name, accepts)
     structs = [*SCENARIO_PARTS.values(), *(_settings_class(policy) for policy in policies)]
     known = {field.removesuffix("_us") for struct in structs for field in struct.__struct_fields__}
-    near = get_close_matches(name, sorted(known - {*NON_AXIS_FIELDS}), 4, 0.5) or [
+    near = get_close_matches(name, sorted({MINORITY, *known} - {*NON_AXIS_FIELDS}), 4, 0.5) or [
         "rate",
         "read_share",
     ]
@@ -106,6 +141,8 @@ def apply_axis_values(raw: dict[str, Any], values: AxisValues) -> None:
     for name, value in values.items():
         target = find_field_varied_by_axis(name, raw["policy"])
         assert target is not None, name
+        if target.part == MINORITY:  # The configuration's topology already has this value.
+            continue
         if target.part == SETTINGS:
             raw[SETTINGS] = {**raw[SETTINGS], target.field: value}
             continue

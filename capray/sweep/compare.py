@@ -44,6 +44,7 @@ from capray.sweep.stats import (
     independent_difference,
     is_censored,
     summarize,
+    uncensored_value,
     verdict_to_bool,
 )
 from capray.sweep.storage.rows import LazyRows, results_directory
@@ -167,7 +168,7 @@ def _uncensored_metric_value(row: Row, measure: str) -> Any:
 
     A maximum over no anomalies, such as the age of stale reads if no read was stale, counts as 0.
     """
-    value = row.get(measure)
+    value = uncensored_value(row, measure)
     if value is None and not is_censored(row, measure) and value_in_condition(row, measure) == 0:
         return 0
     return None if verdict_to_bool(value) is None else value

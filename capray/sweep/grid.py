@@ -29,11 +29,15 @@ from capray.scenario.scenario import Scenario, from_dict
 from capray.scenario.toml_format import convert_units
 from capray.sweep.adaptive_seeds import SeedStoppingRule, parse_stopping_rule
 from capray.sweep.axes import (
+    MINORITY,
     apply_axis_values,
     axis_combinations,
     axis_result_columns,
     format_label_suffix,
+    shape_with_minority,
     validate_axis,
+    validate_minority_axis,
+    varies_minority,
 )
 from capray.sweep.export_tables import fill_display_name_placeholders
 from capray.sweep.study_registry import load_study
@@ -108,7 +112,8 @@ class Grid(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
         base: Scenario fields for this grid only. The grid's scenario fields override those in
             `Sweep.base`.
         over: Additional axes. Each axis maps the name of a policy setting or scenario field to its
-            values, and every combination of values is run.
+            values, and every combination of values is run. The axis `minority` sets the number of
+            nodes that the partition isolates.
         max_seeds: The most seeds that this grid's points get, whatever `Sweep.seeds` and
             `Sweep.until` say. The default of 0 means no limit.
 
@@ -220,6 +225,10 @@ class Sweep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
                     duration_us(duration, "duration")
             for name, values in grid.over.items():
                 validate_axis(name, values, [variant.policy for variant in self.variants])
+            for variant in self.variants:
+                is_in_grid = not grid.labels or variant.label in grid.labels
+                if is_in_grid and varies_minority(grid.over, variant.policy):
+                    validate_minority_axis(grid.over[MINORITY], variant.shape, min(grid.nodes))
 
 
 class Point(msgspec.Struct, frozen=True):
@@ -283,7 +292,9 @@ def _expand_variants_over_axes(
         for values in axis_combinations(grid.over, original.policy) if grid.over else ({},):
             suffix = format_label_suffix(values)
             name = original.name and original.name + suffix
-            variant = msgspec.structs.replace(original, label=original.label + suffix, name=name)
+            label = original.label + suffix
+            shape = shape_with_minority(original.shape, values, original.policy)
+            variant = msgspec.structs.replace(original, label=label, name=name, shape=shape)
             yield variant if values else original, dict(values), original.label
 
 

@@ -47,7 +47,7 @@ from capray.record.history_files import HistoryFile, read_file, read_history
 from capray.record.importers.timestamps import DAY_NS, is_time_of_day, parse_times_ns
 from capray.record.record import FaultWindow, Operation, Record
 from capray.scenario.faults import Fault
-from capray.scenario.partition_shapes import SHAPES, resolve
+from capray.scenario.partition_shapes import named_shape, resolve
 from capray.scenario.toml_format import convert_units, read_toml
 from capray.sweep.results import Results, new_manifest
 from capray.text_files import file_extension, read_text
@@ -388,7 +388,7 @@ def _parse_fault_window(raw: Any, nodes: int) -> FaultWindow:
     until = fault.at_us + fault.for_us if fault.for_us else None
     if fault.kind != "partition":
         return FaultWindow(kind=fault.kind, at=fault.at_us, until=until, nodes=fault.numbers)
-    if fault.shape in SHAPES:
+    if named_shape(fault.shape):
         accepts = "the partition's actual groups (0,1|2,3,4) or its blocked links (0-3, 1>2)"
         raise invalid_value("shape", fault.shape, accepts)
     cut = resolve(fault.shape, nodes, 0, fault.numbers)
