@@ -180,16 +180,6 @@ class Curves(NamedTuple):
         return next((line.name or label for line in self.printed_lines if line.label == label), "")
 
 
-def default_metrics(rows: Sequence[Row]) -> list[Metric]:
-    """Return the metrics that are plotted by default: availability, stale reads and lost writes.
-
-    Lost writes are measured by the length of the period in which they were made, because their
-    count grows with the number of clients. If no row has that length, the count is used.
-    """
-    has_time = any(row.get(LOST_WRITE_TIME.column) is not None for row in rows)
-    return [AVAILABILITY, STALE_READS, LOST_WRITE_TIME if has_time else LOST_WRITES]
-
-
 def metric_for(column: str) -> Metric:
     """Return the title and the unit for any numeric column of the results."""
     for metric in (AVAILABILITY, STALE_READS, LOST_WRITE_TIME, LOST_WRITES):
@@ -241,7 +231,7 @@ def build_curves(
     shown, drawn_points = set(map(line_label, drawn)), set(map(point_of, drawn))
     omitted = [row for row in rows if point_of(row) not in drawn_points]
     columns = [[build_panel(axis, metric) for axis in axes] for metric in metrics]
-    columns = columns or _build_default_columns(rows, axes)
+    columns = columns or _build_default_columns(axes)
     columns = [_in_fitting_unit(own) for own in columns if any(map(_has_trials, own))]
     notes = describe_omitted_points(omitted, shown)
     if not metrics:
@@ -291,19 +281,34 @@ def has_medians(panels: Iterable[Panel]) -> bool:
     return any(point.is_median for points in lines for point in points)
 
 
-def _build_default_columns(rows: Sequence[Row], axes: Sequence[CurveAxis]) -> list[list[Panel]]:
+def _build_default_columns(axes: Sequence[CurveAxis]) -> list[list[Panel]]:
     """Return the main figure's columns for availability, stale reads and lost writes.
 
     Each metric gets one panel for each x axis, such as the partition duration and the cluster size.
     """
-    lost = default_metrics(rows)[-1]
-    has_one_size = len({row[NODES] for row in axes[0].rows}) == 1
-    if has_one_size and any(row.get(ALL_LOST_WRITES.column) is not None for row in rows):
-        lost = ALL_LOST_WRITES  # The number of clients is fixed, so counts are comparable.
+    lost = _lost_write_metric(axes[0])
     return [
         [_build_panel_by_side(axis) for axis in axes],
         *([build_panel(axis, metric) for axis in axes] for metric in (STALE_READS, lost)),
     ]
+
+
+def default_plotted_metrics(axis: CurveAxis) -> list[Metric]:
+    """Return the metrics that a sweep's figure draws by default along an axis."""
+    sides = (side.metric for side in _build_panel_by_side(axis).drawn)
+    return [*sides, STALE_READS, _lost_write_metric(axis)]
+
+
+def _lost_write_metric(axis: CurveAxis) -> Metric:
+    """Count the lost writes, unless the number of clients varies, which makes counts incomparable.
+
+    The loss is then measured by the length of the period in which those writes were made.
+    """
+    rows = axis.rows
+    has_one_size = len({row[NODES] for row in rows}) == 1
+    order = (ALL_LOST_WRITES, LOST_WRITE_TIME) if has_one_size else (LOST_WRITE_TIME,)
+    known = (metric for metric in order if any(row.get(metric.column) is not None for row in rows))
+    return next(known, LOST_WRITES)
 
 
 def _build_panel_by_side(axis: CurveAxis) -> Panel:

@@ -49,6 +49,7 @@ from capray.sweep.stats import (
 )
 from capray.sweep.storage.rows import LazyRows, results_directory
 from capray.sweep.user_measures import AXIS_PREFIX, NON_METRIC_COLUMNS, is_user_measure_column
+from capray.vocabulary import metric_name
 
 if TYPE_CHECKING:
     import polars
@@ -556,7 +557,7 @@ def _list_metrics_never_in_both_tables(
     }
     return [
         f"at {count} of {len(common)} points, all trials of both results "
-        f"{describe_censoring(measure)}, so {measure} is not compared there"
+        f"{describe_censoring(measure)}, so {metric_name(measure).removesuffix('_us')} is not compared there"
         for measure, count in counts.items()
         if count
     ]

@@ -4,6 +4,7 @@ import msgspec
 import pytest
 
 from capray.errors import InputError
+from capray.simulation.trial import simulate
 from capray.sweep.axes import parse_grid_axis_options
 from capray.sweep.grid import (
     Grid,
@@ -126,3 +127,33 @@ def test_an_unknown_or_malformed_axis_is_rejected(text, said):
 def test_a_repeated_axis_is_rejected_in_any_spelling(second):
     with pytest.raises(InputError, match="each name only once"):
         parse_grid_axis_options(["election_timeout=1s", second])
+
+
+def minority_sweep(shape, *sizes):
+    grid = Grid(nodes=(5,), durations=("2s",), over={"minority": sizes})
+    variant = msgspec.structs.replace(ETCD, shape=shape)
+    return msgspec.structs.replace(SWEEP, variants=(variant,), grids=(grid,), at_us=4_000_000)
+
+
+@pytest.mark.parametrize("shape", ["majority", "leader-minority"])
+def test_the_minority_axis_isolates_that_many_nodes_around_the_current_leader(shape):
+    sweep = minority_sweep(shape, 1, 2)
+    one, two = (simulate(build_trial_scenario(sweep, point, 0), 0) for point in points(sweep))
+    [usual] = points(msgspec.structs.replace(sweep, grids=(Grid(nodes=(5,), durations=("2s",)),)))
+    assert two.history == simulate(build_trial_scenario(sweep, usual, 0), 0).history
+    [[lone], rest], [pair, _] = (record.faults[0].groups for record in (one, two))
+    assert len(rest) == 4 and len(pair) == 2 and lone in pair
+
+
+@pytest.mark.parametrize(
+    ("shape", "size", "message"),
+    [
+        ("majority", 3, "over.minority: 3 .*less than half of the grid's 5 nodes"),
+        ("majority", 0, "over.minority: 0"),
+        ("majority", "two", "over.minority: 'two'"),
+        ("ring", 1, "shape: 'ring'.*leader-minority"),
+    ],
+)
+def test_a_minority_that_the_partition_cannot_have_is_refused(shape, size, message):
+    with pytest.raises(InputError, match=message):
+        minority_sweep(shape, size).validate()

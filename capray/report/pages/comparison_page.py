@@ -9,19 +9,21 @@ from typing import Any
 
 from capray.display_table import DisplayTable, TableCell, TableRow
 from capray.plain_data import Row
+from capray.report.change_size import change_sizer
 from capray.report.figures.static.canvas import PAGE, render_responsive
-from capray.report.figures.static.headline_dots import draw_headline_dots
+from capray.report.figures.static.headline_bars import draw_headline_bars
 from capray.report.pages.comparison_panels import render_comparison_panels
 from capray.report.pages.html import collapsible_section, write_page
 from capray.report.pages.sections import definitions_section
 from capray.report.pages.sweep_page import add_display_names, variants_of
 from capray.report.pages.trial_table import trials_table
 from capray.report.plot_series import DEFAULT_DEADLINE_US, OF_RESULT, normalize_rows, sort_rows
-from capray.report.prose.comparison import NarratedComparison
+from capray.report.prose.comparison import Change, NarratedComparison
 from capray.sweep.compare import describe_left_out_trials
 
 MOST_DIFFERENCES = 500
 NUMBER = {"class": "n"}  # The attributes of a right-aligned cell.
+WHOLE_ROW = {"colspan": "4"}
 COLUMNS = (
     *("label", "nodes", "duration", "measure", "first", "second", "difference", "low", "high"),
     *("trials", "paired", "told_apart", "worse", "left_out"),
@@ -62,13 +64,15 @@ def write_comparison(
         ),
         key=lambda row: str(row["label"]),
     )
-    significant = [line for line in table if line["told_apart"]]
+    significant = [dict(line) for line in table if line["told_apart"]]
+    significant.sort(key=change_sizer([dict(line) for line in table]), reverse=True)
     summary = f"Of the {len(table):,} compared values, {_count_differences(len(significant))}."
     first, second = (
         normalize_rows(add_display_names(sort_rows(result_rows, variants_of(manifest)), manifest))
         for result_rows, manifest in zip((first, second), manifests)
     )
     changed = [str(line["measure"]) for line in significant]
+    largest = told.points[0].place if told is not None and told.points else None
     legend = names if told is None else told.names
     differences = f"<p>{summary}</p>{_lines(significant)}"
     write_page(
@@ -77,7 +81,9 @@ def write_comparison(
         html.escape(f"{first_name} and {second_name}" if told is None else told.ran),
         [],
         [
-            render_comparison_panels((first, second), legend, pairs or {}, measures, changed),
+            render_comparison_panels(
+                (first, second), legend, pairs or {}, measures, changed, largest
+            ),
             *([] if told is None else [comparison_section(told)]),
             ANSWER.format(said=summary, apart=_lines(significant) if significant else "")
             if told is None
@@ -103,35 +109,45 @@ def _count_differences(count: int) -> str:
 
 
 def comparison_section(told: NarratedComparison) -> str:
-    """Return the HTML section with the dot figure of both results and the table of changed
-    metrics.
-    """
+    """Return the HTML section with the table of changes, and a figure if there is only one point."""
     drawn = ""
     if told.cut is not None:
         cut = told.cut._replace(forced=False)
         drawn = render_responsive(
-            lambda is_wide: draw_headline_dots(cut, is_wide, PAGE, titled=False, clicks=False)
+            lambda is_wide: draw_headline_bars(cut, is_wide, PAGE, clicks=False)
         )
-    rows = [
-        [
-            TableCell(change.name),
-            TableCell(change.first, attributes=NUMBER),
-            TableCell(change.second, attributes=NUMBER),
-            TableCell(
-                html=f"{change.change}<br><small>{change.between}</small>", attributes=NUMBER
-            ),
-        ]
-        for change in told.changes
-    ]
+    rows: list[TableRow] = [] if told.points else list(map(_change_cells, told.changes))
+    for point in told.points:
+        rows.append([TableCell(html=f"<b>{html.escape(point.name)}</b>", attributes=WHOLE_ROW)])
+        rows += map(_change_cells, point.changes)
     interval_heading = (
         "<br><small>95% confidence interval</small>"
         if any(change.between for change in told.changes)
         else ""
     )
-    head: TableRow = ("metric", *told.names, TableCell(html=f"change{interval_heading}"))
-    table = f"<h2>Metrics that changed</h2>{DisplayTable(rows, [head]).html()}" if rows else ""
+    names = (TableCell(name, attributes=NUMBER) for name in told.names)
+    head: TableRow = (
+        "metric",
+        *names,
+        TableCell(html=f"change{interval_heading}", attributes=NUMBER),
+    )
+    table = (
+        f"<h2>Changes, from the largest down</h2>{DisplayTable(rows, [head]).html()}"
+        if rows
+        else ""
+    )
     notes = "".join(f"<p>{html.escape(note)}</p>" for note in told.notes)
     return f"<section id=answer>{drawn}{table}{notes}</section>"
+
+
+def _change_cells(change: Change) -> TableRow:
+    difference = f"{html.escape(change.change)}<br><small>{html.escape(change.between)}</small>"
+    return [
+        TableCell(change.name),
+        TableCell(change.first, attributes=NUMBER),
+        TableCell(change.second, attributes=NUMBER),
+        TableCell(html=difference, attributes=NUMBER),
+    ]
 
 
 def _heading(table: Sequence[Mapping[str, Any]], apart: Sequence[Mapping[str, Any]]) -> str:

@@ -11,28 +11,30 @@ from html import escape
 
 from capray.plain_data import Row
 from capray.report.configuration_styles import GREY
-from capray.report.curve_axes import CurveAxis, find_curve_axes, line_label
+from capray.report.curve_axes import CurveAxis, find_curve_axes, line_label, point_of
 from capray.report.curves import (
+    MOST_ROWS,
     CurveLine,
     Metric,
     Panel,
     build_lines,
     build_panel,
-    default_metrics,
+    default_plotted_metrics,
+    has_medians,
     metric_for,
 )
 from capray.report.figures.interactive.style import LineStyle
 from capray.report.figures.static.canvas import PAGE, Drawing, wrap_evenly
-from capray.report.figures.static.curves_svg import draw_curve_panel, shared_value_ticks
-from capray.report.figures.static.plot_frame import PlotArea
+from capray.report.figures.static.curves_svg import draw_curve_panel, room_below, shared_value_ticks
+from capray.report.figures.static.plot_frame import PlotArea, trial_legend
 from capray.report.pages.curves_html import line_sample_svg
 from capray.report.pages.html import collapsible_section
 from capray.report.prose.curves_caption import describe_curves
 from capray.report.summary_by_database import default_size_and_duration
 from capray.sweep.user_measures import AXIS_PREFIX
 
-WIDTH, HEIGHT = 240, 202  # pixels of a panel
-AREA = PlotArea(left=56, top=38, width=174, height=112)
+WIDTH = 240  # pixels of a panel
+AREA = PlotArea(left=56, top=44, width=174, height=112)
 ZERO_NOTE = (
     " A configuration has no panel for stale reads or lost writes if both results have none."
 )
@@ -44,6 +46,7 @@ def render_comparison_panels(
     pairs: Mapping[str, str],
     columns: Sequence[str] = (),
     changed: Sequence[str] = (),
+    largest: tuple[str, int, str] | None = None,
 ) -> str:
     """Return the section that overlays two results, or nothing if no point can be plotted.
 
@@ -51,19 +54,21 @@ def render_comparison_panels(
         results: The normalized rows of the first and of the second result.
         names: The names of the two results.
         pairs: The label in the second result for each label that is different there.
-        columns: The metrics to plot. The default is availability, stale reads and lost writes.
+        columns: The metrics to plot. The default is those of a sweep's own figure.
         changed: The metrics that differ significantly. Their panels come first.
+        largest: The point that changed most. The axis through it comes first, and others are folded.
     """
     first, second = _matching_rows(results, pairs)
     if not first:
         return ""
     rows = [*first, *second]
-    usual = default_metrics(min(first, second, key=lambda own: "lost_write_time_us" in own[0]))
     axes = find_curve_axes(rows, default_size_and_duration({}, rows))
+    axes.sort(key=lambda axis: largest not in map(point_of, axis.rows))
+    axes, left_out = axes[:MOST_ROWS], axes[MOST_ROWS:]
     asked = [metric_for(column) for column in columns]
     metrics = [
         metric for metric in asked if any(map(build_panel(axes[0], metric).has, axes[0].trials))
-    ] or usual
+    ] or default_plotted_metrics(axes[0])
     metrics.sort(key=lambda metric: metric.column not in changed)
     configurations = build_lines(results[0])
     legend = "".join(
@@ -72,11 +77,18 @@ def render_comparison_panels(
     )
     figures = [_figure(axis, metrics, configurations, names, legend) for axis in axes]
     folded = (
-        collapsible_section(f"overlay-{number}", f"Both results by {axis.noun}", figure)
+        collapsible_section(
+            f"overlay-{number}", f"Both results by {axis.noun} ({', '.join(axis.fixed)})", figure
+        )
         for number, (axis, figure) in enumerate(zip(axes, figures))
         if number and figure
     )
-    return f"<section id=overlay>{figures[0]}</section>{''.join(folded)}" if figures[0] else ""
+    note = (
+        f"<p>{len(left_out):,} further plots are omitted for lack of room.</p>" if left_out else ""
+    )
+    return (
+        f"<section id=overlay>{figures[0]}</section>{''.join(folded)}{note}" if any(figures) else ""
+    )
 
 
 def _matching_rows(
@@ -120,8 +132,8 @@ def _figure(
     """Return a group of panels for each metric. The panels of a group share their scale."""
     groups, has_omissions = [], False
     lines = {line: _both_lines(line, names) for line in configurations}
-    for metric in metrics:
-        panel = build_panel(axis, metric)
+    panels = [build_panel(axis, metric) for metric in metrics]
+    for metric, panel in zip(metrics, panels):
         measured = [
             line for line in lines if any(panel.has(overlaid.label) for overlaid in lines[line])
         ]
@@ -145,13 +157,18 @@ def _figure(
                     down=14 + 15 * number,
                 )
             draw_curve_panel(figure, panel, lines[line], AREA, ticks)
-            figure.y = HEIGHT
+            figure.y = AREA.top + AREA.height + room_below(panel, AREA) + 6
             svgs += figure.svg(f"{metric.title} of {line.name} in both results")
         if svgs:
             groups.append(f"<div><h2>{escape(metric.title)}</h2><div>{svgs}</div></div>")
     if not groups:
         return ""
-    caption = describe_curves([axis], {}, [metric.column for metric in metrics])
+    caption = describe_curves(
+        [axis], {}, [metric.column for metric in metrics], has_medians(panels)
+    )
+    for name, pen in trial_legend(panels, GREY):
+        sample = f"<svg width=28 height=16 aria-hidden=true>{pen.sample(0, 8)}</svg>"
+        legend += f"<span>{sample}{name}</span>"
     return (
         f"<figure class=curves><div class=legend>{legend}</div>"
         f"<div class=overlay>{''.join(groups)}</div><figcaption class=hint>"

@@ -1,7 +1,7 @@
 """Describe the differences between two results for `capray compare` and its page.
 
-The description covers one point of the grid. Its summary names only statistically significant
-differences, first the improvements and then the regressions. `capray.sweep.compare` finds them.
+The description lists every grid point with a statistically significant difference, and opens with
+the largest. `capray.sweep.compare` finds the differences, and `report/change_size.py` ranks them.
 """
 
 from __future__ import annotations
@@ -11,15 +11,17 @@ from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
 from capray.errors import duration_us, show_us
-from capray.measures.measure import DEFINITIONS
 from capray.plain_data import Row
 from capray.policies.profiles import registered_profile
+from capray.report.change_size import censored_change, change_sizer, is_fraction
+from capray.report.metric_titles import title_of
 from capray.report.plot_series import DEFAULT_DEADLINE_US
+from capray.report.prose.headline import format_mean_count, format_partition_duration
 from capray.report.summary_by_database import (
     PartitionSummary,
-    default_size_and_duration,
     summarize_partition,
 )
+from capray.sweep.comparable_spec import find_spec_differences
 from capray.sweep.compare import (
     Line,
     Place,
@@ -29,18 +31,20 @@ from capray.sweep.compare import (
 from capray.sweep.grid import variant_display_names
 from capray.sweep.stats import describe_censoring
 from capray.theme import format_duration, join_names, percent
+from capray.vocabulary import metric_column
 
 Both = tuple[Sequence[Row], Sequence[Row]]  # the rows of the first result, and of the second
 MINUS, DASH = "\u2212", "\u2013"
-# The metrics that are compared by default, with their names in the table of changes.
+# The metrics that the summary covers by default, with the names that a sweep's summary uses.
 TOLD: Mapping[str, str] = {
     "stale_share_ordered_during": "stale reads",
-    "lost_writes_during": "lost writes",
-    "lost_writes": "lost writes over the whole trial",
-    "availability_during_minority": "availability, minority",
-    "availability_during_majority": "availability, majority",
+    "lost_writes": "lost writes",
+    "lost_writes_during": "lost writes during the partition",
+    "availability_during_minority": "availability, minority side",
+    "availability_during_majority": "availability, majority side",
     "availability_during": "availability during the partition",
     "availability": "availability over the whole trial",
+    metric_column("write_outage"): "write outage",
     "recovery_first_write_us": "time to first write after healing",
     "convergence_us": "time to converge",
     "latency_p99_us": "p99 latency",
@@ -62,13 +66,22 @@ class Change(NamedTuple):
     between: str
 
 
+class ChangedPoint(NamedTuple):
+    """A grid point at which two results differ, with its changes from the largest down."""
+
+    place: Place
+    name: str
+    changes: list[Change]
+
+
 class NarratedComparison(NamedTuple):
-    """The description of a comparison at one grid point.
+    """The description of a comparison.
 
     `names` names the two results, and `said` is the summary sentence. `cut` holds both results for
-    the dot figure, or is None if there is no figure. `same` counts the unchanged metrics, and `ran`
-    says what was compared. `notes` has a sentence for each metric whose means leave out trials, and
-    for differences between the specifications.
+    a figure if only one point was compared. `changes` belongs to the point that changed most, and
+    `same` counts that point's unchanged metrics. `ran` says what was compared. `notes` has a sentence
+    for each metric whose means leave out trials, and for differences between the specifications.
+    If several points were compared, `points` has those that differ, with the largest change first.
     """
 
     names: tuple[str, str]
@@ -78,6 +91,7 @@ class NarratedComparison(NamedTuple):
     same: int
     ran: str
     notes: tuple[str, ...] = ()
+    points: Sequence[ChangedPoint] = ()
 
 
 def narrate_comparison(
@@ -93,25 +107,52 @@ def narrate_comparison(
     if not any(map(_is_visible_change, table)):
         same = _describe_no_difference(rows, names, table)
         return same._replace(notes=(*specs, *_left_out_notes(table, names)))
-    place = _choose_point(table, default_size_and_duration(manifests[0], rows[0]))
+    notes = (*specs, *_left_out_notes(table, names))
+    by_place = _changes_by_point(table)
+    place, largest = next(iter(by_place.items()))
     point_lines = [line for line in table if _place_of(line) == place]
-    cut = _summarize_both(rows, place, names)
-    significant = [line for line in point_lines if _is_visible_change(line)]
-    subject = ""
-    if len({line["label"] for line in table}) > 1:
-        display_names = variant_display_names({"kind": "", **manifests[0]}, place[1])
-        subject = display_names.get(place[0], place[0])
-    shown = [line for line in significant if not _is_part(line, significant)]
-    summary, changes = _sentence(shown, names, subject), list(map(_change, shown))
-    return NarratedComparison(
-        names,
-        summary,
-        cut,
-        changes,
-        len(point_lines) - len(significant),
-        _describe_scope(rows, place, table, point_lines),
-        (*specs, *_left_out_notes(point_lines, names)),
+    changes = list(map(_change, largest))
+    same = sum(not _is_visible_change(line) for line in point_lines)
+    if len(point_lines) == len(table):
+        summary = _sentence([line for line in table if line in largest], names)
+        cut, scope = _summarize_both(rows, place, names), _describe_point(rows, place, table)
+        return NarratedComparison(names, summary, cut, changes, same, scope, notes)
+    point_names = _name_points(table, manifests)
+    summary = (
+        f"With {_contrast(names)}, the largest change is that "
+        f"{_describe_change(largest[0])} ({point_names[place]})."
     )
+    points = [
+        ChangedPoint(own, point_names[own], list(map(_change, lines)))
+        for own, lines in by_place.items()
+    ]
+    scope = f"{_describe_points(table)} The results differ at {len(points)} of these points."
+    return NarratedComparison(names, summary, None, changes, same, scope, notes, points)
+
+
+def _changes_by_point(table: Sequence[Line]) -> dict[Place, list[Line]]:
+    """Group the visible changes by point. Both the points and their changes begin with the largest."""
+    size = change_sizer(table)
+    changed: dict[Place, list[Line]] = {}
+    for line in sorted(filter(_is_visible_change, table), key=size, reverse=True):
+        changed.setdefault(_place_of(line), []).append(line)
+    shown = {
+        place: [line for line in lines if not _is_part(line, lines)]
+        for place, lines in changed.items()
+    }
+    return dict(sorted(shown.items(), key=lambda item: -size(item[1][0])))
+
+
+def add_unexplained_differences(table: Sequence[Line], tested: Sequence[Line]) -> list[Line]:
+    """Add the significant differences of `tested` at the points where `table` shows no change.
+
+    The exit code depends on more metrics than the summary covers, and every point that makes the
+    command fail must be listed.
+    """
+    explained = {_place_of(line) for line in table if _is_visible_change(line)}
+    covered = {line["measure"] for line in table}
+    further = (line for line in tested if line["told_apart"] and line["measure"] not in covered)
+    return [*table, *(line for line in further if _place_of(line) not in explained)]
 
 
 def describe_changed_specs(differences: Sequence[str]) -> str:
@@ -152,11 +193,7 @@ def _is_visible_change(line: Line) -> bool:
 
 def _censoring_decides(line: Line) -> bool:
     """Return whether the results differ in the fraction of trials whose event never happened."""
-    first, second = (
-        line.get(f"{side}_censored", 0) / line.get(f"{side}_total", 1)
-        for side in ("first", "second")
-    )
-    return bool(first != second)
+    return bool(censored_change(line))
 
 
 def _describe_no_difference(
@@ -168,26 +205,46 @@ def _describe_no_difference(
     if small:
         summary = f"The differences between {names[0]} and {names[1]} are too small to matter."
     places = {_place_of(line) for line in table}
-    ran = _describe_scope(rows, next(iter(places)), table, table)
-    if len(places) > 1:
-        runs = max(map(_trials_of, table))
-        ran = f"This compares {len(places)} points, using up to {_count(runs, 'trial')} per result."
+    ran = _describe_points(table) if len(places) > 1 else _describe_point(rows, min(places), table)
     return NarratedComparison(names, summary, None, [], len(table), ran)
 
 
-# ---- choosing the grid point and the names -------------------------------------------------------
+# ---- naming the grid points and the results -----------------------------------------------------
 def _place_of(line: Line) -> Place:
     return line["label"], line["nodes"], line["duration"]
 
 
-def _choose_point(table: Sequence[Line], opened: tuple[int, str]) -> Place:
-    """Choose the grid point to describe among those with changes.
+def _name_points(
+    table: Sequence[Line], manifests: tuple[Mapping[str, Any], Mapping[str, Any]]
+) -> dict[Place, str]:
+    """Name each point by its configuration's display name, and by the coordinates that vary."""
+    places = set(map(_place_of, table))
+    labels, sizes, durations = ({place[index] for place in places} for index in range(3))
+    display_names = {
+        nodes: variant_display_names({"kind": "", **manifests[0]}, nodes)
+        for nodes in {place[1] for place in places}
+    }
+    names = {}
+    for label, nodes, duration in places:
+        name = display_names[nodes].get(label, label)
+        is_unique = list(display_names[nodes].values()).count(name) < 2
+        parts = (
+            (name if is_unique else label, labels),
+            (_count(nodes, "node"), sizes),
+            (_describe_duration(duration), durations),
+        )
+        names[label, nodes, duration] = ", ".join(text for text, own in parts if len(own) > 1)
+    return names
 
-    The report's default size and duration (`opened`) are preferred, and then the most changes.
-    """
-    apart = Counter(_place_of(line) for line in table if _is_visible_change(line))
-    places = dict.fromkeys(map(_place_of, table))
-    return max(places, key=lambda place: (bool(apart[place]), place[1:] == opened, apart[place]))
+
+def _describe_duration(duration: str) -> str:
+    if not duration[:1].isdigit():
+        return f"partitions with {format_partition_duration(duration)}"
+    return (
+        f"{format_partition_duration(duration)} partition"
+        if duration_us(duration)
+        else "no partition"
+    )
 
 
 def name_compared_results(
@@ -212,8 +269,15 @@ def name_compared_results(
         if all(len(some) == 1 for some in values):
             first, second = (some.pop() for some in values)
             plain = first.isalpha() and second.isalpha() or len(apart) > 1
-            setting = "" if plain else f"{apart[0].removesuffix('_us').replace('_', ' ')} "
+            setting = "" if plain else f"{apart[0].removesuffix('_us')} "
             return setting + _time(apart[0], first), setting + _time(apart[0], second)
+    if all("kind" in manifest for manifest in manifests):
+        differences = {it[:3] for it in find_spec_differences(*manifests, {})}
+        if len(differences) == 1:
+            path, first, second = differences.pop()
+            name = path.rpartition(".")[2]
+            if name != "kind" and first != second:
+                return f"{name} {first}", f"{name} {second}"
     first, second = folders
     return first, second if second != first else f"{second} (second)"
 
@@ -238,28 +302,31 @@ def _summarize_both(rows: Both, place: Place, names: tuple[str, str]) -> Partiti
     return cut._replace(stores=tuple(stores))
 
 
-def _describe_scope(rows: Both, place: Place, table: Sequence[Line], here: Sequence[Line]) -> str:
-    """Describe the point that is shown, and say whether other points changed too."""
+def _describe_points(table: Sequence[Line]) -> str:
+    """Say how many points were compared, and name the coordinates that they share."""
+    places = set(map(_place_of, table))
+    sizes, durations = {place[1] for place in places}, {place[2] for place in places}
+    shared = [_count(min(sizes), "node")] if len(sizes) == 1 else []
+    shared += [_describe_duration(min(durations))] if len(durations) == 1 else []
+    held = f" ({', '.join(shared)})" if shared else ""
+    trials = _count(max(map(_trials_of, table)), "trial")
+    return f"This compares the means of up to {trials} per result at {len(places)} points{held}."
+
+
+def _describe_point(rows: Both, place: Place, table: Sequence[Line]) -> str:
+    """Describe the only point that was compared."""
     label, nodes, duration = place
     policies = {
         next((row.get("policy") for row in own if row["label"] == label), None) for own in rows
     } - {None}
     subject = ""  # Two different databases are already named by the summary.
-    if len({line["label"] for line in table}) == 1 and len(policies) < 2:
+    if len(policies) < 2:
         subject = f"{registered_profile(str(next(iter(policies), ''))).title or label} on "
     has_length = duration[:1].isdigit() and duration != "0s"
     length = format_duration(duration_us(duration)) if has_length else ""
     partition = f" with a partition of {length}" if length else ""
-    trials = _count(max(map(_trials_of, here), default=0), "trial")
-    text = f"This compares {subject}{_count(nodes, 'node')}{partition}, using {trials} per result."
-    others = {_place_of(line) for line in table} - {place}
-    changed = {_place_of(line) for line in table if _is_visible_change(line)} - {place}
-    if changed:
-        total = _count(len(others), "other point")
-        return f"{text} The results also differ at {len(changed)} of {total}."
-    if others:
-        return f"{text} The results do not differ at the {_count(len(others), 'other point')}."
-    return text
+    trials = _count(max(map(_trials_of, table)), "trial")
+    return f"This compares {subject}{_count(nodes, 'node')}{partition}, using {trials} per result."
 
 
 def _trials_of(line: Line) -> int:
@@ -273,10 +340,22 @@ def _count(number: int, noun: str) -> str:
 
 
 # ---- the sentence --------------------------------------------------------------------------------
-def _sentence(apart: Sequence[Line], names: tuple[str, str], subject: str) -> str:
-    """Summarize up to four significant changes in a sentence, with the improvements before the
-    regressions. `subject` is the configuration's name, or "" to leave the name out.
+def split_shared_setting(names: tuple[str, str]) -> tuple[str, str, str]:
+    """Return the setting that both names begin with, or "", and then the rest of each name.
+
+    >>> split_shared_setting(("tick 1ms", "tick 2s")), split_shared_setting(("old", "new"))
+    (('tick', '1ms', '2s'), ('', 'old', 'new'))
     """
+    (setting, _, first), (other, _, second) = (name.partition(" ") for name in names)
+    return (setting, first, second) if setting == other and first and second else ("", *names)
+
+
+def _contrast(names: tuple[str, str]) -> str:
+    return f"{names[1]} instead of {split_shared_setting(names)[1]}"
+
+
+def _sentence(apart: Sequence[Line], names: tuple[str, str]) -> str:
+    """Summarize up to four changes of one point, with the improvements before the regressions."""
     changed = {line["measure"]: line for line in apart}
     sides = [changed[name] for name in _SIDES if name in changed]
     if sides:  # Only the side that changed most is named.
@@ -293,14 +372,14 @@ def _sentence(apart: Sequence[Line], names: tuple[str, str], subject: str) -> st
         for kind in (False, True, None)
     )
     parts = [" and ".join(some) for some in (better, worse) if some] or [" and ".join(others)]
-    opening = f"For {subject}, with" if subject else "With"
-    return f"{opening} {names[1]} instead of {names[0]}, {', but '.join(parts)}."
+    return f"With {_contrast(names)}, {', but '.join(parts)}."
 
 
 _SUBJECTS = {  # the metrics that the summary prefers, as subjects of a sentence
     "stale_share_ordered_during": "stale reads",
-    "lost_writes_during": "lost writes",
-    "lost_writes": "lost writes over the whole trial",
+    "lost_writes": "lost writes",
+    "lost_writes_during": "lost writes during the partition",
+    metric_column("write_outage"): "the write outage",
     "availability_during_minority": "availability on the minority side",
     "availability_during_majority": "availability on the majority side",
     "availability_during": "availability during the partition",
@@ -329,11 +408,11 @@ def _describe_change(line: Line) -> str:
 
 # ---- the table -----------------------------------------------------------------------------------
 def _is_part(line: Line, apart: Sequence[Line]) -> bool:
-    """Return whether `line` is a total that a change of a side or a phase makes redundant."""
-    changed = {other["measure"]: other["difference"] for other in apart}
-    if line["measure"] == "lost_writes":
-        return bool(changed.get("lost_writes_during") == line["difference"])
-    sided = not changed.keys().isdisjoint(_SIDES)
+    """Return whether `line` adds nothing to another change of the same point."""
+    changed = {other["measure"] for other in apart}
+    if line["measure"] == "lost_writes_during":
+        return "lost_writes" in changed
+    sided = not changed.isdisjoint(_SIDES)
     return sided and line["measure"] in ("availability", "availability_during")
 
 
@@ -358,15 +437,8 @@ def _change(line: Line) -> Change:
 
 
 def _name(measure: str) -> str:
-    if measure in TOLD:
-        return TOLD[measure]
-    lines = (
-        label
-        for definition in DEFINITIONS
-        for label, name in definition.lines.items()
-        if name == measure
-    )
-    return next(lines, measure)
+    title = title_of(measure)
+    return TOLD.get(measure, title[0].lower() + title[1:])
 
 
 def _value(value: float | None, measure: str, signed: bool = False) -> str:
@@ -377,8 +449,8 @@ def _value(value: float | None, measure: str, signed: bool = False) -> str:
     size = abs(value) if signed else value
     if measure.endswith("_us"):
         return sign + format_duration(size)
-    if "share" in measure or measure.startswith(
-        ("availability", "p_fresh", "p_within", "linearizable")
-    ):
+    if is_fraction(measure):
         return sign + (f"{100 * size:.0f} pp" if signed else percent(size))
+    if measure.startswith("lost_writes") or abs(size) >= 1000:
+        return sign + format_mean_count(size)
     return f"{sign}{size:.3g}"

@@ -9,6 +9,7 @@ import pytest
 from capray.report.prose.comparison import (
     TOLD,
     NarratedComparison,
+    add_unexplained_differences,
     name_compared_results,
     narrate_comparison,
 )
@@ -19,7 +20,7 @@ WELL = {
     "availability_during_minority": 0.9,
     "availability_during_majority": 0.98,
     "stale_share_ordered_during": 0.4,
-    "lost_writes_during": 0,
+    "lost_writes": 0,
     "latency_p99_us": 2000,
 }
 
@@ -52,10 +53,10 @@ def told(first: list[dict[str, Any]], second: list[dict[str, Any]]) -> NarratedC
             ),
         ),
         (
-            {"stale_share_ordered_during": 0.8, "lost_writes_during": 7},
+            {"stale_share_ordered_during": 0.8, "lost_writes": 7},
             (
                 "With new instead of old, stale reads rose from 40% to 80% and lost writes rose"
-                " from 0 to 7.01."
+                " from 0 to 7."
             ),
         ),
         (
@@ -74,7 +75,7 @@ def test_the_change_table_matches_the_summary_and_gives_confidence_intervals() -
     found = told(rows(), rows(availability_during_minority=0.3))
     assert "on the minority side fell from 90% to 30%" in found.said
     [change] = found.changes
-    assert change[:4] == ("availability, minority", "90%", "30%", "\u221260 pp")
+    assert change[:4] == ("availability, minority side", "90%", "30%", "\u221260 pp")
     assert change.between == "\u221260 pp to \u221260 pp" and found.same == len(WELL) - 1
     assert found.cut is not None and [store.name for store in found.cut.stores] == ["old", "new"]
 
@@ -83,15 +84,76 @@ def test_the_summary_names_the_grid_point_that_changed() -> None:
     first = [*rows("a"), *rows("b"), *rows("b", "20s")]
     second = [*rows("a"), *rows("b", latency_p99_us=4000), *rows("b", "20s")]
     found = told(first, second)
-    assert found.said.startswith("For b, with new instead of old, p99 latency")
-    assert found.ran.endswith("The results do not differ at the 2 other points.")
+    assert found.said.endswith("p99 latency rose from 2 ms to 4 ms (b, 9 s partition).")
+    assert found.ran.endswith("at 3 points (5 nodes). The results differ at 1 of these points.")
+
+
+def test_every_point_that_differs_is_listed_with_the_largest_change_first() -> None:
+    stale = "stale_share_ordered_during"
+    first = [*rows("a"), *rows("b"), *rows("c"), *rows("same"), *rows("b", "20s")]
+    second = [
+        *rows("a", latency_p99_us=20_000),  # Ten times the latency is still a small change.
+        *rows("b", availability_during_minority=0.8, **{stale: 0.07}),
+        *rows("c", availability_during_majority=0.78),
+        *rows("same"),
+        *rows("b", "20s", availability_during_minority=0.85, convergence_us=9, **{stale: 0.33}),
+    ]
+    found = told(first, second)
+    assert "the largest change is that stale reads fell from 40% to 7%" in found.said
+    assert [(point.name, [it.change for it in point.changes]) for point in found.points] == [
+        ("b, 9 s partition", ["\u221233 pp", "\u221210 pp"]),
+        ("c, 9 s partition", ["\u221220 pp"]),
+        ("b, 20 s partition", ["\u22127 pp", "\u22125 pp"]),
+        ("a, 9 s partition", ["+18 ms"]),
+    ]
+
+
+def test_an_undecided_difference_is_listed_after_the_significant_ones() -> None:
+    first = [*rows("a", convergence_us=9e6), *rows("b")]
+    second = [*rows("a", convergence_us=9e6), *rows("b", availability_during_minority=0.85)]
+    second[0] |= {"convergence_us": None, "convergence_censored": True}
+    changes = [point.changes[0].change for point in told(first, second).points]
+    assert changes == ["\u22125 pp", "undecided"]
+
+
+def test_an_outage_that_never_ended_is_not_averaged_as_its_length_so_far() -> None:
+    ended = [row | {"gap_write_censored": False} for row in rows(gap_write_us=8e6)]
+    endless = [row | {"gap_write_censored": True} for row in rows(gap_write_us=5e6)]
+    [change] = told(ended, endless).changes
+    assert change[:4] == ("write outage", "8 s", "never", "worse")
+
+
+def test_a_point_that_fails_the_comparison_is_listed_whatever_its_metric() -> None:
+    first, second = rows(conflicts=1), rows(conflicts=9)
+    tested = compare_rows(first, second, ["conflicts"])
+    table = add_unexplained_differences(compare_rows(first, second, list(TOLD)), tested)
+    found = narrate_comparison((first, second), ({}, {}), ("old", "new"), table)
+    assert "rose from 1 to 9" in found.said
+
+
+@pytest.mark.parametrize(
+    ("change", "names"),
+    [
+        ({"settings": {"down_after": "8s"}}, ("down_after default", "down_after 8s")),
+        ({"base": {"workload": {"rate": 9}}}, ("rate default", "rate 9")),
+        ({"settings": {"down_after": "8s", "quorum": 2}}, ("old", "new")),
+    ],
+)
+def test_sweeps_of_several_configurations_are_named_after_their_only_difference(
+    change: dict[str, Any], names: tuple[str, str]
+) -> None:
+    one, other = (
+        {"kind": "sweep", "spec": {"variants": [{"label": label, **own} for label in "ab"]}}
+        for own in ({}, change)
+    )
+    assert name_compared_results((one, other), ("old", "new")) == names
 
 
 def test_a_difference_that_disappears_in_rounding_is_not_reported_as_a_change() -> None:
     """Four runs tell 2,001 us from 2,000 apart, and nobody cares."""
     slower = {"latency_p99_us": 2001, "availability_during_minority": 0.3}
     found = told(rows(), rows(**slower))
-    assert [change.name for change in found.changes] == ["availability, minority"]
+    assert [change.name for change in found.changes] == ["availability, minority side"]
     found = told(rows(), rows(latency_p99_us=2001))
     assert found.said == "The differences between old and new are too small to matter."
     assert (found.cut, found.changes, found.same) == (None, [], len(WELL))
