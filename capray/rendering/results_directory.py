@@ -255,7 +255,7 @@ def _figures(
         return {**custom, **study.page.figures}, {"answers": as_csv(study.answers)}
     if manifest["kind"] == "pbs":
         return {**custom, **pbs.figures(results)}, {}
-    drawn, numbers = build_print_figures(results.rows(), manifest, round(width * POINT))
+    drawn, numbers = build_print_figures(results.rows(), manifest, round(width * POINT), x, by)
     drawn, numbers = (
         {FIGURE_FILE_NAMES.get(key, key): value for key, value in by_key.items()}
         for by_key in (drawn, numbers)
@@ -399,7 +399,9 @@ def write_report(
         return results.manifest()
 
     custom_figures = load_custom_figures(directory)
-    sweep_page.write_report(rows, manifest, trials, page, custom_figures, notes, at_last, asked)
+    sweep_page.write_report(
+        rows, manifest, trials, page, custom_figures, notes, at_last, asked, x, by
+    )
     return page
 
 

@@ -35,6 +35,7 @@ from capray.vocabulary import metric_column
 
 Both = tuple[Sequence[Row], Sequence[Row]]  # the rows of the first result, and of the second
 MINUS, DASH = "\u2212", "\u2013"
+WRITE_OUTAGE = metric_column("write_outage_us")
 # The metrics that the summary covers by default, with the names that a sweep's summary uses.
 TOLD: Mapping[str, str] = {
     "stale_share_ordered_during": "stale reads",
@@ -44,7 +45,7 @@ TOLD: Mapping[str, str] = {
     "availability_during_majority": "availability, majority side",
     "availability_during": "availability during the partition",
     "availability": "availability over the whole trial",
-    metric_column("write_outage"): "write outage",
+    WRITE_OUTAGE: "write outage",
     "recovery_first_write_us": "time to first write after healing",
     "convergence_us": "time to converge",
     "latency_p99_us": "p99 latency",
@@ -379,7 +380,7 @@ _SUBJECTS = {  # the metrics that the summary prefers, as subjects of a sentence
     "stale_share_ordered_during": "stale reads",
     "lost_writes": "lost writes",
     "lost_writes_during": "lost writes during the partition",
-    metric_column("write_outage"): "the write outage",
+    WRITE_OUTAGE: "the write outage",
     "availability_during_minority": "availability on the minority side",
     "availability_during_majority": "availability on the majority side",
     "availability_during": "availability during the partition",

@@ -12,6 +12,7 @@ from typing import Any
 from xml.etree import ElementTree
 
 import pytest
+from support.command_line import run_cli
 
 import capray
 from capray.errors import duration_us
@@ -184,3 +185,18 @@ def test_an_unknown_or_contradictory_role_is_refused(
     with pytest.raises(capray.InputError, match=message):
         capray.plot_curves(rows, tmp_path / "a.svg", **options)
     assert not list(tmp_path.iterdir())
+
+
+def test_the_report_takes_the_roles_and_the_api_takes_what_run_sweep_returns(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    grid = capray.Grid(nodes=(5,), durations=("1s",), over={"minority": (1, 2), "rate": (4, 8)})
+    variants = (capray.Variant(label="abd", policy="abd"),)
+    sweep = capray.Sweep(name="a", variants=variants, grids=(grid,), seeds=1, at="1s", after="1s")
+    returned = capray.run_sweep(sweep, tmp_path, engine="local")
+    assert "Minority size (nodes)" in capray.plot_curves(returned)._repr_svg_()
+    assert capray.compare_results(returned, returned[1], ["availability"]).passed
+    status, _, error = run_cli(monkeypatch, capsys, "report", str(tmp_path), "--by", "rat")
+    assert status == 2 and "Did you mean rate" in error and not list(tmp_path.glob("*.html"))
+    page = capray.write_report(returned, x="rate").read_text()
+    assert ">minority size 2<" in page and ">request rate 8 requests/s per node<" not in page

@@ -94,13 +94,13 @@ def test_a_panel_shows_minority_and_majority_sides_with_timeout_and_loss_labels(
     ]
     curves = build_curves(rows, build_sweep_manifest(sweep, "local", ""))
     assert [side.points["mine"][0].estimate.mean for side in curves.panels[0][0].sides] == [1, 0.25]
-    labels = {"Minority side", "Majority side", "down-after, 7 s", "from 8 s"}
+    labels = {"Minority side", "Majority side", "down-after, 7 s", "first seen at 8 s"}
     assert labels <= texts_of(curves, width)
 
 
 def test_a_threshold_between_distant_durations_is_given_as_a_range() -> None:
     rows = trials("mine", 7, 20, lost_writes=0) + trials("mine", 7, 60, lost_writes=9)
-    assert "from 20\N{EN DASH}60 s" in texts_of(load_curves(rows))
+    assert "first seen at 20\N{EN DASH}60 s" in texts_of(load_curves(rows))
     assert "already at 4 s" in texts_of(load_curves(grid()))
 
 

@@ -343,13 +343,12 @@ def _describe_zero(panel: Panel, label: str) -> str:
 
 
 def _describe_first_loss(first: Tick, ticks: Collection[Tick]) -> str:
-    """Say from which duration on writes were lost, as a range if the ticks do not resolve that."""
+    """Say at which duration a loss was first seen, as a range if the ticks do not resolve that."""
     last_safe = max((tick for tick in ticks if tick < first), default=Tick(0, "0"))
     if not (first.text[:1].isdigit() and last_safe.text[:1].isdigit()):
         return ""  # Each seed drew its own duration from a distribution.
     if first == min(ticks):
         return f"already at {first.text} s"
     is_resolved = last_safe.position >= 0.75 * first.position
-    return (
-        f"from {first.text} s" if is_resolved else f"from {last_safe.text}\N{EN DASH}{first.text} s"
-    )
+    seen = first.text if is_resolved else f"{last_safe.text}\N{EN DASH}{first.text}"
+    return f"first seen at {seen} s"
