@@ -63,7 +63,7 @@ def render_comparison_panels(
         return ""
     rows = [*first, *second]
     axes = find_curve_axes(rows, default_size_and_duration({}, rows))
-    axes.sort(key=lambda axis: largest not in map(point_of, axis.rows))
+    axes.sort(key=lambda axis: all(point_of(row) != largest for row in axis.rows))
     axes, left_out = axes[:MOST_ROWS], axes[MOST_ROWS:]
     asked = [metric_for(column) for column in columns]
     metrics = [

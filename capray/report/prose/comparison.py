@@ -106,8 +106,8 @@ def narrate_comparison(
     names = name_compared_results(manifests, folders)
     specs = [describe_changed_specs(spec_differences)] if spec_differences else []
     if not any(map(_is_visible_change, table)):
-        same = _describe_no_difference(rows, names, table)
-        return same._replace(notes=(*specs, *_left_out_notes(table, names)))
+        unchanged = _describe_no_difference(rows, names, table)
+        return unchanged._replace(notes=(*specs, *_left_out_notes(table, names)))
     notes = (*specs, *_left_out_notes(table, names))
     by_place = _changes_by_point(table)
     place, largest = next(iter(by_place.items()))

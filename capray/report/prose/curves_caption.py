@@ -58,7 +58,8 @@ def describe_missing_values(
 def describe_omitted_points(omitted: Sequence[Row], shown: Collection[str]) -> list[str]:
     """Count what a figure leaves out, given those trials and the labels that the figure shows."""
     hidden: dict[str, set[tuple[str, int, str]]] = {}
-    healthy, others = set(), set()
+    healthy: set[tuple[str, int, str]] = set()
+    others: set[tuple[str, int, str]] = set()
     for row in omitted:
         if line_label(row) not in shown:
             hidden.setdefault(line_label(row), set()).add(point_of(row))
