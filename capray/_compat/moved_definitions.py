@@ -28,7 +28,11 @@ GIVEN_AWAY: dict[str, tuple[str, ...]] = {
     ),
     "capray.commands.run": ("capray.commands.terminal.trial_summary",),
     "capray.commands.support.experiment_script_cli": ("capray.commands.support.sweep_options",),
-    "capray.commands.support.narrate_story": ("capray._compat.legacy_cli_functions",),
+    "capray.commands.support.narrate_story": (
+        "capray._compat.legacy_cli_functions",
+        "capray._compat.database_tables.faults",
+    ),
+    "capray.commands.support.trial_options": ("capray._compat.database_tables.faults",),
     "capray.commands.sweep_progress_and_report": ("capray.commands.support.options",),
     "capray.configs.fault_table": ("capray.configs.fault_trials", "capray.configs.advice.find_fix"),
     "capray.configs.parsing.containers": (
@@ -74,7 +78,11 @@ GIVEN_AWAY: dict[str, tuple[str, ...]] = {
     "capray.play.prose.transaction_outcomes": ("capray._compat.database_tables.profiles",),
     "capray.play.server": ("capray.play.player_requests",),
     "capray.play.site.gallery": ("capray.play.site.incident_page",),
-    "capray.play.site.story_events": ("capray._compat.legacy_player_functions",),
+    "capray.play.site.story_events": (
+        "capray._compat.legacy_player_functions",
+        "capray._compat.database_tables.faults",
+    ),
+    "capray.play.site.story_page": ("capray._compat.database_tables.faults",),
     "capray.policies.common.render_config_files": (
         "capray._compat.database_tables.config_keys",
         "capray.policies.postgres.integration.config_keys",
@@ -117,6 +125,8 @@ GIVEN_AWAY: dict[str, tuple[str, ...]] = {
         "capray.replica.partition_facts",
         "capray._compat.database_tables.profiles",
     ),
+    "capray.report.prose.trial_faults": ("capray._compat.database_tables.faults",),
+    "capray.report.prose.trial_headline": ("capray._compat.database_tables.faults",),
     "capray.scenario": ("capray.scenario.scenario",),
     "capray.scenario.faults": ("capray.scenario.partition_shapes",),
     "capray.scenario.latency.distributions": ("capray.scenario.latency.inverse_cdf",),
@@ -127,8 +137,14 @@ GIVEN_AWAY: dict[str, tuple[str, ...]] = {
         "capray._compat.database_tables.setting_rules",
     ),
     "capray.searching.claims": ("capray.searching.finished_trial",),
-    "capray.searching.default_claims": ("capray._compat.database_tables.claims",),
-    "capray.searching.generate": ("capray.searching.workloads",),
+    "capray.searching.default_claims": (
+        "capray._compat.database_tables.claims",
+        "capray._compat.database_tables.faults",
+    ),
+    "capray.searching.generate": (
+        "capray.searching.workloads",
+        "capray._compat.database_tables.faults",
+    ),
     "capray.searching.short_timeouts": ("capray._compat.database_tables.claims",),
     "capray.simulation.events": ("capray.replica.monotonic_clock",),
     "capray.simulation.net.lane": ("capray.simulation.events",),
@@ -160,4 +176,5 @@ GIVEN_AWAY: dict[str, tuple[str, ...]] = {
     ),
     "capray.sweep": ("capray.sweep.grid", "capray.sweep.run"),
     "capray.sweep.results": ("capray.sweep.export_tables", "capray.sweep.storage.manifest"),
+    "capray.why.describe_findings": ("capray._compat.database_tables.faults",),
 }

@@ -38,6 +38,7 @@ from capray.measures.inputs.trial_data import TrialData
 from capray.measures.service.availability import drop_boot_operations, find_boot_ends
 from capray.measures.service.outages import Outage, OutageFinder
 from capray.record.record import FaultWindow, Operation, Record
+from capray.replica import SECOND as S
 from capray.report.prose.story_formatting import is_partial
 from capray.report.prose.trial_faults import (
     MOST_PARTS,
@@ -51,7 +52,6 @@ from capray.report.request_tallies import RequestOutcome as RequestOutcome  # no
 from capray.scenario.fault_kinds import KindsWith
 from capray.theme import format_duration, percent
 
-S = 1_000_000
 FEW = 0.03  # An outcome with a smaller fraction of requests is not mentioned.
 AROUND = 3  # the requests on each side of a request that are used for smoothing
 BRIEF = 3  # A period needs more than this many requests to be labelled.

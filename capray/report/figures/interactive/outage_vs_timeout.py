@@ -11,6 +11,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
 from capray.plain_data import Row
+from capray.replica import SECOND as S
 from capray.report.figures.interactive.style import (
     escape_for_plotly,
     format_estimate,
@@ -30,7 +31,6 @@ from capray.report.plot_series import (
 )
 from capray.theme import LIGHT, LINES
 
-S = 1_000_000
 TITLE = "Failover time by timeout"
 DURATION = re.compile(r"\d+(\.\d+)?(us|ms|s|min|h)")
 TIMED = re.compile(r"_us$|timeout|interval|limit|delay|lag|period|after|tick")

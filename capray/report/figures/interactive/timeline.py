@@ -23,6 +23,7 @@ from capray.measures.consistency.list_anomalous_operations import (
 from capray.measures.inputs.phases import intended_start_us, is_unanswered
 from capray.measures.measure import divergence_curve
 from capray.record.record import FaultWindow, Operation, Record
+from capray.replica import SECOND as S
 from capray.report.figures.interactive.style import (
     FAINT,
     GRID,
@@ -35,8 +36,6 @@ from capray.report.figures.interactive.style import (
     scatter,
 )
 from capray.theme import LIGHT, LINES
-
-S = 1_000_000
 
 
 class OutcomeStyle(NamedTuple):
