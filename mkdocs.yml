@@ -25,9 +25,8 @@ plugins:
         measured-servers.md: validation.md
         play.md: teachers.md#the-cap-theorem-in-two-minutes
         results.md: researchers.md#the-results-directory
+        sweeps.md: researchers.md
         troubleshooting.md: ray-cluster.md#troubleshooting
-not_in_nav: |
-  /sweeps.md
 nav:
   - index.md
   - getting-started.md

@@ -5,7 +5,7 @@ from functools import cache
 from pathlib import Path
 
 import pytest
-from support.doc_pages import PAGES, RETIRED, ROOT
+from support.doc_pages import PAGES, ROOT
 
 TEXTS = [
     ROOT / "README.md",
@@ -79,15 +79,8 @@ def test_index_and_navigation_list_exactly_the_current_pages() -> None:
     current = {page.name for page in PAGES[1:]}
     index = {name for name, _ in LINK.findall((ROOT / "docs/index.md").read_text())}
     assert {name for name in index if "/" not in name} == current - {"index.md"}
-    hidden, _, navigation = (ROOT / "mkdocs.yml").read_text().partition("\nnav:")
+    _, _, navigation = (ROOT / "mkdocs.yml").read_text().partition("\nnav:")
     assert set(re.findall(r"- ([\w-]+\.md)", navigation)) == current
-    assert set(re.findall(r"/([\w-]+\.md)", hidden)) == {page.name for page in RETIRED}
-
-
-def test_no_page_links_to_a_retired_page() -> None:
-    for page in (*PAGES, *RETIRED):
-        targets = {(page.parent / name).resolve() for name, _ in LINK.findall(page.read_text())}
-        assert not targets & {retired.resolve() for retired in RETIRED}, page.name
 
 
 def test_every_image_file_is_used_by_a_page() -> None:

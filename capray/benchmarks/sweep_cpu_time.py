@@ -13,7 +13,7 @@ import time
 from collections.abc import Callable, Iterator
 from functools import partial
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from msgspec.structs import replace
 
@@ -81,12 +81,10 @@ def engine_figures(share: int = 1) -> Iterator[Figure]:
     jobs = jobs_of(build_partition_sweep("ci"))[::share]
     rates, costs = {}, {}
     for engine in ENGINES:
-        with Engine(EngineConfig(engine=engine)) as opened:
-            list(opened.run(jobs[:1], build_default_row))
-            spent, began = processor_seconds(), time.perf_counter()
-            messages = sum(row["messages"] for _, row, _ in opened.run(jobs, build_default_row))
-            rates[engine] = messages / (time.perf_counter() - began)
-            costs[engine] = (processor_seconds() - spent) / len(jobs)
+        run = _time_engine(engine, jobs)
+        rows: list[Any] = list(run.rows.values())
+        rates[engine] = sum(row["messages"] for row in rows) / run.wall_s
+        costs[engine] = run.cpu_s / len(jobs)
     yield from make_growth_results(
         "main_job_{}_messages_a_second", "messages/s", "{}", rates.items()
     )

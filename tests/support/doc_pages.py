@@ -11,9 +11,7 @@ from capray.policies import load
 
 ROOT = Path(__file__).parents[2]
 _MANUAL = sorted((ROOT / "docs").glob("*.md"))
-# A retired page only links to its successors, so that old links still lead somewhere.
-RETIRED = [page for page in _MANUAL if page.read_text().startswith("# This page has moved")]
-PAGES = [ROOT / "README.md", *(page for page in _MANUAL if page not in RETIRED)]
+PAGES = [ROOT / "README.md", *_MANUAL]
 # The manual names a block's file with title="NAME", and the released programs use file=NAME.
 _BLOCK = re.compile(
     r'^```(\w+)(?: (?:file=|title=")([^\s"]+)"?)?\n(.*?)^```$', re.MULTILINE | re.DOTALL

@@ -133,7 +133,7 @@ def replaced_unseen(holdings: KeyVersions, writes: set[int], at: Times) -> set[i
     replicas = list(holdings.on.values())
     when = np.append(at, NEVER_US)[np.minimum(holdings.turns, len(at))]
     acked = np.array([-1 if ack_us is None else ack_us for ack_us in holdings.acked], np.int64)
-    in_time = zip(*(index.tolist() for index in np.nonzero(when <= acked[:, None])))
+    in_time = [divmod(it, len(replicas)) for it in np.flatnonzero(when <= acked[:, None]).tolist()]
     unseen = writes.difference(*[replica.newest for replica in replicas])
     for write, column in chain(holdings.origins, in_time):
         unseen.difference_update(replicas[column].replaced.get(write, ()))

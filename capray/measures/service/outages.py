@@ -68,7 +68,10 @@ class OutageFinder:
         begins, ops = self.calendar.begins, self.ops
         if begins is None:
             return None
-        served, asked = self._on_side if nodes is None else (np.isin(ops.node, [*nodes]),) * 2
+        if nodes is None:
+            served, asked = self._on_side
+        else:
+            served = asked = np.array([node in nodes for node in ops.node.tolist()], bool)
         succeeded, failed = self._outcomes
         good = succeeded & served & ops.of[kind] & (ops.complete >= begins)
         sent = asked & ops.of[kind] & (ops.invoke >= begins)

@@ -13,9 +13,9 @@ from collections.abc import Callable, Sequence
 from itertools import pairwise, product
 
 from capray.measures.applications.bank import attempt_columns, ledger_columns
-from capray.measures.applications.bank_anomalies import find_lost_transactions
 from capray.measures.inputs.transaction_ledger import (
     final_ledger,
+    find_lost_transactions,
     has_written,
     ledger_at,
     transaction_attempts,

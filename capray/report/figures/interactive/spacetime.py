@@ -16,6 +16,7 @@ import plotly.graph_objects as go
 
 from capray.errors import invalid_value, show_us
 from capray.record.record import Record, TraceEvent
+from capray.replica import SECOND as S
 from capray.report.figures.interactive.style import (
     INK,
     escape_for_plotly,
@@ -24,7 +25,7 @@ from capray.report.figures.interactive.style import (
     page_layout,
     scatter,
 )
-from capray.report.figures.interactive.timeline import S, lane_names, lane_order
+from capray.report.figures.interactive.timeline import lane_names, lane_order
 from capray.theme import LIGHT, LINES
 
 KIND_LOOKS = {

@@ -10,10 +10,10 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from capray.record.record import FaultWindow
+from capray.replica import SECOND as S
 from capray.report.figures.static.canvas import Drawing, wrap_evenly
 from capray.report.prose.trial import (
     RequestOutcome,
-    S,
     TrialSummary,
     describe_trial,
     find_outcome_phases,
