@@ -57,7 +57,10 @@ READ_FROM = {"H": "History", "V": "Replica versions", "C": "Counters"}
 # The manual's site contains only files in docs/, so these stored figures are copied there.
 COPIED = {"partial-partitions.svg": ROOT / "results/ci-partial-partitions/plot.svg"}
 # A mark, its seal if it has one, and the text under it.
-BETWEEN = re.compile(r"<!-- ([^\n]+?)(?:: ([0-9a-f]{8}))? -->\n(.*?)<!-- end -->", re.DOTALL)
+# A part holds no further comment, so this skips the parts that tests/test_readme.py generates.
+BETWEEN = re.compile(
+    r"<!-- ([^\n]+?)(?:: ([0-9a-f]{8}))? -->\n((?:(?!<!-- ).)*?)<!-- end -->", re.DOTALL
+)
 MARKED = [(page, *found) for page in PAGES[1:] for found in BETWEEN.findall(page.read_text())]
 
 
