@@ -42,12 +42,8 @@ _AS_LEVEL = {"linearizable": LEVELS[0], LADDER: LEVELS[0], "sequential": LEVELS[
 BLIND_UPDATES = frozenset(
     ("write", "delete", "put", "append", "enqueue", "add", "remove", "increment", "decrement")
 )
-ONLY_UPDATES = (
-    "Only updates succeeded, and without a successful read no result can contradict them."
-)
-_NO_READ_AFTER_UPDATE = (
-    "Every read after an update failed, so no result can contradict the updates."
-)
+ONLY_UPDATES = "Only updates succeeded, and without a successful read nothing can contradict them."
+_NO_READ_AFTER_UPDATE = "Every read after an update failed, so nothing can contradict the updates."
 # In these models a later update does not replace an earlier one, so each update can be lost.
 _ACCUMULATING = ("set", "counter", "list-append")
 _TIES_UNCHECKED = (

@@ -41,7 +41,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from capray.atomic_write import TEMPORARY, remove_temporary_files, replace_file
-from capray.errors import UNWRITABLE, InputError, invalid_value, refused_because
+from capray.errors import UNWRITABLE, InputError, invalid_value
 from capray.plain_data import Row
 from capray.real.stored_records import holds_only_server_logs
 from capray.sweep.export_tables import TABLES, row_positions_in_table_order, write_tables
@@ -234,9 +234,7 @@ class Results:
     # ---- writing ---------------------------------------------------------------------------------
     def _build_unusable_directory_error(self, accepts: str, why: str = "") -> InputError:
         """Build the InputError that explains why this directory cannot be used for output."""
-        if why:
-            return refused_because("out", str(self.path), f"{why}. Give {accepts}")
-        return invalid_value("out", str(self.path), accepts)
+        return invalid_value("out", str(self.path), f"{accepts}, because {why}" if why else accepts)
 
     @contextmanager
     def writing(

@@ -1,8 +1,8 @@
 """Line wrapping and the progress line for output to a terminal.
 
 Commands simply call `print`. They run inside `fit_output_to_terminal`, which wraps long lines at
-word boundaries and erases the progress line before other output. JSON is left unchanged. So is the
-output to a file or a pipe, unless $COLUMNS gives a width and the command prints prose.
+word boundaries and erases the progress line before other output. JSON, and all output to a file or
+a pipe, is left unchanged.
 """
 
 from __future__ import annotations
@@ -17,8 +17,6 @@ from typing import Any, TextIO
 
 USUAL = 80  # The width in columns if the terminal's width is unknown.
 ROOM = 24  # A table's last cell wraps within its own column if that column is at least this wide.
-# Scripts read the lines of the other commands, such as a verdict after a file name, or a path.
-PROSE_COMMANDS = {"choose", "compare", "experiment", "policies", "run", "search", "sweep", "why"}
 WIPE = "\r\033[K"
 _STYLE = re.compile(r"\033\[[0-9;?]*[A-Za-z]")
 # Excludes table rows and sentences.
@@ -77,12 +75,6 @@ def wrap_line(line: str, width: int) -> list[str]:
     return _fill_lines(pieces, width, indent)
 
 
-def print_wrapped(text: str) -> None:
-    """Print lines of text wrapped at the terminal's width, also into a pipe such as `less`."""
-    for line in text.split("\n"):
-        print(*wrap_line(line, columns()), sep="\n")
-
-
 def _fill_lines(pieces: list[tuple[str, str]], width: int, indent: int) -> list[str]:
     """Fill lines greedily with (leading spaces, text) pieces, and indent the continuation lines."""
     lines = [""]
@@ -120,8 +112,14 @@ def show_progress_line(text: str) -> bool:
     return True
 
 
+def print_wrapped(text: str) -> None:
+    """Print lines of text wrapped at the terminal's width, also into a pipe such as `less`."""
+    for line in text.split("\n"):
+        print(*wrap_line(line, columns()), sep="\n")
+
+
 class Terminal(io.TextIOBase):
-    """A stream that erases the progress line before writing, and wraps long lines."""
+    """A terminal stream that erases the progress line before writing, and wraps long lines."""
 
     shows_progress = False  # This is shared, because both streams write to the same terminal.
 
@@ -148,7 +146,7 @@ class Terminal(io.TextIOBase):
         self.out.flush()
 
     def isatty(self) -> bool:
-        return self.out.isatty()
+        return True
 
     def fileno(self) -> int:
         return self.out.fileno()
@@ -160,12 +158,10 @@ class Terminal(io.TextIOBase):
 
 @contextmanager
 def fit_output_to_terminal() -> Iterator[None]:
-    """Wrap standard output and standard error in a `Terminal` if their width is known."""
-    is_prose = not PROSE_COMMANDS.isdisjoint(sys.argv[1:2])
-    wraps_pipe = is_prose and os.environ.get("COLUMNS", "").isdecimal()
+    """Wrap standard output and standard error in a `Terminal` if they are terminals."""
     streams: list[Any] = [
-        Terminal(sys.stdout) if sys.stdout.isatty() or wraps_pipe else sys.stdout,
-        Terminal(sys.stderr) if sys.stderr.isatty() else sys.stderr,
+        Terminal(original) if original.isatty() else original
+        for original in (sys.stdout, sys.stderr)
     ]
     with redirect_stdout(streams[0]), redirect_stderr(streams[1]):
         try:

@@ -103,6 +103,11 @@ STEPS = (
     "3s replace B by C",
     "3s wipe B for 5s",
     "3s force-new-cluster at A",
+    "3s switchover at A",
+    "3s promote B",
+    "3s kill patroni at A",
+    "3s disk-full A for 5s",
+    "3s delay A by 1s for 5s",
     "1234.567ms expect A holds x = 1",
 )
 
@@ -128,7 +133,7 @@ def test_relative_times_count_from_the_previous_step_and_comments_are_ignored() 
     ("lines", "said"),
     [
         ("write x = 1 at A", "a time and an action"),
-        ("3s wrote x = 1 at A", "Did you mean write?"),
+        ("3s wrote x = 1 at A", "Did you mean write or promote?"),
         ("3s write x at A", "write KEY = VALUE at NODE"),
         ("3s write x = two words at A", "text in quotation marks"),
         ("3s slow A by much", "a whole number"),
@@ -315,7 +320,7 @@ def test_narration_shows_each_steps_result_and_each_nodes_value(
     [
         ("linearizable", True),
         ("not linearizable", False),
-        ("no acknowledged write is lost", True),
+        ("no acknowledged write is lost", False),  # Last-write-wins discarded a write.
         ("acknowledged writes are lost", False),
         ("the read is bob", True),
         ("the last read of bicycle at London is ann", False),

@@ -13,8 +13,10 @@ from capray.policies import POLICIES, load
     "line",
     ["policies", "policies redis", "experiment", "run redis-short-outage", "run --help"],
 )
-def test_output_to_a_pipe_wraps_at_the_width_in_columns(monkeypatch, capsys, line):
+def test_output_wraps_at_the_width_of_the_terminal(monkeypatch, capsys, line):
     monkeypatch.setenv("COLUMNS", "78")
+    monkeypatch.setenv("TERM", "dumb")  # This leaves out the colours.
+    monkeypatch.setattr("sys.stdout.isatty", lambda: True)
     status, out, _ = run_cli(monkeypatch, capsys, *line.split())
     assert status == 0 and 60 < max(map(len, out.splitlines())) <= 78
 

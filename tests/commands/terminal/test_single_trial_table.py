@@ -68,7 +68,7 @@ def printed(
         (
             {"faults": [{"kind": "pause", "nodes": [4], **WINDOW}, {**CUT, "at": "8s"}]},
             "during 2 faults",
-            ["Before the faults", "During the faults", "After the faults"],
+            ["Before the faults", "During the faults", "  at running nodes", "After the faults"],
         ),
         (
             {"faults": [CUT], "clients": [{"name": "web"}, {"name": "jobs", "beside": 0}]},
