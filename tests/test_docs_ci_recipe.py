@@ -11,7 +11,7 @@ from support.doc_pages import ROOT
 
 SWEEP = """name = "mine"
 seeds = 1
-workload = { rate = 2 }
+base = { workload = { rate = 2 } }
 variants = [{ label = "etcd", policy = "etcd", settings = { election_timeout = "1s" } }]
 grids = [{ nodes = [3], durations = ["3s"] }]
 """
