@@ -1,12 +1,12 @@
 """What does a planned restart cost, compared with a kill?
 
     python experiments/planned_restarts.py --engine local
-    python experiments/planned_restarts.py --engine real --fleets 1
+    python experiments/planned_restarts.py --engine real
 
 The first figure compares five procedures on three nodes of each database. The second figure shows
 what a network partition costs if it begins while a rolling restart has a follower down.
 
-`--engine real` runs the first figure's trials on real servers, which takes about two hours. The
+`--engine real` runs the first figure's trials on real servers, which takes about an hour. The
 figure shows them as markers if they are in `planned-restarts-real` beside the simulated results.
 """
 
@@ -36,8 +36,8 @@ class Database(NamedTuple):
 
 QUORUM = {"read_consistency": "QUORUM", "write_consistency": "QUORUM"}
 DATABASES = (
-    Database("etcd", "etcd", 5, 5, 10),
-    Database("ZooKeeper", "zookeeper", 5, 10, 25, has_switchover=False),
+    Database("etcd", "etcd", 5, 5, 15),
+    Database("ZooKeeper", "zookeeper", 5, 10, 40, has_switchover=False),
     Database("MongoDB", "mongodb", 15, 10, 65),
     Database("Kafka", "kafka", 15, 20, 65),
     Database("MySQL group", "mysql", 25, 43, 95, {"replication": "group"}),

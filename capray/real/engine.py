@@ -21,6 +21,8 @@ from capray.engines.engine import EngineConfig
 from capray.engines.trial_jobs import Job, JobResult, Site, Then, apply_postprocess
 from capray.errors import TrialFailure, TrialsFailed, warn_input
 from capray.real import requirements
+from capray.real.database import Database
+from capray.real.database_lookup import registered_databases
 from capray.real.plan import TrialPlan, plan_trial
 from capray.real.stored_records import store_record, store_server_logs
 from capray.record.record import RealRun, Record
@@ -175,21 +177,28 @@ def _open_sandbox(output: IO[bytes]) -> Iterator[Connection]:
 def split_into_batches(jobs: Sequence[Job], cores: int, clusters: int = 0) -> list[list[Job]]:
     """Group the jobs into batches that can run at once, with the shortest trials first.
 
-    A batch takes as long as its longest trial, so trials of similar length go together. If
-    `clusters` is not 0, it replaces the estimate of how many clusters the cores can run.
+    A batch takes as long as its longest trial, so each trial joins the longest batch that has room
+    for it. If `clusters` is not 0, it replaces the estimate of how many clusters the cores can run.
     """
     batches: list[list[Job]] = []
-    free = 0.0
+    free: dict[int, float] = {}  # The room that is left in each batch that may take another trial.
     for job in sorted(jobs, key=lambda job: -job[1].end_us):
-        scenario = job[1]
-        load = scenario.nodes * max(1.0, scenario.workload.rate / REQUESTS_PER_NODE)
-        cost = 1 if clusters else load
-        if not batches or cost > free:
+        cost = 1 if clusters else _load_of(job[1])
+        number = next((number for number, room in free.items() if cost <= room), len(batches))
+        if number == len(batches):
             batches.append([])
-            free = clusters or cores * NODES_PER_CORE
-        batches[-1].append(job)
-        free -= cost
+            free[number] = clusters or cores * NODES_PER_CORE
+        batches[number].append(job)
+        free[number] -= cost
+        if free[number] < 1:
+            del free[number]
     return batches[::-1]
+
+
+def _load_of(scenario: Scenario) -> float:
+    """Return the number of ordinary nodes that use as much CPU time as the scenario's cluster."""
+    database = registered_databases().get(scenario.policy, Database)
+    return scenario.nodes * max(database.node_load, scenario.workload.rate / REQUESTS_PER_NODE)
 
 
 class RealEngine:

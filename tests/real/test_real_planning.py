@@ -224,3 +224,14 @@ def test_batches_fill_the_cores_with_trials_of_similar_length():
 
     assert keys(2) == [[4], [0, 2], [3, 1]]
     assert keys(1, 3) == [[2, 4], [3, 1, 0]]
+
+
+def test_two_clusters_of_large_jvms_do_not_share_two_cores():
+    def trial(policy, length):
+        return from_dict(
+            {"policy": policy, "nodes": 3, "duration": length, "workload": {"rate": 5}}
+        )
+
+    trials = [("kafka", "40s"), ("cassandra", "39s"), ("etcd", "9s"), ("etcd", "8s")]
+    jobs = [(key, trial(*each), 0) for key, each in enumerate(trials)]
+    assert [[job[0] for job in batch] for batch in split_into_batches(jobs, 2)] == [[1, 3], [0, 2]]
