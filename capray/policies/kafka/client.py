@@ -7,6 +7,9 @@ The sources are Metadata and NetworkClient (leastLoadedNode, DefaultMetadataUpda
 - It prefers to ask a broker to which it has an idle connection. That is often the old leader, which
   may not know that it has been replaced. Without an open connection, the client waits for one that
   is being opened.
+- A connection that is lost while a refresh is due counts as a failed refresh. The refresh then backs
+  off for longer than the reconnect, so a producer dials an unreachable leader again first, and waits
+  for that attempt too. A short metadata.max.age.ms can thus make an outage longer.
 - The first response lists the brokers. The bootstrap connection is then closed.
 - If two responses disagree, the one with the newer leader epoch wins.
 """
@@ -60,14 +63,15 @@ class Client:
         self.settings = settings
         timeout = settings.request_timeout_us
         self.net = Connections(owner, self.channel, self.act, timeout, in_flight)
-        self.net.lost = self.want_metadata
+        self.net.lost = self._handle_disconnect
         self.leaders: dict[str, Leader] = {}
         self.names: set[str] = set()  # the topic partitions that this client uses
         self.wants_metadata = False
         self.asks_metadata = False
         self.bootstrapped = False
         self.refreshed = LONG_AGO_US
-        self.fruitless = 0  # consecutive metadata refreshes that brought nothing new
+        self.failures = 0  # consecutive metadata refreshes that failed
+        self.fruitless = 0  # consecutive metadata responses that brought nothing new
 
     @property
     def elapsed(self) -> int:
@@ -77,8 +81,14 @@ class Client:
         """Run one iteration of the client's network thread, and send any requests that are due."""
         raise NotImplementedError
 
-    def want_metadata(self) -> None:
+    def _handle_disconnect(self) -> None:
+        """Request a refresh, which backs off if one was already due (handleServerDisconnect)."""
+        if self.names and not self.asks_metadata and self._time_to_refresh_us() <= 0:
+            self._fail_refresh()
         self.wants_metadata = True
+
+    def _fail_refresh(self) -> None:
+        self.refreshed, self.failures, self.fruitless = self.elapsed, self.failures + 1, 0
 
     def start_with_metadata(self, leaders: Mapping[str, int]) -> None:
         """Start as a client that has long been running: know the leaders, and connect to them."""
@@ -110,16 +120,23 @@ class Client:
         self.leaders[name] = (node, epoch)
         return True
 
+    def _time_to_refresh_us(self) -> int:
+        """Return the time until a refresh is both needed and allowed (Metadata.timeToNextUpdate)."""
+        age_us, settings = self.owner.elapsed - self.refreshed, self.settings
+        if not self.wants_metadata and age_us < settings.metadata_max_age_us:
+            return settings.metadata_max_age_us - age_us
+        bounds = settings.retry_backoff_us, REFRESH_MOST_US
+        return backoff(self.owner, bounds, max(1, self.failures, self.fruitless) - 1) - age_us
+
     def refresh(self) -> None:
-        """Ask for metadata if that is due (Metadata.timeToNextUpdate, maybeUpdate)."""
+        """Ask for metadata if that is due, or else sleep no longer than until it is (maybeUpdate)."""
         if self.asks_metadata or not self.names:
             return
-        now, settings = self.owner.elapsed, self.settings
-        if not self.wants_metadata and now < self.refreshed + settings.metadata_max_age_us:
-            return
-        pause = backoff(self.owner, (settings.retry_backoff_us, REFRESH_MOST_US), self.fruitless)
-        if now < self.refreshed + pause:
-            self.net.wake_in(self.refreshed + pause - now)
+        settings, left_us = self.settings, self._time_to_refresh_us()
+        if left_us > 0:
+            # A thread with a pending request wakes within the request timeout anyway.
+            if self.wants_metadata or left_us < settings.request_timeout_us:
+                self.net.wake_in(left_us)
             return
         node = self.least_loaded()
         if node == NOBODY:
@@ -153,10 +170,12 @@ class Client:
 
     def _learn(self, node: int, answer: ClusterMetadata | None) -> None:
         self.asks_metadata = False
-        self.refreshed = self.elapsed
         if answer is None:
-            self.fruitless += 1
+            self._fail_refresh()
             return
+        if self.elapsed - self.refreshed >= self.settings.metadata_max_age_us:
+            self.fruitless = 0  # A periodic refresh is expected to bring nothing new.
+        self.refreshed, self.failures = self.elapsed, 0
         self.nodes = answer.nodes or self.nodes
         if not self.bootstrapped:
             self.bootstrapped = True

@@ -422,3 +422,20 @@ def test_clients_know_the_leaders_before_their_first_request(clients: list[Any])
     record = simulate(from_dict({"policy": "kafka", "workload": load, **fields}), 0)
     appends = [op for op in record.history if op.f == "append" and op.node not in (1, 2)]
     assert appends and all(map(is_ok, appends))
+
+
+def test_a_refresh_that_is_due_at_a_disconnect_keeps_a_producer_with_its_isolated_leader() -> None:
+    """NetworkClient.handleServerDisconnect counts that refresh as failed, so it backs off."""
+
+    def outages_s(max_age: str) -> set[int]:
+        settings = {"acks": 1, "metadata_max_age": max_age}
+        client = {"beside": 1, "read_share": 0.0, "rate": 1.0, "settings": settings}
+        fault = {"shape": "isolate", "nodes": [0], "at": "3s", "for": "60s"}
+        load = {"keys": 1, "deadline": "65s", "arrivals": "blocking"}
+        fields = {"nodes": 3, "duration": "70s", "faults": [fault], "clients": [client]}
+        scenario = from_dict({"policy": "kafka", "workload": load, **fields})
+        histories = (simulate(scenario, seed).history for seed in range(4))
+        waits = ([op.complete - op.invoke for op in ops if is_ok(op)] for ops in histories)
+        return {round(max(own) / S, -1) for own in waits}
+
+    assert outages_s("5min") == {30} and 60 in outages_s("10s")
