@@ -2,7 +2,8 @@
 
 The record of a simulated trial is not stored, because the scenario and the seed reproduce it. A
 real trial cannot be reproduced, so its whole record goes to `records/DIGEST.json.xz`. The column
-`record` of the trial's row holds that digest.
+`record` of the trial's row holds that digest. If a trial is repeated because the machine was too
+busy, the row of the earlier attempt moves to `disturbed.jsonl`.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from capray.atomic_write import replace_file
 from capray.errors import invalid_value
 from capray.record.record import Record
 
-RECORDS = "records"
+RECORDS, DISTURBED = "records", "disturbed.jsonl"
 REAL_COLUMNS = ("real_server", "max_lag_us", "machine_cpu_usage", "machine_busy")
 
 
@@ -64,9 +65,20 @@ def load_record(directory: Path, digest: str) -> Record:
     return record
 
 
-def remove_record(directory: Path, digest: str) -> None:
-    """Delete the stored record of a trial that is about to be repeated."""
-    _path_of(directory, digest).unlink(missing_ok=True)
+def read_disturbed_attempts(directory: Path) -> list[dict[str, Any]]:
+    """Return the rows of the trials that were repeated because the machine was too busy."""
+    path = directory / DISTURBED
+    try:
+        text = path.read_bytes() if path.exists() else b""
+        return msgspec.json.Decoder(dict[str, Any]).decode_lines(text)
+    except (OSError, msgspec.DecodeError) as error:
+        raise invalid_value("file", str(path), f"one result row on each line ({error})") from None
+
+
+def store_disturbed_attempts(directory: Path, rows: Sequence[Mapping[str, Any]]) -> None:
+    """Keep the rows of trials that are about to be repeated. Their records stay where they are."""
+    by_record = {row["record"]: row for row in (*read_disturbed_attempts(directory), *rows)}
+    replace_file(directory / DISTURBED, msgspec.json.Encoder().encode_lines(by_record.values()))
 
 
 def real_columns(record: Record) -> dict[str, Any]:

@@ -71,6 +71,8 @@ class Variant(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=T
             `{majority}` are replaced with the cluster size and the size of a majority.
         about: Free-form data that a study can use to identify the configuration, such as `{"store":
             "etcd", "event": "crash"}`.
+        seed_offset: A number that is added to each of the sweep's seeds for this configuration. By
+            default all configurations share their seeds, and so get the same requests.
 
     Example:
         >>> quorum = {"read_consistency": "QUORUM", "write_consistency": "QUORUM"}
@@ -86,6 +88,7 @@ class Variant(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=T
     note: str = ""
     name: str = ""
     about: dict[str, Any] = {}
+    seed_offset: int = 0
 
     def name_at(self, nodes: int) -> str:
         """Return the configuration's display name for a cluster size.
@@ -205,6 +208,9 @@ class Sweep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
                 warn_input(
                     f"base.{field} is ignored in a sweep, because {IGNORED_BASE_FIELDS[name]}"
                 )
+        for offset in (variant.seed_offset for variant in self.variants):
+            if not 0 <= offset < 2**62:
+                raise invalid_value("seed_offset", offset, "a whole number from 0 to below 2^62")
         labels = [variant.label for variant in self.variants]
         if len(set(labels)) != len(labels):
             raise invalid_value("label", labels, "a different label for each variant")
@@ -396,8 +402,9 @@ def sweep_to_dict(sweep: Sweep) -> dict[str, Any]:
     """Convert a sweep to plain data for its manifest, omitting unused newer fields."""
     plain: dict[str, Any] = msgspec.to_builtins(sweep)
     for variant in plain["variants"]:
-        if not variant["about"]:
-            del variant["about"]
+        for name in ("about", "seed_offset"):
+            if not variant[name]:
+                del variant[name]
     for grid in plain["grids"]:
         if not grid["max_seeds"]:
             del grid["max_seeds"]

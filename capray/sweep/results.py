@@ -98,6 +98,7 @@ GENERATED_FILES = (
     *("trials.jsonl", "failures.jsonl", "table.csv", "table.parquet", "report.html", "lesson.html"),
     *("ran_on.jsonl", "history.jsonl.gz", "histories/*", f"{SOURCES}/**/*.py"),
     *("figures/*.figure.json", "figures/*.png", "records/*.json.xz", "logs/node*.log"),
+    "disturbed.jsonl",
 )
 NEW_DIRECTORY_HINT = "another directory, or --fresh to delete the existing results"
 RerunTrial = Callable[[Row], Row]  # reruns the trial of a stored row

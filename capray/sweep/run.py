@@ -25,7 +25,7 @@ from capray.engines.trial_jobs import Job, Outcome, Site, run_local
 from capray.errors import TrialFailure, TrialsFailed, invalid_value
 from capray.measures.measure import find_column, measure
 from capray.plain_data import Row
-from capray.real.stored_records import is_real, load_record, real_columns, remove_record
+from capray.real.stored_records import is_real, load_record, real_columns, store_disturbed_attempts
 from capray.record.record import Record
 from capray.scenario.faults import FIELD_DURATIONS
 from capray.scenario.scenario import Scenario
@@ -196,7 +196,7 @@ def run_sweep(
         with results.open_for_writing(
             manifest, remeasure or partial(rerun_row, sweep), fresh
         ) as index:
-            _remove_trials_disturbed_by_machine_load(results, manifest, index)
+            _set_aside_trials_disturbed_by_machine_load(results, manifest, index)
             running = _RunningSweep(results, manifest, sweep, index, progress)
             running.run_and_add_seeds_until_precise(stage, opened)
             if running.failed:
@@ -237,17 +237,16 @@ def _remeasure_stored_real_trial(sweep: Sweep, results: Results, row: Row) -> Ro
     return {**coordinates(sweep, point, scenario, row["seed"]), **measured}
 
 
-def _remove_trials_disturbed_by_machine_load(
+def _set_aside_trials_disturbed_by_machine_load(
     results: Results, manifest: dict[str, Any], index: dict[str, int]
 ) -> None:
-    """Remove the trials of a complete real sweep that a busy machine disturbed, to repeat them."""
+    """Set aside the trials of a complete real sweep that a busy machine disturbed, to repeat them."""
     if not (is_real(manifest) and results.complete()):
         return
     if busy := [row for row in LazyRows(results.trials_path, index) if row.get("machine_busy")]:
+        store_disturbed_attempts(results.path, busy)
         results.write_manifest(manifest)  # The sweep is incomplete again.
         results.remove_rows(index, [row["key"] for row in busy])
-        for row in busy:
-            remove_record(results.path, row["record"])
 
 
 def rerun_row(sweep: Sweep, row: Row) -> Row:
@@ -280,10 +279,11 @@ class Stage:
         self.places: list[list[Point]] = []
         numbers: dict[tuple[str, int], int] = {}
         scenarios = [build_trial_scenario(sweep, point, first) for point in chosen]
-        for seed in range(first, first + seeds):
+        for shared_seed in range(first, first + seeds):
             for point, scenario in zip(chosen, scenarios):
-                if not point.has_seed(seed - sweep.first_seed):
+                if not point.has_seed(shared_seed - sweep.first_seed):
                     continue
+                seed = shared_seed + point.variant.seed_offset
                 if point.duration in FIELD_DURATIONS:
                     scenario = build_trial_scenario(sweep, point, seed)
                 number = numbers.setdefault((scenario.digest(), seed), len(self.jobs))
@@ -422,6 +422,6 @@ class _RunningSweep:
     def has_enough_seeds(self, point: Point, seeds: int) -> bool:
         """Return whether the stopping rule is satisfied for a point that has `seeds` seeds."""
         assert self.sweep.until is not None
-        first = self.sweep.first_seed
+        first = self.sweep.first_seed + point.variant.seed_offset
         keys = [trial_key(point, seed) for seed in range(first, first + seeds)]
         return self.sweep.until.has_enough_seeds([self.stopping_values.get(key) for key in keys])

@@ -109,10 +109,11 @@ class LivePageRenderer:
             if self.rows and time.monotonic() >= due:
                 due = math.inf
                 meanwhile()
-            if trial_key(point, sweep.first_seed) not in self.rows:
+            seed = sweep.first_seed + point.variant.seed_offset
+            if trial_key(point, seed) not in self.rows:
                 signal.setitimer(signal.ITIMER_REAL, ALONE_S)
                 with suppress(Exception):
-                    row, record = run_one_trial(sweep, point, sweep.first_seed)
+                    row, record = run_one_trial(sweep, point, seed)
                     self.records[row["record"]] = record
                     self.keep(row)
                 signal.setitimer(signal.ITIMER_REAL, 0)
