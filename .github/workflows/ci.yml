@@ -28,7 +28,7 @@ jobs:
       fail-fast: false
       matrix:
         python: ["3.11"] # The oldest supported version runs every step.
-        steps: [lint types docs, releases, reproduce, floors, package, tests extended, real, browser]
+        steps: [lint types docs, releases, reproduce, floors, package, tests extended, actors, real, browser]
         include: # The newest supported version must pass the tests and give the same results.
           - { python: "3.14", steps: tests extended }
           - { python: "3.14", steps: reproduce }
@@ -42,6 +42,9 @@ jobs:
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0 # The compatibility tests read released versions from the history.
+      - uses: mamba-org/setup-micromamba@v2 # `capray servers install` needs it.
+        if: matrix.steps == 'real'
+        with: { micromamba-binary-path: /usr/local/bin/micromamba, init-shell: none }
       - run: bash .ci/run ${{ matrix.steps }}
 
   full:
@@ -55,4 +58,6 @@ jobs:
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0
+      - uses: mamba-org/setup-micromamba@v2 # `capray servers install` needs it.
+        with: { micromamba-binary-path: /usr/local/bin/micromamba, init-shell: none }
       - run: bash .ci/run full

@@ -1,7 +1,7 @@
-"""Trials on the real servers that CI does not install. Each takes a few minutes.
+"""Long trials on the servers that `capray servers install` provides, which `.ci/run full` runs.
 
-Run them with CAPRAY_REAL=1. CAPRAY_SERVER_PATH lists the directories for `--server-path`, separated
-by colons. A test is skipped if its server is missing.
+Each takes a few minutes, and needs CAPRAY_REAL=1. CAPRAY_SERVER_PATH lists further directories for
+`--server-path`, separated by colons.
 """
 
 import os
@@ -10,7 +10,6 @@ import pytest
 from support.real_servers import assert_kill_9_leaves_nothing, successes_within
 
 import capray
-from capray.errors import InputError
 from capray.real.engine import run_plan
 from capray.real.plan import plan_trial
 from capray.real.stored_records import store_record, store_server_logs
@@ -57,19 +56,14 @@ FAULTS = [
 ]
 
 
-def plan_or_skip(policy, **fields):
-    try:
-        return plan_trial(from_dict({"policy": policy, "nodes": 3, **fields}), 0, (), SERVER_PATH)
-    except InputError as error:
-        if " servers need " in str(error):
-            pytest.skip(str(error))
-        raise
+def plan_of(policy, **fields):
+    return plan_trial(from_dict({"policy": policy, "nodes": 3, **fields}), 0, (), SERVER_PATH)
 
 
 @pytest.mark.parametrize("name", CONFIGURATIONS)
 def test_real_servers_recover_from_a_pause_a_partition_and_crashes(name, tmp_path):
     load = {"workload": {"rate": 3, "keys": 3}, "duration": "90s", "quiet": "2s"}
-    plan = plan_or_skip(name.split("-")[0], settings=CONFIGURATIONS[name], faults=FAULTS, **load)
+    plan = plan_of(name.split("-")[0], settings=CONFIGURATIONS[name], faults=FAULTS, **load)
     record, logs = run_plan(plan, logs=tmp_path)
     store_record(tmp_path, record)  # The record and the logs help to explain a failure.
     store_server_logs(tmp_path, logs)
@@ -92,7 +86,6 @@ def test_real_servers_recover_from_a_pause_a_partition_and_crashes(name, tmp_pat
 
 @pytest.mark.parametrize("policy", SERVER_PROCESSES)
 def test_kill_9_leaves_no_process_and_no_file(policy, tmp_path):
-    plan_or_skip(policy)
     paths = [option for directory in SERVER_PATH for option in ("--server-path", directory)]
     options = ("--policy", policy, "--nodes", "3", *paths)
     assert_kill_9_leaves_nothing(tmp_path, SERVER_PROCESSES[policy], *options)

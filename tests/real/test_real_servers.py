@@ -19,7 +19,7 @@ from capray.scenario.scenario import from_dict
 
 pytestmark = pytest.mark.skipif(
     not os.environ.get("CAPRAY_REAL"),
-    reason="needs real database servers and two minutes: run `.ci/run real`",
+    reason="needs real database servers and five minutes: run `.ci/run real`",
 )
 
 SEED = 2
@@ -91,6 +91,35 @@ def test_the_minority_side_acknowledges_no_writes(records, policy):
 def test_a_linearizable_database_stays_linearizable_and_loses_nothing(records, name):
     row = capray.measure(records[name])
     assert row["linearizable"] == "valid" and not row["lost_writes"]
+
+
+# Each group shares a sandbox, and has at most one cluster of large JVMs.
+LARGER_SERVERS = [
+    {"kafka": {}, "mongodb": {}, "patroni": {}},
+    {"cassandra": {}, "mysql": {"replication": "group"}},
+]
+
+
+@pytest.mark.timeout(600)
+@pytest.mark.parametrize("group", LARGER_SERVERS, ids="+".join)
+def test_the_larger_servers_serve_writes_and_survive_a_partition_of_a_follower(group):
+    fault = {"shape": "isolate", "nodes": [1], "at": "4s", "for": "2s"}
+    fields = {"nodes": 3, "faults": [fault], "duration": "12s", "quiet": "2s"}
+    load = {"rate": 3, "keys": 1, "deadline": "2s"}
+    scenarios = [
+        from_dict({"policy": policy, "settings": settings, "workload": load, **fields})
+        for policy, settings in group.items()
+    ]
+    outcomes = dict(run_side_by_side([plan_trial(each, SEED) for each in scenarios]))
+    for index, scenario in enumerate(scenarios):
+        assert isinstance(outcomes[index], RealTrial), outcomes[index]
+        record = outcomes[index].record
+        [window] = record.faults
+        assert len(record.history) == len(capray.simulate(scenario, SEED).history)
+        assert window.touched["dropped"] > 0 and record.real.unread_replicas == ()
+        writes = [op for op in record.history if op.f in ("write", "append") and op.type == "ok"]
+        assert any(op.invoke > window.until for op in writes), scenario.policy
+        assert capray.measure(record)["lost_writes"] == 0, scenario.policy
 
 
 def test_clients_cannot_reach_a_server_across_the_partition(records):

@@ -24,6 +24,7 @@ def successes_within(record, window):
 def start_capray(directory, *arguments):
     """Start the command with `directory` as its working, home and temporary directory."""
     directories = {"HOME": str(directory), "TMPDIR": str(directory), "PYTHONPATH": str(ROOT)}
+    directories["XDG_DATA_HOME"] = os.environ.get("XDG_DATA_HOME", f"{Path.home()}/.local/share")
     return subprocess.Popen(
         [sys.executable, "-B", "-m", "capray", *arguments, "--engine", "real"],
         cwd=directory,
