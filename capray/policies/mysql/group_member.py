@@ -11,7 +11,9 @@ On SIGTERM, a member first leaves the group, whose majority then counts only the
 Meanwhile it accepts no connection, but keeps executing statements on the open ones. A commit that
 begins now is never ordered, and the plugin waits 51 s for such commits before the server exits
 (group_replication_before_server_shutdown and plugin_group_replication_stop, and observed on 8.4.2).
-When it returns, it owns slots in XCom before it can use them, which slows down the group's commits.
+
+A restarted member owns slots in XCom before it has the snapshot that lets it use them. That slows
+down the group's commits, and under a higher load it stops them (xcom_silent_member_delay.py).
 
 Sources: manual 20.5.3 (consistency levels) and 20.7.7 (responses to failures). The constants below
 say whether they come from MySQL's source or were measured.
@@ -63,10 +65,12 @@ LEAVE_US = 30_000_000  # the attempt to leave a group whose majority is unreacha
 # messages that it missed before it learns of its expulsion, and recovers from joining until ONLINE.
 CATCH_UP_US = (2_000_000, 3_000_000, 12_000_000)
 RECOVERY_US = (2_000_000, 11_000_000, 35_000_000)
-RECOVERY_AFTER_RESTART_US = (13_000_000, 16_000_000, 22_000_000)
-# A member that has left voluntarily waits for XCom's snapshot when it returns, and then recovers.
+# A restarted member that the group has added waits for XCom's snapshot, and then recovers. It is ONLINE
+# 13, 16 and 22 s after it was added if it had crashed, and the server's log shows that the wait takes
+# nearly all of that time.
 BOOT_US = (300_000, 1_900_000, 3_100_000)
-RECOVERY_AFTER_LEAVING_US = (400_000, 900_000, 1_200_000)
+BOOT_AFTER_CRASH_US = (12_100_000, 15_100_000, 21_100_000)
+RECOVERY_AFTER_RESTART_US = (400_000, 900_000, 1_200_000)
 
 
 class GroupMember(Server):
@@ -192,9 +196,7 @@ class GroupMember(Server):
 
     def start(self, restarted: bool) -> None:
         if restarted:
-            self.recovery_us = (
-                RECOVERY_AFTER_LEAVING_US if self.had_left else RECOVERY_AFTER_RESTART_US
-            )
+            self.recovery_us = RECOVERY_AFTER_RESTART_US
             self._set_state(ERROR)
             self._join(is_startup=True)
         else:
@@ -293,13 +295,18 @@ class GroupMember(Server):
         self.channel = GroupChannel(self, self.owner.elapsed + 1)
         self.is_joining, self.is_startup, self.minority_ticks = True, is_startup, 0
         self.owner.later(JOIN_ATTEMPT_US, self._join_failed)
-        if is_startup and self.had_left:
-            self.channel.is_booting = True
-            self.owner.later(self._sample_us(BOOT_US), self._finish_boot)
+        self.channel.is_booting = is_startup
         self._ask_to_join()
+
+    def on_added(self) -> None:
+        """Wait for XCom's snapshot, because the group has added this restarted server."""
+        boot_us = self._sample_us(BOOT_US if self.had_left else BOOT_AFTER_CRASH_US)
+        self.owner.never(self._join_failed)
+        self.owner.later(boot_us, self._finish_boot)
 
     def _finish_boot(self) -> None:
         self.channel.is_booting = False
+        self.owner.later(JOIN_ATTEMPT_US, self._join_failed)
         self._ask_to_join()
 
     def _ask_to_join(self) -> None:

@@ -18,7 +18,7 @@ from collections.abc import Iterable
 from functools import partial
 from typing import TYPE_CHECKING
 
-from capray.policies.mysql.failure_detector import Detector
+from capray.policies.mysql.failure_detector import SILENT_AFTER_US, Detector
 from capray.policies.mysql.messages import (
     BARRIER,
     EXPEL,
@@ -36,7 +36,7 @@ from capray.policies.mysql.messages import (
 )
 from capray.policies.mysql.xcom_silent_member_delay import Slots
 from capray.policies.omnipaxos.log import Log
-from capray.policies.omnipaxos.messages import NO_BALLOT, Entry, Forward
+from capray.policies.omnipaxos.messages import NO_BALLOT, Ballot, Entry, Forward
 from capray.policies.omnipaxos.paxos import ACCEPT, LEADER, SequencePaxos
 from capray.replica import Message, majority
 
@@ -72,7 +72,10 @@ class GroupChannel:
         self.proposals: dict[object, Entry] = {}  # this member's undelivered messages
         self.flushed_by: dict[int, int] = {}  # the transactions on each other member's disk
         self.is_booting = False  # whether this incarnation still waits for XCom's snapshot
-        self.booting: set[int] = set()  # the other servers that do so
+        self.is_added = False  # whether the group has added it, so that the snapshot will come
+        self.booting: set[int] = set()  # the other servers that wait for the snapshot
+        # Since when this member has not heard a majority, and its ballot at that time.
+        self.stall: tuple[int, Ballot] | None = None
 
     def send(self, peer: int, message: Message) -> None:
         """Send `message` to another server's XCom."""
@@ -120,10 +123,25 @@ class GroupChannel:
         self.thread.close_idle(self.detector.heard_at)
         self._announce_expulsions()
         self.detector.check()
+        self._watch_for_stall()
         self._lead_if_first()
         self.paxos.resend()
         self.proposed_in = NO_BALLOT
         self._drain()
+
+    def _watch_for_stall(self) -> None:
+        """Tell the slots for how long the whole group had no majority, once it has one again.
+
+        If another member has taken over as the Paxos leader, only this member lacked a majority.
+        """
+        paxos, now = self.paxos, self.owner.elapsed
+        if len(self.detector.responsive()) < majority(len(self.nodes)):
+            self.stall = self.stall or (now - SILENT_AFTER_US, paxos.ballot)
+        elif self.stall:
+            (since, ballot), self.stall = self.stall, None
+            if paxos.role == LEADER and ballot == paxos.ballot >= self.highest_ballot:
+                self.slots.note_stall(now - since)
+        self.slots.end_wait_after_stall()
 
     def send_heartbeats(self) -> None:
         """Tell all other members this member's view, and how many transactions it has on disk."""
@@ -144,7 +162,9 @@ class GroupChannel:
             reachable = self.detector.reachable()
         if self.view is None or not self.detector.has_majority():
             return
-        first = self.view.primary if self.view.primary in reachable else reachable[0]
+        first = self.view.primary
+        if first not in reachable:
+            first = min({*reachable} - self.booting)
         if first == self.owner.node and (
             paxos.role != LEADER or paxos.ballot < self.highest_ballot
         ):
@@ -168,7 +188,7 @@ class GroupChannel:
             responsive = [node for node in responsive if node not in self.booting]
         if self.has_one_leader or len(responsive) == len(self.nodes):
             return {}
-        first = self.detector.responsive(MAYBE_DEAD_US)[0]
+        first = min({*self.detector.responsive(MAYBE_DEAD_US)} - self.booting)
         return {node: 2 if node == first else 3 for node in responsive}
 
     def _append(self, entries: Iterable[Entry]) -> None:
@@ -286,6 +306,8 @@ class GroupChannel:
             return
         elif isinstance(message, Join):
             if view.members.get(src) == message.incarnation:
+                if message.is_booting:  # The others suspect a member only once it has booted.
+                    self.detector.hear(src)
                 self._send_view(src, view, message.flushed)
             elif src not in view.members:
                 self.flushed_by[src] = message.flushed
@@ -328,7 +350,10 @@ class GroupChannel:
         view = message.view
         is_member = view.members.get(self.owner.node) == self.incarnation
         is_news = is_member if self.view is None else view.number > self.view.number
-        if is_news and not (self.has_left or self.is_booting):
+        if is_news and self.is_booting and not (self.has_left or self.is_added):
+            self.is_added = True
+            self.member.on_added()
+        elif is_news and not (self.has_left or self.is_booting):
             for event in message.events if is_member else ():
                 self.member.append(event)
             if not is_member or len(self.member.log) == view.start:

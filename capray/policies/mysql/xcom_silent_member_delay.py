@@ -10,6 +10,10 @@ rises, the timeout grows, and the next proposals wait longer still. If every rem
 that busy, as with `group_replication_consistency = BEFORE`, the timeout reaches tens of seconds and
 also delays the expulsion.
 
+Every member also proposes its flow control statistics once a second (Certifier_broadcast_thread in
+certifier.cc). If the group has no majority for ten seconds, these proposals alone raise every
+member's median. A member that is still silent afterwards then blocks the group for a long time.
+
 The model orders messages with one Paxos leader (xcom.py). This module therefore only decides when
 that leader may append a message, and has no influence on safety.
 
@@ -31,6 +35,7 @@ from capray.policies.omnipaxos.messages import Entry
 EVENT_HORIZON = 10  # EVENT_HORIZON_MIN, in rounds
 PROPOSERS = 10  # the number of undecided proposals that each member can have
 MEDIAN_OF = 19  # M_F_SZ, the number of recent proposals whose median time sets the timeout
+STATISTICS_US = 1_000_000  # group_replication_flow_control_period
 LEAST_WAIT_US, MOST_WAIT_US = 100_000, 20_000_000  # the thresholds in wakeup_delay
 
 
@@ -66,6 +71,7 @@ class Slots:
         self.next_round: dict[int, int] = defaultdict(int)
         self.newest = (0, 0)  # the round and the owner of the highest decided slot
         self.horizon = 0  # the first round that must not be used yet
+        self.has_stalled = False  # whether `note_stall` has raised the timeouts
         self.times_us: dict[int, deque[int]] = defaultdict(
             lambda: deque([0] * MEDIAN_OF, MEDIAN_OF)
         )
@@ -75,6 +81,7 @@ class Slots:
         if not self.held:
             if not (fillers := self.fillers()):
                 self.times_us.clear()
+                self.has_stalled = False
                 return entries
             self._begin_wait(fillers)
         for entry in entries:
@@ -83,6 +90,19 @@ class Slots:
                 self.queued[entry.node].append(entry)
         self.owner.later(1, self._propose)  # Messages of the same instant share a slot (AUTOBATCH).
         return ()
+
+    def note_stall(self, length_us: int) -> None:
+        """Record the times of the statistics that each member proposed while no majority answered."""
+        waits_us = range(length_us, 0, -STATISTICS_US)[:PROPOSERS]
+        for node in self.fillers():
+            self.times_us[node].extend(waits_us)
+            self.has_stalled = True
+
+    def end_wait_after_stall(self) -> None:
+        """Release the messages at once if the last silent member is back, and uses its own slots."""
+        if self.has_stalled and self.held and not self.fillers():
+            self.owner.never(self.thread.run, self._fill)
+            self._fill()
 
     def _propose(self) -> None:
         """Give each member's queued messages one slot, and decide the slots within the horizon."""

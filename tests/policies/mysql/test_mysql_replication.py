@@ -204,8 +204,9 @@ def test_a_restarted_member_joins_only_after_its_old_incarnation_was_expelled() 
     link = group_cluster()
     link.crash(2)
     link.restart(2)
-    assert 20 <= seconds_until(link, 2, "recovering") <= 24
-    assert 12.9 <= seconds_until(link, 2, "follower") <= 22.1
+    # The expulsion takes 20 to 24 s, and the member then waits 12 to 21 s for XCom's snapshot.
+    assert 32 <= seconds_until(link, 2, "recovering") <= 45
+    assert seconds_until(link, 2, "follower") <= 1.3
 
 
 def test_a_secondary_that_cannot_hear_the_primary_learns_commits_from_the_third_member() -> None:

@@ -14,6 +14,7 @@ from support.mysql_cluster import (
     send_request,
     write_seconds,
 )
+from support.steady_writes import longest_gap_s, run
 
 from capray import simulate
 from capray.policies.mysql.xcom_silent_member_delay import Slots
@@ -180,3 +181,25 @@ def test_reconnecting_to_an_expelled_member_stalls_commits_only_if_its_host_is_d
     link.run_for(8 * S)
     assert link.replica(0).server.channel.nodes == [0, 1]
     assert bool(stalls(link, 12)) == host
+
+
+@pytest.mark.parametrize(("rate", "stops"), [(2, False), (10, True)])
+def test_a_member_that_rejoins_after_a_crash_stops_a_busy_group(rate: int, stops: bool) -> None:
+    """Real groups stopped for 5.7 and 10.8 s at 30 writes per second, and not at half that rate."""
+    crash = {"kind": "crash-process", "nodes": [0], "at": "1s", "for": "23s"}
+    record = run("mysql", "40s", crash, settings={"replication": "group"}, workload={"rate": rate})
+    assert (longest_gap_s(record, 25) > 3) == stops
+
+
+@pytest.mark.parametrize(
+    ("link_s", "back_s", "blocks"), [(2, 33, False), (12, 33, True), (12, 17, False)]
+)
+def test_a_group_that_long_had_no_majority_stays_blocked_while_a_member_is_silent(
+    link_s: int, back_s: int, blocks: bool
+) -> None:
+    """In three of four real trials, a group stayed blocked for over 30 s after such a link was back."""
+    silent = {"kind": "pause", "nodes": [2], "at": "1s", "for": f"{back_s}s"}
+    link = {"links": ["1>0"], "at": "3s", "for": f"{link_s}s"}
+    group = {"replication": "group", "group_replication_member_expel_timeout": "60s"}
+    record = run("mysql", "34s", silent, link, settings=group, workload={"rate": 2})
+    assert (longest_gap_s(record, 22) > 10) == blocks
