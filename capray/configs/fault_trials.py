@@ -14,6 +14,7 @@ from capray.errors import InputWarning, TrialFailure, TrialsFailed
 from capray.measures.conditions import never_ended
 from capray.measures.measure import measure
 from capray.plain_data import Raw
+from capray.policies.profiles import profile_of
 from capray.record.record import Record
 from capray.replica import SECOND
 from capray.scenario.scenario import Scenario, from_dict
@@ -133,6 +134,7 @@ def measure_fault_trial(scenario: Scenario, record: Record) -> dict[str, Any]:
     - `both_sides_write`: they did so in the same period.
     - `write_time_by_side_us`: for how much of the fault each side went on acknowledging writes.
     - `unfinished_restart`: a sentence on a rolling restart that did not finish, or "".
+    - `known_differences`: notes on the cases in which real servers differ from this trial.
     - The flags of `find_lasting_harms`.
     """
     metrics, window = measure(record), record.faults[0]
@@ -153,6 +155,9 @@ def measure_fault_trial(scenario: Scenario, record: Record) -> dict[str, Any]:
         "unfinished_restart": f"The rolling restart did not finish, because {window.note}."
         if metrics.get("restart_time_censored")
         else "",
+        "known_differences": profile_of(scenario.policy_class).describe_known_differences(
+            scenario.policy_settings, record
+        ),
         "writes_before": earlier > 0,
         "loses_all_writes": not window.groups and 0 < earlier <= (metrics["lost_writes"] or 0),
         "writes_resume": any(late_us <= at < end_us for at in serving),

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from capray.errors import show_us
+from capray.policies.profiles import profile_of
 from capray.record.record import FaultWindow, Record
 from capray.report.prose.trial_faults import FaultDetails
 from capray.report.prose.trial_headline import name_fault
@@ -107,10 +108,14 @@ def describe_disk_stalls(scenario: Scenario | None) -> str:
 
 
 def fault_notes(scenario: Scenario, record: Record) -> list[str]:
-    """Return a message for each fault of a trial that has a note or that never started."""
+    """Return a message for each fault of a trial that has a note or that never started, and for
+    each known difference from real servers that these faults may cause.
+    """
     noted = [
         f"{name_fault(window).capitalize()} at {show_us(window.at)}: {note}"
         for window in record.faults
         if (note := note_of(window, record)) and not kind_named(window.kind).is_procedure
     ]
-    return [*noted, *describe_untriggered_faults(scenario, record)]
+    profile = profile_of(scenario.policy_class)
+    differences = profile.describe_known_differences(scenario.policy_settings, record)
+    return [*noted, *describe_untriggered_faults(scenario, record), *differences]

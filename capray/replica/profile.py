@@ -10,13 +10,14 @@ This interface is provisional. See docs/adding-a-database.md.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from functools import cache
 from importlib import import_module
 from importlib.util import find_spec
 from types import ModuleType
 from typing import Any, ClassVar, Literal, NamedTuple
 
+from capray.record.record import Record as Record  # noqa: PLC0414
 from capray.replica.partition_facts import Explanation
 from capray.replica.setting_safety import SafetyScore
 from capray.replica.user_modules import import_user_module
@@ -30,6 +31,19 @@ class PartitionTimeout(NamedTuple):
 
     label: str
     duration_us: int
+
+
+class KnownDifference(NamedTuple):
+    """A case in which real servers are known to behave differently from the model.
+
+    Attributes:
+        text: One or two sentences on what the real servers did, and what the model does instead.
+        applies: Whether a simulated trial is such a case, given the policy's settings and the
+            trial's record. It should be narrow, because readers skip a note that always appears.
+    """
+
+    text: str
+    applies: Callable[[Any, Record], bool]
 
 
 class DatabaseProfile:
@@ -64,6 +78,8 @@ class DatabaseProfile:
             shared model of SQL transactions.
         synchronous_setting: The one setting of `Settings.usual` that is varied in addition.
         sql_states: The SQLSTATE that has the meaning of each of the database's own error numbers.
+        known_differences: The cases in which the model is known to be wrong. `capray run` and the
+            table of `--config` name those that affect their answer.
 
     Example:
         >>> class Profile(DatabaseProfile):
@@ -86,6 +102,7 @@ class DatabaseProfile:
     usual_with_transactions: ClassVar[Mapping[str, tuple[str, ...]]] = {}
     synchronous_setting: ClassVar[str] = ""
     sql_states: ClassVar[Mapping[str, str]] = {}
+    known_differences: ClassVar[tuple[KnownDifference, ...]] = ()
 
     def part(self, name: str) -> ModuleType | None:
         """Import one of the database's parts.
@@ -151,6 +168,16 @@ class DatabaseProfile:
             The timeout, or None if no timeout changes what the database does during a partition.
         """
         return None
+
+    def describe_known_differences(self, settings: Any, record: Record) -> list[str]:
+        """Return a note for each known difference from real servers that affects a simulated trial.
+
+        Args:
+            settings: An instance of the policy's `Settings`.
+            record: The record of the trial. A trial on real servers gets no note.
+        """
+        found = (it.text for it in self.known_differences if it.applies(settings, record))
+        return [] if record.real else [f"Known difference from real servers: {it}" for it in found]
 
     def explain_cluster_size(self, settings: Any, nodes: int) -> str:
         """Explain why a cluster of this size behaves differently from a small cluster.

@@ -6,8 +6,14 @@ from collections.abc import Mapping
 from typing import Any, ClassVar
 
 from capray.replica.partition_facts import always
-from capray.replica.profile import DatabaseProfile, PartitionTimeout
+from capray.replica.profile import DatabaseProfile, KnownDifference, PartitionTimeout, Record
 from capray.replica.setting_safety import safer_if_off, safer_if_on, safest_last
+
+
+def _outlasts_request_timeout(settings: Any, record: Record) -> bool:
+    """Return whether a broker was unreachable for so long that a request to it timed out."""
+    silent = (it for it in record.faults if it.blocked or it.kind in ("crash-host", "pause"))
+    return any((it.until or record.end) - it.at >= settings.request_timeout_us for it in silent)
 
 
 class Profile(DatabaseProfile):
@@ -16,6 +22,13 @@ class Profile(DatabaseProfile):
     explanations = (
         (lambda it: it.lost > 0, "the old leader truncated its log"),
         (always, "isolated consumers lag behind"),
+    )
+    known_differences = (
+        KnownDifference(
+            "a producer can overlook its request timeout and wait twice as long for an unreachable "
+            "broker. Real Java producers did so in 11 of 65 recorded runs, and simulated ones rarely do.",
+            _outlasts_request_timeout,
+        ),
     )
     line_styles: ClassVar = {
         "all": ("purple", "hexagram", "dash"),

@@ -6,9 +6,16 @@ from collections.abc import Mapping
 from typing import Any, ClassVar
 
 from capray.policies.mysql.failure_detector import EXAMINATION_US, SUSPECT_AFTER_US
+from capray.policies.mysql.thread import IDLE_US
 from capray.replica.partition_facts import always
-from capray.replica.profile import DatabaseProfile, PartitionTimeout
+from capray.replica.profile import DatabaseProfile, KnownDifference, PartitionTimeout, Record
 from capray.replica.setting_safety import safer_if_longer, safest_last
+
+
+def _waits_before_in_partition(settings: Any, record: Record) -> bool:
+    is_long = (it.blocked and (it.until or record.end) - it.at > IDLE_US for it in record.faults)
+    waits = settings.group_replication_consistency in ("BEFORE", "BEFORE_AND_AFTER")
+    return settings.replication == "group" and waits and any(is_long)
 
 
 class Profile(DatabaseProfile):
@@ -21,6 +28,15 @@ class Profile(DatabaseProfile):
         (lambda it: it.lost > 0, "split brain: nothing fences the old source"),
         (lambda it: it.truth is False, "isolated servers keep serving reads"),
         (always, "a write needs the primary"),
+    )
+    known_differences = (
+        KnownDifference(
+            "under BEFORE, a partition of a secondary costs the other members more than the model "
+            "says. At one request per second and node, they had a write outage of 6 s in both real "
+            "trials, because the primary's send buffer filled within 6 s and its blocking attempts "
+            "to reconnect began early.",
+            _waits_before_in_partition,
+        ),
     )
     line_styles: ClassVar = {"": ("teal", "hexagon", "solid")}
     safety: ClassVar = {

@@ -7,10 +7,14 @@ from typing import Any, ClassVar
 
 from capray.policies.common.transactions.safety import SERVER_SAFETY
 from capray.replica.partition_facts import LONG_US
-from capray.replica.profile import DatabaseProfile, PartitionTimeout
+from capray.replica.profile import DatabaseProfile, KnownDifference, PartitionTimeout, Record
 from capray.replica.setting_safety import safer_if_on
 
 MINUTE_US = 60_000_000  # longer than any lease
+
+
+def _has_full_wal(settings: Any, record: Record) -> bool:
+    return settings.full_disk == "wal" and any(it.kind == "disk-full" for it in record.faults)
 
 
 class Profile(DatabaseProfile):
@@ -29,6 +33,13 @@ class Profile(DatabaseProfile):
         (
             lambda it: it.no_leader_us > LONG_US,
             "no primary for {no_leader}, until the lease expires",
+        ),
+    )
+    known_differences = (
+        KnownDifference(
+            "with a full WAL disk, one real failover took 26 s, whereas the model needs at most "
+            "loop_wait and a few seconds.",
+            _has_full_wal,
         ),
     )
     line_styles: ClassVar = {

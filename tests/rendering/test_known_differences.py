@@ -1,0 +1,56 @@
+"""An answer names the known differences from real servers that affect it, and no others."""
+
+import pytest
+from support.mock_sandbox import mock_real_record
+
+from capray.configs import describe
+from capray.configs.fault_table import FaultTable
+from capray.configs.fault_trials import FaultRow, measure_fault_trial
+from capray.configs.usual_faults import UsualFault
+from capray.rendering.fault_caveats import fault_notes
+from capray.scenario.scenario import from_dict
+from capray.simulation.trial import simulate
+
+GROUP = {"replication": "group"}
+BEFORE = {**GROUP, "group_replication_consistency": "BEFORE"}
+FULL_DISK = {"kind": "disk-full", "nodes": [0], "at": "1s"}
+
+
+def isolation(seconds):
+    return {"shape": "isolate", "nodes": [2], "at": "1s", "for": f"{seconds}s"}
+
+
+def scenario_of(policy, settings, *faults):
+    fields = {"nodes": 3, "duration": "13s", "quiet": "1s", "workload": {"rate": 0.5, "keys": 1}}
+    return from_dict({"policy": policy, "settings": settings, "faults": [*faults], **fields})
+
+
+def differences(scenario, record):
+    return [note for note in fault_notes(scenario, record) if note.startswith("Known difference")]
+
+
+@pytest.mark.parametrize(
+    ("policy", "settings", "faults", "words"),
+    [
+        ("kafka", {"request_timeout": "2s"}, [isolation(3)], "overlook its request timeout"),
+        ("kafka", {}, [isolation(3)], ""),
+        ("mysql", BEFORE, [isolation(3)], ""),
+        ("mysql", BEFORE, [isolation(11)], "BEFORE"),
+        ("mysql", GROUP, [isolation(11)], ""),
+        ("patroni", {"full_disk": "wal"}, [FULL_DISK], "full WAL disk"),
+        ("patroni", {}, [FULL_DISK], ""),
+    ],
+)
+def test_a_trial_gets_the_note_only_in_the_affected_case(policy, settings, faults, words):
+    scenario = scenario_of(policy, settings, *faults)
+    notes = differences(scenario, simulate(scenario))
+    assert [words in note for note in notes] == [True] * bool(words)
+
+
+def test_the_table_of_a_configuration_names_a_difference_once_and_a_real_trial_does_not():
+    scenario = scenario_of("kafka", {"request_timeout": "2s"}, isolation(3))
+    [note] = differences(scenario, simulate(scenario))
+    trials = {seed: measure_fault_trial(scenario, simulate(scenario, seed)) for seed in range(2)}
+    row = FaultRow(UsualFault("a broker is isolated", isolation(3), False), "", trials)
+    assert describe.caveats(FaultTable(scenario, [row], None)).count(note) == 1
+    assert differences(scenario, mock_real_record(scenario, 0)) == []
