@@ -106,9 +106,9 @@ class Kafka(Replica):
         "The controller moves the broker's leaderships first, the broker then syncs its logs, and "
         "an active controller resigns."
     )
-    # Real brokers (4.1.1) opened their port after a median of 10.65 s in seven starts. The settings
-    # `start` and `start_jitter` already account for 5 s on average.
-    start_time_us = 5_650_000
+    # Real brokers (4.1.1) opened their port after 4.6 to 10.0 s in eleven starts, with a median of
+    # 5.6 s. The settings `start` and `start_jitter` and the registration take 5.35 s on average.
+    start_time_us = 250_000
     Settings = KafkaSettings
     MESSAGES = MESSAGES
     REPLICATED = PartitionReplica

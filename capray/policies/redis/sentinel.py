@@ -109,15 +109,17 @@ class Sentinel:
     def boot(self) -> None:
         """Start the Sentinel at the beginning of a trial, already connected to every process.
 
-        All Sentinels send their first pings at their first tick, as if a script had started them
+        All Sentinels send their first pings after `ping_phase`, as if a script had started them
         together. Each Sentinel gets a random phase for its hellos and its INFO commands, because a
         real fault can begin at any point of those periods.
         """
         now = self.owner.now
         published = now - self.owner.stream.below(PUBLISH_PERIOD_US)
         informed = now - self.owner.stream.below(INFO_PERIOD_US)
+        phase_us = self.settings.ping_phase_us % self.ping_period_us
+        pinged = now + phase_us - self.ping_period_us if phase_us else now - 2 * PING_PERIOD_US
         for instance in [*self.redis, *self.sentinels]:
-            instance.last_ping = instance.last_pong = instance.last_avail = now - 2 * PING_PERIOD_US
+            instance.last_ping = instance.last_pong = instance.last_avail = pinged
             instance.published_at = now
             instance.last_publish = published
             instance.info_at = informed

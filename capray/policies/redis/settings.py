@@ -38,6 +38,9 @@ class RedisSettings(Settings, frozen=True):
     parallel_syncs: The number of replicas that are reconfigured to follow a new primary at the same
         time. Sentinel calls it `parallel-syncs`. The default is 1, as in sentinel.conf of Redis
         7.0.
+    ping_phase: How long after the start of a trial the Sentinels send their first pings, modulo the
+        second between two pings. A failure is noticed from the first unanswered ping, so this phase
+        can delay a failover by up to a second. The default is 0, chosen for capray.
     failover_delay: A fixed time that a Sentinel waits before it carries out a failover. The default
         is 0, as in sentinel.c of Redis 7.0. Redis 2.6 waited 5 s.
     failover_delay_jitter: The upper limit of a uniformly random wait that is added to
@@ -116,6 +119,7 @@ class RedisSettings(Settings, frozen=True):
     kill_for_us: Pause = 0
     kill_node: int | None = None
     save: bool = True
+    ping_phase_us: Pause = 0
 
     @property
     def killed_node(self) -> int:

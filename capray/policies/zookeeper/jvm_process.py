@@ -21,12 +21,12 @@ if TYPE_CHECKING:
 
 # The JVM waits 31 times for 10 ms. Real 3.8.0 servers exited 0.34 to 0.37 s after SIGTERM.
 EXIT_US = 310_000
-# Real 3.8.0 servers opened their port 0.83 to 1.15 s after the start command, and served clients 1.7
-# to 2.1 s after that (six restarts each). Both constants are the medians.
-PORT_US = 1_050_000
-LOAD_US = 2_000_000
+# Real 3.8.0 servers opened their port 0.41 to 1.55 s after the start command, and served clients 0.48
+# to 4.16 s after that (eight restarts). Both constants are the medians.
+PORT_US = 520_000
+LOAD_US = 730_000
 # A real server writes no such record. It tells the next process that its start takes time, which the
-# start after a crash does not.
+# start after a crash does only with the setting `load_after_crash`.
 STOPPED = ("stopped", 1)
 
 
@@ -48,8 +48,8 @@ class JvmProcess:
         peer.set_timer(STOPPED, EXIT_US)
 
     def start(self, journal: list[Any]) -> None:
-        """Join the election, after loading the data if the previous process was stopped cleanly."""
-        if journal[-1:] == [STOPPED]:
+        """Join the election, which has to wait if the server first loads its data."""
+        if journal[-1:] == [STOPPED] or self.peer.settings.load_after_crash:
             self.peer.is_inactive = True
             self.peer.later(LOAD_US, self._finish_loading)
         else:

@@ -29,6 +29,9 @@ class ZooKeeperSettings(Settings, frozen=True):
         for a long time.
     tick_phase_width: The width of a random range that is added to tick_phase in each trial, if
         tick_phase is set. The default of 0 is chosen for capray.
+    load_after_crash: Whether a server needs 0.7 s to load its data after a crash, as it does after
+        a clean stop. The default of false is chosen for capray, in which a crashed server also
+        starts at once unless the scenario sets `start_time`.
     init_limit: The number of ticks within which a follower must connect to its leader and catch up.
         ZooKeeper calls it initLimit. The default is 10, as in zoo_sample.cfg of version 3.8.
     sync_limit: The number of ticks without a message after which a leader and a follower
@@ -99,6 +102,7 @@ class ZooKeeperSettings(Settings, frozen=True):
     client_retry_max_us: Time = 300_000
     reconfig_enabled: bool = False
     restart_pause_us: Pause = 10_000_000
+    load_after_crash: bool = False
 
     def problems(self, nodes: int) -> list[str]:
         tick, phase, width = self.tick_time_us, self.tick_phase_us, self.tick_phase_width_us

@@ -5,11 +5,11 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
+from support.steady_writes import S, exit_time_s, longest_gap_s, run
 
 from capray.policies.cassandra.drain import ANNOUNCE_US, FLUSH_US, NO_SPACE
 from capray.policies.cassandra.messages import REFUSED
 from capray.record.record import Record
-from tests.support.steady_writes import S, exit_time_s, longest_gap_s, run
 
 DRAIN_S = (ANNOUNCE_US + FLUSH_US) / S
 STOP = {"kind": "stop", "at": "1s", "nodes": [1]}

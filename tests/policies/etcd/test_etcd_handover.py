@@ -5,6 +5,8 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
+from support.etcd_cluster import drain_messages, elected_leader, standalone_member
+from support.steady_writes import S, exit_time_s, longest_gap_s, run
 
 from capray.checkers.linearizability.check import linearizable_register
 from capray.policies.etcd.handover import BAD_TRANSFEREE, CANCELLED, NOT_LEADER
@@ -25,8 +27,6 @@ from capray.record.record import Record
 from capray.replica import REPLY, Request
 from capray.replica.actions import Action
 from capray.replica.replica import ACTION, EXIT
-from tests.support.etcd_cluster import drain_messages, elected_leader, standalone_member
-from tests.support.steady_writes import S, exit_time_s, longest_gap_s, run
 
 STOP = {"kind": "stop", "at": "3s"}  # With the default seed, node 1 leads by then.
 

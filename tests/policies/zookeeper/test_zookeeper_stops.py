@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import pytest
+from support.steady_writes import S, exit_time_s, longest_gap_s, run
 
 from capray.checkers.linearizability.check import linearizable_register
 from capray.errors import InputError
 from capray.policies.zookeeper.jvm_process import EXIT_US, LOAD_US
-from tests.support.steady_writes import S, exit_time_s, longest_gap_s, run
 
 STOP = {"kind": "stop", "at": "2s"}
 
@@ -56,3 +56,12 @@ def test_rolling_restart_needs_more_than_an_open_port(
 def test_there_is_no_switchover() -> None:
     with pytest.raises(InputError, match="switchover"):
         run("zookeeper", "4s", {"kind": "switchover", "at": "2s"})
+
+
+def test_a_crashed_server_loads_its_data_only_if_the_setting_says_so() -> None:
+    crash = {"kind": "crash-process", "nodes": [0], "at": "2s", "for": "1s"}
+    records = (
+        run("zookeeper", "5s", crash, settings={"load_after_crash": it}) for it in (False, True)
+    )
+    at_once, late = (max(at for at, node, _ in it.roles or () if node == 0) for it in records)
+    assert late - at_once == pytest.approx(LOAD_US, abs=50_000)
