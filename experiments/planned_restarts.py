@@ -106,7 +106,7 @@ def procedure_trials(databases: Sequence[Database], is_real: bool) -> Iterator[t
 def overlap_trials(database: Database) -> Iterator[tuple[Any, Any]]:
     """Yield the rows of the second figure. Their trials are long, so they have fewer seeds."""
     for row, (nodes, faults) in OVERLAPS.items():
-        seconds = 100 + (SLOW_RESTART in faults) * nodes * (45 + database.rolling // 3)
+        seconds = 100 + (SLOW_RESTART in faults) * nodes * (55 + database.rolling // 3)
         yield trials_of(database, row, faults, seconds, 2, nodes=(nodes,), max_seeds=3)
 
 

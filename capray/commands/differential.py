@@ -14,24 +14,26 @@ from capray.commands.support.experiment_script_cli import Help, Parser
 from capray.commands.support.options import command_line
 from capray.commands.sweep_progress_and_report import RealProgress
 from capray.commands.terminal.stdout import print_table
+from capray.commands.terminal.wrap_and_progress import print_wrapped
 from capray.engines.engine import REAL, Engine, EngineConfig, parse_fleet_count
 from capray.errors import TrialsFailed, invalid_value
-from capray.real.comparison import compared_metric_as_json, format_comparison
+from capray.plain_data import Row
 from capray.real.stored_records import is_real
-from capray.studies.differential.judge import (
-    METRICS,
-    ScheduleVerdict,
-    count_verdicts,
-    judge_schedules,
+from capray.studies.differential import accuracy
+from capray.studies.differential.judge import ScheduleVerdict, count_verdicts, judge_schedules
+from capray.studies.differential.predictions import (
+    VERDICTS,
+    describe_differences,
+    read_judged_schedules,
+    summarize_verdicts,
 )
 from capray.studies.differential.schedules import SETTINGS, build_sweep
-from capray.studies.framework.measured_vs_published import group_by
 from capray.sweep.results import Results
 from capray.sweep.run import run_sweep
 from capray.sweep.trial_replay import scenario_toml
 
 MOST_SCHEDULES = 1000  # Real trials of so many schedules of one database take about ten hours.
-VERDICTS, DISAGREEMENTS = "verdicts.jsonl", "disagreements"
+PLOT, DISAGREEMENTS = "plot.svg", "disagreements"
 
 
 def parse_options(description: str) -> Namespace:
@@ -44,6 +46,7 @@ def parse_options(description: str) -> Namespace:
     add("--out", type=Path, default=Path("results/my-differential"), help="The results directory.")
     add("--fresh", action="store_true", help="Delete the directory's existing results first.")
     add("--stored", action="store_true", help="Start no server, and judge the stored real trials.")
+    add("--power", action="store_true", help="Also judge models with a doubled or halved timeout.")
     add("--server-path", action="append", default=[], metavar="DIR", help="A server's directory.")
     add("--fleets", default="auto", help="The number of real clusters that run at once.")
     add("--json", action="store_true", help="Print one line of JSON for each schedule.")
@@ -60,7 +63,7 @@ def parse_options(description: str) -> Namespace:
 
 
 def run_differential(description: str) -> None:
-    """Run the real trials that are missing, judge all stored ones, and print the verdicts.
+    """Run the real trials that are missing, judge all stored ones, and print the errors.
 
     Raises TrialsFailed after printing unless every schedule agrees.
     """
@@ -70,16 +73,21 @@ def run_differential(description: str) -> None:
     manifest = Results(given.out).manifest()
     if not is_real(manifest) or manifest.get("name") != "differential":
         raise invalid_value("out", str(given.out), "the results of this experiment")
+    earlier = read_judged_schedules(given.out)
     print("Simulating the same schedules", file=sys.stderr, flush=True)
     with Engine(EngineConfig(engine="tasks"), "differential") as engine:
-        verdicts = judge_schedules(given.out, engine)
-    lines = "".join(json.dumps(_as_json(verdict)) + "\n" for verdict in verdicts)
+        attempts = judge_schedules(given.out, engine, wrong_timeouts=given.power)
+    schedules = summarize_verdicts(attempts, earlier, are_new_trials_fresh=not given.stored)
+    lines = "".join(json.dumps(schedule) + "\n" for schedule in schedules)
     replace_file(given.out / VERDICTS, lines)
+    replace_file(given.out / PLOT, accuracy.draw_plot(schedules))
+    verdicts = [verdict for verdict in attempts if not verdict.is_repeated]
     _write_disagreements(given.out / DISAGREEMENTS, manifest, verdicts)
     if given.json:
         print(lines, end="")
     else:
-        _print_verdicts(verdicts, given.out)
+        _print_errors(schedules)
+        _print_differences(verdicts, given.out)
     planned, (agreeing, *_) = len(manifest["spec"]["variants"]), count_verdicts(verdicts)
     if agreeing < planned:
         missing = planned - len(verdicts)
@@ -103,24 +111,6 @@ def _run_real_trials(given: Namespace) -> None:
         progress.close()
 
 
-def _as_json(verdict: ScheduleVerdict) -> dict[str, Any]:
-    return {
-        "schedule": verdict.row["label"],
-        "policy": verdict.row["policy"],
-        "server": verdict.row["real_server"],
-        "verdict": verdict.verdict,
-        "why_undecided": verdict.why_undecided or None,
-        "comparison": list(map(compared_metric_as_json, verdict.metrics)),
-    }
-
-
-def _describe_differences(verdict: ScheduleVerdict) -> list[str]:
-    return [
-        "{}: real {}, simulated {}".format(METRICS[metric.column], *format_comparison(metric))
-        for metric in verdict.differences
-    ]
-
-
 def _write_disagreements(
     folder: Path, manifest: dict[str, Any], verdicts: Sequence[ScheduleVerdict]
 ) -> None:
@@ -131,16 +121,23 @@ def _write_disagreements(
             path.unlink(missing_ok=True)
             continue
         folder.mkdir(exist_ok=True)
-        comments = "".join(f"# {line}\n" for line in _describe_differences(verdict))
+        comments = "".join(f"# {line}\n" for line in describe_differences(verdict))
         replace_file(path, f"{comments}{scenario_toml(manifest, verdict.row)}")
 
 
-def _print_verdicts(verdicts: Sequence[ScheduleVerdict], directory: Path) -> None:
-    by_server = group_by(verdicts, lambda verdict: verdict.row["real_server"])
-    counts = [(server, *map(str, count_verdicts(own))) for server, own in by_server.items()]
-    print_table([("Server", "Agree", "Differ", "Undecided"), *counts])
+def _print_errors(schedules: Sequence[Row]) -> None:
+    print_wrapped(accuracy.headline(schedules))
+    for title, table in accuracy.tables(schedules).items():
+        print(f"\n{title}")
+        print_table(table)
+    print()
+    print_wrapped(" ".join(accuracy.remarks(schedules)))
+
+
+def _print_differences(verdicts: Sequence[ScheduleVerdict], directory: Path) -> None:
+    print(f"Plot: {directory / PLOT}")
     lines = [
-        f"{verdict.row['label']}: {verdict.why_undecided or '; '.join(_describe_differences(verdict))}"
+        f"{verdict.row['label']}: {verdict.why_undecided or '; '.join(describe_differences(verdict))}"
         for verdict in verdicts
         if verdict.verdict != "agrees"
     ]

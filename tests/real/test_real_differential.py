@@ -11,16 +11,25 @@ from support.mock_sandbox import mock_real_record, replace_sandbox
 from capray.commands import differential
 from capray.engines.engine import Engine, EngineConfig
 from capray.measures.inputs.leadership_spans import leaders_at
-from capray.real.comparison import scenario_as_real_trial_began
+from capray.measures.measure import measure
+from capray.real.comparison import (
+    measure_like_real_trial,
+    scenario_as_real_trial_began,
+    with_real_variation,
+)
 from capray.real.plan import require_supported, simulate_first_leader
 from capray.scenario.scenario import from_dict
 from capray.scenario.toml_format import read_toml
+from capray.simulation.trial import simulate
 from capray.studies.differential import judge
-from capray.studies.differential.schedules import SETTINGS, build_sweep
+from capray.studies.differential.predictions import read_judged_schedules
+from capray.studies.differential.schedules import LOSSY_SETTINGS, SETTINGS, build_sweep
+from capray.studies.differential.timeouts import failover_timeout_us, with_scaled_timeout
 from capray.sweep.grid import build_trial_scenario, points
+from capray.sweep.run import Stage
 
 COMMAND = ("experiment", "differential", "--out", "random")
-ONE_SCHEDULE = (*COMMAND, "--policy", "zookeeper", "--first", "1", "--schedules", "1")
+ONE_SCHEDULE = (*COMMAND, "--policy", "zookeeper", "--first", "7", "--schedules", "1")
 
 
 @pytest.fixture
@@ -30,13 +39,34 @@ def servers(tmp_path, monkeypatch):
     return replace_sandbox(tmp_path, monkeypatch)
 
 
-def test_random_schedules_are_supported_on_real_servers_and_cover_four_fault_kinds():
-    sweep = build_sweep(list(SETTINGS), range(10))
-    scenarios = [build_trial_scenario(sweep, point, 0) for point in points(sweep)]
+def trials_of(policies, numbers):
+    sweep = build_sweep(policies, numbers)
+    return Stage(sweep, points(sweep), 0, 1).jobs
+
+
+def test_random_schedules_are_supported_on_real_servers_and_have_seeds_of_their_own():
+    _, scenarios, seeds = zip(*trials_of(list(SETTINGS), range(12)))
     assert len({require_supported(scenario) for scenario in scenarios}) == 8
-    assert len({scenario.digest() for scenario in scenarios}) == 80
+    assert len(set(seeds)) == len(scenarios) == 96
     kinds = {fault.kind for scenario in scenarios for fault in scenario.faults}
-    assert kinds == {"partition", "crash-process", "crash-host", "pause"}
+    assert kinds == {"partition", "crash-process", "crash-host", "pause", "stop"}
+    long = [it for it in scenarios if it.faults[0].for_us > failover_timeout_us(it) + 5_000_000]
+    assert len(long) >= 80
+
+
+@pytest.mark.parametrize("policy", LOSSY_SETTINGS)
+def test_a_third_of_the_schedules_lose_writes_in_the_simulation(policy):
+    rows = [measure(simulate(*trial)) for _, *trial in trials_of([policy], range(6))]
+    assert sum(bool(row["lost_writes"]) for row in rows) >= 2
+
+
+def test_a_wrong_timeout_stays_within_the_range_that_the_product_accepts():
+    def ttl_s(ttl, factor):
+        wrong = with_scaled_timeout(from_dict({"policy": "patroni", "settings": ttl}), factor)
+        return wrong and wrong.policy_settings.ttl_us / 1e6
+
+    assert [ttl_s({"ttl": "50s"}, 0.5), ttl_s({}, 0.5), ttl_s({}, 2)] == [25, 20, 60]
+    assert ttl_s({"ttl": "20s", "retry_timeout": "4s"}, 0.5) is None
 
 
 def test_a_schedule_that_agrees_exits_with_0_and_is_not_run_again(servers, monkeypatch, capsys):
@@ -53,16 +83,52 @@ def test_a_disagreement_is_written_as_a_scenario_file(servers, monkeypatch, caps
 
     servers.change = with_first_fault_only
     code, out, err = run_cli(monkeypatch, capsys, *ONE_SCHEDULE)
-    assert code == 1 and "zookeeper-1: availability: real" in out and "only 0 of 1" in err
-    sweep = build_sweep(["zookeeper"], range(1, 2))
-    written = from_dict(read_toml("random/disagreements/zookeeper-1.toml"))
+    assert code == 1 and "zookeeper-7: availability: real" in out and "only 0 of 1" in err
+    sweep = build_sweep(["zookeeper"], range(7, 8))
+    written = from_dict(read_toml("random/disagreements/zookeeper-7.toml"))
     assert written.digest() == build_trial_scenario(sweep, points(sweep)[0], 0).digest()
 
 
-def test_a_trial_on_a_busy_machine_is_undecided(servers, monkeypatch, capsys):
+def test_a_trial_on_a_busy_machine_is_undecided_and_is_kept_when_it_is_repeated(
+    servers, monkeypatch, capsys
+):
     servers.lags = [900_000]
     code, out, _ = run_cli(monkeypatch, capsys, *ONE_SCHEDULE)
-    assert code == 1 and "zookeeper-1: the machine was too busy" in out
+    assert code == 1 and "zookeeper-7: the machine was too busy" in out
+    servers.change = lambda it: msgspec.structs.replace(it, quiet_us=it.quiet_us + 1)
+    code, out, _ = run_cli(monkeypatch, capsys, *ONE_SCHEDULE)
+    assert code == 0 and "leave out 1 earlier attempt" in " ".join(out.split())
+    attempts = read_judged_schedules(Path("random"))
+    assert [(it["machine_busy"], it["is_repeated"]) for it in attempts] == [(0, 0), (1, 1)]
+
+
+def test_a_changed_model_loses_its_evidence_and_a_wrong_timeout_is_rejected(
+    servers, monkeypatch, capsys
+):
+    isolation = (*COMMAND, "--policy", "zookeeper", "--schedules", "1")
+    out = run_cli(monkeypatch, capsys, *isolation, "--power")[1]
+    assert out.startswith("In 1 random fault schedule with a write outage")
+    [line] = read_judged_schedules(Path("random"))
+    assert line["rejects"] == {"right": False, "doubled": True, "halved": True}
+    assert "<svg" in Path("random/plot.svg").read_text()
+    monkeypatch.setattr(judge, "with_real_variation", lambda it, _: with_scaled_timeout(it, 1.01))
+    for _ in range(2):  # Judging the trial again must not renew its seal.
+        out = run_cli(monkeypatch, capsys, *COMMAND, "--stored")[1]
+        assert out.startswith("No fresh real trial") and "are left out" in " ".join(out.split())
+
+
+def test_a_comparison_varies_the_start_time_and_keeps_the_phases_of_a_crash():
+    fault = {"kind": "crash-process", "nodes": [1], "at": "1s", "for": "1s"}
+    scenario = from_dict({"policy": "mongodb", "nodes": 3, "faults": [fault], "duration": "8s"})
+    timed = [with_real_variation(scenario, seed) for seed in range(16)]
+    assert len({it.start_time_us for it in timed}) > 3 and scenario.start_time_us is None
+    assert with_real_variation(timed[0], 1) is timed[0]
+    record = simulate(timed[0], 0)
+    during = [op for op in record.history if 1_000_000 <= op.intended < 2_000_000]
+    assert record.faults[0].until == 2_000_000 + timed[0].start_time_us
+    assert measure_like_real_trial(timed[0], record)["availability_during"] == pytest.approx(
+        sum(op.type == "ok" for op in during) / len(during), abs=1e-3
+    )
 
 
 def test_simulated_seeds_are_chosen_to_elect_the_same_leader_as_the_real_trial(monkeypatch):
@@ -84,3 +150,18 @@ def test_kafka_is_simulated_with_the_active_controller_of_the_real_trial():
     record.real = msgspec.structs.replace(record.real, cluster={"active controller": "node 1"})
     assert scenario.policy_settings.first_controller(3) == 2
     assert scenario_as_real_trial_began(scenario, record).policy_settings.first_controller(3) == 1
+
+
+def test_a_comparison_lets_a_sentinel_miss_its_first_ping_at_any_point_of_a_second():
+    fault = {"kind": "pause", "nodes": [0], "at": "1s"}
+    fields = {"nodes": 3, "faults": [fault], "duration": "5s", "workload": {"rate": 0}}
+    scenario = from_dict({"policy": "redis", "settings": {"down_after": "2s"}, **fields})
+
+    def spread_us(trials):
+        promoted = [[at for at, _, role in it.roles if role == "leader"][1:] for it in trials]
+        times = [own[0] for own in promoted if own]
+        return max(times) - min(times)
+
+    fixed = [simulate(scenario, seed) for seed in range(12)]
+    varied = [simulate(with_real_variation(scenario, seed), seed) for seed in range(12)]
+    assert spread_us(fixed) < 400_000 and spread_us(varied) > 700_000

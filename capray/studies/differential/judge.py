@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from itertools import islice
+from operator import itemgetter
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -12,18 +13,21 @@ from capray.engines.trial_jobs import Job
 from capray.errors import TrialFailure, TrialsFailed
 from capray.measures.conditions import is_lower_bound
 from capray.measures.inputs.leadership_spans import leaders_at
-from capray.measures.measure import measure
+from capray.measures.measure import censoring_of, measure
 from capray.plain_data import Row
 from capray.real.comparison import (
     SIMULATED_SEEDS,
     ComparedMetric,
     compare_with_simulation,
+    measure_like_real_trial,
     scenario_as_real_trial_began,
+    with_real_variation,
 )
 from capray.real.plan import simulate_first_leader
-from capray.real.stored_records import load_record
+from capray.real.stored_records import load_record, read_disturbed_attempts
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
+from capray.studies.differential.timeouts import WRONG_TIMEOUTS, with_scaled_timeout
 from capray.sweep.results import Results
 from capray.sweep.trial_replay import scenario_of_row
 
@@ -34,13 +38,27 @@ METRICS = {
     "lost_writes": "acknowledged writes lost",
 }
 MOST_SEEDS = 10 * SIMULATED_SEEDS  # The search for seeds with the real leader ends here.
+_Model = tuple[int, str]  # The number of a real trial, and a key of WRONG_TIMEOUTS or "".
 
 
 class ScheduleVerdict(NamedTuple):
-    """The real trial of one schedule, as its result row, and its comparison with the simulation."""
+    """The real trial of one schedule, as its result row, and its comparison with the simulation.
+
+    Attributes:
+        scenario: The scenario that was simulated.
+        simulated: The seed, the digest and the compared metrics of each simulated trial.
+        real: The compared metrics of the real trial. Those that it cannot show are left out.
+        rejects: Whether the real trial differs from each model with a wrong timeout that was tried.
+        is_repeated: Whether a later attempt has replaced this trial, which a busy machine disturbed.
+    """
 
     row: Row
     metrics: list[ComparedMetric]
+    scenario: Scenario | None = None
+    simulated: Sequence[Row] = ()
+    real: Mapping[str, Any] = {}
+    rejects: Mapping[str, bool] = {}
+    is_repeated: bool = False
 
     @property
     def differences(self) -> list[ComparedMetric]:
@@ -64,59 +82,90 @@ class ScheduleVerdict(NamedTuple):
 def seeds_with_real_leader(scenario: Scenario, real: Record) -> list[int]:
     """Return the seeds to simulate, preferring those in which the same node leads as in `real`.
 
-    A schedule names nodes by number. With any seed, the simulated trials would mix faults of the
+    Some faults name nodes by number. With any seed, the simulated trials would mix faults of the
     leader with faults of a follower, and their range would be so wide that anything agrees with it.
+    The real trial's own seed is left out, because a prediction does not know the requests' times.
     """
+    candidates, seeds = range(real.seed + 1, real.seed + 1 + MOST_SEEDS), []
     leaders = leaders_at(real, min(fault.at for fault in real.faults) - 1)
-    same = (seed for seed in range(MOST_SEEDS) if simulate_first_leader(scenario, seed) in leaders)
-    seeds = list(islice(same, SIMULATED_SEEDS)) if leaders else []
-    return seeds if len(seeds) == SIMULATED_SEEDS else list(range(SIMULATED_SEEDS))
+    if leaders and not all(fault.seeks_leader for fault in scenario.faults):
+        same = (seed for seed in candidates if simulate_first_leader(scenario, seed) in leaders)
+        seeds = list(islice(same, SIMULATED_SEEDS))
+    return seeds if len(seeds) == SIMULATED_SEEDS else list(candidates[:SIMULATED_SEEDS])
 
 
-def _measure_trial(_: Scenario, record: Record) -> dict[str, Any]:
-    metrics = measure(record)
-    return {column: metrics.get(column) for column in METRICS}
+def measure_trial(scenario: Scenario, record: Record) -> dict[str, Any]:
+    """Return a trial's seed, its digest, and the compared metrics with their censoring flags."""
+    metrics = measure_like_real_trial(scenario, record)
+    flags = [censoring.flag for column in METRICS if (censoring := censoring_of(column))]
+    compared = {column: metrics.get(column) for column in (*METRICS, *flags)}
+    return {"seed": record.seed, "digest": record.digest(), **compared}
 
 
-def judge_schedules(directory: Path, engine: Engine) -> list[ScheduleVerdict]:
+def judge_schedules(
+    directory: Path, engine: Engine, *, wrong_timeouts: bool = False
+) -> list[ScheduleVerdict]:
     """Simulate the schedule of each real trial in `directory`, and return the verdicts in order.
 
-    Raises TrialsFailed if a simulated trial raises an error.
+    The attempts that were repeated come last. With `wrong_timeouts`, each trial is also compared
+    with the models of `WRONG_TIMEOUTS`. Raises TrialsFailed if a simulated trial raises an error.
     """
     results = Results(directory)
     manifest, rows = results.manifest(), list(results.ordered())
+    current = {row["record"] for row in rows}
+    rows += [row for row in read_disturbed_attempts(directory) if row["record"] not in current]
     records = [load_record(directory, row["record"]) for row in rows]
-    scenarios = [
-        scenario_as_real_trial_began(scenario_of_row(manifest, row), record)
-        for row, record in zip(rows, records)
-    ]
+    models: dict[_Model, Scenario] = {}
+    for number, (row, record) in enumerate(zip(rows, records)):
+        right = scenario_as_real_trial_began(scenario_of_row(manifest, row), record)
+        models[number, ""] = right
+        for name, factor in WRONG_TIMEOUTS.items() if wrong_timeouts else ():
+            if wrong := with_scaled_timeout(right, factor):
+                models[number, name] = wrong
+    simulated = _simulate_models(models, rows, records, engine)
+    verdicts = []
+    for number, (row, record) in enumerate(zip(rows, records)):
+        # Measuring the record again keeps a stored trial comparable after a metric is corrected.
+        metrics, scenario = measure(record), models[number, ""]
+        columns = [it for it in METRICS if metrics.get(it) or not is_lower_bound(metrics, it)]
+        tables = {
+            name: compare_with_simulation(metrics, simulated[number, name], scenario, columns)
+            for name in ("", *WRONG_TIMEOUTS)
+            if (number, name) in models
+        }
+        table, real = tables.pop(""), {column: metrics.get(column) for column in columns}
+        rejects = {name: any(it.is_outside for it in own) for name, own in tables.items()}
+        details = (simulated[number, ""], real, rejects, row["record"] not in current)
+        verdicts.append(ScheduleVerdict(row, table, scenario, *details))
+    return verdicts
+
+
+def _simulate_models(
+    models: Mapping[_Model, Scenario],
+    rows: Sequence[Row],
+    records: Sequence[Record],
+    engine: Engine,
+) -> dict[_Model, list[Row]]:
+    """Return the trials of each model in the order of their seeds."""
     trials = [
-        (number, seed)
-        for number, both in enumerate(zip(scenarios, records))
-        for seed in seeds_with_real_leader(*both)
+        (model, seed)
+        for model, scenario in models.items()
+        for seed in seeds_with_real_leader(scenario, records[model[0]])
     ]
-    jobs = [Job(key, scenarios[number], seed) for key, (number, seed) in enumerate(trials)]
-    simulated: list[list[Row]] = [[] for _ in rows]
-    for key, metrics, _ in engine.run(jobs, _measure_trial):
-        number, seed = trials[key]
+    jobs = [
+        Job(key, with_real_variation(models[model], seed), seed)
+        for key, (model, seed) in enumerate(trials)
+    ]
+    simulated: dict[_Model, list[Row]] = {model: [] for model in models}
+    for key, metrics, _ in engine.run(jobs, measure_trial):
+        model, seed = trials[key]
         if isinstance(metrics, TrialFailure):
-            label = rows[number]["label"]
+            label = rows[model[0]]["label"]
             raise TrialsFailed(
                 f"{label} failed in the simulation with seed {seed}: {metrics.reason}"
             )
-        simulated[number].append(metrics)
-    return [
-        ScheduleVerdict(row, _compare(record, own, scenario))
-        for row, record, own, scenario in zip(rows, records, simulated, scenarios)
-    ]
-
-
-def _compare(real: Record, simulated: Sequence[Row], scenario: Scenario) -> list[ComparedMetric]:
-    """Compare the metrics that the real database can show, which may exclude its lost writes."""
-    # Measuring the record again keeps a stored trial comparable after a metric is corrected.
-    metrics = measure(real)
-    columns = [it for it in METRICS if metrics.get(it) or not is_lower_bound(metrics, it)]
-    return compare_with_simulation(metrics, simulated, scenario, columns)
+        simulated[model].append(metrics)
+    return {model: sorted(own, key=itemgetter("seed")) for model, own in simulated.items()}
 
 
 def count_verdicts(verdicts: Iterable[ScheduleVerdict]) -> Sequence[int]:

@@ -1,128 +1,186 @@
 """Draw random fault schedules and settings that both real servers and the simulation can run.
 
 A schedule depends only on its database and its number, so a larger sample contains the smaller one.
-The settings shorten the databases' timeouts, because a fault of a few seconds would otherwise cause
-no failover, and a real trial takes as long as its scenario.
+Faults that are entirely random rarely cause a failover or lose a write, and then almost any model
+agrees with them. So the schedule's number selects the purpose of its main fault from `PURPOSES`.
+The settings shorten the longer timeouts, because a real trial takes as long as its scenario.
 """
 
 from __future__ import annotations
 
+import math
 import zlib
 from collections.abc import Sequence
-from typing import Any, TypeVar
+from typing import Any, NamedTuple, TypeVar
 
+from capray.replica import SECOND
 from capray.replica.random_streams import Stream
+from capray.scenario.scenario import from_dict
+from capray.studies.differential.timeouts import failover_timeout_us
+from capray.studies.framework.measured_vs_published import group_by
 from capray.sweep.grid import Grid, Sweep, Variant
 
 T = TypeVar("T")
 NODES = 3
-DURATION_S = 48  # The last fault ends after at most 40 s, which leaves some time to recover.
 FIRST_FAULT_S, LAST_FAULT_S = 4, 16
-FAULT_DURATIONS_S = (2, 4, 7, 10, 14, 24)
+FAULT_DURATIONS_S = (2, 4, 7, 10, 14)
+RECOVERY_S = 16  # The clients continue for this long after the last fault.
+SEEDS_PER_SCHEDULE = 1000  # The first one is that of the real trial, and the simulations follow.
+# Most requests are writes, because an outage is measured only as precisely as writes follow each
+# other. Each of Kafka's three brokers leads the topic partition of one key.
+WORKLOAD = {"rate": 6, "read_share": 0.25, "keys": 3}
+PURPOSES = ("lose writes", "fail over", "lose writes", "stop cleanly", "lose writes", "anything")
+# Kafka's clients wait for an unreachable leader for their own timeout, however soon it is replaced.
+# The broker's timeout therefore decides an outage only if the leader's process is killed.
+_KAFKA_PURPOSES = (
+    "lose writes",
+    "kill",
+    "lose and kill",
+    "stop cleanly",
+    "lose and kill",
+    "anything",
+)
 BLOCKED_LINKS = (
     *(["0-1"], ["0-2"], ["1-2"], ["0>1"], ["1>0"], ["2>0"]),
     *(["0>1", "0>2"], ["1>0", "2>0"], ["0-1", "1>2"]),
 )
+NODE_FAULTS = ("crash-process", "crash-host", "pause")
+ISOLATION = {"shape": "isolate-leader"}
 
-_SENTINEL = {"down_after": "3s", "failover_timeout": "8s"}
-_OPERATOR = {"promote_after": "5s", "errant_transactions": "discard"}
+_SENTINEL = {"down_after": "5s", "failover_timeout": "8s"}
+_OPERATOR = {"promote_after": "6s", "errant_transactions": "discard"}
 _PATRONI = {"ttl": "20s", "loop_wait": "2s", "retry_timeout": "4s"}  # 20 s is Patroni's lowest ttl.
-_KAFKA = {"broker_session_timeout": "4s", "broker_heartbeat_interval": "1s"}
+_KAFKA = {"broker_session_timeout": "6s", "broker_heartbeat_interval": "1s"}
 _QUORUM = {"read_consistency": "QUORUM", "write_consistency": "QUORUM"}
 _ONE = {"read_consistency": "ONE", "write_consistency": "ONE"}
-SETTINGS: dict[str, tuple[dict[str, Any], ...]] = {
-    "etcd": (
-        {},
-        {"pre_vote": True},
-        {"read_consistency": "serializable"},
-        {"election_timeout": "2s"},
-    ),
+# With these settings, an isolated leader acknowledges writes that a failover discards.
+LOSSY_SETTINGS: dict[str, tuple[dict[str, Any], ...]] = {
     "redis": (
         _SENTINEL,
-        {"down_after": "5s"},
+        {"down_after": "8s"},
         {**_SENTINEL, "min_replicas_to_write": 1, "min_replicas_max_lag": "3s"},
         {**_SENTINEL, "appendonly": "everysec"},
     ),
-    "zookeeper": (
-        {},
-        {"tick_time": "1s"},
-        {"tick_time": "500ms"},
-        {"tick_time": "1s", "read_mode": "sync"},
-    ),
-    "mongodb": (
-        {"w": 1},
-        {"w": 1, "election_timeout": "4s"},
-        {"election_timeout": "4s"},
-        {"election_timeout": "4s", "read_concern": "majority"},
-    ),
+    "mongodb": ({"w": 1}, {"w": 1, "election_timeout": "6s"}),
     "mysql": (
         {**_OPERATOR, "replication": "async"},
-        {**_OPERATOR, "replication": "semisync"},
         {**_OPERATOR, "replication": "semisync", "rpl_semi_sync_source_timeout": "3s"},
+    ),
+    "patroni": (_PATRONI, {**_PATRONI, "ttl": "28s"}),
+    "kafka": ({"acks": "1"}, {**_KAFKA, "acks": "1"}),
+}
+SETTINGS: dict[str, tuple[dict[str, Any], ...]] = {
+    "etcd": (
+        {"election_timeout": "3s"},
+        {"election_timeout": "3s", "pre_vote": True},
+        {"election_timeout": "3s", "read_consistency": "serializable"},
+        {"election_timeout": "4s"},
+    ),
+    "redis": LOSSY_SETTINGS["redis"],
+    "zookeeper": ({}, {"tick_time": "1s"}, {"tick_time": "1s", "read_mode": "sync"}),
+    "mongodb": (
+        *LOSSY_SETTINGS["mongodb"][:1],
+        {"election_timeout": "6s"},
+        {"election_timeout": "6s", "read_concern": "majority"},
+    ),
+    "mysql": (
+        {**_OPERATOR, "replication": "semisync"},
         {"replication": "group"},
+        {"replication": "group", "group_replication_member_expel_timeout": "10s"},
     ),
     "patroni": (
         _PATRONI,
         {**_PATRONI, "synchronous_mode": True},
-        {**_PATRONI, "failsafe_mode": True},
+        {**_PATRONI, "ttl": "28s", "failsafe_mode": True},
     ),
     "cassandra": (_ONE, _QUORUM, {**_ONE, "hinted_handoff": False}),
     "kafka": (
         {"acks": "1"},
-        {**_KAFKA, "acks": "1"},
         {**_KAFKA, "min_insync_replicas": 2},
         {**_KAFKA, "replica_lag_time_max": "10s"},
     ),
 }
 
 
+class _TimedFault(NamedTuple):
+    fields: dict[str, Any]
+    at_s: int
+    for_s: int
+
+
 def _pick(stream: Stream, choices: Sequence[T]) -> T:
     return choices[stream.below(len(choices))]
 
 
-def _random_fault(stream: Stream, at_s: int) -> dict[str, Any]:
+def _random_fault(stream: Stream, at_s: int) -> _TimedFault:
     # Node 0 is twice as likely as each other node, because it is usually the first leader.
     nodes = [_pick(stream, (0, 0, 1, 2))]
     isolation = {"shape": "isolate", "nodes": nodes}
     links = {"links": _pick(stream, BLOCKED_LINKS)}
     flapping = {**isolation, "period": _pick(stream, ("1s", "3s"))}
-    others = [{"kind": kind, "nodes": nodes} for kind in ("crash-process", "crash-host", "pause")]
+    others = [{"kind": kind, "nodes": nodes} for kind in NODE_FAULTS]
     faults: list[dict[str, Any]] = [isolation, isolation, links, links, flapping, *others]
-    fault = _pick(stream, faults)
-    return {**fault, "at": f"{at_s}s", "for": f"{_pick(stream, FAULT_DURATIONS_S)}s"}
+    return _TimedFault(_pick(stream, faults), at_s, _pick(stream, FAULT_DURATIONS_S))
+
+
+def _random_faults(stream: Stream, purpose: str, timeout_s: int) -> list[_TimedFault]:
+    """Draw two or three faults of any kind, or a long fault of the leader and perhaps another."""
+    if purpose == "anything":
+        seconds = range(FIRST_FAULT_S, LAST_FAULT_S + 1)
+        starts = sorted({_pick(stream, seconds) for _ in range(_pick(stream, (2, 3)))})
+        return [_random_fault(stream, at_s) for at_s in starts]
+    kinds = {"stop cleanly": ("stop",), "fail over": NODE_FAULTS}.get(purpose, ("crash-process",))
+    fields = {"kind": _pick(stream, kinds), "nodes": ["leader"]}
+    # The fault outlasts the timeout, and also a random delay or an election that follows it.
+    at_s, length_s = FIRST_FAULT_S + stream.below(3), timeout_s + 6 + _pick(stream, (0, 3, 6))
+    if purpose == "lose and kill":
+        return [_TimedFault(ISOLATION, at_s, 4), _TimedFault(fields, at_s + 3, length_s)]
+    main = _TimedFault(ISOLATION if purpose == "lose writes" else fields, at_s, length_s)
+    has_second = stream.below(3) == 0
+    return [main, _random_fault(stream, at_s + 1 + stream.below(length_s))][: 1 + has_second]
 
 
 def random_schedule(policy: str, number: int) -> Variant:
     """Return a configuration of `policy` with random settings and one to three random faults.
 
+    Its `about` holds the length of the trial, and no other schedule has its seed.
+
     >>> random_schedule("etcd", 7) == random_schedule("etcd", 7) != random_schedule("etcd", 8)
     True
     """
     stream = Stream(number, "schedule", zlib.crc32(policy.encode()))
-    seconds = range(FIRST_FAULT_S, LAST_FAULT_S + 1)
-    starts = sorted({_pick(stream, seconds) for _ in range(_pick(stream, (1, 2, 2, 3)))})
+    purpose = (_KAFKA_PURPOSES if policy == "kafka" else PURPOSES)[number % len(PURPOSES)]
+    lossy = LOSSY_SETTINGS.get(policy) if purpose.startswith("lose") else None
+    settings = _pick(stream, lossy or SETTINGS[policy])
+    healthy = from_dict({"policy": policy, "nodes": NODES, "settings": settings})
+    faults = _random_faults(stream, purpose, math.ceil(failover_timeout_us(healthy) / SECOND))
+    position = number * len(SETTINGS) + list(SETTINGS).index(policy)
     return Variant(
         label=f"{policy}-{number}",
         policy=policy,
-        settings=_pick(stream, SETTINGS[policy]),
+        settings=settings,
         shape="none",
-        base={"faults": [_random_fault(stream, at_s) for at_s in starts]},
+        base={
+            "faults": [{**it.fields, "at": f"{it.at_s}s", "for": f"{it.for_s}s"} for it in faults]
+        },
+        about={"duration": f"{max(it.at_s + it.for_s for it in faults) + RECOVERY_S}s"},
+        seed_offset=SEEDS_PER_SCHEDULE * (position + 1),
     )
 
 
 def build_sweep(policies: Sequence[str], numbers: range) -> Sweep:
-    """Return a sweep with one trial for each of the numbered schedules of each policy.
-
-    The policies alternate, so that an interrupted sweep has covered all of them equally.
-    """
+    """Return a sweep with one trial for each of the numbered schedules of each policy."""
+    schedules = [random_schedule(policy, number) for number in numbers for policy in policies]
+    by_duration = group_by(schedules, lambda schedule: schedule.about["duration"])
     return Sweep(
         name="differential",
-        variants=tuple(
-            random_schedule(policy, number) for number in numbers for policy in policies
+        variants=tuple(schedules),
+        grids=tuple(
+            Grid(nodes=(NODES,), durations=(duration,), labels=tuple(it.label for it in own))
+            for duration, own in by_duration.items()
         ),
-        grids=(Grid(nodes=(NODES,), durations=(f"{DURATION_S}s",)),),
         seeds=1,
         at_us=0,
         after_us=0,
-        base={"workload": {"rate": 5, "keys": 5}, "quiet": "4s"},
+        base={"workload": WORKLOAD, "quiet": "4s"},
     )
