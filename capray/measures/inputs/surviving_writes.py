@@ -81,23 +81,37 @@ def _branch_of(
 
 
 def _last_writing_leader(record: Record, keys: Mapping[str, KeyVersions]) -> int | None:
-    """Return the last leader that was the first to apply a write after its promotion, or None.
+    """Return the last leader that applied a new write after its promotion, or None.
 
     A new leader of a consensus protocol may not have applied its predecessor's last writes yet. It
-    has done so when it applies a write of its own, so only then does its data prove a loss.
+    has done so when it applies a write of its own, so only then does its data prove a loss. A write
+    is its own if it applied the write first, or if it led from the write's first application to its
+    own, because a follower can be a little faster.
     """
     promoted = promotions(record)
     if len({node for _, node in promoted}) < 2:
         return None
-    last_write_us: dict[int, int] = {}
+    versions, last_write_us = record.versions or [], dict[int, int]()
+    terms = [
+        (node, *term[:2]) for node in range(record.nodes) for term in leadership_spans(record, node)
+    ]
     for holdings in keys.values():
         nodes = list(holdings.on)
         for write, column in holdings.origins:
-            if holdings.acked[write] is not None:
-                node = nodes[column]
-                # The invocation would not do, because a slow request can precede the promotion.
-                applied_us = (record.versions or [])[holdings.on[node].turns[write]].at
-                last_write_us[node] = max(last_write_us.get(node, -1), applied_us)
+            if holdings.acked[write] is None:
+                continue
+            # The invocation would not do, because a slow request can precede the promotion.
+            first_us = versions[holdings.on[nodes[column]].turns[write]].at
+            leading = (
+                node
+                for node, start, end in terms
+                if start <= first_us < end
+                and node in holdings.on
+                and (turn := holdings.on[node].turns.get(write)) is not None
+                and versions[turn].at < end
+            )
+            for node in (nodes[column], *leading):
+                last_write_us[node] = max(last_write_us.get(node, -1), first_us)
     return next(
         (node for at, node in reversed(promoted) if last_write_us.get(node, -1) >= at), None
     )

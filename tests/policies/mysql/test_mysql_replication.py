@@ -387,3 +387,20 @@ def test_a_replica_with_a_full_disk_acknowledges_nothing_and_catches_up_after_a_
     steps = "1s write x = 1 at A; 3s write x = 2 at A; 62s read x at B; 64s read x at B"
     outcomes = run_with_full_disk(1, steps, replication="semisync")
     assert outcomes[1:] == [("info", None), ("ok", 1), ("ok", 2)]
+
+
+def test_a_write_on_a_majority_is_not_lost_if_the_group_ends_without_a_primary() -> None:
+    """A secondary applies the second write first, which must not make the first primary decide."""
+    settings = {"replication": "group", "group_replication_member_expel_timeout": "0s"}
+    writes = [
+        {"at": at, "node": node, "f": "write", "key": "x", "value": value}
+        for at, node, value in (("1s", 3, 1), ("18s", 0, 2))
+    ]
+    crashes = [
+        {"kind": "crash-process", "at": "3s", "for": "10s"},
+        {"kind": "crash-process", "nodes": [1, 3], "at": "20s", "for": "5s"},
+    ]
+    fields = {"nodes": 4, "duration": "26s", "workload": {"rate": 0}, "requests": writes}
+    record = simulate({"policy": "mysql", "settings": settings, "faults": crashes, **fields})
+    assert [it.node for it in record.versions or () if it.value == 2][:3] == [2, 1, 3]
+    assert measure(record)["lost_writes"] == 0
