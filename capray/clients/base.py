@@ -59,6 +59,9 @@ class Library(Replica):
         self.servers = servers
         # returns the nodes that hold a key, for libraries that route by key
         self.replicas_of: Callable[[str], tuple[int, ...]] = lambda key: servers
+        self.cluster_settings: Any = (
+            None  # the policy's settings, which a running client has learnt
+        )
         self.connected = set(servers)
         self.waiting: dict[int, Request] = {}  # requests that await a response, by ID
         self.asked: dict[int, int] = {}  # the last server used for each request ID

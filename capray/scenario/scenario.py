@@ -416,7 +416,7 @@ class Scenario(
         if host >= self.nodes:
             visitor = self.visitors[host - self.nodes]
             library = visitor.library(host, self.nodes, visitor.settings, stream, visitor.servers)
-            library.replicas_of = self.placement
+            library.replicas_of, library.cluster_settings = self.placement, self.policy_settings
             answers = self.policy_class.answers(self.policy_settings)
             library.checks = self.workload.updates == "checked" and "cas" in answers
             library.store_adds = "increment" in answers

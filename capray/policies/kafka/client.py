@@ -90,11 +90,14 @@ class Client:
     def _fail_refresh(self) -> None:
         self.refreshed, self.failures, self.fruitless = self.elapsed, self.failures + 1, 0
 
-    def start_with_metadata(self, leaders: Mapping[str, int]) -> None:
-        """Start as a client that has long been running: know the leaders, and connect to them."""
+    def start_with_metadata(
+        self, leaders: Mapping[str, int], brokers: tuple[int, ...] = ()
+    ) -> None:
+        """Start as a client that has long been running: know the brokers, and connect to the leaders."""
         if not leaders:
             return
         self.bootstrapped, self.refreshed = True, self.elapsed
+        self.nodes = brokers or self.nodes
         self.names.update(leaders)
         for name, node in leaders.items():
             self.hear_leader(name, node, 0)

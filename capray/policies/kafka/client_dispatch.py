@@ -28,11 +28,16 @@ class JavaClient:
         both: tuple[Client, ...] = (self.producer, self.consumer)
         self.parts: dict[str, Client] = {client.channel: client for client in both}
 
-    def start(self, replicas_of: Callable[[str], tuple[int, ...]]) -> None:
-        """Give both clients the metadata of the topic partitions that exist at the start."""
+    def start(
+        self, replicas_of: Callable[[str], tuple[int, ...]], brokers: tuple[int, ...] = ()
+    ) -> None:
+        """Give both clients the metadata of the topic partitions that exist at the start.
+
+        `brokers` are the nodes that this metadata lists, if they differ from the bootstrap servers.
+        """
         names = initial_partition_names(self.producer.owner.workload_keys)
         for client in self.parts.values():
-            client.start_with_metadata({name: replicas_of(name)[0] for name in names})
+            client.start_with_metadata({name: replicas_of(name)[0] for name in names}, brokers)
 
     def ask(self, request: Request) -> None:
         """Pass an `append` request to the producer, and any other request to the consumer."""

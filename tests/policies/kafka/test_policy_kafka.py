@@ -439,3 +439,13 @@ def test_a_refresh_that_is_due_at_a_disconnect_keeps_a_producer_with_its_isolate
         return {round(max(own) / S, -1) for own in waits}
 
     assert outages_s("5min") == {30} and 60 in outages_s("10s")
+
+
+def test_a_running_client_asks_only_brokers_for_metadata() -> None:
+    """A controller would refuse the connection, which counts as a failed refresh."""
+    fields = {"nodes": 4, "settings": {"controllers": [3]}, "clients": [{}]}
+    client = from_dict({"policy": "kafka", **fields}).resolved().replica_on(4, Stream(0, "test"))
+    assert client.java.producer.nodes == (0, 1, 2, 3)
+    client.workload_keys = 1
+    client.on_start()
+    assert client.java.producer.nodes == (0, 1, 2)

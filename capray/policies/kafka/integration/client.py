@@ -18,7 +18,7 @@ from typing import Any
 
 from capray.clients.base import Library
 from capray.policies.kafka.client_dispatch import JavaClient
-from capray.policies.kafka.settings import ClientSettings
+from capray.policies.kafka.settings import ClientSettings, KafkaSettings
 from capray.replica.messages import Request
 
 
@@ -39,7 +39,9 @@ class KafkaClient(Library):
         self.java = JavaClient(self, self, self.servers, self.settings)
 
     def on_start(self) -> None:
-        self.java.start(self.replicas_of)
+        cluster = self.cluster_settings
+        brokers = cluster.servers(self.nodes) if isinstance(cluster, KafkaSettings) else ()
+        self.java.start(self.replicas_of, brokers)
 
     def choose(self, request: Request) -> None:
         self.java.ask(request)
