@@ -55,7 +55,7 @@ def test_the_explanation_of_patronis_difference_matches_the_stored_trials():
         return [row["failover_write_us"] / 1e6 for row in own]
 
     [real], simulated = failovers_s("main-experiment-real"), failovers_s("main-experiment")
-    text = " ".join(MANUAL["validation.md"].split())
+    text = " ".join(MANUAL["main-experiment.md"].split())
     assert f"took {real:.1f} s and theirs up to {max(simulated):.1f} s" in text
     assert "four of the ten" in text and sum(seconds > 34 for seconds in simulated) == 4
 
@@ -71,7 +71,7 @@ def test_patronis_real_availability_is_explained_by_the_times_of_the_requests():
     ]
     late = [op for op in sent if op.invoke >= fault.at + failover_us]
     shares = f"Only {len(late) / len(sent):.0%} of them fall into the {1 - failover_us / 60e6:.0%}"
-    assert shares in " ".join(MANUAL["validation.md"].split())
+    assert shares in " ".join(MANUAL["main-experiment.md"].split())
     assert sum(op.type != "ok" for op in late) == 1
 
 

@@ -1,8 +1,8 @@
 """Check that the generated parts of the manual are up to date, and regenerate them as a script.
 
 A generated part stands between `<!-- mark -->` and `<!-- end -->`. The mark is a command whose
-output is shown (docs_outputs.py), a table that needs many trials (docs_measured.py), or a key of
-MARKS. `python tests/test_docs_tables.py` rewrites these parts, the reference pages and the pictures.
+output is shown (docs_outputs.py), or a key of MARKS. `python tests/test_docs_tables.py` rewrites
+these parts, the reference pages and the pictures.
 """
 
 import ast
@@ -20,7 +20,6 @@ import msgspec
 import pytest
 from support.doc_pages import PAGES, ROOT, markdown_table
 from support.docs_databases import CONFIGURATIONS, tabulate_configurations
-from support.docs_measured import MEASURED, seal
 from support.docs_outputs import incidents, output
 from support.docs_reference import reference_pages
 from support.layers import MAY_IMPORT, PACKAGE
@@ -57,14 +56,13 @@ READ_FROM = {"H": "History", "V": "Replica versions", "C": "Counters"}
 # The manual's site contains only files in docs/, so these stored figures are copied there.
 COPIED = {
     "partial-partitions.svg": ROOT / "results/ci-partial-partitions/plot.svg",
+    "accuracy.svg": ROOT / "results/accuracy/plot.svg",
     "planned-restarts.svg": ROOT / "results/planned-restarts/plot.svg",
     "planned-restarts-partition.svg": ROOT / "results/planned-restarts/partition.svg",
 }
-# A mark, its seal if it has one, and the text under it.
+# A mark and the text under it.
 # A part holds no further comment, so this skips the parts that tests/test_readme.py generates.
-BETWEEN = re.compile(
-    r"<!-- ([^\n]+?)(?:: ([0-9a-f]{8}))? -->\n((?:(?!<!-- ).)*?)<!-- end -->", re.DOTALL
-)
+BETWEEN = re.compile(r"<!-- ([^\n]+?) -->\n((?:(?!<!-- ).)*?)<!-- end -->", re.DOTALL)
 MARKED = [(page, *found) for page in PAGES[1:] for found in BETWEEN.findall(page.read_text())]
 
 
@@ -252,18 +250,13 @@ MARKS = {
 
 
 def today(mark: str, page: Path) -> str:
-    """Return the text that belongs under a mark without a seal."""
+    """Return the text that belongs under a mark."""
     return output(mark, page) if mark.startswith("capray ") else MARKS[mark]()
 
 
-def written(page: Path, found: re.Match[str], measure: bool) -> str:
-    """A mark with what belongs under it. A table of many trials stays while its seal holds."""
-    mark, sealed, text = found.groups()
-    if mark not in MEASURED:
-        return f"<!-- {mark} -->\n{today(mark, page)}<!-- end -->"
-    if measure or sealed != seal(mark, text):
-        text = MEASURED[mark].table()
-    return f"<!-- {mark}: {seal(mark, text)} -->\n{text}<!-- end -->"
+def written(page: Path, found: re.Match[str]) -> str:
+    """Return a mark with the text that belongs under it."""
+    return f"<!-- {found[1]} -->\n{today(found[1], page)}<!-- end -->"
 
 
 # what `capray choose` prints is held by tests/choose/test_choose.py, which runs it anyway
@@ -273,18 +266,13 @@ if not os.environ.get("CAPRAY_FULL"):
 HELD = [one for one in MARKED if not one[1].startswith(SKIPPED)]
 
 
-@pytest.mark.parametrize(("page", "mark", "sealed", "text"), HELD, ids=[one[1] for one in HELD])
-def test_generated_sections_of_the_docs_are_up_to_date(
-    page: Path, mark: str, sealed: str, text: str
-) -> None:
-    if mark in MEASURED:
-        assert sealed == seal(mark, text), ANEW
-    else:
-        assert text == today(mark, page), ANEW
+@pytest.mark.parametrize(("page", "mark", "text"), HELD, ids=[one[1] for one in HELD])
+def test_generated_sections_of_the_docs_are_up_to_date(page: Path, mark: str, text: str) -> None:
+    assert text == today(mark, page), ANEW
 
 
 def test_every_generated_table_is_used_and_every_output_block_is_generated() -> None:
-    assert {*MARKS, *MEASURED} <= {mark for _, mark, _, _ in MARKED}
+    assert MARKS.keys() <= {mark for _, mark, _ in MARKED}
     for page in PAGES[1:]:
         fences = re.findall(r"^```(.*)", BETWEEN.sub("", page.read_text()), re.MULTILINE)
         assert not {"", "text"} & set(fences[::2]), f"{page.name}: an output without a mark"
@@ -320,10 +308,9 @@ def test_every_result_column_is_defined_on_the_metrics_page() -> None:
 
 def regenerate(arguments: list[str]) -> None:
     """Rewrite the pages named in `arguments`, or all pages, pictures and reference pages."""
-    chosen = [Path(name).resolve() for name in arguments if not name.startswith("-")]
+    chosen = [Path(name).resolve() for name in arguments]
     for page in chosen or PAGES[1:]:
-        anew = partial(written, page, measure="--measure" in arguments)
-        page.write_text(BETWEEN.sub(anew, page.read_text()))
+        page.write_text(BETWEEN.sub(partial(written, page), page.read_text()))
     if not chosen:
         for name, text in {**pictures(), **reference_pages()}.items():
             (DOCS / name).parent.mkdir(parents=True, exist_ok=True)

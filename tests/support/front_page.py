@@ -29,6 +29,8 @@ from capray.report.plot_series import normalize_rows
 from capray.report.prose.headline import format_mean_count, format_partition_duration
 from capray.report.prose.spread import describe_hidden_results, format_range, format_share_range
 from capray.report.summary_by_database import GROUPS, DatabaseSummary, PartitionSummary
+from capray.studies.differential import accuracy
+from capray.studies.differential.predictions import read_judged_schedules
 from capray.studies.partition_sweep import build_partition_sweep
 from capray.sweep.grid import build_trial_scenario, points
 from capray.sweep.ran_on import DEFAULT_ENGINE
@@ -36,6 +38,7 @@ from capray.sweep.results import Results
 from capray.theme import format_duration, join_names, percent
 from support.doc_pages import ROOT, markdown_table
 from support.stored_real_trials import COLUMNS, REAL, SIMULATED, compare_readme_rows
+from support.validation_tables import ACCURACY
 
 LOSSES, LOSS_SCRIPT = ROOT / "results/loss-probability", ROOT / "experiments/loss_probability.py"
 DASH, NO_BREAK = "\N{EN DASH}", "\N{NO-BREAK SPACE}"
@@ -95,12 +98,11 @@ def describe_finding() -> str:
     )
 
 
-def describe_agreement() -> str:
-    rows = compare_readme_rows().values()
-    agreed = sum(not any(metric.is_outside for metric in row.metrics.values()) for row in rows)
+def describe_accuracy() -> str:
+    headline = accuracy.headline(read_judged_schedules(ACCURACY))
     return (
-        f"One trial on real servers [agreed with the simulation](docs/validation.md) in {agreed} of "
-        f"the first figure's {len(rows)} rows."
+        f"**How accurate is this?** {headline} See [the plot of predicted against real values]"
+        "(docs/accuracy.svg) and [the errors of each database](docs/validation.md)."
     )
 
 
@@ -295,7 +297,7 @@ def _as_paragraph(describe: Callable[[], str]) -> str:
 
 SENTENCES = {
     "finding": describe_finding,
-    "agreement": describe_agreement,
+    "accuracy": describe_accuracy,
     "first losses": describe_first_losses,
     "engine": describe_engine,
 }

@@ -1,83 +1,26 @@
-"""Format the tables of docs/validation.md.
+"""Format the manual's comparisons with real servers from the stored results."""
 
-`TABLES` lists the tables that read stored results. The other two tables need simulated trials, which
-docs_measured.py runs.
-"""
+import textwrap
+from statistics import median
 
-import json
-from collections.abc import Sequence
-from pathlib import Path
-
-from capray.real.agreement import NEVER
+from capray.policies.profiles import all_profiles
 from capray.real.comparison import ComparedMetric, format_comparison
 from capray.report.applicability import is_loss_measurable, stale_reads_apply
 from capray.report.pages.sweep_page import summarize_default_partition
-from capray.studies.differential.judge import METRICS
-from capray.studies.framework.measured_vs_published import UNKNOWN_CAUSE, Answer, group_by
-from capray.studies.framework.real_comparison import count_agreement
+from capray.studies.differential import accuracy
+from capray.studies.differential.predictions import read_judged_schedules
+from capray.studies.framework.measured_vs_published import group_by
 from capray.sweep.results import Results
 from support.doc_pages import ROOT, markdown_table
 from support.stored_real_trials import SIMULATED, compare_readme_rows
 
-VERDICTS = ROOT / "results/differential/verdicts.jsonl"
+ACCURACY = ROOT / "results/accuracy"
 README_COLUMNS = {
     "availability_during_minority": "Minority availability",
     "availability_during_majority": "Majority availability",
     "stale_share_ordered_during": "Stale reads",
     "lost_writes": "Lost writes",
 }
-
-
-def _by_database(answers: Sequence[Answer]) -> list[tuple[str, list[Answer]]]:
-    groups = group_by(answers, lambda answer: answer["database"])
-    return sorted(groups.items(), key=lambda group: group[0].lower())
-
-
-def tabulate_counts(answers: Sequence[Answer]) -> str:
-    """Count the real values of each database that agree, differ and have an unknown verdict."""
-
-    def count(own: Sequence[Answer]) -> list[str]:
-        scenarios = {(answer["database"], answer["measurement"]) for answer in own}
-        zeros = sum(answer.within is True and answer.published == 0 for answer in own)
-        agree, differ, unknown = count_agreement(own)
-        return [f"{number:,}" for number in (len(scenarios), agree, zeros, differ, unknown)]
-
-    body = [
-        (database, "; ".join(dict.fromkeys(answer["server"] for answer in own)), *count(own))
-        for database, own in _by_database(answers)
-    ]
-    heads = ("Database", "Server", "Scenarios", "Agree", "Of these, zeros", "Differ", "Unknown")
-    return markdown_table(heads, [*body, ("**All**", "", *count(answers))])
-
-
-def _format_number(value: float | str) -> str:
-    if isinstance(value, str):
-        return value
-    return f"{round(value, 1 if abs(value) >= 10 else 2 if abs(value) >= 1 else 3):,g}"
-
-
-def _describe_difference(answer: Answer) -> tuple[str, ...]:
-    ends = [answer[end] for end in ("least", "most") if answer[end] is not None]
-    simulated = " to ".join(dict.fromkeys(map(_format_number, ends))) or "never"
-    scenario, metric = answer["measurement"], answer.title
-    return scenario, metric, _format_number(answer.published), simulated
-
-
-def tabulate_differences(answers: Sequence[Answer]) -> str:
-    """Tabulate each database's differing values, with a numbered list of their causes."""
-    sections = []
-    for database, own in _by_database([answer for answer in answers if answer.within is False]):
-        causes = list(dict.fromkeys(answer["why"] for answer in own if answer["why"]))
-        numbers = {cause: str(number) for number, cause in enumerate(causes, 1)}
-        ordered = [answer for why in (*causes, None) for answer in own if answer["why"] == why]
-        body = [
-            (*_describe_difference(answer), numbers.get(answer["why"], UNKNOWN_CAUSE))
-            for answer in ordered
-        ]
-        table = markdown_table(("Scenario", "Metric", "Real", "Simulated", "Cause"), body)
-        notes = "".join(f"{number}. {cause}\n" for cause, number in numbers.items())
-        sections.append(f"\n### {database}\n\n{table}\n{notes}".rstrip() + "\n")
-    return "".join(sections) + "\n"
 
 
 def _format_cell(metric: ComparedMetric | None) -> str:
@@ -109,56 +52,70 @@ def tabulate_readme_rows() -> str:
     return f"{table}\nIn {agreeing} of the {len(body)} rows, every real value agrees.\n"
 
 
-def _read_compared_metric(fields: dict) -> ComparedMetric:
-    """Undo `compared_metric_as_json`, which replaces NEVER with null and a flag."""
-    metric = ComparedMetric(*(fields[name] for name in ComparedMetric._fields))
-    if fields["real_never"]:
-        metric = metric._replace(real=NEVER)
-    if fields["simulated_never"]:
-        lowest = NEVER if metric.lowest is None else metric.lowest
-        metric = metric._replace(lowest=lowest, highest=NEVER)
-    return metric
+def _paragraph(text: str) -> str:
+    return textwrap.fill(text, 100, break_on_hyphens=False) + "\n"
 
 
-def _explain_verdict(schedule: dict) -> str:
-    metrics = map(_read_compared_metric, schedule["comparison"])
-    differences = (
-        "{}: real {}, simulated {}".format(METRICS[metric.column], *format_comparison(metric))
-        for metric in metrics
-        if metric.is_outside
+def tabulate_errors() -> str:
+    """Return the output of `capray experiment differential` for the stored schedules."""
+    schedules = read_judged_schedules(ACCURACY)
+    parts = [
+        f"**{title}**\n\n{markdown_table(heads, body)}"
+        for title, (heads, *body) in accuracy.tables(schedules).items()
+    ]
+    return "\n".join([*parts, _paragraph(" ".join(accuracy.remarks(schedules)))])
+
+
+def list_known_differences() -> str:
+    """List the differences that `capray run` and `--config` name in their answers."""
+    items = (
+        textwrap.fill(f"- **{profile.title}:** {difference.text}", 100, subsequent_indent="  ")
+        for _, profile in sorted(all_profiles().items())
+        for difference in profile.known_differences
     )
-    return schedule["why_undecided"] or "; ".join(differences)
+    return "\n".join(items) + "\n"
 
 
-def tabulate_random_schedules(path: Path = VERDICTS) -> str:
-    """Count the verdicts of `capray experiment differential`, and list those that do not agree."""
-    schedules = [json.loads(line) for line in path.read_text().splitlines()]
-    groups = group_by(schedules, lambda schedule: f"`{schedule['policy']}`")
-    body = [
-        (
-            name,
-            "" if own is schedules else "; ".join(dict.fromkeys(each["server"] for each in own)),
-            *(
-                str(sum(each["verdict"] == verdict for each in own))
-                for verdict in ("agrees", "differs", "undecided")
-            ),
-        )
-        for name, own in (*groups.items(), ("**All**", schedules))
-    ]
-    counts = markdown_table(("Policy", "Server", "Agree", "Differ", "Undecided"), body)
-    others = [
-        (f"`{each['schedule']}`", each["verdict"], _explain_verdict(each))
-        for each in schedules
-        if each["verdict"] != "agrees"
-    ]
+def _compare_procedure(simulated: list[dict], real: list[dict]) -> tuple[str, ...]:
+    """Return the cells of one procedure. The simulated outage is bold if it misses the goal."""
+
+    def count_losses(rows: list[dict]) -> str:
+        if not all(map(is_loss_measurable, rows)):
+            return "not measurable"
+        return f"{sum(bool(row['lost_writes']) for row in rows)} of {len(rows)}"
+
+    outages_s = [row["gap_write_us"] / 1e6 for row in real]
+    predicted_s, real_s = median(row["gap_write_us"] for row in simulated) / 1e6, median(outages_s)
+    is_close = abs(predicted_s - real_s) <= max(0.5, real_s / 5)
+    busy = sum(row["machine_busy"] for row in real)
     return (
-        f"{counts}\n{markdown_table(('Schedule', 'Verdict', 'Details'), others)}"
-        if others
-        else counts
+        f"{len(real)}" + f" ({busy} busy)" * bool(busy),
+        f"{real_s:.2f}" + f" ({min(outages_s):.2f} to {max(outages_s):.2f})" * (len(real) > 1),
+        f"{predicted_s:.2f}" if is_close else f"**{predicted_s:.2f}**",
+        *map(count_losses, (real, simulated)),
     )
+
+
+def tabulate_planned_restarts() -> str:
+    """Compare the median write outage and the lost writes of each procedure with real servers."""
+    simulated, real = (
+        group_by(Results(ROOT / "results" / name).ordered(), lambda row: row["label"])
+        for name in ("planned-restarts", "planned-restarts-real")
+    )
+    body = [(label, *_compare_procedure(simulated[label], real[label])) for label in real]
+    heads = ("Procedure", "Real trials", "Real outage (s)", "Simulated outage (s)")
+    table = markdown_table(
+        (*heads, "Real trials with a loss", "Simulated trials with a loss"), body
+    )
+    close = sum("**" not in row[3] for row in body)
+    summary = f"In {close} of {len(body)} rows, the simulated median is within 0.5 s or a fifth of"
+    return f"{table}\n{_paragraph(f'{summary} the real one. The others are bold.')}"
 
 
 TABLES = {
+    "planned restarts on real servers": tabulate_planned_restarts,
     "the README's rows on real servers": tabulate_readme_rows,
-    "verdicts on random schedules": tabulate_random_schedules,
+    "accuracy": lambda: _paragraph(accuracy.headline(read_judged_schedules(ACCURACY))),
+    "errors by database": tabulate_errors,
+    "known differences": list_known_differences,
 }

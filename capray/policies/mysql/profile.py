@@ -31,10 +31,10 @@ class Profile(DatabaseProfile):
     )
     known_differences = (
         KnownDifference(
-            "under BEFORE, a partition of a secondary costs the other members more than the model "
-            "says. At one request per second and node, they had a write outage of 6 s in both real "
-            "trials, because the primary's send buffer filled within 6 s and its blocking attempts "
-            "to reconnect began early.",
+            "under BEFORE, a partition of a secondary costs the other members more. At one request "
+            "per second and node, they were 87% available, where the model gives at least 98%. The "
+            "real primary's send buffer fills within seconds, so its blocking attempts to reconnect "
+            "begin early.",
             _waits_before_in_partition,
         ),
     )
