@@ -110,6 +110,8 @@ def test_a_changed_model_loses_its_evidence_and_a_wrong_timeout_is_rejected(
     assert out.startswith("In 1 random fault schedule with a write outage")
     [line] = read_judged_schedules(Path("random"))
     assert line["rejects"] == {"right": False, "doubled": True, "halved": True}
+    right, doubled, halved = map(float, out.split("each model's write outage (s)")[1].split()[8:11])
+    assert 2 * right < halved < doubled
     assert "<svg" in Path("random/plot.svg").read_text()
     monkeypatch.setattr(judge, "with_real_variation", lambda it, _: with_scaled_timeout(it, 1.01))
     for _ in range(2):  # Judging the trial again must not renew its seal.

@@ -23,6 +23,7 @@ from capray.theme import format_count, join_names
 
 LEAST_OUTAGE_S = 2  # A shorter outage is about as long as a request's timeout.
 ALL = "All"
+MODEL_HEADINGS = ("Database", "Right model", *(f"Timeout {name}" for name in WRONG_TIMEOUTS))
 Table = list[tuple[str, ...]]
 
 
@@ -156,6 +157,7 @@ def tables(schedules: Sequence[Row]) -> dict[str, Table]:
     found = {metric.title: _tabulate_errors(schedules, metric) for metric in REPORTED}
     if any(len(schedule["rejects"]) > 1 for schedule in schedules):
         found["Real trials that differ from a model"] = _tabulate_rejections(schedules)
+        found["Median error of each model's write outage (s)"] = _tabulate_wrong_errors(schedules)
     return found
 
 
@@ -172,13 +174,28 @@ def _tabulate_errors(schedules: Sequence[Row], metric: Metric) -> Table:
 
 
 def _tabulate_rejections(schedules: Sequence[Row]) -> Table:
-    table: Table = [("Database", "Right model", *(f"Timeout {name}" for name in WRONG_TIMEOUTS))]
+    table: Table = [MODEL_HEADINGS]
     for database, own in _by_database(_last_attempts(schedules)):
         tried = (
             [it["rejects"][model] for it in own if model in it["rejects"]]
             for model in ("right", *WRONG_TIMEOUTS)
         )
         table.append((database, *(f"{sum(each)} of {len(each)}" for each in tried)))
+    return table
+
+
+def _tabulate_wrong_errors(schedules: Sequence[Row]) -> Table:
+    """Compare the models on the outages that the first table counts."""
+    table: Table = [MODEL_HEADINGS]
+    for database, own_schedules in _by_database(schedules):
+        own = _counted(own_schedules, OUTAGE)
+        differences = [[it.predicted - it.real for it in own]]
+        for name in WRONG_TIMEOUTS:
+            wrong = ((it.schedule["wrong_outages_us"].get(name, [None]), it.real) for it in own)
+            known = ((values, real) for values, real in wrong if None not in values)
+            differences.append([median(values) * OUTAGE.scale - real for values, real in known])
+        cells = (f"{Errors.of(each).median:.2f}" if each else "-" for each in differences)
+        table.append((database, *cells))
     return table
 
 

@@ -50,6 +50,7 @@ class ScheduleVerdict(NamedTuple):
         real: The compared metrics of the real trial. Those that it cannot show are left out.
         rejects: Whether the real trial differs from each model with a wrong timeout that was tried.
         is_repeated: Whether a later attempt has replaced this trial, which a busy machine disturbed.
+        wrong_outages_us: The simulated write outages of each model with a wrong timeout.
     """
 
     row: Row
@@ -59,6 +60,7 @@ class ScheduleVerdict(NamedTuple):
     real: Mapping[str, Any] = {}
     rejects: Mapping[str, bool] = {}
     is_repeated: bool = False
+    wrong_outages_us: Mapping[str, Sequence[int | None]] = {}
 
     @property
     def differences(self) -> list[ComparedMetric]:
@@ -136,7 +138,8 @@ def judge_schedules(
         table, real = tables.pop(""), {column: metrics.get(column) for column in columns}
         rejects = {name: any(it.is_outside for it in own) for name, own in tables.items()}
         details = (simulated[number, ""], real, rejects, row["record"] not in current)
-        verdicts.append(ScheduleVerdict(row, table, scenario, *details))
+        outages = {name: [it["gap_write_us"] for it in simulated[number, name]] for name in tables}
+        verdicts.append(ScheduleVerdict(row, table, scenario, *details, outages))
     return verdicts
 
 

@@ -87,6 +87,7 @@ def _summarize(verdict: ScheduleVerdict, seal: str | None) -> Row:
         "comparison": list(map(compared_metric_as_json, verdict.metrics)),
         "values": values,
         "rejects": {"right": bool(verdict.differences), **verdict.rejects},
+        "wrong_outages_us": dict(verdict.wrong_outages_us),
         "first_seed": trials[0]["seed"],
         "first_digest": trials[0]["digest"],
         "seal": seal,
