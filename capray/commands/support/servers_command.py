@@ -44,16 +44,23 @@ def servers(
             raise unknown_name("servers install", name, known)
     requirements.require_linux()
     requirements.require_directories(server_path)
+    chosen = {name: known[name] for name in names or known}
+    list_or_install(chosen, server_path, install=bool(action), as_json=json_)
+
+
+def list_or_install(
+    chosen: Mapping[str, type[Database]], server_path: Sequence[str], install: bool, as_json: bool
+) -> None:
+    """Print the servers of the chosen policies, after installing the missing ones if `install`."""
     from capray.commands.support.server_installation import look_for_server  # It needs fcntl.
 
-    chosen = {name: known[name] for name in names or known}
     found = {name: look_for_server(database, server_path) for name, database in chosen.items()}
-    if action:
+    if install:
         missing = [name for name in chosen if found[name].problem]
         for number, name in enumerate(missing, 1):
             found[name] = _install(chosen[name], server_path, f"{number} of {len(missing)}")
-    _print_servers(chosen, found, json_, after_installing=bool(action))
-    if action and any(server.problem for server in found.values()):
+    _print_servers(chosen, found, as_json, after_installing=install)
+    if install and any(server.problem for server in found.values()):
         raise typer.Exit(1)
 
 
