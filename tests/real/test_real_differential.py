@@ -23,7 +23,12 @@ from capray.scenario.toml_format import read_toml
 from capray.simulation.trial import simulate
 from capray.studies.differential import judge
 from capray.studies.differential.predictions import read_judged_schedules
-from capray.studies.differential.schedules import LOSSY_SETTINGS, SETTINGS, build_sweep
+from capray.studies.differential.schedules import (
+    LONG_TIMEOUTS,
+    LOSSY_SETTINGS,
+    SETTINGS,
+    build_sweep,
+)
 from capray.studies.differential.timeouts import failover_timeout_us, with_scaled_timeout
 from capray.sweep.grid import build_trial_scenario, points
 from capray.sweep.run import Stage
@@ -47,17 +52,29 @@ def trials_of(policies, numbers):
 def test_random_schedules_are_supported_on_real_servers_and_have_seeds_of_their_own():
     _, scenarios, seeds = zip(*trials_of(list(SETTINGS), range(12)))
     assert len({require_supported(scenario) for scenario in scenarios}) == 8
-    assert len(set(seeds)) == len(scenarios) == 96
+    assert len(set(seeds)) == len(scenarios) == 120
     kinds = {fault.kind for scenario in scenarios for fault in scenario.faults}
     assert kinds == {"partition", "crash-process", "crash-host", "pause", "stop"}
     long = [it for it in scenarios if it.faults[0].for_us > failover_timeout_us(it) + 5_000_000]
-    assert len(long) >= 80
+    assert len(long) >= 104
 
 
 @pytest.mark.parametrize("policy", LOSSY_SETTINGS)
 def test_a_third_of_the_schedules_lose_writes_in_the_simulation(policy):
     rows = [measure(simulate(*trial)) for _, *trial in trials_of([policy], range(6))]
     assert sum(bool(row["lost_writes"]) for row in rows) >= 2
+
+
+@pytest.mark.parametrize("policy", LONG_TIMEOUTS)
+def test_a_long_timeout_separates_the_outages_of_a_halved_and_a_doubled_one(policy):
+    scenario = next(it for _, it, seed in trials_of([policy], range(1)) if seed % 1000)
+
+    def outages_us(factor):
+        model = with_scaled_timeout(scenario, factor) or scenario
+        return [measure(simulate(model, seed))["gap_write_us"] for seed in range(2)]
+
+    halved, right, doubled = map(outages_us, (0.5, 1, 2))
+    assert max(halved) < min(right) and max(right) < min(doubled)
 
 
 def test_a_wrong_timeout_stays_within_the_range_that_the_product_accepts():

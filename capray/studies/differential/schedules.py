@@ -25,7 +25,8 @@ NODES = 3
 FIRST_FAULT_S, LAST_FAULT_S = 4, 16
 FAULT_DURATIONS_S = (2, 4, 7, 10, 14)
 RECOVERY_S = 16  # The clients continue for this long after the last fault.
-SEEDS_PER_SCHEDULE = 1000  # The first one is that of the real trial, and the simulations follow.
+# A real trial has the first seed, and its simulations follow. A second schedule begins halfway.
+SEEDS_PER_SCHEDULE = 1000
 # Most requests are writes, because an outage is measured only as precisely as writes follow each
 # other. Each of Kafka's three brokers leads the topic partition of one key.
 WORKLOAD = {"rate": 6, "read_share": 0.25, "keys": 3}
@@ -100,6 +101,14 @@ SETTINGS: dict[str, tuple[dict[str, Any], ...]] = {
         {**_KAFKA, "replica_lag_time_max": "10s"},
     ),
 }
+# Short timeouts hide a halved one in two databases, so these get a second schedule for each number.
+# etcd's members draw their timeouts from a range that a request's timeout blurs, and without
+# pre-vote a returning member causes further elections. MongoDB's clients can need their heartbeat
+# interval of 10 s to find the new primary, however soon it is elected.
+LONG_TIMEOUTS: dict[str, tuple[dict[str, Any], ...]] = {
+    "etcd": tuple({"election_timeout": it, "pre_vote": True} for it in ("8s", "10s")),
+    "mongodb": ({"election_timeout": "20s"}, {"election_timeout": "20s", "w": 1}),
+}
 
 
 class _TimedFault(NamedTuple):
@@ -140,6 +149,31 @@ def _random_faults(stream: Stream, purpose: str, timeout_s: int) -> list[_TimedF
     return [main, _random_fault(stream, at_s + 1 + stream.below(length_s))][: 1 + has_second]
 
 
+def _timeout_s(policy: str, settings: dict[str, Any]) -> int:
+    healthy = from_dict({"policy": policy, "nodes": NODES, "settings": settings})
+    return math.ceil(failover_timeout_us(healthy) / SECOND)
+
+
+def _first_seed(policy: str, number: int) -> int:
+    return SEEDS_PER_SCHEDULE * (number * len(SETTINGS) + list(SETTINGS).index(policy) + 1)
+
+
+def _as_variant(
+    label: str, policy: str, settings: dict[str, Any], faults: Sequence[_TimedFault], seed: int
+) -> Variant:
+    return Variant(
+        label=label,
+        policy=policy,
+        settings=settings,
+        shape="none",
+        base={
+            "faults": [{**it.fields, "at": f"{it.at_s}s", "for": f"{it.for_s}s"} for it in faults]
+        },
+        about={"duration": f"{max(it.at_s + it.for_s for it in faults) + RECOVERY_S}s"},
+        seed_offset=seed,
+    )
+
+
 def random_schedule(policy: str, number: int) -> Variant:
     """Return a configuration of `policy` with random settings and one to three random faults.
 
@@ -152,25 +186,27 @@ def random_schedule(policy: str, number: int) -> Variant:
     purpose = (_KAFKA_PURPOSES if policy == "kafka" else PURPOSES)[number % len(PURPOSES)]
     lossy = LOSSY_SETTINGS.get(policy) if purpose.startswith("lose") else None
     settings = _pick(stream, lossy or SETTINGS[policy])
-    healthy = from_dict({"policy": policy, "nodes": NODES, "settings": settings})
-    faults = _random_faults(stream, purpose, math.ceil(failover_timeout_us(healthy) / SECOND))
-    position = number * len(SETTINGS) + list(SETTINGS).index(policy)
-    return Variant(
-        label=f"{policy}-{number}",
-        policy=policy,
-        settings=settings,
-        shape="none",
-        base={
-            "faults": [{**it.fields, "at": f"{it.at_s}s", "for": f"{it.for_s}s"} for it in faults]
-        },
-        about={"duration": f"{max(it.at_s + it.for_s for it in faults) + RECOVERY_S}s"},
-        seed_offset=SEEDS_PER_SCHEDULE * (position + 1),
-    )
+    faults = _random_faults(stream, purpose, _timeout_s(policy, settings))
+    return _as_variant(f"{policy}-{number}", policy, settings, faults, _first_seed(policy, number))
+
+
+def long_timeout_schedule(policy: str, number: int) -> Variant:
+    """Return a configuration from `LONG_TIMEOUTS` with one long fault of the leader."""
+    stream = Stream(number, "long timeout", zlib.crc32(policy.encode()))
+    settings = _pick(stream, LONG_TIMEOUTS[policy])
+    timeout_s = _timeout_s(policy, settings)
+    fault = _random_faults(stream, _pick(stream, ("lose writes", "fail over")), timeout_s)[0]
+    if policy == "etcd":  # With a doubled timeout, its first election can take this long.
+        fault = fault._replace(at_s=fault.at_s + 2 * timeout_s)
+    seed = _first_seed(policy, number) + SEEDS_PER_SCHEDULE // 2
+    return _as_variant(f"{policy}-{number}-long", policy, settings, [fault], seed)
 
 
 def build_sweep(policies: Sequence[str], numbers: range) -> Sweep:
-    """Return a sweep with one trial for each of the numbered schedules of each policy."""
+    """Return a sweep with one trial for each schedule that the policies have for these numbers."""
     schedules = [random_schedule(policy, number) for number in numbers for policy in policies]
+    with_second = [policy for policy in policies if policy in LONG_TIMEOUTS]
+    schedules += [long_timeout_schedule(it, number) for number in numbers for it in with_second]
     by_duration = group_by(schedules, lambda schedule: schedule.about["duration"])
     return Sweep(
         name="differential",
