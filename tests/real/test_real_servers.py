@@ -119,7 +119,13 @@ def test_the_larger_servers_serve_writes_and_survive_a_partition_of_a_follower(g
         assert window.touched["dropped"] > 0 and record.real.unread_replicas == ()
         writes = [op for op in record.history if op.f in ("write", "append") and op.type == "ok"]
         assert any(op.invoke > window.until for op in writes), scenario.policy
-        assert capray.measure(record)["lost_writes"] == 0, scenario.policy
+        row = capray.measure(record)
+        assert row["lost_writes_provable"] == 0, scenario.policy
+        if scenario.policy == "cassandra":
+            # Cassandra keeps no log, so a lost write would look like an overwritten write.
+            assert row["lost_writes"] is None and row["lost_writes_is_lower_bound"]
+        else:
+            assert row["lost_writes"] == 0, scenario.policy
 
 
 def test_clients_cannot_reach_a_server_across_the_partition(records):
