@@ -161,6 +161,8 @@ class CloudNativePg(Replica):
     def on_restart(self, journal: list[Any]) -> None:
         server = self.server
         self.driver.lost_at_boot()
+        # A response to the previous process must not match a request of this process.
+        self.caller.last_id = self.now
         self.state = ClusterState(-1, NOBODY, NOBODY, NOBODY, (), NOBODY)
         stored = [body for what, _, body in journal if what == STORED]
         if None in stored:

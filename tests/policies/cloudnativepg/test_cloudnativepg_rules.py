@@ -6,8 +6,9 @@ import pytest
 
 from capray import measure, simulate
 from capray.errors import InputError
-from capray.policies.cloudnativepg.api import InstanceStatus
+from capray.policies.cloudnativepg.api import ApiRequest, Inspect, InstanceStatus
 from capray.policies.cloudnativepg.operator import most_advanced
+from capray.policies.cloudnativepg.replica import CloudNativePg
 from capray.policies.cloudnativepg.settings import CloudNativePgSettings
 from capray.policies.postgres.standby_names import Names
 
@@ -175,6 +176,21 @@ def test_a_rolling_update_restarts_the_primary_in_place_or_switches_over(switcho
     run = Run(fault, seconds=50, smart_shutdown_timeout="5s")
     assert [node for _, node in run.changes("leader")] == leaders
     assert run.metrics["restart_time_us"] and run.metrics["lost_writes"] == 0
+
+
+def test_a_response_to_the_previous_process_does_not_answer_a_request_of_the_new_one(monkeypatch):
+    requests = []
+    send = CloudNativePg.send_named
+
+    def note_request(self, dst, name, message):
+        if isinstance(message, ApiRequest | Inspect) and self.node == 2:
+            requests.append((self.caller, message.id))
+        send(self, dst, name, message)
+
+    monkeypatch.setattr(CloudNativePg, "send_named", note_request)
+    Run({"kind": "stop", "nodes": [2], "for": "1s"}, seconds=20)
+    callers, numbers = zip(*requests, strict=True)
+    assert len(set(callers)) == 2 and len(set(numbers)) == len(numbers)
 
 
 @pytest.mark.parametrize("settings", [{"synchronous_number": 3}, {"failover_quorum": True}])
