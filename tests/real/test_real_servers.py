@@ -120,10 +120,10 @@ def test_the_larger_servers_serve_writes_and_survive_a_partition_of_a_follower(g
         writes = [op for op in record.history if op.f in ("write", "append") and op.type == "ok"]
         assert any(op.invoke > window.until for op in writes), scenario.policy
         row = capray.measure(record)
-        assert row["lost_writes_provable"] == 0, scenario.policy
         if scenario.policy == "cassandra":
             # Cassandra keeps no log, so a lost write would look like an overwritten write.
             assert row["lost_writes"] is None and row["lost_writes_is_lower_bound"]
+            assert row["lost_writes_provable"] == 0
         else:
             assert row["lost_writes"] == 0, scenario.policy
 
