@@ -14,6 +14,10 @@ from capray.simulation.trial import simulate
 GROUP = {"replication": "group"}
 BEFORE = {**GROUP, "group_replication_consistency": "BEFORE"}
 FULL_DISK = {"kind": "disk-full", "nodes": [0], "at": "1s"}
+TWO_CRASHES = [
+    {"kind": "crash-process", "nodes": [2], "at": "5s", "for": "1s"},
+    {"kind": "crash-host", "nodes": [1], "at": "9s", "for": "1s"},
+]
 
 
 def isolation(seconds):
@@ -37,6 +41,8 @@ def differences(scenario, record):
         ("mysql", BEFORE, [isolation(3)], ""),
         ("mysql", BEFORE, [isolation(11)], "BEFORE"),
         ("mysql", GROUP, [isolation(11)], ""),
+        ("mysql", GROUP, [isolation(3), *TWO_CRASHES], "while it rejoins"),
+        ("mysql", GROUP, TWO_CRASHES, ""),
         ("patroni", {"full_disk": "wal"}, [FULL_DISK], "full WAL disk"),
         ("patroni", {}, [FULL_DISK], ""),
     ],

@@ -18,6 +18,12 @@ def _waits_before_in_partition(settings: Any, record: Record) -> bool:
     return settings.replication == "group" and waits and any(is_long)
 
 
+def _crashes_between_faults(settings: Any, record: Record) -> bool:
+    """Return whether a crash follows one fault, so that it can hit a rejoin, and precedes another."""
+    between = sorted(record.faults, key=lambda it: it.at)[1:-1]
+    return settings.replication == "group" and any(it.kind.startswith("crash") for it in between)
+
+
 class Profile(DatabaseProfile):
     name = "mysql"
     title = "MySQL"
@@ -36,6 +42,12 @@ class Profile(DatabaseProfile):
             "real primary's send buffer fills within seconds, so its blocking attempts to reconnect "
             "begin early.",
             _waits_before_in_partition,
+        ),
+        KnownDifference(
+            "a group member that crashes while it rejoins can keep its vote. In one real trial, the "
+            "crash of a second member 14 s later cost the group its majority for the rest of the "
+            "trial, whereas the model recovered.",
+            _crashes_between_faults,
         ),
     )
     line_styles: ClassVar = {"": ("teal", "hexagon", "solid")}
