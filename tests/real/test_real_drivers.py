@@ -48,11 +48,13 @@ SERVER_PROCESSES = {
     "kafka": "java",
 }
 LOSES_WRITES = {"mysql-semisync", "mongodb-w1", "patroni-async", "kafka-acks1"}
+# Each crash leaves time for a rejoin. A MySQL member that is killed while it rejoins keeps its vote,
+# so the group would lose its majority in the next crash.
 FAULTS = [
     {"kind": "pause", "nodes": [0], "at": "3s", "for": "2s"},
     {"kind": "partition", "shape": "0|rest", "at": "8s", "for": "28s"},
-    {"kind": "crash-process", "nodes": [0], "at": "46s", "for": "2s"},
-    {"kind": "crash-host", "nodes": [2], "at": "60s", "for": "2s"},
+    {"kind": "crash-process", "nodes": [0], "at": "60s", "for": "2s"},
+    {"kind": "crash-host", "nodes": [2], "at": "90s", "for": "2s"},
 ]
 
 
@@ -62,7 +64,7 @@ def plan_of(policy, **fields):
 
 @pytest.mark.parametrize("name", CONFIGURATIONS)
 def test_real_servers_recover_from_a_pause_a_partition_and_crashes(name, tmp_path):
-    load = {"workload": {"rate": 3, "keys": 3}, "duration": "90s", "quiet": "2s"}
+    load = {"workload": {"rate": 3, "keys": 3}, "duration": "120s", "quiet": "2s"}
     plan = plan_of(name.split("-")[0], settings=CONFIGURATIONS[name], faults=FAULTS, **load)
     record, logs = run_plan(plan, logs=tmp_path)
     store_record(tmp_path, record)  # The record and the logs help to explain a failure.
@@ -80,8 +82,12 @@ def test_real_servers_recover_from_a_pause_a_partition_and_crashes(name, tmp_pat
     assert partition.touched["dropped"] > 0
     assert {op.node for op in writes(successes_within(record, partition))} & {1, 2}
     assert {op.node for op in writes(record.history) if op.invoke > last_crash.until} == {0, 1, 2}
-    assert record.real.unread_replicas == () and row["lost_writes"] is not None
-    assert (row["lost_writes"] > 0) == (name in LOSES_WRITES)
+    assert record.real.unread_replicas == ()
+    if plan.scenario.policy == "cassandra":
+        # Cassandra keeps no log, so a lost write would look like an overwritten write.
+        assert row["lost_writes"] is None and row["lost_writes_provable"] == 0
+    else:
+        assert (row["lost_writes"] > 0) == (name in LOSES_WRITES)
 
 
 @pytest.mark.parametrize("policy", SERVER_PROCESSES)
