@@ -19,7 +19,11 @@ def _waits_before_in_partition(settings: Any, record: Record) -> bool:
 
 
 def _crashes_between_faults(settings: Any, record: Record) -> bool:
-    """Return whether a crash follows one fault, so that it can hit a rejoin, and precedes another."""
+    """Return whether a group has a crash between two other faults.
+
+    The earlier fault can make a member rejoin, the crash can hit that rejoin, and the later fault
+    can then cost the group its majority.
+    """
     between = sorted(record.faults, key=lambda it: it.at)[1:-1]
     return settings.replication == "group" and any(it.kind.startswith("crash") for it in between)
 

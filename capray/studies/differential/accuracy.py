@@ -147,8 +147,8 @@ def headline(schedules: Sequence[Row]) -> str:
         f"In {format_count(len(outages), 'random fault schedule')} with a write outage of at least "
         f"{LEAST_OUTAGE_S} s on real servers, the predicted outage was off by a median of "
         f"{simulation.median:.2f} s, by at most {simulation.percentile_90:.1f} s in nine of ten, "
-        f"and by {simulation.worst:.1f} s at worst. Taking the configured timeout as the outage "
-        f"is off by a median of {rule.median:.1f} s.{left_out}"
+        f"and by {simulation.worst:.1f} s at worst. The rule of thumb that an outage lasts as "
+        f"long as the configured timeout was off by a median of {rule.median:.1f} s.{left_out}"
     )
 
 
