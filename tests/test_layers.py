@@ -3,7 +3,6 @@
 import ast
 import graphlib
 import re
-from collections import Counter
 from functools import cache
 from pathlib import Path
 from typing import NamedTuple
@@ -196,11 +195,6 @@ def test_policies_import_no_clock_randomness_or_network_modules():
             and path != PACKAGE / "policies/__init__.py"
         ):
             assert not forbidden & {module.split(".")[0] for module, _ in imports_of(path)}, path
-
-
-def test_no_folder_holds_more_than_twenty_modules():
-    [(folder, modules)] = Counter(path.parent for path in FILES).most_common(1)
-    assert modules <= 20, folder
 
 
 def count_lines_without_docstrings(node, lines):

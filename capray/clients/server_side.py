@@ -16,6 +16,7 @@ from capray.clients.messages import Answer, Call
 from capray.replica.actions import Action
 from capray.replica.membership import Change
 from capray.replica.messages import Request
+from capray.replica.recovery import PendingWork
 from capray.replica.replica import REPLY, SEND, Replica
 from capray.replica.status_text import Doing
 from capray.replica.validation import call_connection_handler
@@ -46,6 +47,7 @@ class RemoteCallAdapter(Replica):
             self.disk_journal,
         )
         self.replica.trial_seed, self.replica.workload_keys = self.trial_seed, self.workload_keys
+        self.replica.is_scripted = self.is_scripted
         return self._awake()
 
     def _send_answers(self) -> None:
@@ -93,6 +95,9 @@ class RemoteCallAdapter(Replica):
 
     def has_caught_up(self) -> bool:
         return self._awake().has_caught_up()
+
+    def pending_work(self) -> PendingWork | None:
+        return self._awake().pending_work()
 
     def on_request(self, request: Request) -> None:
         self._awake().on_request(request)

@@ -158,7 +158,7 @@ class Cluster:
             cut_mode=cut_mode,
             duration_us=FOREVER_US,
             workload=Workload(rate=0, keys=1, deadline_us=duration_us(deadline, "deadline")),
-            **(scenario or {}),
+            **{"scripted": True, **(scenario or {})},
         ).resolved()
         self.seed = seed
         self.now = 0

@@ -13,7 +13,6 @@ from msgspec.structs import replace
 
 from capray.measures.measure import censoring_of, definition_of, measure
 from capray.real.agreement import NEVER, judge_agreement
-from capray.real.database import Database
 from capray.real.database_lookup import registered_databases
 from capray.record.record import Record
 from capray.scenario.fault_kinds import kind_named
@@ -78,21 +77,9 @@ def scenario_as_real_trial_began(scenario: Scenario, real: Record) -> Scenario:
     return replace(scenario, settings={**scenario.settings, **chosen}).resolved()
 
 
-def with_real_variation(scenario: Scenario, seed: int) -> Scenario:
-    """Return the scenario of one simulated trial, with the settings in which real servers vary.
-
-    Unless the scenario sets `start_time`, consecutive seeds take turns with the times that real
-    servers needed. Without that setting, a crashed server would start at once.
-    """
-    database = registered_databases().get(scenario.policy, Database)
-    if drawn := database.settings_for_seed(seed):
-        scenario = replace(scenario, settings={**drawn, **scenario.settings}).resolved()
-    restarts = [it for it in scenario.faults if it.what.ends_process or it.what.is_procedure]
-    if scenario.start_time_us is not None or not restarts or any(it.cycle_us for it in restarts):
-        return scenario
-    times_us = database.start_times_us or (scenario.policy_class.start_time_us,)
-    start_us = times_us[seed % len(times_us)]
-    return replace(scenario, start_time_us=start_us, duration_us=scenario.load_us)
+def with_fixed_length(scenario: Scenario) -> Scenario:
+    """Return `scenario` with the length of its real trial, which does not wait for a recovery."""
+    return replace(scenario, duration_us=scenario.load_us).resolved()
 
 
 def measure_like_real_trial(scenario: Scenario, record: Record) -> dict[str, Any]:
@@ -101,7 +88,7 @@ def measure_like_real_trial(scenario: Scenario, record: Record) -> dict[str, Any
     In the simulation, a crash lasts until the server has started, so its phases would differ.
     """
     windows = [
-        replace(it, until=it.until - (scenario.start_time_us or 0))
+        replace(it, until=it.until - scenario.start_after_crash_us(record.seed))
         if it.until is not None and kind_named(it.kind).restarts_from_disk
         else it
         for it in record.faults
@@ -112,8 +99,8 @@ def measure_like_real_trial(scenario: Scenario, record: Record) -> dict[str, Any
 def simulate_rows(scenario: Scenario, first_seed: int) -> list[dict[str, Any]]:
     """Measure the scenario in the simulation under consecutive seeds, for a comparison."""
     seeds = range(first_seed, first_seed + SIMULATED_SEEDS)
-    timed = ((with_real_variation(scenario, seed), seed) for seed in seeds)
-    return [measure_like_real_trial(own, simulate(own, seed)) for own, seed in timed]
+    fixed = with_fixed_length(scenario)
+    return [measure_like_real_trial(fixed, simulate(fixed, seed)) for seed in seeds]
 
 
 def is_fraction(column: str) -> bool:

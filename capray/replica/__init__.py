@@ -24,6 +24,7 @@ from capray.replica.monotonic_clock import MS as MS
 from capray.replica.monotonic_clock import NEVER_US as NEVER_US
 from capray.replica.monotonic_clock import SECOND as SECOND
 from capray.replica.random_streams import Stream as Stream
+from capray.replica.recovery import PendingWork as PendingWork
 from capray.replica.replica import CANCEL_TIMER as CANCEL_TIMER
 from capray.replica.replica import CLOSE as CLOSE
 from capray.replica.replica import CONNECT as CONNECT

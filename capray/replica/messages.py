@@ -179,3 +179,17 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
             The settings to run with. By default the settings are unchanged.
         """
         return self
+
+    def in_zones(self, zones: int) -> Settings:
+        """Adapt these settings to the scenario's availability zones, if it has any.
+
+        Args:
+            zones: The number of zones. Node `i` is in zone `i % zones`.
+
+        Returns:
+            The settings to run with. By default the settings are unchanged.
+
+        Raises:
+            InputError: A setting contradicts the zones.
+        """
+        return self

@@ -33,6 +33,40 @@ class PartitionTimeout(NamedTuple):
     duration_us: int
 
 
+class Reaction(NamedTuple):
+    """One way in which a database reacts to a fault after a timeout, such as by a failover.
+
+    The two durations differ because a plot marks the configured value, whereas a fault that is
+    meant to cause the reaction must outlast the slowest case.
+
+    Attributes:
+        label: The name that operators know, such as `reconnect attempts`.
+        settings: The fields of the policy's `Settings` that decide the time, such as `ttl_us`,
+            beginning with the one that operators usually tune.
+        configured_us: The timeout as it follows from the settings.
+        latest_us: The longest time from the start of the fault until the database has reacted.
+    """
+
+    label: str
+    settings: tuple[str, ...]
+    configured_us: int
+    latest_us: int
+
+
+class Placement(NamedTuple):
+    """The nodes of a role whose side of a network partition can decide a trial's outcome.
+
+    Attributes:
+        role: A noun without an article, such as `failover tool` or `controllers`.
+        nodes: The nodes that have this role.
+        setting: The setting that changes the placement, as a user types it, if there is one.
+    """
+
+    role: str
+    nodes: tuple[int, ...]
+    setting: str = ""
+
+
 class KnownDifference(NamedTuple):
     """A case in which real servers are known to behave differently from the model.
 
@@ -158,6 +192,38 @@ class DatabaseProfile:
         """
         return ""
 
+    def reactions(self, settings: Any) -> tuple[Reaction, ...]:
+        """Return the database's reactions to a fault, beginning with the one that matters most.
+
+        Args:
+            settings: An instance of the policy's `Settings`.
+        """
+        # A profile that was written for version 0.4.0 overrides `partition_timeout` instead.
+        if type(self).partition_timeout is DatabaseProfile.partition_timeout:
+            return ()
+        if timeout := self.partition_timeout(settings):
+            return (Reaction(timeout.label, (), timeout.duration_us, timeout.duration_us),)
+        return ()
+
+    def placements(self, settings: Any, nodes: int) -> tuple[Placement, ...]:
+        """Return the roles that only some nodes have, and whose placement can decide an outcome.
+
+        Args:
+            settings: An instance of the policy's `Settings`.
+            nodes: The number of nodes in the cluster.
+        """
+        return ()
+
+    def sampling_warning(self, settings: Any, nodes: int, keys: int) -> str:
+        """Return a sentence if too few keys or tokens make a result unrepresentative, or else "".
+
+        Args:
+            settings: An instance of the policy's `Settings`.
+            nodes: The number of nodes in the cluster.
+            keys: The number of keys in the workload.
+        """
+        return ""
+
     def partition_timeout(self, settings: Any) -> PartitionTimeout | None:
         """Return the timeout that explains how the results depend on a partition's duration.
 
@@ -167,6 +233,10 @@ class DatabaseProfile:
         Returns:
             The timeout, or None if no timeout changes what the database does during a partition.
         """
+        if type(self).reactions is DatabaseProfile.reactions:
+            return None
+        for first in self.reactions(settings):
+            return PartitionTimeout(first.label, first.configured_us)
         return None
 
     def describe_known_differences(self, settings: Any, record: Record) -> list[str]:

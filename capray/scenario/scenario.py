@@ -30,6 +30,7 @@ from capray.policies import load, load_uncached
 from capray.policies.common.transactions.messages import MESSAGES as SESSIONS
 from capray.replica.messages import Message, Settings
 from capray.replica.random_streams import Stream
+from capray.replica.recovery import median_us
 from capray.replica.replica import Replica
 from capray.scenario.contradictions import find_contradictions
 from capray.scenario.fault_kinds import KINDS
@@ -108,7 +109,9 @@ class Scenario(
         trace_us: The start and end of the interval whose messages the space-time diagram shows.
         clients: Groups of remote clients, which generate the load instead of the nodes' clients.
         start_time_us: The time that a server needs to start after a clean stop or a crash. By
-            default, a start takes the policy's measured time after a stop, and none after a crash.
+            default, the seed selects one of the times that were measured on real servers.
+        scripted: Whether the scenario scripts its own timing, as stories and `Cluster` do. A
+            crashed server then returns at once, and the trial never waits for a recovery.
         transactions: Settings that make the remote clients run transactions.
 
     Example:
@@ -138,6 +141,7 @@ class Scenario(
     transactions: dict[str, Any] = {}
     torn_writes: bool = False
     start_time_us: int | None = None
+    scripted: bool = False
 
     def resolved(self) -> Scenario:
         """Return a validated copy of the scenario, with its presets, files and settings loaded.
@@ -497,8 +501,27 @@ class Scenario(
 
     @cached_property
     def stop_start_us(self) -> int:
-        """The time that a server needs to start after a clean stop."""
+        """The typical time that a server needs to start after a clean stop."""
         return self.policy_class.start_time_us if self.start_time_us is None else self.start_time_us
+
+    @cached_property
+    def start_times_us(self) -> tuple[int, ...]:
+        """The times that a server can need to start, of which a trial's seed selects one."""
+        measured = self.policy_class.start_times_us
+        if self.scripted or self.start_time_us is not None or not measured:
+            return (self.stop_start_us,)
+        # A subclass with a `start_time_us` of its own must not use inherited measurements.
+        return measured if median_us(measured) == self.stop_start_us else (self.stop_start_us,)
+
+    def start_after_stop_us(self, seed: int) -> int:
+        """Return the time that a server needs to start after a clean stop, in one trial."""
+        return self.start_times_us[seed % len(self.start_times_us)]
+
+    def start_after_crash_us(self, seed: int) -> int:
+        """Return the time that a server needs to start after a crash, in one trial."""
+        if self.scripted and self.start_time_us is None:
+            return 0
+        return self.start_after_stop_us(seed)
 
     def overrun_us(self, fault: Fault) -> int:
         """Return how much longer than its duration a fault may take, such as for a server's start."""
@@ -533,13 +556,13 @@ class Scenario(
 
         The hash covers only fields that differ from their defaults, so adding a field to capray
         does not change existing hashes. The field `trace_us` is left out, because tracing messages
-        does not affect the trial.
+        does not affect the trial. So is `scripted`, because stories had their hashes before it.
         """
         return self._digest
 
     @cached_property
     def _digest(self) -> str:
-        plain = _without_defaults(msgspec.structs.replace(self, trace_us=()))
+        plain = _without_defaults(msgspec.structs.replace(self, trace_us=(), scripted=False))
         return hashlib.blake2b(
             msgspec.msgpack.encode(plain, order="deterministic"), digest_size=16
         ).hexdigest()

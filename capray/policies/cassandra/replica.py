@@ -55,6 +55,7 @@ from capray.policies.common import lww_cells, ring
 from capray.policies.common.expiring_keys import written_value
 from capray.policies.common.lww_cells import ABSENT
 from capray.replica import Change, Doing, Message, Request, Stream
+from capray.replica.recovery import median_us
 from capray.replica.status_text import node_placeholder
 
 
@@ -78,9 +79,10 @@ class Cassandra(Server):
         "The node drains: it finishes open requests, announces its shutdown by gossip, and syncs "
         "its hints and its commit log."
     )
-    # Apart from the wait for gossip to settle, real 5.0.4 nodes opened their port after 9.6, 10.6
-    # and 14.6 s.
-    start_time_us = 10_600_000
+    # Real nodes opened their port after these times plus 8 s, which is the model's own wait for
+    # gossip to settle.
+    start_times_us = tuple(1000 * ms for ms in (7310, 8480, 11330, 14610, 15430))
+    start_time_us = median_us(start_times_us)
     HANDLERS: ClassVar[dict[type[Message], Callable[[Any, int, Any], None]]] = {}
 
     def __init__(self, node: int, nodes: int, settings: CassandraSettings, stream: Stream) -> None:

@@ -80,6 +80,7 @@ from capray.policies.kafka.partition import PartitionReplica
 from capray.policies.kafka.quorum import Quorum
 from capray.policies.kafka.settings import KafkaSettings
 from capray.replica import Action, Doing, Message, Replica, Request, Stream
+from capray.replica.recovery import median_us
 
 LEADER, FOLLOWER, LAGGING = "leader", "follower", "lagging"  # a lagging broker is not in the ISR
 WRITE_BACK_US = 30_000_000  # Linux: vm.dirty_expire_centisecs
@@ -106,9 +107,10 @@ class Kafka(Replica):
         "The controller moves the broker's leaderships first, the broker then syncs its logs, and "
         "an active controller resigns."
     )
-    # Real brokers (4.1.1) opened their port after 4.6 to 10.0 s in eleven starts, with a median of
-    # 5.6 s. The settings `start` and `start_jitter` and the registration take 5.35 s on average.
-    start_time_us = 250_000
+    # Real brokers (4.1.1) opened their port after 4.6 to 10.0 s. These times leave out the 5.35 s
+    # that the settings `start` and `start_jitter` and the registration take on average.
+    start_times_us = tuple(1000 * ms for ms in (0, 0, 0, 0, 0, 240, 920, 1870, 3620, 3910, 4690))
+    start_time_us = median_us(start_times_us)
     Settings = KafkaSettings
     MESSAGES = MESSAGES
     REPLICATED = PartitionReplica

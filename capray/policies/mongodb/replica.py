@@ -93,6 +93,7 @@ from capray.policies.mongodb.oplog import Oplog
 from capray.policies.mongodb.settings import MongoSettings
 from capray.policies.mongodb.status_text import describe_status
 from capray.replica import Action, Doing, Replica, Request, Stream
+from capray.replica.recovery import median_us
 
 NOOP_US = 10_000_000  # periodicNoopIntervalSecs
 
@@ -112,7 +113,9 @@ class MongoDB(Replica):
         "A primary steps down as soon as a secondary has caught up, and the member then turns "
         "drivers away until it exits after shutdown_timeout (quiesce mode)."
     )
-    start_time_us = 1_200_000  # A real MongoDB 8.3.7 opened its port after 1.0, 1.2 and 1.7 s.
+    # Real servers opened their port after these times.
+    start_times_us = tuple(1000 * ms for ms in (620, 780, 830, 950, 1110, 1310, 1460, 1730))
+    start_time_us = median_us(start_times_us)
     datagrams = False
     Settings = MongoSettings
     MESSAGES = MESSAGES

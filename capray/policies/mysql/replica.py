@@ -70,6 +70,7 @@ from capray.policies.mysql.server import Query, Server
 from capray.policies.mysql.settings import MySqlSettings
 from capray.policies.mysql.source import ReplicatingServer
 from capray.replica import Action, Doing, Message, Replica, Request, Stream
+from capray.replica.recovery import median_us
 
 
 class MySqlDriver(Driver):
@@ -104,7 +105,9 @@ class MySql(Replica):
         "A group member first leaves its group, a source sends its remaining log to its replicas, "
         "and the server then syncs its logs."
     )
-    start_time_us = 1_000_000  # The median of six starts of 8.4.2, which took 0.7 to 1.5 s.
+    # Real servers opened their port after these times.
+    start_times_us = tuple(1000 * ms for ms in (1040, 1530, 1530, 1630, 2010, 2170, 2340, 4030))
+    start_time_us = median_us(start_times_us)
     Settings = MySqlSettings
     MESSAGES = (Select, Update, Result, Cancel, Startup, Ready, *messages.MESSAGES)
     SERVERS: ClassVar[dict[str, type[Server]]] = {

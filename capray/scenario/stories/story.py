@@ -115,7 +115,7 @@ class Story(msgspec.Struct, frozen=True, kw_only=True):
 
     def scenario(self) -> Scenario:
         """Convert the story into a resolved scenario. Raises InputError."""
-        plain = {**self.setup, "nodes": self.nodes}
+        plain = {"scripted": True, **self.setup, "nodes": self.nodes}
         if "clients" in plain or self._groups():
             plain["clients"] = self._groups()
         requests, faults = self._requests(), self._faults()

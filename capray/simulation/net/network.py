@@ -224,7 +224,8 @@ class Network(Transport):
         window = self.fault_windows[index]
         if window.until is not None:
             return
-        active, start_us = self.active_faults[index], self.scenario.start_time_us
+        active = self.active_faults[index]
+        start_us = self.scenario.start_after_crash_us(self.seed)
         if start_us and active.fault_kind.restarts_from_disk and not active.is_starting:
             active.boot_hosts(t)
             self.timers.add(t + start_us, "end", index)

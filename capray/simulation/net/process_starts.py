@@ -35,7 +35,7 @@ class ProcessStarts:
     def note_exit(self, t: int, node: int) -> None:
         """Begin the start time of a process that has ended, if its start was requested."""
         if node in self.awaiting_exit:
-            self.due[node] = t + self.network.scenario.stop_start_us
+            self.due[node] = t + self.network.scenario.start_after_stop_us(self.network.seed)
             self.network.timers.add(self.due[node], "start", node)
             for stop in self.awaiting_exit.pop(node):
                 self.note_milestone(t, stop, STARTED)
@@ -66,6 +66,9 @@ class ProcessStarts:
         network = self.network
         procedure = network.active_faults[index]
         window, fault = procedure.window, procedure.fault
+        procedure.nodes_left = tuple(
+            [node for node in procedure.nodes_left if node not in network.non_members]
+        )
         if not procedure.nodes_left:
             window.note = ""
             network.end_fault(t, index)

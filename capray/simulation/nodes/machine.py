@@ -98,6 +98,7 @@ class Machine:
         replica.is_disk_full = bool(self.disk.full_faults)
         replica.first_members = self.scenario.first_members
         replica.trial_seed = self.seed
+        replica.is_scripted = self.scenario.scripted
         replica.workload_keys = self.scenario.workload.keys if any(self.scenario.rates) else 0
         replica.clock_set_us = self.offset_us
         return replica

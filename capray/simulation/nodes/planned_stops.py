@@ -28,7 +28,7 @@ class StoppableProcess(Process):
         self, t: int, fault: int, grace_us: int, switchover_first: bool, is_step: bool
     ) -> None:
         """Open the stop's window, and send SIGTERM now or after a switchover."""
-        start_us = self.scenario.stop_start_us
+        start_us = self.scenario.start_after_stop_us(self.seed)
         stop = NodeStop(node=self.id, start_us=start_us, exited=None if self.up else t)
         window = FaultWindow(
             kind="stop", at=t, until=None, touched={"processes": int(self.up)}, stops=(stop,)

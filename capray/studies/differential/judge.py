@@ -21,7 +21,7 @@ from capray.real.comparison import (
     compare_with_simulation,
     measure_like_real_trial,
     scenario_as_real_trial_began,
-    with_real_variation,
+    with_fixed_length,
 )
 from capray.real.plan import simulate_first_leader
 from capray.real.stored_records import load_record, read_disturbed_attempts
@@ -156,8 +156,7 @@ def _simulate_models(
         for seed in seeds_with_real_leader(scenario, records[model[0]])
     ]
     jobs = [
-        Job(key, with_real_variation(models[model], seed), seed)
-        for key, (model, seed) in enumerate(trials)
+        Job(key, with_fixed_length(models[model]), seed) for key, (model, seed) in enumerate(trials)
     ]
     simulated: dict[_Model, list[Row]] = {model: [] for model in models}
     for key, metrics, _ in engine.run(jobs, measure_trial):
