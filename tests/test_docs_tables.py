@@ -188,7 +188,7 @@ def shapes() -> str:
     """Whom each shape cuts off, and the links or groups of five nodes that mean the same."""
     found = []
     for name, shape in NAMED.items():
-        cut = resolve(name, 5, 0)
+        cut = resolve(name, 5, 0, regions=("a", "b", "c"))
         groups = "\\|".join(",".join(map(str, group)) for group in cut.groups)
         links = [
             f"{a}-{b}" if (b, a) in cut.blocked else f"{a}>{b}"
@@ -197,7 +197,10 @@ def shapes() -> str:
         ]
         whole = cut.groups and set(cut.blocked) == set(complete_partition(cut.groups).blocked)
         same = groups if whole else ", ".join(links)
-        found.append((f"`{name}`", said(shape.cut), same and f"`{same}`"))
+        equivalent = same and f"`{same}`"
+        if shape.select:
+            equivalent += " in three zones" if shape.by_zone else ", for example"
+        found.append((f"`{name}`", said(shape.cut), equivalent))
     return markdown_table(("`shape`", "Topology", "Equivalent for 5 nodes with leader 0"), found)
 
 

@@ -60,6 +60,7 @@ def why(
     fear: options.Fear = [],  # noqa: B006
     duration: options.Duration = None,
     end: End = "",
+    zones: options.Zones = None,
 ) -> None:
     """Find the fault or event that caused a trial's failure, such as a lost write."""
     from capray.commands.support.trial_options import merge_fault_options, trial_from_options
@@ -71,7 +72,7 @@ def why(
     if end and end not in FAILURES:
         raise unknown_name("failure", end, FAILURES.values())
     cut = merge_fault_options(partition, at, for_, on, fault, fear=fear, duration=duration)
-    fields = {"policy": policy, "nodes": nodes, "link": link, "disk": disk}
+    fields = {"policy": policy, "nodes": nodes, "zones": zones, "link": link, "disk": disk}
     trial = trial_from_options(scenario, variant, seed, cut, rate, set_, (), **fields)
     require_writable(figure=figure)
     if figure is not None:

@@ -27,6 +27,7 @@ from capray.scenario.partition_shapes import (
     Pairs,
     ResolvedPartition,
     partition_from_links,
+    partition_seed,
     resolve,
 )
 
@@ -49,6 +50,8 @@ class RealFault:
         self.struck = fault.targets(self.leader, {})
         earlier_custom_faults = sum(window.kind not in KINDS for window in network.windows)
         self.stream = Stream(network.plan.seed, "fault", earlier_custom_faults)
+        earlier_kinds = [window.kind for window in network.windows]
+        self.partition_seed = partition_seed(network.plan.seed, earlier_kinds)
         self.window = FaultWindow(
             kind=fault.kind,
             at=fault.at_us,
@@ -176,7 +179,14 @@ class RealFault:
 
     def _resolve(self, where: str) -> ResolvedPartition:
         named = self.struck if self.fault.nodes else ()
-        return resolve(where, self.nodes, self.leader, named, self.network.scenario.regions)
+        return resolve(
+            where,
+            self.nodes,
+            self.leader,
+            named,
+            self.network.scenario.regions,
+            self.partition_seed,
+        )
 
     def _block(self, links: Pairs) -> None:
         self.rules.append(self.network.block(links))

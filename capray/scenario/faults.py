@@ -29,7 +29,7 @@ from capray.scenario.latency.distributions import (
 )
 from capray.scenario.membership_changes import NOBODY
 from capray.scenario.parse_settings import parse_settings_struct
-from capray.scenario.partition_shapes import WHO_LEADS, named_shape, resolve_nodes
+from capray.scenario.partition_shapes import WHO_LEADS, ZONE, named_shape, resolve_nodes
 from capray.scenario.workload import FOLLOWER, LEADER
 
 FLAPPING_US = 2_000_000  # The default period of the shape `flapping`.
@@ -183,7 +183,8 @@ def _numbers(node: int | str, count: int, regions: tuple[str, ...]) -> tuple[int
         return (FOLLOWER,)
     numbers = (LEADER,) if node == WHO_LEADS else resolve_nodes(node, count, regions, LEADER)
     if not numbers:
-        named = "".join(f", dc:{name}" for name in regions)
+        prefix = ZONE if node.startswith(ZONE) else "dc:"
+        named = "".join(f", {prefix}{name}" for name in regions)
         raise invalid_value(
             "fault.nodes", node, f"nodes from 0 to {count - 1}, leader, follower{named}"
         )

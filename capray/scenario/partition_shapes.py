@@ -5,8 +5,10 @@ description has one of these forms:
 
     majority          The name of a topology in SHAPES.
     minority:2        Two followers and all other nodes. `leader-minority:2` includes the leader.
+    random-minority:2 The same with random followers. `leader-random-minority:2` includes the leader.
     0,1|2,3,4         Groups that cannot reach each other. Any other nodes form one more group.
     dc:0|rest         A region or data centre, by number or name, and all other nodes.
+    zone:b|rest       An availability zone, which can stand wherever a region can.
     0-3, 1>2          Single links, blocked in both directions or in one direction.
     dc:0-dc:1         All links between two regions.
     leader>3          `leader` is the node that leads when the partition begins.
@@ -16,7 +18,7 @@ If single links are blocked, the nodes with the same connectivity count as one s
 
 Sources:
 
-- Jepsen's nemesis (partition-halves, majorities-ring and bridge).
+- Jepsen's nemesis (partition-halves, partition-random-halves, majorities-ring and bridge).
 - Alquraan et al., OSDI 2018 (complete, partial and simplex partitions).
 - Ng, Haridi and Carbone, "Omni-Paxos", EuroSys 2023 (quorum-loss, constrained-election and chain,
   as create_partition in the artifact's client.rs builds them).
@@ -28,12 +30,13 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable
+from functools import partial
 from typing import NamedTuple
 
 import msgspec
 
 from capray.errors import describe_names, invalid_value
-from capray.replica import majority
+from capray.replica import Stream, majority
 
 Pairs = tuple[tuple[int, int], ...]
 Groups = tuple[tuple[int, ...], ...]
@@ -41,7 +44,8 @@ REST = "rest"
 WHO_LEADS = "leader"
 NOBODY_LED = "no leader announced: node 0 taken"  # A fault's note in the record.
 LAG_US = 500_000  # Half of etcd's shortest election timeout, as in the Omni-Paxos artifact.
-REGION = ("dc:", "region:")
+ZONE = "zone:"
+REGION = ("dc:", "region:", ZONE)
 
 
 class ResolvedPartition(msgspec.Struct, frozen=True):
@@ -65,12 +69,16 @@ class Shape(NamedTuple):
     """A named partition topology.
 
     `cut` builds the partition from the number of nodes, the leader and the nodes that the fault
-    names. Its docstring is the description in docs/faults.md.
+    names. Its docstring is the description in docs/faults.md. If the topology depends on the zones
+    or on the seed, `cut` gets the result of `select` in place of the nodes that the fault names.
     """
 
     cut: Callable[[int, int, tuple[int, ...]], ResolvedPartition]
     least: int = 2  # The smallest number of nodes that the topology needs.
     by_leader: bool = False  # Whether the topology is defined in terms of the leader.
+    # Selects nodes, given the number of nodes, the leader, the number of zones and a random seed.
+    select: Callable[[int, int, int, int], tuple[int, ...]] | None = None
+    by_zone: bool = False  # Whether the topology needs a cluster with zones.
 
 
 # ---- Topologies that split the nodes into sides --------------------------------------------------
@@ -155,6 +163,55 @@ def _flapping(count: int, leader: int, nodes: tuple[int, ...]) -> ResolvedPartit
 def _none(count: int, leader: int, nodes: tuple[int, ...]) -> ResolvedPartition:
     """No link is blocked."""
     return ResolvedPartition((), ())
+
+
+# ---- Topologies that depend on the zones or on the seed ------------------------------------------
+def zone_of(node: int, count: int, zones: int) -> tuple[int, ...]:
+    """Return all nodes that are in the same zone as `node`."""
+    return tuple(range(node % zones, count, zones))
+
+
+def _select_next_zone(count: int, leader: int, zones: int, seed: int) -> tuple[int, ...]:
+    return zone_of(leader + 1, count, zones)
+
+
+def _select_leader_zone(count: int, leader: int, zones: int, seed: int) -> tuple[int, ...]:
+    return zone_of(leader, count, zones)
+
+
+def _shuffle_followers(count: int, leader: int, zones: int, seed: int) -> tuple[int, ...]:
+    """Return the followers in a random order that does not depend on which node leads."""
+    stream = Stream(seed, "followers")
+    shuffled = sorted(range(count), key=lambda _: stream.bits())
+    return tuple(node for node in shuffled if node != leader)
+
+
+def _zone(count: int, leader: int, nodes: tuple[int, ...]) -> ResolvedPartition:
+    """An availability zone without the leader is partitioned from the other zones."""
+    return complete_partition(_sides(count, nodes))
+
+
+def _leader_zone(count: int, leader: int, nodes: tuple[int, ...]) -> ResolvedPartition:
+    """The leader's availability zone is partitioned from the other zones."""
+    return complete_partition(_sides(count, nodes))
+
+
+def _random_minority(count: int, leader: int, nodes: tuple[int, ...]) -> ResolvedPartition:
+    """A minority of followers, which the trial's seed selects, is partitioned from the rest."""
+    return _sized_minority(_small(count), False, count, leader, nodes)
+
+
+def _leader_random_minority(count: int, leader: int, nodes: tuple[int, ...]) -> ResolvedPartition:
+    """The leader and followers that the trial's seed selects are partitioned from the majority."""
+    return _sized_minority(_small(count), True, count, leader, nodes)
+
+
+def _sized_minority(
+    size: int, has_leader: bool, count: int, leader: int, followers: tuple[int, ...]
+) -> ResolvedPartition:
+    """Partition `size` nodes from the rest, taking followers in the given order."""
+    candidates = (leader, *followers) if has_leader else followers
+    return complete_partition(_sides(count, candidates[:size]))
 
 
 # ---- Partial partitions --------------------------------------------------------------------------
@@ -274,10 +331,16 @@ NAMED: dict[str, Shape] = {
     "hanging-leader": Shape(_hanging_leader, 5, by_leader=True),
     "hanging-followers": Shape(_hanging_followers, 5, by_leader=True),
     "flapping": Shape(_flapping),
+    "zone": Shape(_zone, select=_select_next_zone, by_zone=True),
+    "leader-zone": Shape(_leader_zone, by_leader=True, select=_select_leader_zone, by_zone=True),
+    "random-minority": Shape(_random_minority, select=_shuffle_followers),
+    "leader-random-minority": Shape(
+        _leader_random_minority, by_leader=True, select=_shuffle_followers
+    ),
     "none": Shape(_none, 1),
 }
 SHAPES = tuple(NAMED)
-_SIZED = re.compile(r"(leader-)?minority:([1-9][0-9]{0,5})")
+_SIZED = re.compile(r"(leader-)?(random-)?minority:([1-9][0-9]{0,5})")
 
 
 def named_shape(shape: str) -> Shape | None:
@@ -288,13 +351,30 @@ def named_shape(shape: str) -> Shape | None:
     """
     if (match := _SIZED.fullmatch(shape)) is None:
         return NAMED.get(shape)
-    first, size = 0 if match[1] else 1, int(match[2])
+    has_leader = bool(match[1])
+    size = int(match[3])
+    cut_minority = partial(_sized_minority, size, has_leader)
+    if match[2]:
+        return Shape(cut_minority, 2 * size + 1, has_leader, _shuffle_followers)
 
     def cut(count: int, leader: int, nodes: tuple[int, ...]) -> ResolvedPartition:
-        minority = ((leader + first + i) % count for i in range(size))
-        return complete_partition(_sides(count, minority))
+        return cut_minority(count, leader, tuple((leader + i) % count for i in range(1, count)))
 
-    return Shape(cut, 2 * size + 1, by_leader=not first)
+    return Shape(cut, 2 * size + 1, has_leader)
+
+
+def needs_zones(shape: str) -> bool:
+    """Return whether the description of a partition refers to availability zones."""
+    topology = named_shape(shape)
+    return topology.by_zone if topology else ZONE in shape
+
+
+def partition_seed(trial_seed: int, earlier_kinds: Iterable[str]) -> int:
+    """Return the seed from which a fault selects random nodes, given the kinds of earlier faults.
+
+    Only partitions count, so that adding or removing another fault leaves the selection unchanged.
+    """
+    return Stream(trial_seed, "partition", list(earlier_kinds).count("partition")).bits()
 
 
 # ---- Parsing groups and links --------------------------------------------------------------------
@@ -379,13 +459,21 @@ def resolve(
     leader: int,
     nodes: tuple[int, ...] = (),
     regions: tuple[str, ...] = (),
+    seed: int = 0,
 ) -> ResolvedPartition:
     """Turn the description `shape` into a partition of `count` nodes.
 
     `leader` is the current leader, or 0 if the policy has none. `nodes` are the nodes that the
-    fault names. `regions` has the regions' names, and node `i` is in `regions[i % len(regions)]`.
+    fault names. `regions` has the names of the regions or zones, and node `i` is in `regions[i %
+    len(regions)]`. `seed` selects the nodes of a random topology.
+
+    Raises InputError if the topology needs zones and there are none.
     """
     if topology := named_shape(shape):
+        if topology.by_zone and not regions:
+            raise invalid_value("partition", shape, "a cluster with zones")
+        if topology.select is not None:
+            nodes = topology.select(count, leader, len(regions), seed)
         return topology.cut(count, leader, nodes)
     groups = _groups(shape, count, regions, leader) if "|" in shape else None
     if groups is not None:
@@ -421,7 +509,8 @@ def _accepted(shape: str, count: int, regions: tuple[str, ...]) -> str:
         return f"a cluster of {least} or more nodes" if count < least else ""
     if not regions and any(prefix in shape for prefix in REGION):
         return "node numbers, because regions need a link like wan-3dc or cassandra's datacenters"
-    centres = ", ".join(f"dc:{name}" for name in regions)
+    prefix = ZONE if ZONE in shape else "dc:"
+    centres = ", ".join(prefix + name for name in regions)
     named = f", or {centres}" if centres else ""
     if "|" not in shape:
         links = _links(shape, count, regions)

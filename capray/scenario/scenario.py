@@ -54,6 +54,7 @@ from capray.scenario.transaction_clients import (
     transaction_problems,
 )
 from capray.scenario.workload import FOR_THE_NAMED, OF_LOGS, ScheduledRequest, Workload
+from capray.scenario.zones import zone_names, zone_problems
 
 DEFAULT_AFTER_US = 20_000_000
 DEFAULT_LOAD_US = 30_000_000
@@ -90,6 +91,7 @@ class Scenario(
         nodes: The number of nodes.
         members: How many nodes, counted from node 0, are members at the start. If `members` is 0,
             all nodes are members except those that a fault adds later.
+        zones: The number of availability zones, or 0 for none. Node `i` is in zone `i % zones`.
         link: The network latency, as the name of a preset or a `Link`.
         disk: The duration of a disk sync, as the name of a preset or a distribution.
         torn_writes: Whether a host crash keeps a random number of the oldest records that are not
@@ -124,6 +126,7 @@ class Scenario(
     settings: dict[str, Any] = {}
     nodes: int = 5
     members: int = 0
+    zones: int = 0
     link: str | Link = "lan"
     disk: str | AnyDistribution = "ssd"
     workload: Workload = Workload()
@@ -161,6 +164,8 @@ class Scenario(
 
     def _validated(self) -> Scenario:
         """Resolve a scenario whose fields are known to have the declared types."""
+        for message in zone_problems(self):
+            raise InputError(message)
         used = self.link_used
         link = msgspec.structs.replace(
             used,
@@ -359,8 +364,10 @@ class Scenario(
     @cached_property
     def _uncapped_settings(self) -> Settings:
         """The policy's settings with the user's own durations, which error messages must quote."""
-        regions = min(self.nodes, len(self.link_used.regions))
-        return settings_of(self.policy_class, self.settings).in_regions(regions)
+        settings = settings_of(self.policy_class, self.settings)
+        if self.zones:  # The link's regions are then zones, and not data centres.
+            return settings.in_regions(0).in_zones(self.zones)
+        return settings.in_regions(min(self.nodes, len(self.link_used.regions)))
 
     @cached_property
     def keeps_logs(self) -> bool:
@@ -463,7 +470,9 @@ class Scenario(
 
     @cached_property
     def regions(self) -> tuple[str, ...]:
-        """The names of the regions or data centres. Node `i` is in `regions[i % len(regions)]`."""
+        """The names of the zones, regions or data centres, to which nodes belong round-robin."""
+        if self.zones:
+            return zone_names(self)
         if self.link_used.regions:
             return region_names(self.link_used)
         centres = getattr(self.policy_settings, "datacenters", 1)

@@ -8,10 +8,18 @@ from __future__ import annotations
 from itertools import combinations
 
 from capray.scenario.faults import placed_by_leader
-from capray.scenario.partition_shapes import resolve
+from capray.scenario.partition_shapes import ResolvedPartition, needs_zones, resolve
+from capray.scenario.zones import ZONE_NAMES
 
 
-def side_sizes(shape: str, nodes: int) -> tuple[int, ...]:
+def _resolve_with_first_leader(shape: str, nodes: int, zones: int) -> ResolvedPartition:
+    """Resolve a partition in which node 0 leads. It has no sides if its zones are unknown."""
+    if needs_zones(shape) and not zones:
+        return ResolvedPartition((), ())
+    return resolve(shape, nodes, 0, regions=ZONE_NAMES[:zones])
+
+
+def side_sizes(shape: str, nodes: int, zones: int = 0) -> tuple[int, ...]:
     """Return the number of nodes on each side of a partition, smallest side first.
 
     The result is empty for a partial partition, in which nodes of different sides are still
@@ -20,7 +28,7 @@ def side_sizes(shape: str, nodes: int) -> tuple[int, ...]:
     >>> side_sizes("majority", 5), side_sizes("0,1|2,3|4,5", 6), side_sizes("bridge", 5)
     ((2, 3), (2, 2, 2), ())
     """
-    cut = resolve(shape, nodes, 0)
+    cut = _resolve_with_first_leader(shape, nodes, zones)
     blocked = {frozenset(link) for link in cut.blocked}
     apart = all(
         frozenset((a, b)) in blocked
@@ -31,11 +39,13 @@ def side_sizes(shape: str, nodes: int) -> tuple[int, ...]:
     return tuple(sorted(map(len, cut.groups))) if apart else ()
 
 
-def puts_leader_in_minority(shape: str, nodes: int) -> bool:
+def puts_leader_in_minority(shape: str, nodes: int, zones: int = 0) -> bool:
     """Return whether a partition topology always leaves the leader on a minority side.
 
     >>> puts_leader_in_minority("leader,2|rest", 5), puts_leader_in_minority("0|rest", 5)
     (True, False)
     """
-    sides = resolve(shape, nodes, 0).groups if placed_by_leader(shape) else ()
+    sides = (
+        _resolve_with_first_leader(shape, nodes, zones).groups if placed_by_leader(shape) else ()
+    )
     return any(0 in side and 2 * len(side) < nodes for side in sides)

@@ -29,7 +29,7 @@ def test_every_partition_shape_gives_valid_groups_and_links_for_every_leader(
     shape: str, nodes: int
 ) -> None:
     for leader in range(nodes if nodes >= NAMED[shape].least else 0):
-        cut = resolve(shape, nodes, leader)
+        cut = resolve(shape, nodes, leader, regions=("a", "b"))
         # each node on exactly one side
         assert sorted(node for group in cut.groups for node in group) == list(range(nodes))
         assert len(set(cut.blocked)) == len(cut.blocked) and all(a != b for a, b in cut.blocked)

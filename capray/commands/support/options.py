@@ -111,6 +111,12 @@ Policy = Annotated[
     ),
 ]
 Nodes = Annotated[int | None, Option(help="The number of nodes in the simulated cluster.")]
+Zones = Annotated[
+    int | None,
+    Option(
+        help="The number of availability zones, to which the nodes belong in turn.", metavar="N"
+    ),
+]
 Seed = Annotated[int | None, Option(help="The random seed. The default is the story's seed, or 0.")]
 RunSeeds = Annotated[
     int | None,
@@ -162,7 +168,10 @@ On = Annotated[
 ]
 Link = Annotated[
     str | None,
-    Option(help="The network latency preset: lan, wan-3dc, lnkd-ssd, lnkd-disk, ymmr or wan."),
+    Option(
+        help="The network latency preset: lan, three-zones, wan-3dc, lnkd-ssd, lnkd-disk,"
+        " ymmr or wan."
+    ),
 ]
 Disk = Annotated[
     str | None, Option(help="The disk latency preset: memory, ssd, disk or fsync-2ms.")

@@ -44,8 +44,10 @@ ASKED = {"lock": "acquire", "unlock": "release", "send": "append"}
 ANSWERS = ("ok", "refused", "no answer", "not ok", NOTHING)
 _NUMBER = re.compile(r"-?\d+")
 _NAME = re.compile(r"[^\W\d]\w*")
-_IN_CUT = re.compile(r"(?:dc|region):[^|,>]+|" + _NAME.pattern)  # Region names match as a whole.
-_TAKEN = {"leader", "rest", "dc", "region", *SHAPES}
+_IN_CUT = re.compile(
+    r"(?:dc|region|zone):[^|,>]+|" + _NAME.pattern
+)  # Region names match as a whole.
+_TAKEN = {"leader", "rest", "dc", "region", *SHAPES} - {"zone"}  # Released stories may use `zone`.
 
 
 class Story(msgspec.Struct, frozen=True, kw_only=True):

@@ -21,6 +21,7 @@ from capray.scenario.partition_shapes import (
     Pairs,
     ResolvedPartition,
     partition_from_links,
+    partition_seed,
     resolve,
 )
 from capray.scenario.remote_clients import blocked_links_with_clients
@@ -85,6 +86,8 @@ class ActiveFault:
         # A custom fault's random stream is named after the number of earlier custom faults.
         earlier = sum(window.kind not in KINDS for window in network.fault_windows[:index])
         self.stream = Stream(network.seed, "fault", earlier)
+        earlier_kinds = [window.kind for window in network.fault_windows[:index]]
+        self.partition_seed = partition_seed(network.seed, earlier_kinds)
         self.now = 0
         self.has_blocked_links = False  # Whether the fault has blocked links.
         self.is_switched_off = False  # Whether a periodic fault is currently switched off.
@@ -156,7 +159,9 @@ class ActiveFault:
     # ---- Actions ---------------------------------------------------------------------------------
     def _resolve_links(self, where: str) -> ResolvedPartition:
         targets = self.struck if self.fault.nodes else ()
-        return resolve(where, self.nodes, self.leader, targets, self.network.regions)
+        return resolve(
+            where, self.nodes, self.leader, targets, self.network.regions, self.partition_seed
+        )
 
     def cut(self, where: str) -> None:
         """Block all messages on the links that `where` names."""
