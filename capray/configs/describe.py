@@ -128,6 +128,9 @@ def caveats(table: FaultTable) -> list[str]:
     sentences += [_describe_manual_promotion(table), _describe_risk(table, UNEXPIRED_TIMEOUT)]
     if not table.worst.outcome.lost_us:
         sentences.append(_describe_risk(table, POWER_FAILURE))
+    if table.config:
+        advice = advice_of(table.scenario.policy)
+        sentences += advice.table_notes(table.config, table.scenario.policy_settings)
     trials = (trial for row in table.rows for trial in row.all_trials)
     sentences += dict.fromkeys(note for it in trials for note in it.get("known_differences", ()))
     return list(filter(None, sentences))

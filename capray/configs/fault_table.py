@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from capray.choose.constraints import Constraint
-from capray.configs.advice import advice_of
+from capray.configs.advice import LONGEST_DETECTION_US, advice_of
 from capray.configs.advice.find_fix import Fix, find_fix
 from capray.configs.cluster import ClusterConfig
 from capray.configs.fault_length import why_fault_is_too_short
@@ -27,7 +27,6 @@ from capray.configs.requirements import (
 )
 from capray.configs.usual_faults import (
     LEADER_ALONE,
-    LONGEST_DETECTION_US,
     ROLLING,
     planned_faults,
     usual_faults,

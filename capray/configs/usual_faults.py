@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from capray.configs.advice import advice_of
+from capray.configs.advice import LONGEST_DETECTION_US, advice_of
 from capray.policies import load
 from capray.policies.profiles import profile_of
 from capray.replica import SECOND
@@ -24,9 +24,9 @@ GLITCH_US = 6 * SECOND
 ROLLING = "the nodes restart one after another"
 LEADER_ALONE = "leader|rest"
 LAST_WRITE_US = 20_000  # This leaves time for a commit on a LAN.
-USUAL_LENGTH_US, MAX_LENGTH_US = 90 * SECOND, 600 * SECOND
+USUAL_LENGTH_US = 90 * SECOND
 AFTER_DETECTION_US = 30 * SECOND
-LONGEST_DETECTION_US = MAX_LENGTH_US - AFTER_DETECTION_US
+MAX_LENGTH_US = LONGEST_DETECTION_US + AFTER_DETECTION_US
 
 
 class UsualFault(NamedTuple):

@@ -8,12 +8,16 @@ the database's `integration/advice.py`. `find_fix.py` tries the fixes in simulat
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from copy import copy
 from math import prod
 from typing import Any, ClassVar, NamedTuple
 
 from capray.configs.cluster import ClusterConfig, Place
 from capray.policies.profiles import profile_of
+from capray.replica import SECOND
+from capray.replica.profile import DatabaseProfile
 
+LONGEST_DETECTION_US = 570 * SECOND  # No fault of the table waits for a later reaction.
 Settings = Mapping[str, str]  # settings by name, with their values as `--set` takes them
 
 
@@ -48,7 +52,9 @@ class Advice:
     Attributes:
         follower: What the database calls a node that holds another copy of the data.
         roles: The settings that list the nodes of a role, each with the name of such a node.
-        detection: The settings whose values, multiplied, give the time to detect a failure.
+        profile: The database's profile, which `advice_of` fills in.
+        detection: The settings whose values, multiplied, give the time to detect a failure. Only
+            advice for version 0.4.0 needs this, because `DatabaseProfile.reactions` replaces it.
         keys: The number of keys that the clients use. With one key, the faults can target exactly
             the nodes that hold the data. A database with row locks needs more keys, or else the
             table measures the queue for one row.
@@ -64,6 +70,7 @@ class Advice:
         group: The line that must precede the settings in the product's file, such as `[mysqld]`.
     """
 
+    profile: DatabaseProfile = DatabaseProfile()
     follower: ClassVar[str] = "follower"
     roles: ClassVar[Mapping[str, str]] = {}
     detection: ClassVar[tuple[str, ...]] = ()
@@ -82,9 +89,25 @@ class Advice:
         """Return the changes to try against the worst fault, with the smallest change first."""
         return ()
 
+    def remedies(self, settings: Any, config: ClusterConfig) -> Sequence[str]:
+        """Return sentences on remedies that the table does not test, such as a further member."""
+        return ()
+
+    def table_notes(self, config: ClusterConfig, settings: Any) -> Sequence[str]:
+        """Return sentences on harm that the cells of the table do not show."""
+        return ()
+
+    def variant(self, settings: Any) -> str:
+        """Return the kind of replication for the table's title, if the database has several."""
+        return ""
+
     def detection_us(self, settings: Any) -> int:
-        """Return how long the cluster needs to react to a failure, which long faults outlast."""
-        return int(prod(getattr(settings, name) for name in self.detection))
+        """Return the time of the cluster's last reaction that a fault of the table can outlast."""
+        times_us = [reaction.latest_us for reaction in self.profile.reactions(settings)]
+        reachable_us = [us for us in times_us if us <= LONGEST_DETECTION_US]
+        if self.detection:
+            reachable_us.append(int(prod(getattr(settings, name) for name in self.detection)))
+        return max(reachable_us, default=0)
 
     def levels(self, settings: Any) -> Mapping[str, Settings]:
         """Return client settings that the table compares side by side unless the user gives them."""
@@ -107,7 +130,8 @@ class Advice:
 
     def longest_timeout_us(self, settings: Any) -> int:
         """Return the longest timeout whose expiry changes how the cluster treats a failure."""
-        return self.detection_us(settings)
+        times_us = [reaction.latest_us for reaction in self.profile.reactions(settings)]
+        return max([self.detection_us(settings), *times_us])
 
     def datacenters(self, settings: Any, nodes: int) -> Sequence[Sequence[int]]:
         """Return the nodes of each data center."""
@@ -135,6 +159,8 @@ class Advice:
 
 def advice_of(policy: str) -> Advice:
     """Return the advice of a policy's database, or the defaults if the database has none."""
-    part = profile_of(policy).part("advice")
-    advice: Advice = part.ADVICE if part else Advice()
+    profile = profile_of(policy)
+    part = profile.part("advice")
+    advice: Advice = copy(part.ADVICE) if part else Advice()  # Profiles can share a part.
+    advice.profile = profile
     return advice

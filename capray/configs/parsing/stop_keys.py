@@ -28,5 +28,6 @@ def read_stop_keys(section: Section, *values: Cursor) -> None:
         else:
             parts = [one for one in value.children() if one]
             read_stop_keys(
-                section, *(one for one in parts if not (is_tool(one.key) or "Probe" in one.key))
+                section,
+                *(one for one in parts if not (is_tool(one.key) or "probe" in one.key.lower())),
             )
