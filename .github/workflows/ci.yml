@@ -42,7 +42,7 @@ jobs:
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0 # The compatibility tests read released versions from the history.
-      - uses: mamba-org/setup-micromamba@v2 # `capray servers install` needs it.
+      - uses: mamba-org/setup-micromamba@v3 # `capray servers install` needs it.
         if: matrix.steps == 'real'
         with: { micromamba-binary-path: /usr/local/bin/micromamba, init-shell: none }
       - run: bash .ci/run ${{ matrix.steps }}
@@ -58,6 +58,6 @@ jobs:
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0
-      - uses: mamba-org/setup-micromamba@v2 # `capray servers install` needs it.
+      - uses: mamba-org/setup-micromamba@v3 # `capray servers install` needs it.
         with: { micromamba-binary-path: /usr/local/bin/micromamba, init-shell: none }
       - run: bash .ci/run full

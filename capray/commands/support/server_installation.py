@@ -152,7 +152,14 @@ def _copy_jars(
     replace_file(directory / "pom.xml", POM.format(dependencies))
     own_maven, own_java = directory / "bin" / "mvn", directory / "lib" / "jvm"
     # Without --update-snapshots, Maven would remember a failed download for a day.
-    options = ("--batch-mode", "--update-snapshots", "--file", str(directory / "pom.xml"))
+    # Without --strict-checksums, it would only warn about a damaged file.
+    options = (
+        "--batch-mode",
+        "--update-snapshots",
+        "--strict-checksums",
+        "--file",
+        str(directory / "pom.xml"),
+    )
     target = (f"-DoutputDirectory={directory / 'libs'}", "-DincludeScope=runtime")
     command = [str(own_maven) if own_maven.exists() else "mvn", *options, COPY_JARS, *target]
     _run_tool(
