@@ -37,6 +37,8 @@ MINORITY = "minority"
 SIZED_SHAPES = {
     **dict.fromkeys(("majority", "isolate"), "minority"),
     **dict.fromkeys(("leader-minority", "isolate-leader"), "leader-minority"),
+    "random-minority": "random-minority",
+    "leader-random-minority": "leader-random-minority",
 }
 # The fields that cannot be an axis, each with a hint on where a sweep sets that field.
 NON_AXIS_FIELDS = {
