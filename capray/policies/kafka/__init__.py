@@ -7,6 +7,7 @@ Start reading at `replica.py`, which dispatches a node's events to the parts bel
     metadata.py         the metadata log, its records, and the cluster state that they produce
     controller.py       the active controller: broker sessions, leaders and ISR changes
     elections.py        the rules for choosing the leader of a topic partition
+    replica_placement.py  the controller's placement of replicas on racks
     lifecycle.py        a broker's registration, heartbeats and controlled shutdown
     switchover.py       an operator's reassignment and preferred election
     broker.py           a broker's handling of produce, fetch and metadata requests

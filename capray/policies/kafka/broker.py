@@ -110,8 +110,12 @@ class Broker:
     def shut_down(self, then: Callable[[], None]) -> None:
         """Ask for a controlled shutdown, close the broker and call `then` (BrokerServer.shutdown).
 
-        The broker also closes if the controller has not agreed after five minutes.
+        The broker also closes if the controller has not agreed after five minutes, or at once
+        without controlled.shutdown.enable.
         """
+        if not self.settings.controlled_shutdown_enable:
+            self._close(then)
+            return
         self.life.ask_to_shut_down(partial(self._close, then))
         self.owner.later(SHUTDOWN_TIMEOUT_US, self._close, then)
 

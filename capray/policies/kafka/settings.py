@@ -6,16 +6,25 @@ The names are those of Kafka's configuration, with underscores for dots and with
 from __future__ import annotations
 
 from collections.abc import Iterator
+from functools import lru_cache
 from typing import Annotated, ClassVar, Literal
 
 from msgspec import Meta
+from msgspec.structs import replace
 
 from capray.errors import invalid_value
+from capray.policies.kafka.replica_placement import place_round
 from capray.replica import Settings
 
 Count = Annotated[int, Meta(ge=1)]
 Time = Annotated[int, Meta(ge=1_000)]  # microseconds
 Pause = Annotated[int, Meta(ge=0)]  # microseconds, and 0 is allowed
+
+
+@lru_cache(maxsize=16)
+def _default_brokers(controllers: tuple[int, ...], nodes: int) -> tuple[int, ...]:
+    """Return the nodes without a controller, or all nodes if there are none."""
+    return tuple(node for node in range(nodes) if node not in controllers) or tuple(range(nodes))
 
 
 class ClientSettings(Settings, frozen=True):
@@ -131,6 +140,13 @@ class KafkaSettings(ClientSettings, frozen=True):
         on a machine with two CPU cores.
     start_jitter: The maximum random time that is added to `start`. The default of 3 s is chosen for
         capray.
+    broker_rack: The name of each node's rack in node order, where a shorter list repeats. With
+        racks, the keys are placed like the partitions of one topic, whose replicas are in as many
+        racks as possible. Kafka calls it broker.rack, and has no default. If the scenario has
+        zones, they are the racks.
+    controlled_shutdown_enable: Whether a broker has its leaderships moved before it stops.
+        Otherwise they move when its session expires. Kafka calls it controlled.shutdown.enable, and
+        its default is true.
     """
 
     usual: ClassVar = {
@@ -162,6 +178,17 @@ class KafkaSettings(ClientSettings, frozen=True):
     leader_imbalance_check_interval_us: Pause = 300_000_000
     start_us: Pause = 3_500_000
     start_jitter_us: Pause = 3_000_000
+    broker_rack: tuple[str, ...] = ()
+    controlled_shutdown_enable: bool = True
+
+    def in_zones(self, zones: int) -> KafkaSettings:
+        """Make each zone a rack (Kafka's documentation, "Balancing Replicas Across Racks")."""
+        racks = self.broker_rack or tuple(f"zone-{zone}" for zone in range(zones))
+        follows_zones = all(rack == racks[node % zones] for node, rack in enumerate(racks))
+        if len(set(racks)) != zones or not follows_zones:
+            accepts = f"one rack for each of the {zones} zones, or no value"
+            raise invalid_value("setting broker_rack", list(racks), accepts)
+        return replace(self, broker_rack=racks[:zones])
 
     def voters(self, nodes: int) -> tuple[int, ...]:
         """Return the nodes that run a controller."""
@@ -169,8 +196,7 @@ class KafkaSettings(ClientSettings, frozen=True):
 
     def servers(self, nodes: int) -> tuple[int, ...]:
         """Return the nodes that run a broker."""
-        others = tuple(node for node in range(nodes) if node not in self.controllers)
-        return self.brokers or others or tuple(range(nodes))
+        return self.brokers or _default_brokers(self.controllers, nodes)
 
     def first_controller(self, nodes: int) -> int:
         voters = self.voters(nodes)
@@ -179,11 +205,15 @@ class KafkaSettings(ClientSettings, frozen=True):
     def replicas(self, name: str, nodes: int) -> tuple[int, ...]:
         """Return the brokers that hold a topic partition, with its preferred leader first.
 
-        The number at the end of `name` rotates the list, which spreads leaders across the brokers.
+        The number at the end of `name` selects the brokers. Without racks, the replicas are on
+        consecutive brokers.
         """
         servers = self.servers(nodes)
         digits = name[len(name.rstrip("0123456789")) :]
-        first = int(digits or 0) % len(servers)
+        shuffles, first = divmod(int(digits or 0), len(servers))
+        if self.broker_rack:
+            factor = self.default_replication_factor
+            return place_round(servers, self.broker_rack, factor, shuffles)[first]
         return (servers[first:] + servers[:first])[: self.default_replication_factor]
 
     def checks(self, nodes: int) -> Iterator[tuple[str, bool, str]]:
@@ -193,6 +223,8 @@ class KafkaSettings(ClientSettings, frozen=True):
             listed = getattr(self, name)
             is_valid = len({*listed}) == len(listed) and all(0 <= node < nodes for node in listed)
             yield name, is_valid, accepts
+        is_valid = len(self.broker_rack) <= nodes and all(self.broker_rack)
+        yield "broker_rack", is_valid, f"up to {nodes} names of racks, in node order"
         is_valid = self.active_controller in (-1, *self.voters(nodes))
         yield "active_controller", is_valid, "a node that runs a controller, or -1 for the last one"
         for name in ("replica_socket_timeout_us", "replica_lag_time_max_us"):

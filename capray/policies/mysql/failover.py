@@ -1,15 +1,15 @@
 """The operator, or failover tool, that promotes a replica when the source is unreachable.
 
-The operator works on the last node and checks all servers once a second. If the source has not
-responded for `promote_after` and at least half of the servers respond, the operator promotes the
-responding replica that has received the most transactions. Every other replica is pointed at the
-new source as soon as the operator reaches it. By default, nothing fences the old source. With
+The operator works on `failover_tool_node` and checks all servers once a second. If the source has
+not responded for `promote_after` and at least half of the servers respond, the operator promotes
+the responding replica that has received the most transactions. Every other replica is pointed at
+the new source as soon as the operator reaches it. By default, nothing fences the old source. With
 `errant_transactions = "discard"`, the old source also becomes a replica once the operator reaches
 it.
 
 The same operator carries out switchovers (source_switchover.py), even without `promote_after`.
 
-The steps follow manual 19.4.8. The operator's place, period and quorum were chosen for capray.
+The steps follow manual 19.4.8. The operator's period and quorum were chosen for capray.
 """
 
 from __future__ import annotations
@@ -26,16 +26,16 @@ POLL_US = 1_000_000
 
 
 class Operator:
-    """The failover logic, which is active only on the last node."""
+    """The failover logic, which is active only on the failover tool's node."""
 
     def __init__(self, owner: Replica, settings: MySqlSettings) -> None:
         self.owner, self.promote_after_us = owner, settings.promote_after_us
+        self.node = settings.operator_node(owner.nodes)
         self.choice = Poll(0, 0)
         self.responses: dict[int, GtidSet] = {}  # the responses to the latest check
         self.silent_us = 0  # how long the source has not responded
-        self.is_polling = bool(
-            self.promote_after_us
-        )  # The first switchover also starts the checks.
+        # The first switchover also starts the checks.
+        self.is_polling = bool(self.promote_after_us)
         self.switchover: SourceSwitchover | None = None
 
     def recover(self, journal: list[Any]) -> None:
@@ -46,8 +46,8 @@ class Operator:
                 self.choice, self.is_polling = Poll(epoch, source, False, self.owner.elapsed), True
 
     def start(self) -> None:
-        """Begin the periodic checks if they are needed and this is the last node."""
-        if self.is_polling and self.owner.node == self.owner.nodes - 1:
+        """Begin the periodic checks if they are needed and this node runs the failover tool."""
+        if self.is_polling and self.owner.node == self.node:
             self.owner.later(self.owner.stream.below(POLL_US), self._poll)
 
     def on_status(self, src: int, status: Status) -> None:

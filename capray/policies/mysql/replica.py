@@ -33,8 +33,7 @@ Simplifications:
 - GTIDs are always on. The binary log and the redo log are one journal, so both lose the same commits
   in a crash. A real binary log with `sync_binlog = 0` can lose more commits than the tables do.
 - A replica applies a transaction after one disk sync, and its applier waits for no row lock.
-- The simulated operator runs on the node with the highest number, and rebuilding a server takes no
-  time.
+- The simulated operator shares a node with a server, and rebuilding a server takes no time.
 - The group orders messages with one Paxos leader, whereas XCom, MySQL's Paxos implementation, gives
   every member its own slots. The leader holds messages back for as long as XCom would wait for a
   silent member's slots. That wait begins only after 1.5 s of silence, and it does not grow with the

@@ -66,6 +66,9 @@ class MySqlSettings(SessionSettings, frozen=True, kw_only=True):
         for no limit. The default is 10 (manual 15.4.2.2).
     promote_after: How long the source is unreachable before an operator promotes the most advanced
         replica. The default is 0, which means never, because MySQL has no such failover itself.
+    failover_tool_node: The node on which the operator or failover tool runs. It promotes a replica
+        only if it reaches at least half of the servers but not the source. The default, -1, selects
+        the last node, and was chosen for capray.
     errant_transactions: What the operator does with transactions that the promoted replica lacks.
         With `keep`, the old source stays writable and replicas keep such transactions. With
         `discard`, these servers are rebuilt from the new source as soon as they are reachable. The
@@ -113,6 +116,7 @@ class MySqlSettings(SessionSettings, frozen=True, kw_only=True):
     source_connect_retry_us: Seconds = 60_000_000
     source_retry_count: Annotated[int, Meta(ge=0)] = 10
     promote_after_us: Pause = 0
+    failover_tool_node: int = -1
     errant_transactions: Literal["keep", "discard"] = "keep"
     group_replication_consistency: Literal[
         "EVENTUAL", "BEFORE_ON_PRIMARY_FAILOVER", "BEFORE", "AFTER", "BEFORE_AND_AFTER"
@@ -159,6 +163,10 @@ class MySqlSettings(SessionSettings, frozen=True, kw_only=True):
             self.tcp_keepalive_time_us, self.tcp_keepalive_intvl_us, self.tcp_keepalive_probes, 0
         )
 
+    def operator_node(self, nodes: int) -> int:
+        """Return the node that runs the failover tool."""
+        return nodes - 1 if self.failover_tool_node < 0 else self.failover_tool_node
+
     def guaranteed_isolation(self, level: str) -> str:
         """Return read committed for REPEATABLE READ, because InnoDB allows lost updates there."""
         return "read-committed" if level == "repeatable-read" else level
@@ -173,5 +181,8 @@ class MySqlSettings(SessionSettings, frozen=True, kw_only=True):
         most = max(1, nodes - 1)
         accepts = f"a number of replicas from 1 to {most}"
         yield "rpl_semi_sync_source_wait_for_replica_count", count, count <= most, accepts
+        tool = self.failover_tool_node
+        accepts = f"a node from 0 to {nodes - 1}, or -1 for the last one"
+        yield "failover_tool_node", tool, -1 <= tool < nodes, accepts
         fits = mode != "none" or self.routing == "primary"
         yield "routing", self.routing, fits, "primary, because only node 0 runs a server"

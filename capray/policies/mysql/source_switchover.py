@@ -23,6 +23,7 @@ from capray.replica import Action, Replica
 
 if TYPE_CHECKING:
     from capray.policies.mysql.failover import Operator
+    from capray.policies.mysql.settings import MySqlSettings
 
 SWITCHOVER = "switchover"  # the name of the connection on which a switchover is requested
 TIMEOUT_US = 20_000_000
@@ -35,6 +36,12 @@ NOT_SOURCE = "this server is not the source"
 BUSY = "another switchover is running"
 NO_OPERATOR = "the failover tool on the last node did not respond"
 TOO_SLOW = f"the new source was not ready within {TIMEOUT_US // 1_000_000} s"
+
+
+def describe_silent_tool(settings: MySqlSettings) -> str:
+    """Return the reason for a switchover that failed because the failover tool did not respond."""
+    node = settings.failover_tool_node
+    return NO_OPERATOR if node < 0 else f"the failover tool on node {node} did not respond"
 
 
 def choose_candidate(progress: Mapping[int, int], source: int, to: int) -> tuple[int, str]:
@@ -119,14 +126,16 @@ class SwitchoverRequests:
     """The switchovers that one node has asked the operator for."""
 
     def __init__(self, owner: Replica) -> None:
-        self.owner, self.operator_node = owner, owner.nodes - 1
+        self.owner = owner
+        self.operator_node: int = owner.settings.operator_node(owner.nodes)
+        self.no_response = describe_silent_tool(owner.settings)
         self.pending: dict[int, Action] = {}  # by the number of the fault
 
     def ask(self, action: Action) -> None:
         """Send the request, and finish `action` when the operator responds or fails to."""
         self.pending[action.fault] = action
         self.owner.send_named(self.operator_node, SWITCHOVER, Handover(action.fault, action.to))
-        self.owner.later(REQUEST_TIMEOUT_US, self._finish, action.fault, NO_OPERATOR)
+        self.owner.later(REQUEST_TIMEOUT_US, self._finish, action.fault, self.no_response)
 
     def on_ended(self, src: int, response: HandoverEnded) -> None:
         """Finish an action with the operator's response."""
@@ -135,7 +144,7 @@ class SwitchoverRequests:
     def on_disconnected(self, peer: int) -> None:
         """Fail the pending actions if the operator's process is gone."""
         for number in list(self.pending) if peer == self.operator_node else ():
-            self._finish(number, NO_OPERATOR)
+            self._finish(number, self.no_response)
 
     def _finish(self, number: int, why: str) -> None:
         if number in self.pending:

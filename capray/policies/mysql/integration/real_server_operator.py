@@ -51,7 +51,9 @@ async def session(host: str) -> AsyncIterator[Any]:
         await connection.ensure_closed()  # Otherwise, the server logs an aborted connection.
 
 
-async def request_switchover(operator_host: str, source: int, to: int) -> None:
+async def request_switchover(
+    operator_host: str, source: int, to: int, no_response: str = switchover.NO_OPERATOR
+) -> None:
     """Ask the operator to replace `source`, and raise RuntimeError if that does not succeed."""
     try:
         async with asyncio.timeout(switchover.REQUEST_TIMEOUT_US / 1e6):
@@ -60,7 +62,7 @@ async def request_switchover(operator_host: str, source: int, to: int) -> None:
                 writer.write(f"{source} {to}\n".encode())
                 why = (await reader.readuntil()).decode().strip()
     except (OSError, EOFError):
-        why = switchover.NO_OPERATOR
+        why = no_response
     if why:
         raise RuntimeError(why)
 
@@ -91,7 +93,8 @@ class Operator:
             def accept(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
                 changes.create_task(self._serve(reader, writer))
 
-            with closing(await asyncio.start_server(accept, self.hosts[-1], OPERATOR_PORT)):
+            host = self.hosts[self.settings.operator_node(len(self.hosts))]
+            with closing(await asyncio.start_server(accept, host, OPERATOR_PORT)):
                 await self._watch(changes)
 
     async def _watch(self, changes: asyncio.TaskGroup) -> None:

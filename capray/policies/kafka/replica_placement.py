@@ -1,0 +1,59 @@
+"""The controller's placement of a topic's partitions on brokers that have a `broker.rack`.
+
+The source is StripedReplicaPlacer:
+
+- A topic partition takes one broker from each rack in turn, and the first is its preferred leader.
+- The next topic partition starts one rack further, and one broker further in each rack that was used.
+- After as many topic partitions as there are brokers, the racks and their brokers are shuffled.
+
+The real controller draws its starting points at random. The model uses the same draws in every
+trial, and starts with the first broker, so that this broker leads the first key. It also ignores
+whether a broker is fenced when a topic partition is created.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from functools import lru_cache
+from itertools import islice, zip_longest
+
+from capray.replica import Stream
+
+
+@lru_cache(maxsize=256)
+def place_round(
+    brokers: tuple[int, ...], rack_of: tuple[str, ...], replication_factor: int, number: int
+) -> tuple[tuple[int, ...], ...]:
+    """Return the replicas of the topic partitions that are placed after `number` shuffles.
+
+    Node `i` is in the rack `rack_of[i % len(rack_of)]`.
+
+    >>> place_round((0, 1, 2), ("a", "b", "c"), 2, 0)
+    ((0, 1), (1, 2), (2, 0))
+    """
+    racks = _order_racks(brokers, rack_of, number)
+    assignments = []
+    for _ in brokers:
+        candidates = (node for row in zip_longest(*racks) for node in row if node is not None)
+        assignments.append(tuple(islice(candidates, replication_factor)))
+        for rack in islice(racks, replication_factor):
+            rack.rotate(-1)
+        racks.rotate(-1)
+    return tuple(assignments)
+
+
+def _order_racks(
+    brokers: tuple[int, ...], rack_of: tuple[str, ...], shuffles: int
+) -> deque[deque[int]]:
+    """Return the brokers of each rack, in the order in which a round of placements uses them."""
+    stream = Stream(0, "replica placement", shuffles)
+    if shuffles:
+        brokers = tuple(sorted(brokers, key=lambda _: stream.bits()))
+    racks: dict[str, deque[int]] = {}
+    for node in brokers:
+        racks.setdefault(rack_of[node % len(rack_of)], deque()).append(node)
+    if shuffles:
+        return deque(sorted(racks.values(), key=lambda _: stream.bits()))
+    for rack in islice(racks.values(), 1, None):
+        rack.rotate(stream.below(len(rack)))
+    return deque(racks.values())
