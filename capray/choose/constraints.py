@@ -25,6 +25,7 @@ from capray.measures.conditions import (
     is_lower_bound,
     missing_success,
     value_in_condition,
+    why_unsettled,
 )
 from capray.measures.measure import DEFINITIONS, find_column, unknown_metric
 from capray.sweep.adaptive_seeds import standard_metric_names
@@ -75,7 +76,7 @@ class Constraint(NamedTuple):
 
     def mean_over(self, trials: Iterable[Metrics]) -> float | None:
         """Return the mean of the required metric, or None if any trial's value is unknown."""
-        values = [None if self._is_void(trial) else self.value_in(trial) for trial in trials]
+        values = [None if self._why_cut_short(trial) else self.value_in(trial) for trial in trials]
         if NEVER in values:
             return NEVER
         return None if None in values else summarize(values).mean
@@ -90,8 +91,8 @@ class Constraint(NamedTuple):
 
     def why_unknown(self, trial: Metrics, is_story: bool = False) -> str:
         """Return the reason why a trial cannot decide this requirement, or "" if it can."""
-        if self._is_void(trial):
-            return "the rolling restart did not finish"
+        if reason := self._why_cut_short(trial):
+            return reason
         if other := self._contradicted_by(trial, is_story):
             return describe_contradiction(trial, other)
         if is_lower_bound(trial, self.measure) and not (
@@ -106,9 +107,13 @@ class Constraint(NamedTuple):
             return "the checker reached no verdict"
         return f"the trial has no value for {metric_name(self.measure).removesuffix('_us')}"
 
-    def _is_void(self, trial: Metrics) -> bool:
-        """Return whether the value is too good to count, because a rolling restart got stuck."""
-        return bool(trial.get("restart_time_censored")) and self.value_in(trial) != NEVER
+    def _why_cut_short(self, trial: Metrics) -> str:
+        """Return why the value may be too good because the trial ended too soon, or ""."""
+        if trial.get("restart_time_censored") and self.value_in(trial) != NEVER:
+            return "the rolling restart did not finish"
+        if self.sign == ">=" or self.is_violated_by(trial):
+            return ""
+        return why_unsettled(trial, self.measure)
 
     def _contradicted_by(self, trial: Metrics, is_story: bool = False) -> str:
         """Return a column whose anomalies this requirement's zero omits and would not allow."""

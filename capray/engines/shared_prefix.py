@@ -92,13 +92,18 @@ def _simulate_jobs_with_shared_prefix(
         # The partition ends before any other event of its instant, so the fork must come earlier.
         _advance_trial_with_watchdog(trial, heal_time_us(job.scenario) - 1, recorder)
         yield job, *_finish_shorter_trial_in_fork(trial, job.scenario, recorder)
-    _advance_trial_with_watchdog(trial, longest.scenario.end_us, recorder)
+    _finish_trial_with_watchdog(trial, recorder)
     yield longest, trial.build_record(), recorder.prediction
 
 
 def _advance_trial_with_watchdog(trial: Trial, until: int, recorder: ArrivalRecorder) -> None:
     with watch_for_stall(lambda: trial.now):
         recorder.advance(trial, until)
+
+
+def _finish_trial_with_watchdog(trial: Trial, recorder: ArrivalRecorder) -> None:
+    with watch_for_stall(lambda: trial.now):
+        recorder.run_to_end(trial)
 
 
 def _finish_shorter_trial_in_fork(
@@ -119,7 +124,7 @@ def _finish_shorter_trial_in_fork(
                 reader.close()
                 gc.freeze()  # Otherwise garbage collection would touch, and so copy, every page.
                 shorten_partition(trial, shorter)
-                _advance_trial_with_watchdog(trial, shorter.end_us, recorder)
+                _finish_trial_with_watchdog(trial, recorder)
                 writer.write(msgspec.msgpack.encode((trial.build_record(), recorder.prediction)))
                 writer.flush()
             finally:

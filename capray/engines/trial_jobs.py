@@ -118,13 +118,13 @@ def run_trial_catching_failure(
     try:
         if (whole := getattr(then, "whole", None)) is not None:
             return whole(scenario, seed)
-        trial, end = Trial(scenario, seed), scenario.end_us
+        trial = Trial(scenario, seed)
+        step_us = scenario.end_us // PROGRESS_STEPS + 1
         with watch_for_stall(lambda: trial.now):
-            if tell is not None:
-                for part in range(1, PROGRESS_STEPS):
-                    trial.advance(end * part // PROGRESS_STEPS)
-                    tell(trial.now, end)
-            (recorder or ArrivalRecorder(enabled=False)).advance(trial, end)
+            while tell is not None and trial.now + step_us < trial.end_us:
+                trial.advance(trial.now + step_us)
+                tell(trial.now, trial.end_us)
+            (recorder or ArrivalRecorder(enabled=False)).run_to_end(trial)
         return apply_postprocess(scenario, trial.build_record(), then)
     except (Exception, SystemExit) as error:  # noqa: BLE001 (A policy may raise anything.)
         return TrialFailure(error_text(error))

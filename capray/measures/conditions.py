@@ -28,6 +28,11 @@ NO_VERSIONS = "the trial does not record which writes the replicas hold"
 LOWER_BOUND = "lost_writes_is_lower_bound"
 HIDDEN_LOSSES = "on these servers, a lost write goes unnoticed if its key is written again"
 _COUNTS_LOSSES = re.compile(r"lost_write(?!s_provable|s_is_lower)|never_visible")
+# The columns that can still grow after a trial that ends with one of these flags.
+_CAN_GROW = {
+    "unsettled_loss": re.compile(r"lost_write|never_visible|transfers_lost"),
+    "unsettled_outage": re.compile(r"(lasting_|client_)?gap|failover|failed_requests"),
+}
 # An outage that lasts until the trial ends is recorded with its length so far. These flags show
 # that it did not end, if the row has no flag for the column itself, as in older results.
 _UNFINISHED = {
@@ -83,6 +88,17 @@ def value_in_condition(metrics: Metrics, column: str) -> Any:
 def is_lower_bound(metrics: Metrics, column: str) -> bool:
     """Return whether `column` may miss some losses, so that it cannot confirm an upper limit."""
     return bool(metrics.get(LOWER_BOUND) and _COUNTS_LOSSES.match(column))
+
+
+def why_unsettled(metrics: Metrics, column: str) -> str:
+    """Return why `column` may have grown if the trial had run longer, or "" if it is final.
+
+    >>> why_unsettled({"unsettled": "node 0 was starting", "unsettled_loss": True}, "lost_writes")
+    'the cluster had not settled when the trial ended (node 0 was starting)'
+    """
+    if any(metrics.get(flag) and columns.match(column) for flag, columns in _CAN_GROW.items()):
+        return f"the cluster had not settled when the trial ended ({metrics['unsettled']})"
+    return ""
 
 
 def why_loss_is_unknown(metrics: Metrics) -> str:

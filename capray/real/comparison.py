@@ -79,7 +79,7 @@ def scenario_as_real_trial_began(scenario: Scenario, real: Record) -> Scenario:
 
 def with_fixed_length(scenario: Scenario) -> Scenario:
     """Return `scenario` with the length of its real trial, which does not wait for a recovery."""
-    return replace(scenario, duration_us=scenario.load_us).resolved()
+    return replace(scenario, duration_us=scenario.load_us, until_settled=False).resolved()
 
 
 def measure_like_real_trial(scenario: Scenario, record: Record) -> dict[str, Any]:

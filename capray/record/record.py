@@ -203,6 +203,20 @@ class MemberEvent(msgspec.Struct, frozen=True, array_like=True, gc=False):
     fault: int = -1
 
 
+class Unsettled(msgspec.Struct, frozen=True):
+    """Something that was still under way when a trial's workload ended.
+
+    `what` continues a sentence that begins with the node, or is a whole clause if `node` is None.
+    `capray.replica.PendingWork` describes the other fields.
+    """
+
+    node: int | None
+    what: str
+    remedy: str = ""
+    can_lose_writes: bool = True
+    can_cause_outage: bool = True
+
+
 class NodeRecord(msgspec.Struct, kw_only=True):
     """One node's part of a trial's record, at the end of the trial or so far."""
 
@@ -274,6 +288,9 @@ class Record(msgspec.Struct, kw_only=True):
         real: The conditions of a trial on real servers, or None for a simulated trial.
         shard_roles: The role changes in each shard, if roles belong to shards. In `roles`, a node
             is then the leader while it leads any shard.
+        extension_us: How much longer than planned the trial ran, to let the cluster settle.
+        unsettled: What was still under way when the workload ended, beginning with the nodes that
+            need an operator. Stories and trials on real servers do not record this.
 
     >>> trial = {"policy": "abd", "nodes": 3, "duration": "2s"}
     >>> record = simulate(trial, seed=1)
@@ -299,6 +316,8 @@ class Record(msgspec.Struct, kw_only=True):
     regions: tuple[str, ...] = ()
     real: RealRun | None = None  # This is None for a simulated trial. The digest leaves it out.
     shard_roles: dict[int, list[tuple[int, int, str]]] = {}
+    extension_us: int = 0
+    unsettled: list[Unsettled] = []
 
     @property
     def scheduled_faults(self) -> list[FaultWindow]:

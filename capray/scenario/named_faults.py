@@ -208,8 +208,8 @@ def apply_fault_profiles(raw: Raw, fears: Sequence[FaultProfile], at_us: int = F
         else:
             scenario |= _with_stalls(scenario, fear.us)
     end_us = max(at if faults else FIRST_US + MINUTE, _last_request_us(raw))
-    # Without an explicit duration, a scenario ends 20 s after its last fault.
-    duration = {} if faults and end_us == at else {"duration_us": end_us}
+    # Without an explicit duration, a scenario runs for at least 20 s after its last fault.
+    duration = {} if faults and end_us == at else {"duration_us": end_us, "until_settled": True}
     return {**scenario, "faults": faults, **duration}
 
 

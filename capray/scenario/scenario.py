@@ -99,8 +99,11 @@ class Scenario(
         workload: The requests that the clients generate.
         faults: The fault schedule.
         requests: Additional requests at fixed times.
-        duration_us: How long clients send requests. If `duration_us` is 0, the clients stop 20 s
-            after the largest `at_us + for_us` of any fault, or after 30 s if there are no faults.
+        duration_us: How long clients send requests. If `duration_us` is 0, they continue for 20 s
+            after the last fault and then until the cluster has settled, or for 30 s if there are no
+            faults.
+        until_settled: Whether `duration_us` is only a minimum, after which the clients continue
+            until the cluster has settled.
         quiet_us: The time between the end of the workload and the final reads.
         cut_mode: What a network partition does to messages, which is `drop`, `deliver`, `hold` or
             `tcp`. The default value, `policy`, selects `tcp` if the nodes communicate over TCP and
@@ -145,6 +148,7 @@ class Scenario(
     torn_writes: bool = False
     start_time_us: int | None = None
     scripted: bool = False
+    until_settled: bool = False
 
     def resolved(self) -> Scenario:
         """Return a validated copy of the scenario, with its presets, files and settings loaded.
@@ -287,8 +291,10 @@ class Scenario(
         unable = f"only 0, because {self.policy}'s clients cannot delete with these settings"
         reached = not self.keeps_logs or load.client_placement == "beside"
         outside = f"only beside; use `clients` to give {self.policy} clients outside the partition"
+        logs = f"only 0, because {self.policy}'s clients can only append to a log and poll it"
         checks = [
             *[("levels", level, level in known, at) for level, _ in load.levels],
+            ("update_share", load.update_share, not (self.keeps_logs and load.update_share), logs),
             ("update_share", load.update_share, clients or not load.update_share, beside),
             ("increments", load.increments, adds and clients or not load.increments, unasked),
             ("ttl_us", load.ttl_us, lends and clients or not load.ttl_us, unasked),
@@ -544,11 +550,24 @@ class Scenario(
 
     @cached_property
     def load_us(self) -> int:
-        """The time at which the clients stop generating requests."""
+        """The time at which the clients stop generating requests, if the cluster has settled."""
         if self.duration_us:
             return self.duration_us
         ends = [fault.at_us + fault.for_us + self.overrun_us(fault) for fault in self.faults]
         return max(ends, default=DEFAULT_LOAD_US - DEFAULT_AFTER_US) + DEFAULT_AFTER_US
+
+    @cached_property
+    def runs_until_settled(self) -> bool:
+        """Whether the trial continues after `load_us` while the cluster has not settled."""
+        return not self.scripted and (self.until_settled or not self.duration_us)
+
+    @cached_property
+    def longest_load_us(self) -> int:
+        """The longest workload whose operations and replicated writes stay within the limits."""
+        requests = sum(self.rates)
+        copies = len(self.placement("k0")) * requests * (1 - self.workload.read_share)
+        limits = ((MAX_OPERATIONS, requests), (MAX_COPIES, copies))
+        return min([MAX_US, *(int(most * 1_000_000 / rate) for most, rate in limits if rate)])
 
     @cached_property
     def final_us(self) -> int:
@@ -557,7 +576,7 @@ class Scenario(
 
     @cached_property
     def end_us(self) -> int:
-        """The time at which the trial ends."""
+        """The time at which the trial ends, unless it is extended (see `Record.end`)."""
         return self.final_us + self.workload.deadline_us
 
     def digest(self) -> str:
@@ -565,13 +584,16 @@ class Scenario(
 
         The hash covers only fields that differ from their defaults, so adding a field to capray
         does not change existing hashes. The field `trace_us` is left out, because tracing messages
-        does not affect the trial. So is `scripted`, because stories had their hashes before it.
+        does not affect the trial. So are `scripted` and `until_settled`, because stories and sweeps
+        had their hashes before those fields existed.
         """
         return self._digest
 
     @cached_property
     def _digest(self) -> str:
-        plain = _without_defaults(msgspec.structs.replace(self, trace_us=(), scripted=False))
+        plain = _without_defaults(
+            msgspec.structs.replace(self, trace_us=(), scripted=False, until_settled=False)
+        )
         return hashlib.blake2b(
             msgspec.msgpack.encode(plain, order="deterministic"), digest_size=16
         ).hexdigest()

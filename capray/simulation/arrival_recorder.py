@@ -74,6 +74,11 @@ class ArrivalRecorder:
             self._append_predicted_window(trial.now + 1, events, trial.scenario.hosts)
         trial.advance(until)
 
+    def run_to_end(self, trial: Trial) -> None:
+        """Run `trial` to its end, including any extension."""
+        while trial.now < trial.end_us:
+            self.advance(trial, trial.end_us)
+
     def _append_predicted_window(self, end_us: int, events: list[Entry], nodes: int) -> None:
         try:
             self.prediction.append(PredictedWindow(end_us, encode_arrivals(events, nodes)))

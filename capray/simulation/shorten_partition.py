@@ -19,6 +19,7 @@ from capray.scenario.scenario import Scenario
 from capray.simulation.events import (
     ARRIVAL,
     FIELD_CLASS,
+    FIELD_NODE,
     FIELD_TAG,
     FIELD_TIME,
     FINAL,
@@ -40,7 +41,8 @@ def scenario_key_without_partition_duration(scenario: Scenario) -> tuple[str, in
     if fault.kind != "partition" or fault.event or not fault.for_us:
         return None
     without_duration = replace(scenario, duration_us=0, faults=(replace(fault, for_us=0),))
-    return without_duration.digest(), scenario.load_us - heal_time_us(scenario)
+    key = f"{without_duration.digest()} {scenario.scripted} {scenario.runs_until_settled}"
+    return key, scenario.load_us - heal_time_us(scenario)
 
 
 def heal_time_us(scenario: Scenario) -> int:
@@ -56,7 +58,8 @@ def shorten_partition(trial: Trial, shorter: Scenario) -> None:
     """
     network = trial.network
     trial.scenario = network.scenario = shorter
-    network.end = shorter.end_us
+    network.timers.cancel("request-status")
+    network.settling.schedule_check()
     network.active_faults[0].fault = shorter.faults[0]
     # The later end stays scheduled, because ending a fault twice has no effect.
     network.timers.add(heal_time_us(shorter), "end", 0)
@@ -66,11 +69,13 @@ def shorten_partition(trial: Trial, shorter: Scenario) -> None:
     for event in trial.node_events:
         if event[FIELD_CLASS] == REQUEST and event[FIELD_TAG] == FINAL:
             events.append((shorter.final_us, *event[1:]))
-        elif not (
+        elif (
             event[FIELD_CLASS] == REQUEST
             and event[FIELD_TAG] == ARRIVAL
             and event[FIELD_TIME] >= shorter.load_us
         ):
+            trial.nodes[event[FIELD_NODE]].postponed_arrival = event[FIELD_TIME]
+        else:
             events.append(event)
     heapify(events)
     trial.node_events[:] = events  # The nodes share this list.

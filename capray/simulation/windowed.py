@@ -196,7 +196,8 @@ class NodeHost:
         if self.open_errors.pop((slot, node), None) is not None:
             return b""  # A failed trial has no record.
         finished = self.hosted.pop((slot, node)).node
-        return encode(build_node_record(finished, finished.scenario.end_us))
+        extension_us = finished.load_us - finished.scenario.load_us
+        return encode(build_node_record(finished, finished.scenario.end_us + extension_us))
 
     def encode_node_record_so_far(self, slot: int, node: int, end: int) -> bytes:
         """Return a node's encoded part of the record up to time `end`, and keep the node."""
@@ -289,6 +290,11 @@ class WindowedTrial:
         # The predicted arrivals of the current window by node, until they have been checked.
         self.unchecked_arrivals: tuple[bytes, ...] | None = None
         self.was_predicted = False  # Whether predicted windows cover the whole trial.
+
+    @property
+    def end_us(self) -> int:
+        """The time at which the trial ends. It grows for as long as the cluster has not settled."""
+        return self.scenario.end_us + self.network.settling.extension_us
 
     def start_with_predicted_windows(self, prediction: Prediction) -> None:
         """Make the trial begin with the predicted windows. Lookahead windows follow if needed."""
@@ -400,7 +406,10 @@ class WindowedTrial:
         entry = pop(self.queue)
         if entry[1] < 0:
             try:
+                runs_to_end = self.until == self.end_us
                 self.network.handle_event(entry)
+                if runs_to_end:  # The event may have extended the trial.
+                    self.until = self.end_us
             except Exception as error:  # noqa: BLE001  # A user's fault ends only its own trial.
                 self.failure = self.failure or error_text(error)
         elif self.arrivals is not None:
@@ -510,7 +519,7 @@ class WindowedTrial:
 
     def build_record(self, parts: list[bytes], end: int | None = None) -> Record:
         """Build the trial's record from the nodes' encoded parts, up to `end` if it is given."""
-        end = self.scenario.end_us if end is None else end
+        end = self.end_us if end is None else end
         node_records = [_decode_node_record(part) for part in parts]
         return assemble_record(self.scenario, self.seed, self.network, node_records, end)
 

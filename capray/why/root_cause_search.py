@@ -261,6 +261,9 @@ def why(
         raise unknown_name("end", end, FAILURES.values())
     scenario = resolve_scenario(scenario)
     record, early = _records(scenario, seed)
+    # Every fork must run as long as the trial did, whenever its own cluster settles.
+    load_us = scenario.load_us + record.extension_us
+    scenario = replace(scenario, duration_us=load_us, until_settled=False)
     failures = count_bad_outcomes(record)
     # Under a random workload, last-write-wins discards concurrent writes by design.
     end = end or next((it for it in failures if it != "discarded" or names), "")
@@ -358,7 +361,7 @@ def _records(scenario: Scenario, seed: int) -> tuple[Record, list[Record]]:
             trial.advance(at)
             if all(window.until is not None for window in trial.network.fault_windows):
                 early.append(trial.build_record(at))
-    trial.advance(scenario.end_us)
+    trial.run_to_end()
     return trial.build_record(), early
 
 

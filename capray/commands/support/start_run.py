@@ -69,7 +69,8 @@ def continue_after_faults(trial: NamedTrial, after: str) -> NamedTrial:
     if not scenario.faults:
         raise refused_because("after", after, "the trial has no fault that begins and ends")
     end_us = max(fault.at_us + fault.for_us for fault in scenario.faults) + after_us
-    scenario = replace(scenario, duration_us=max(1, end_us)).resolved()  # 0 means the default.
+    end_us = max(1, end_us)  # 0 means the default.
+    scenario = replace(scenario, duration_us=end_us, until_settled=False).resolved()
     return replace(trial, scenario=scenario)
 
 

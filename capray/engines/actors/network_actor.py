@@ -340,5 +340,5 @@ class NetworkActor(InteractiveTrial):
 
     def close(self) -> bytes:
         """End the open trial, and return its record as MessagePack."""
-        record, self.trial = self.build_record(self._require_open_trial().scenario.end_us), None
+        record, self.trial = self.build_record(self._require_open_trial().end_us), None
         return encode(record)

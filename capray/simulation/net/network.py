@@ -39,8 +39,9 @@ from capray.simulation.events import (
 )
 from capray.simulation.net.active_fault import CRASHES, KEEP_DOWN, ActiveFault, ArmedFault
 from capray.simulation.net.process_starts import ProcessStarts
+from capray.simulation.net.settling import Settling
 from capray.simulation.net.transport import Transport
-from capray.simulation.net.wire_interface import EXITED, MILESTONE, REMOVED
+from capray.simulation.net.wire_interface import EXITED, MILESTONE, REMOVED, STATUS
 
 
 class Network(Transport):
@@ -48,7 +49,7 @@ class Network(Transport):
 
     __slots__ = (
         *("armed_faults", "has_had_leader", "leader", "lookahead", "non_members", "partition_gaps"),
-        *("regions", "role_changes", "roles", "shard_roles", "starts"),
+        *("regions", "role_changes", "roles", "settling", "shard_roles", "starts"),
     )
 
     def __init__(self, scenario: Scenario, seed: int, queue: list[Entry]) -> None:
@@ -75,6 +76,8 @@ class Network(Transport):
             self.timers.add(fault.at_us, "arm" if fault.event else "begin", fault)
         for request in scenario.requests:
             self.timers.add(request.at_us, "ask", request)
+        self.settling = Settling(self)
+        self.settling.schedule_check()
         self.timers.advance()  # Move past the start marker, which queues the first entry.
 
     def queue_fault_event_for_node(self, t: int, node: int, what: str, *about: Any) -> None:
@@ -95,6 +98,9 @@ class Network(Transport):
         """
         if name == PERSISTED:
             self.schedule_triggered_faults(t, node, name)
+            return
+        if name.startswith(STATUS):
+            self.settling.receive_status(node, name.removeprefix(STATUS))
             return
         if name.startswith(MILESTONE):
             stop, milestone = name.removeprefix(MILESTONE).split()
@@ -448,6 +454,7 @@ class Network(Transport):
         """Reset the connections of a process that terminated itself one lookahead ago."""
         if removed:
             self.non_members.add(node)
+            self.starts.note_removal(t, node)
         # A short crash in the meantime has already reset them, and has started a new process.
         if removed or self.starts.last_start.get(node, -1) <= t - self.lookahead:
             self.crash(t, node, False, -1)
@@ -486,6 +493,8 @@ NETWORK_EVENT_HANDLERS: Final[dict[str, Callable[..., Any]]] = {
     "start": lambda network, t, node: network.starts.start_process(t, node),
     "milestone": lambda network, t, *about: network.starts.note_milestone(t, *about),
     "step": lambda network, t, index: network.starts.take_next_step(t, index),
+    "request-status": lambda network, t: network.settling.request_statuses(t),
+    "decide-end": lambda network, t: network.settling.decide_end(t),
     "dial": lambda network, t, *about: network.sockets.retry_connect(t, *about),
     "retransmit": lambda network, t, *about: network.sockets.retransmit(t, *about),
     "orphan": lambda network, t, number: network.sockets.deliver_orphaned_socket_data(t, number),

@@ -40,6 +40,12 @@ class ProcessStarts:
             for stop in self.awaiting_exit.pop(node):
                 self.note_milestone(t, stop, STARTED)
 
+    def note_removal(self, t: int, node: int) -> None:
+        """Let a procedure continue if it was waiting for a node that has left the cluster."""
+        for stop, (_, step) in list(self.steps.items()):
+            if node in step.fault.nodes:
+                self.note_milestone(t, stop, step.milestone)
+
     def cancel(self, node: int) -> None:
         """Forget a node's pending start, because the end of a crash starts the process."""
         self.due.pop(node, None)

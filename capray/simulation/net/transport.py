@@ -99,7 +99,7 @@ class Transport(Wire):
         # Returns a message's name for the trace. The windowed engines read the name from the bytes.
         self.message_name: Callable[[Any], str] = lambda body: type(body).__name__
         self.trace: dict[tuple[int, int], list[Any]] | None = {} if scenario.trace_us else None
-        self.end = scenario.end_us
+        self.end = NEVER_US if scenario.runs_until_settled else scenario.end_us
         self.cut_mode = scenario.effective_cut_mode
         # Bit b of unreachable[a] is set if a partition or b's host crash stops packets from a to b.
         self.unreachable = [0] * self.host_count

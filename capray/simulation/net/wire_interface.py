@@ -20,6 +20,7 @@ CONNECT_CALL: Final = -3
 EXITED: Final = "exited"  # A process announces this role when it terminates itself.
 REMOVED: Final = "removed"
 MILESTONE: Final = "milestone of fault "  # The fault's index and the milestone follow.
+STATUS: Final = "status of node "  # A `NodeStatus` follows, as JSON.
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)

@@ -40,9 +40,10 @@ from capray.simulation.events import (
     pop_events_awaiting_service,
     push,
 )
-from capray.simulation.net.wire_interface import Wire
+from capray.simulation.net.wire_interface import STATUS, Wire
 from capray.simulation.nodes.client import Client, request_schedule
 from capray.simulation.nodes.newest_recorded_value import newest_value_held_by_replica
+from capray.simulation.nodes.node_status import encode_status
 from capray.simulation.nodes.planned_stops import SIGTERM, StoppableProcess
 from capray.simulation.nodes.process import SYNCED
 from capray.simulation.nodes.remote_client import RemoteClient
@@ -62,6 +63,7 @@ class Node(StoppableProcess):
         "load_us",
         "on_connected_takes_name",
         "on_disconnected_takes_name",
+        "postponed_arrival",
         "requests",
     )
 
@@ -85,12 +87,25 @@ class Node(StoppableProcess):
         self.deadline_at = 0  # The time of the next deadline event, or 0 if none is scheduled.
         self._schedule_event(0, FAULT, "start")
         first, self.requests = request_schedule(client, seed)
-        if first < self.load_us:
-            self._schedule_event(first, REQUEST, ARRIVAL)
+        # The time of the next request if it lies after the end of the workload, and otherwise -1.
+        self.postponed_arrival = first
+        self.continue_workload(0, scenario.load_us)
+
+    def continue_workload(self, t: int, load_us: int) -> None:
+        """Let the client send requests until `load_us`, and schedule the final reads after that."""
+        scenario = self.scenario
+        self.load_us = load_us
+        if 0 <= self.postponed_arrival < load_us:
+            self._schedule_event(self.postponed_arrival, REQUEST, ARRIVAL)
+            self.postponed_arrival = -1
         # A scenario with only scheduled requests has no final reads.
         has_final_reads = bool(scenario.workload.rate) or not scenario.requests
-        if has_final_reads and node < scenario.nodes and scenario.final_us < scenario.end_us:
-            self._schedule_event(scenario.final_us, REQUEST, FINAL)
+        if has_final_reads and self.id < scenario.nodes and scenario.final_us < scenario.end_us:
+            self._schedule_event(load_us + scenario.quiet_us, REQUEST, FINAL)
+
+    def _report_status(self, t: int, first_fault_at: int, calm_since: int) -> None:
+        status = encode_status(self, t, first_fault_at, calm_since)
+        self.wire.report_role_exit_or_sync(t, self.id, STATUS + status)
 
     # ---- events ----------------------------------------------------------------------------------
     def handle(self, event: Entry) -> None:
@@ -240,7 +255,11 @@ class Node(StoppableProcess):
             if (after := t + gap) < self.load_us:
                 self.counter += 2
                 push(self.queue, (after, self.id, REQUEST, self.id, self.counter, ARRIVAL))
+            else:
+                self.postponed_arrival = after
         elif tag == FINAL:
+            if t < self.load_us + self.scenario.quiet_us:
+                return  # The workload has been extended since this event was scheduled.
             for key in () if self.is_non_member else self.client.key_names:
                 self._begin_request(t, "read", key, None, final=True)
         elif tag == SCHEDULED:
@@ -468,6 +487,8 @@ class Node(StoppableProcess):
 # (active_fault.py).
 NODE_FAULT_HANDLERS: Final[dict[str, Callable[..., None]]] = {
     "start": Node._on_start,
+    "status": Node._report_status,
+    "extend": Node.continue_workload,
     "join": Node._start_as_new_member,
     "wipe": Node._crash_and_erase_disk,
     "change": Node._on_membership_change,

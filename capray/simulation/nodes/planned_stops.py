@@ -34,6 +34,9 @@ class StoppableProcess(Process):
             kind="stop", at=t, until=None, touched={"processes": int(self.up)}, stops=(stop,)
         )
         self.actions.append((fault, window))
+        if self.is_non_member:
+            window.until = t
+            return
         is_first = not self.stopping
         self.stopping.append((fault, window, stop))
         if not self.up:
@@ -64,6 +67,15 @@ class StoppableProcess(Process):
         for _, _, stop in self.stopping:
             if stop.exited is None:
                 stop.exited = t
+
+    def _exit(self, t: int, removed: bool) -> None:
+        """Also end the stops of a node that leaves the cluster, because it will not start again."""
+        super()._exit(t, removed)
+        if removed:
+            for _, window, _ in self.stopping + self.starting:
+                window.until = window.until or t
+            self.stopping = []
+            self.starting = []
 
     def send_sigterm(self, t: int, generation: int) -> None:
         """Let the replica begin its shutdown, unless that process has ended in the meantime."""

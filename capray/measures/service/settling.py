@@ -1,0 +1,45 @@
+"""Whether the cluster had settled when the trial ended. Only trials that had not have these columns.
+
+unsettled: What was still under way when the workload ended, as text. The flags `unsettled_loss` and
+    `unsettled_outage` say that it could still have lost writes or caused an outage, so that the
+    trial confirms no limit on them. `unsettled_remedy` says what an operator must do if the cluster
+    cannot recover by itself.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from capray.measures.definition import Definition, definitions_from_docstring
+from capray.measures.inputs.trial_data import TrialData
+from capray.plain_data import Row
+from capray.record.record import Unsettled
+
+DEFINITIONS = definitions_from_docstring(
+    __doc__, Definition("unsettled", "C", how="word"), since="2026-12-29"
+)
+
+
+def measure(seen: TrialData) -> Row:
+    """Return the columns of a trial that ended before its cluster had settled."""
+    unsettled = seen.record.unsettled
+    if not unsettled:
+        return {}
+    return {
+        "unsettled": describe_unsettled(unsettled),
+        "unsettled_remedy": unsettled[0].remedy or None,
+        "unsettled_loss": any(it.can_lose_writes for it in unsettled),
+        "unsettled_outage": any(it.can_cause_outage for it in unsettled),
+    }
+
+
+def describe_unsettled(unsettled: Sequence[Unsettled]) -> str:
+    """Return a clause on the first entry, which also names the other nodes in the same state."""
+    first = unsettled[0]
+    if first.node is None:
+        return first.what
+    others = sorted({it.node or 0 for it in unsettled if it.what == first.what} - {first.node})
+    if not others:
+        return f"node {first.node} {first.what}"
+    like = f"node {others[0]}" if len(others) == 1 else f"{len(others)} other nodes"
+    return f"node {first.node}, like {like}, {first.what}"

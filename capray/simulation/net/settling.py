@@ -1,0 +1,224 @@
+"""Decide whether the cluster has settled after its faults, and extend the trial until it has.
+
+Just before the workload would end, the network asks every node for its `NodeStatus`. If something
+is still under way and the user has not fixed the trial's length, the workload continues for another
+`STEP_US`, and the network asks again. The questions use no simulated link, so the trial has the
+same history as one whose duration was fixed at that length.
+
+A fault that never ends, or a node that needs an operator, can keep other nodes waiting forever.
+Their symptoms therefore prolong the trial only until the database's slowest reaction is over.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING
+
+import msgspec
+
+from capray.policies.profiles import profile_of
+from capray.record.record import Unsettled
+from capray.replica import MINUTE, SECOND
+from capray.scenario.membership_changes import CHANGES
+from capray.scenario.scenario import DEFAULT_AFTER_US
+from capray.simulation.net.active_fault import KEEP_DOWN
+from capray.simulation.nodes.node_status import NodeStatus
+
+if TYPE_CHECKING:
+    from capray.simulation.net.network import Network
+
+STEP_US = 10 * SECOND
+LIMIT_US = 10 * MINUTE  # The workload ends this long after the last fault, settled or not.
+# The nodes report two microseconds before the workload ends, and the network decides in the next.
+LEAD_US = 2
+
+
+class Settling:
+    """The end of one trial.
+
+    Attributes:
+        extension_us: How much longer the trial runs than its scenario planned.
+        unsettled: What was under way at the latest check.
+    """
+
+    def __init__(self, network: Network) -> None:
+        self.network = network
+        self.extension_us = 0
+        self.unsettled: list[Unsettled] = []
+        self.statuses: dict[int, NodeStatus] = {}
+
+    @property
+    def load_us(self) -> int:
+        """The time at which the workload ends, unless the next check extends it."""
+        return self.network.scenario.load_us + self.extension_us
+
+    def schedule_check(self) -> None:
+        """Schedule the check that precedes the end of the workload."""
+        scenario = self.network.scenario
+        if scenario.faults and not scenario.scripted and self.load_us > LEAD_US:
+            self.network.timers.add(self.load_us - LEAD_US, "request-status")
+
+    def request_statuses(self, t: int) -> None:
+        """Ask every node and remote client for its status, and schedule the decision."""
+        network = self.network
+        if not network.fault_windows:
+            return
+        times = network.fault_windows[0].at, self._calm_since()
+        for host in range(network.scenario.hosts):
+            network.queue_fault_event_for_node(t, host, "status", *times)
+        network.timers.add(t + 1, "decide-end")
+
+    def receive_status(self, host: int, encoded: str) -> None:
+        """Store the status that a node or a remote client has reported."""
+        self.statuses[host] = msgspec.json.decode(encoded, type=NodeStatus)
+
+    def decide_end(self, t: int) -> None:
+        """Note what is still under way, and extend the workload if waiting can help."""
+        network = self.network
+        scenario = network.scenario
+        self.unsettled, can_improve = self._assess(t)
+        latest_us = min(self._calm_since() + LIMIT_US, scenario.longest_load_us)
+        if can_improve and scenario.runs_until_settled and self.load_us < latest_us:
+            self.extension_us += STEP_US
+            for host in range(scenario.hosts):
+                network.queue_fault_event_for_node(t, host, "extend", self.load_us)
+            self.schedule_check()
+
+    def _assess(self, t: int) -> tuple[list[Unsettled], bool]:
+        """Return what has not settled, most telling first, and whether waiting can change that."""
+        members = self._members()
+        stuck = list(self._nodes_that_need_an_operator(members))
+        stuck_nodes = {it.node for it in stuck}
+        others = {host: it for host, it in members.items() if host not in stuck_nodes}
+        transitions = list(self._transitions(others))
+        procedures = list(self._procedures(others))
+        symptoms = list(self._symptoms(others))
+        has_reacted = t >= self._calm_since() + self._slowest_reaction_us() + DEFAULT_AFTER_US
+        if stuck and has_reacted:
+            # The operator's repair may still lose the writes that the waiting nodes hold.
+            return [*stuck, *transitions, *procedures, *symptoms], bool(transitions)
+        if has_reacted and self._has_endless_fault():
+            symptoms = []
+        under_way = [*transitions, *procedures, *symptoms]
+        return [*stuck, *under_way], bool(under_way)
+
+    def _calm_since(self) -> int:
+        """Return when a fault, or a step of a rolling restart, last began or ended."""
+        return max(window.until or window.at for window in self.network.fault_windows)
+
+    def _slowest_reaction_us(self) -> int:
+        scenario = self.network.scenario
+        reactions = profile_of(scenario.policy_class).reactions(scenario.policy_settings)
+        return max((reaction.latest_us for reaction in reactions), default=0)
+
+    def _has_endless_fault(self) -> bool:
+        return any(self._is_endless(index) for index in self.network.active_faults)
+
+    def _is_endless(self, index: int) -> bool:
+        active = self.network.active_faults.get(index)
+        if active is None or active.fault.for_us or active.window.until is not None:
+            return False
+        kind = active.fault_kind
+        return not (kind.is_command or kind.is_procedure or kind.erases_disk)
+
+    def _change_outcomes(self) -> dict[int, bool]:
+        """Return whether each decided membership change was accepted, by the index of its fault."""
+        windows = self.network.fault_windows
+        outcomes = {index: False for index, window in enumerate(windows) if window.note}
+        for _, status in sorted(self.statuses.items()):
+            outcomes.update(status.changes)
+        return outcomes
+
+    def _members(self) -> dict[int, NodeStatus]:
+        """Return the statuses without those of nodes that were removed or never admitted."""
+        network = self.network
+        outside = set(network.scenario.outsiders)
+        outcomes = self._change_outcomes()
+        for index, window in enumerate(network.fault_windows):
+            if window.kind not in CHANGES or not outcomes.get(index, True):
+                continue
+            if window.kind == "force-new-cluster":
+                outside = set(range(network.scenario.nodes)) - set(window.nodes)
+            if window.kind in ("remove", "replace") and index in outcomes:
+                outside.add(window.nodes[0])
+            if window.kind in ("add", "replace"):
+                outside.discard(window.nodes[-1])
+        outside |= network.non_members
+        return {host: it for host, it in sorted(self.statuses.items()) if host not in outside}
+
+    def _nodes_that_need_an_operator(self, members: dict[int, NodeStatus]) -> Iterator[Unsettled]:
+        network = self.network
+        for node, status in members.items():
+            if status.work and status.work.remedy:
+                yield Unsettled(node, *status.work)
+            elif status.exit_reason is not None:
+                if network.faults_on_node(node, (*KEEP_DOWN, "disk-full")):
+                    continue
+                what = f"had exited ({status.exit_reason})" if status.exit_reason else "had exited"
+                remedy = "remove the cause and start it again, or replace the node"
+                yield Unsettled(node, what, remedy, can_lose_writes=False, can_cause_outage=False)
+
+    def _transitions(self, members: dict[int, NodeStatus]) -> Iterator[Unsettled]:
+        """Yield the shutdowns, starts and faults that will end by themselves."""
+        network = self.network
+        for node, status in members.items():
+            if status.is_stopping:
+                yield Unsettled(node, "was still shutting down")
+            elif node in network.starts.due:
+                yield Unsettled(node, "was still starting")
+        for active in network.active_faults.values():
+            if active.is_starting:
+                for node in active.window.nodes:
+                    yield Unsettled(node, "was still starting")
+            elif active.fault.for_us and active.window.until is None:
+                yield Unsettled(None, f"the {active.fault_kind.wording.noun} had not ended")
+
+    def _procedures(self, members: dict[int, NodeStatus]) -> Iterator[Unsettled]:
+        """Yield the unfinished actions, rolling restarts and membership changes."""
+        for node, status in members.items():
+            for index, action in status.actions:
+                if index >= 0 and not self._is_endless(index):
+                    yield Unsettled(node, f"had not finished the action `{action}`")
+        outcomes = self._change_outcomes()
+        for index, active in self.network.active_faults.items():
+            kind = active.fault_kind
+            is_change = active.window.kind in CHANGES and not kind.erases_disk
+            if kind.is_procedure or (is_change and index not in outcomes):
+                yield Unsettled(None, f"the {kind.wording.noun} did not finish")
+
+    def _symptoms(self, members: dict[int, NodeStatus]) -> Iterator[Unsettled]:
+        """Yield the signs that the running nodes have not recovered."""
+        network = self.network
+        scenario = network.scenario
+        running = {host: it for host, it in members.items() if it.is_running}
+        for node, status in running.items():
+            if status.work:
+                yield Unsettled(node, *status.work)
+        # If nobody can write, a failover may be pending of which the policy has said nothing.
+        is_outage = not any(status.can_write for status in running.values())
+        may_fail_over = is_outage and scenario.policy_class.has_leader
+        lagging = self._lagging_replicas(running)
+        for host, status in running.items():
+            if status.can_write is False and host >= scenario.nodes:
+                what = "a remote client could not write yet"
+                yield Unsettled(None, what, "", may_fail_over, is_outage)
+            elif status.can_write is False:
+                yield Unsettled(host, "did not serve writes yet", "", may_fail_over, is_outage)
+            elif status.is_starting or host in lagging:
+                is_leader = network.roles.get(host) == "leader"
+                yield Unsettled(host, "had not caught up", "", is_leader, is_leader)
+
+    def _lagging_replicas(self, running: dict[int, NodeStatus]) -> set[int]:
+        """Return the nodes that have stored nothing since a write to one of their keys began."""
+        network = self.network
+        scenario = network.scenario
+        if all(status.stored_at < 0 for status in running.values()):
+            return set()  # The policy does not report what it stores.
+        has_moved = scenario.outsiders or any(it.kind in CHANGES for it in network.fault_windows)
+        lagging: set[int] = set()
+        for key, began in {it.acknowledged for it in running.values() if it.acknowledged}:
+            replicas = scenario.placement(key)
+            if has_moved and len(replicas) < scenario.nodes:
+                continue  # Only the policy knows which nodes hold the key now.
+            lagging.update(node for node in replicas if self.statuses[node].stored_at < began)
+        return lagging

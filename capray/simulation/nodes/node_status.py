@@ -1,0 +1,111 @@
+"""A node's report of how far it has recovered, from which the network decides when a trial ends.
+
+The report travels like a role announcement, so it is the same on every engine. Building it changes
+nothing in the node. `net/settling.py` reads the reports.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import msgspec
+
+from capray.record.record import Operation
+from capray.replica import SECOND, PendingWork
+
+if TYPE_CHECKING:
+    from capray.simulation.nodes.node import Node
+
+RECENT_US = 5 * SECOND  # A write that failed this recently shows that an outage may continue.
+# Every replica must have stored something since a write that is about this old. The delay is long,
+# so that ordinary replication lag does not look like a replica that has stopped.
+REPLICATION_US = 15 * SECOND
+WRITES = ("write", "append", "write-for")
+CONDITIONAL_WRITES = ("cas", "increment", "txn")  # These can fail in a healthy cluster.
+
+
+class NodeStatus(msgspec.Struct, kw_only=True):
+    """The state of one server or remote client.
+
+    Attributes:
+        is_running: Whether the process is up and not paused.
+        exit_reason: Why the process has exited by itself, or None if it has not.
+        is_stopping: Whether a clean shutdown is under way.
+        is_starting: Whether the process has yet to catch up after a clean stop.
+        actions: The fault's index and the name of each operator's action that is under way.
+        changes: For the fault of each membership change that the node has decided, whether it was
+            accepted.
+        work: What the policy reports as pending.
+        can_write: Whether the client's writes succeed, or None if there is no evidence.
+        acknowledged: The key and the start of a write that every replica should have by now.
+        stored_at: When the replica last stored a write, or -1 if it has reported none.
+    """
+
+    is_running: bool
+    exit_reason: str | None
+    is_stopping: bool
+    is_starting: bool
+    actions: list[tuple[int, str]]
+    changes: dict[int, bool]
+    work: PendingWork | None
+    can_write: bool | None
+    acknowledged: tuple[str, int] | None
+    stored_at: int
+
+
+def encode_status(node: Node, now: int, first_fault_at: int, calm_since: int) -> str:
+    """Return the node's `NodeStatus` as JSON. No fault has begun or ended after `calm_since`."""
+    is_running = node.up and not node.paused
+    node.replica.now = node.clock(now)
+    history = node.client.history
+    status = NodeStatus(
+        is_running=is_running,
+        exit_reason=_exit_reason(node),
+        is_stopping=is_running and bool(node.stopping),
+        is_starting=is_running and bool(node.starting),
+        actions=[(action.fault, action.what) for action in node.open_actions],
+        changes={it.fault: it.what == "taken" for it in node.members if it.fault >= 0},
+        work=node.replica.pending_work() if is_running else None,
+        can_write=_can_write(history, now, first_fault_at, calm_since)
+        if node.scenario.rates[node.id]
+        else None,
+        acknowledged=_first_write_between(
+            history, max(calm_since, now - REPLICATION_US), now - RECENT_US
+        ),
+        stored_at=node.versions[-1].at if node.versions else -1,
+    )
+    return msgspec.json.encode(status).decode()
+
+
+def _exit_reason(node: Node) -> str | None:
+    if node.up or node.crashed_by_fault or node.stopping or node.is_non_member:
+        return None
+    return next((it.why for it in reversed(node.members) if it.what == "exits"), "")
+
+
+def _can_write(
+    history: list[Operation], now: int, first_fault_at: int, calm_since: int
+) -> bool | None:
+    """Return whether a client's writes succeed as they did before the first fault."""
+    writes = [op for op in history if op.f in WRITES or op.f in CONDITIONAL_WRITES]
+    if not writes:
+        return None
+    writes.sort(key=lambda op: op.invoke)
+    healthy = [op.type == "ok" for op in writes if (op.deadline or 0) < first_fault_at]
+    if healthy and not any(op.type == "ok" for op in writes):
+        return None  # These settings never let the client write, whatever the faults did.
+    since = max(calm_since, now - RECENT_US)
+    recent = [op for op in writes if op.invoke >= since] or writes[-1:]
+    fails_without_faults = True in healthy and False in healthy[healthy.index(True) :]
+    if fails_without_faults or any(op.f in CONDITIONAL_WRITES for op in recent):
+        return any(op.type == "ok" for op in recent)
+    # Keys can have different leaders or replicas, so one key's success says nothing about another.
+    last_outcomes = {op.key: op.type for op in recent}
+    return all(outcome == "ok" for outcome in last_outcomes.values())
+
+
+def _first_write_between(history: list[Operation], start: int, end: int) -> tuple[str, int] | None:
+    for op in history:
+        if start <= op.invoke <= end and op.type == "ok" and op.f in WRITES and op.key is not None:
+            return op.key, op.invoke
+    return None
