@@ -17,7 +17,7 @@ from capray.real.stored_records import is_real, load_record
 from capray.record.history_files import write_history
 from capray.record.record import Record
 from capray.record.shiviz import format_shiviz_log
-from capray.scenario.scenario import Scenario
+from capray.scenario.scenario import MAX_US, Scenario
 from capray.sweep.import_runs import FOLDER, read_record_of_run, runs_listed_in_manifest
 from capray.sweep.results import Results
 from capray.sweep.trial_replay import replay, scenario_of_row
@@ -31,7 +31,8 @@ def trace_window(text: str | None, scenario: Scenario) -> tuple[int, int]:
     If `text` is None, the result is the scenario's own trace window or else the whole trial.
     """
     if text is None:
-        start, end = scenario.trace_us or (0, scenario.end_us + 1)
+        latest_end_us = MAX_US if scenario.runs_until_settled else scenario.end_us
+        start, end = scenario.trace_us or (0, latest_end_us + 1)
         return start, end
     parts = text.split(",")
     if len(parts) != 2:

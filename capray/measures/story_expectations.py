@@ -33,6 +33,7 @@ from capray.measures.conditions import (
     is_lower_bound,
     value_in_condition,
     why_loss_is_unknown,
+    why_unsettled,
 )
 from capray.measures.consistency.commuting import infer_set_or_counter
 from capray.measures.inputs.final_reads import mark_final_reads
@@ -293,6 +294,8 @@ def _measure(parts: re.Match[str], seen: MeasuredRecord, at_us: int | None) -> A
     is_open = seen.measurement[column] is None or holds != compared.startswith(">")
     if is_open and text != "null" and is_lower_bound(seen.measurement, column):
         return False, UNKNOWN + HIDDEN_LOSSES
+    if is_open and (reason := why_unsettled(seen.measurement, column)):
+        return False, UNKNOWN + reason
     other = contradicting_column(seen.measurement, column, seen.is_story)
     if holds and other and not _compare(other, compared, text, seen.measurement)[0]:
         return False, UNKNOWN + describe_contradiction(seen.measurement, other)

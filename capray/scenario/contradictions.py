@@ -100,14 +100,12 @@ def _written_twice(scenario: Scenario) -> Iterator[str]:
 
 
 def _unused_start_time(scenario: Scenario) -> Iterator[str]:
-    """Yield a note if `start_time` applies to no fault, or misses the restarts of a periodic one."""
+    """Yield a note if `start_time` applies to no fault."""
     if scenario.start_time_us is None:
         return
     ending = [it for it in scenario.faults if it.what.ends_process or it.what.is_procedure]
     if not ending:
         yield "start_time has no effect, because no fault stops or crashes a node"
-    if any(fault.cycle_us for fault in ending):
-        yield "start_time applies only to the last restart of a crash that has a period"
 
 
 def fields_used_by(fault: Fault) -> tuple[str, ...]:

@@ -8,8 +8,9 @@ from capray.record.record import FaultWindow, NodeStop, Record
 from capray.replica import Replica
 from capray.report.prose.trial_faults import describe_unfinished_restart, format_seconds
 from capray.report.prose.trial_headline import Measurement, Pair
+from capray.scenario.fault_kinds import kind_named
 from capray.scenario.scenario import Scenario
-from capray.theme import format_count
+from capray.theme import format_count, join_names
 
 MOST_STOPS = 5  # Further stops are only counted.
 
@@ -19,6 +20,7 @@ def list_stop_assumptions(record: Record, scenario: Scenario | None) -> Iterator
     if scenario is None or record.real is not None:
         return
     policy, has_stops = scenario.policy_class, any(fault.stops for fault in record.faults)
+    has_restart = any(kind_named(it.kind).restarts_from_disk and it.until for it in record.faults)
     if has_stops:
         yield "SIGTERM", _describe_stop_rules(policy)
     if scenario.start_time_us is not None:
@@ -26,12 +28,36 @@ def list_stop_assumptions(record: Record, scenario: Scenario | None) -> Iterator
             "Start",
             f"a server needs {format_seconds(scenario.start_time_us)} to start, as you set",
         )
-    elif has_stops:
-        source = (
-            "as measured on a real server" if policy.start_time_us else "for lack of a measurement"
+    elif has_stops or (has_restart and not scenario.scripted):
+        yield "Start", _describe_start_time(scenario, record.seed)
+    if any(it.what.is_command or it.settings.get("switchover_first") for it in scenario.faults):
+        yield "Clients", _describe_clients(scenario)
+
+
+def _describe_start_time(scenario: Scenario, seed: int) -> str:
+    """State the default start time of the trial with this seed."""
+    times_us = scenario.start_times_us
+    if not any(times_us):
+        return (
+            "a server is assumed to start in 0 s, for lack of a measurement (start_time changes it)"
         )
-        time = format_seconds(policy.start_time_us)
-        yield "Start", f"a server is assumed to start in {time}, {source} (start_time changes it)"
+    time = format_seconds(scenario.start_after_stop_us(seed))
+    source = "as measured on a real server"
+    if len(times_us) > 1:
+        measured = f"{format_seconds(min(times_us))} to {format_seconds(max(times_us))}"
+        source = f"which the seed drew from measured starts of {measured}"
+    return f"a server is assumed to start in {time}, {source} (start_time changes it)"
+
+
+def _describe_clients(scenario: Scenario) -> str:
+    """Say which clients a switchover's result holds for, because their reconnection decides it."""
+    if scenario.clients:
+        libraries = dict.fromkeys(host.library.name for host in scenario.visitors)
+        return f"remote clients with the library {join_names(list(libraries))}"
+    return (
+        "one on each node, which follows a new leader as soon as it can. An application that keeps "
+        "its connection to the old leader can lose more writes (try [[clients]] in a scenario file)."
+    )
 
 
 def _describe_stop_rules(policy: type[Replica]) -> str:

@@ -14,7 +14,7 @@ import msgspec
 
 from capray.choose.constraints import Constraint, parse_constraint
 from capray.display_table import DisplayTable
-from capray.measures.conditions import NEVER
+from capray.measures.conditions import NEVER, why_unsettled
 from capray.measures.measure import definition_of
 from capray.scenario.scenario import Scenario
 from capray.theme import database_name, format_count, format_duration, percent
@@ -107,6 +107,9 @@ def summarize_metrics(
 
 def _summarize(trials: Sequence[SeededTrial], constraint: Constraint) -> MetricOverSeeds:
     found = {trial.seed: constraint.value_in(trial.measurement) for trial in trials}
+    for trial in trials:
+        if found[trial.seed] == 0 and why_unsettled(trial.measurement, constraint.measure):
+            found[trial.seed] = None
     values = {seed: value for seed, value in found.items() if isinstance(value, int | float)}
 
     def badness(seed: int) -> float:
@@ -139,6 +142,7 @@ def format_seeds_summary(
     settings = msgspec.structs.asdict(scenario.policy_settings)
     name = database_name(scenario.policy.rpartition(":")[2], settings, scenario.nodes)
     by_name = {metric.name: metric for metric in metrics}
+    yield from _describe_unsettled_trials(trials)
     yield f"{name}, {format_count(len(trials), 'trial')}: {' '.join(_headline(by_name))}"
     yield ""
     yield from DisplayTable(list(_list_setup(trials))).text_lines()
@@ -148,6 +152,18 @@ def format_seeds_summary(
     yield ""
     yield from _remarks(scenario, trials, metrics)
     yield "To see one of these trials, replace --seeds with --seed and the trial's seed."
+
+
+def _describe_unsettled_trials(trials: Sequence[SeededTrial]) -> Iterator[str]:
+    """Yield a paragraph if any trial ended before its cluster had settled."""
+    if unsettled := [trial for trial in trials if trial.measurement.get("unsettled")]:
+        first = unsettled[0]
+        remedy = first.measurement["unsettled_remedy"]
+        yield (
+            f"In {len(unsettled)} of {format_count(len(trials), 'trial')}, the cluster had not "
+            f"settled at the end. With seed {first.seed}, {first.measurement['unsettled']}."
+            + (f" An operator must {remedy}." if remedy else "")
+        )
 
 
 def _headline(metrics: dict[str, MetricOverSeeds]) -> Iterator[str]:

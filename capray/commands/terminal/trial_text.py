@@ -13,7 +13,7 @@ from capray.commands.terminal.planned_stops_text import list_stop_assumptions, l
 from capray.errors import show_us
 from capray.measures.conditions import never_ended
 from capray.measures.inputs.leadership_spans import leaders_at
-from capray.policies.profiles import registered_profile
+from capray.policies.profiles import profile_of, registered_profile
 from capray.record.record import FaultWindow, Record
 from capray.rendering.fault_caveats import describe_disk_stalls, extract_fault_details
 from capray.report.prose.outage import describe_outage
@@ -76,13 +76,12 @@ def list_setup(record: Record, scenario: Scenario | None) -> list[Pair]:
 def _list_settings(scenario: Scenario) -> list[str]:
     """Return the settings that a scenario sets, in the form that `--set` takes.
 
-    The list begins with the first timeout that operators usually tune, even if that timeout has its
-    default value, because it explains most outages.
+    The list begins with the timeouts of the database's main reactions to a fault, even if they have
+    their default values, because they explain most outages.
     """
     settings = scenario.policy_settings
-    usual = [f"{names.split()[-1]}_us" for names in settings.usual]
-    timeouts = [name for name in usual if getattr(settings, name, 0)][:1]
-    timeouts += getattr(settings, "outage_timeouts", ())
+    reactions = profile_of(scenario.policy_class).reactions(settings)
+    timeouts = [name for reaction in reactions[:2] for name in reaction.settings[:1]]
     return [
         _format_setting(name, getattr(settings, name, scenario.settings.get(name)))
         for name in dict.fromkeys([*timeouts, *scenario.settings])
@@ -177,6 +176,7 @@ def list_key_metrics(
     if (
         record.faults
         and measurement.get("lost_writes") == 0
+        and not measurement.get("unsettled_loss")
         and measurement.get("availability_write")
     ):
         pairs.append(("Data loss", "no acknowledged write was lost in this trial"))

@@ -11,6 +11,7 @@ from typing import Any
 from capray.measures.conditions import LOWER_BOUND, why_loss_is_unknown
 from capray.measures.consistency.list_anomalous_operations import LOST
 from capray.measures.inputs.phases import FaultTimeline
+from capray.measures.service.settling import describe_unsettled
 from capray.record.record import FaultWindow, Record
 from capray.replica import SECOND
 from capray.report.prose.outage import describe_outage_length, describe_writes_on_both_sides
@@ -22,7 +23,7 @@ from capray.report.prose.trial_faults import (
     fault_wording,
 )
 from capray.report.prose.trial_violation import describe_trial_violation
-from capray.report.request_tallies import OutcomeRow
+from capray.report.request_tallies import OutcomeRow, tally_requests
 from capray.scenario.fault_kinds import kind_named
 from capray.theme import format_count, format_duration, percent, with_article
 
@@ -38,7 +39,18 @@ def describe_trial_outcome(
     `has_stalls` says that the disks stall at times, which the record does not list as a fault.
     """
     outcome = _describe_requests(trial, name, record, has_stalls)
-    return f"{describe_unfinished_restart(record)} {outcome}".lstrip()
+    sentences = (describe_unsettled_end(record), describe_unfinished_restart(record), outcome)
+    return " ".join(filter(None, sentences))
+
+
+def describe_unsettled_end(record: Record) -> str:
+    """Say why the cluster had not settled when the trial ended, or return "" if it had."""
+    if not record.unsettled:
+        return ""
+    reason = describe_unsettled(record.unsettled)
+    if remedy := record.unsettled[0].remedy:
+        return f"The cluster cannot recover by itself, because {reason}. An operator must {remedy}."
+    return f"The trial ended before the cluster had settled: {reason}."
 
 
 def _describe_requests(trial: TrialSummary, name: str, record: Record, has_stalls: bool) -> str:
@@ -46,7 +58,10 @@ def _describe_requests(trial: TrialSummary, name: str, record: Record, has_stall
     when = "with stalling disks" if has_stalls and not record.faults else _describe_period(record)
     is_crash = trial.running is not None and bool(main.asked)
     is_command = bool(record.faults) and all(kind_named(it.kind).is_command for it in record.faults)
-    if not main.asked or is_command and after.asked:  # The fault was instantaneous, or nearly so.
+    if is_command and after.asked:  # The harm of a switchover begins during it and outlasts it.
+        began = record.faults[0].at / SECOND
+        main = tally_requests("", [it for it in trial.requests if it.at >= began])
+    elif not main.asked:  # The fault was instantaneous, or nearly so.
         main = after if after.asked else before
     if not main.asked:
         return f"{name} received no requests {when}."
@@ -124,7 +139,9 @@ def _describe_period(record: Record) -> str:
         return f"during {len(others) + 1:,} faults"
     if kind_named(fault.kind).is_procedure:
         return f"during {with_article(name_fault(fault))}"
-    if fault.until is None or fault.until == fault.at or kind_named(fault.kind).is_command:
+    if kind_named(fault.kind).is_command:
+        return f"during and after {with_article(name_fault(fault))}"
+    if fault.until is None or fault.until == fault.at:
         return f"after {with_article(name_fault(fault))}"
     length = format_duration(fault.until - fault.at)
     return f"during {with_article(f'{length} {name_fault(fault)}')}"
@@ -140,7 +157,10 @@ def list_verdicts(trial: TrialSummary, record: Record, measurement: Measurement)
         text = f"{lost:,} {'write was' if lost == 1 else 'writes were'} lost in all"
         if time_us := measurement.get("lost_write_time_us"):
             text += f", which is {format_duration(time_us)} of writes"
-        yield "Data loss", f"at least {text}" if measurement.get(LOWER_BOUND) else text
+        may_be_more = measurement.get(LOWER_BOUND) or measurement.get("unsettled_loss")
+        yield "Data loss", f"at least {text}" if may_be_more else text
+    elif lost == 0 and measurement.get("unsettled_loss"):
+        yield "Data loss", "unknown: none so far, but the cluster had not settled"
     elif lost is None and measurement.get("transfers_lost") is None and _has_written(trial):
         provable = measurement.get("lost_writes_provable")
         at_least = f"at least {format_count(provable or 0, 'write')}, as the final reads show"
@@ -187,6 +207,9 @@ def list_recovery(trial: TrialSummary, record: Record, measurement: Measurement)
     """
     only_partition = [fault.kind for fault in record.faults] == ["partition"]
     event = "the partition healed" if only_partition else "the last fault ended"
+    if record.extension_us:
+        longer = format_duration(record.extension_us)
+        yield "Length", f"the trial ran {longer} longer than planned, to let the cluster settle"
     kinds = [it for it in ("write", "read") if measurement.get(f"recovery_first_{it}_censored")]
     if kinds:
         yield "Recovery", f"never recovered: a node served no {' or '.join(kinds)} after {event}"

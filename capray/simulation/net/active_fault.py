@@ -92,7 +92,8 @@ class ActiveFault:
         self.has_blocked_links = False  # Whether the fault has blocked links.
         self.is_switched_off = False  # Whether a periodic fault is currently switched off.
         self.node_effects: list[tuple[int, str]] = []  # (node, effect) for each action to undo.
-        self.is_starting = False  # Whether crashed servers are spending their start time.
+        self.is_starting = False  # Whether the fault only waits for its servers to start.
+        self.start_due = 0  # When the latest start of crashed servers is complete.
         self.nodes_left: tuple[int, ...] = ()  # The nodes that a procedure has yet to restart.
 
     # ---- Starting and ending ---------------------------------------------------------------------
@@ -128,7 +129,6 @@ class ActiveFault:
 
     def boot_hosts(self, t: int) -> None:
         """Begin the start time of crashed servers, during which only their hosts are up."""
-        self.is_starting = True
         self.node_effects = [
             (node, "crash-process" if effect == "crash-host" else effect)
             for node, effect in self.node_effects

@@ -233,8 +233,11 @@ class Network(Transport):
         active = self.active_faults[index]
         start_us = self.scenario.start_after_crash_us(self.seed)
         if start_us and active.fault_kind.restarts_from_disk and not active.is_starting:
-            active.boot_hosts(t)
-            self.timers.add(t + start_us, "end", index)
+            active.is_starting = True
+            if not active.is_switched_off:
+                active.boot_hosts(t)
+                active.start_due = t + start_us
+            self.timers.add(max(t, active.start_due), "end", index)
         else:
             window.until = t
             self.active_faults.pop(index).end(t)
@@ -244,8 +247,18 @@ class Network(Transport):
         if self.fault_windows[index].until is not None:
             return
         active = self.active_faults[index]
+        if active.is_starting:
+            return
+        start_us = self.scenario.start_after_crash_us(self.seed)
         if active.is_switched_off:
+            active.node_effects = []  # A server that is still starting crashes again.
             active.begin(t)
+        elif start_us and active.fault_kind.restarts_from_disk:
+            active.is_switched_off = True
+            active.boot_hosts(t)
+            active.start_due = t + start_us
+            if start_us < cycle:
+                self.timers.add(active.start_due, "started", active)
         else:
             active.undo(t)
             if active.has_blocked_links:
@@ -487,6 +500,7 @@ NETWORK_EVENT_HANDLERS: Final[dict[str, Callable[..., Any]]] = {
     "arm": lambda network, _, fault: network.arm_fault(ArmedFault(fault)),
     "ask": Network._issue_scheduled_request,
     "turn": Network._toggle_periodic_fault,
+    "started": lambda network, t, active: active.undo(t),
     "widen": Network._block_second_stage_links,
     "exit": Network._reset_connections_after_exit,
     "revive": Network._restart_after_full_disk,

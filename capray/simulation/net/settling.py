@@ -76,7 +76,7 @@ class Settling:
         """Note what is still under way, and extend the workload if waiting can help."""
         network = self.network
         scenario = network.scenario
-        self.unsettled, can_improve = self._assess(t)
+        self.unsettled, can_improve = self._assess()
         latest_us = min(self._calm_since() + LIMIT_US, scenario.longest_load_us)
         if can_improve and scenario.runs_until_settled and self.load_us < latest_us:
             self.extension_us += STEP_US
@@ -84,7 +84,7 @@ class Settling:
                 network.queue_fault_event_for_node(t, host, "extend", self.load_us)
             self.schedule_check()
 
-    def _assess(self, t: int) -> tuple[list[Unsettled], bool]:
+    def _assess(self) -> tuple[list[Unsettled], bool]:
         """Return what has not settled, most telling first, and whether waiting can change that."""
         members = self._members()
         stuck = list(self._nodes_that_need_an_operator(members))
@@ -93,7 +93,8 @@ class Settling:
         transitions = list(self._transitions(others))
         procedures = list(self._procedures(others))
         symptoms = list(self._symptoms(others))
-        has_reacted = t >= self._calm_since() + self._slowest_reaction_us() + DEFAULT_AFTER_US
+        waited_us = self.load_us - self._calm_since()
+        has_reacted = waited_us >= self._slowest_reaction_us(symptoms) + DEFAULT_AFTER_US
         if stuck and has_reacted:
             # The operator's repair may still lose the writes that the waiting nodes hold.
             return [*stuck, *transitions, *procedures, *symptoms], bool(transitions)
@@ -106,9 +107,12 @@ class Settling:
         """Return when a fault, or a step of a rolling restart, last began or ended."""
         return max(window.until or window.at for window in self.network.fault_windows)
 
-    def _slowest_reaction_us(self) -> int:
+    def _slowest_reaction_us(self, symptoms: list[Unsettled]) -> int:
         scenario = self.network.scenario
-        reactions = profile_of(scenario.policy_class).reactions(scenario.policy_settings)
+        profile = profile_of(scenario.policy_class)
+        if not profile.name and any(it.can_lose_writes for it in symptoms):
+            return LIMIT_US  # A policy without a profile may fail over at any time.
+        reactions = profile.reactions(scenario.policy_settings)
         return max((reaction.latest_us for reaction in reactions), default=0)
 
     def _has_endless_fault(self) -> bool:

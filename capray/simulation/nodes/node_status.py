@@ -58,14 +58,15 @@ def encode_status(node: Node, now: int, first_fault_at: int, calm_since: int) ->
     is_running = node.up and not node.paused
     node.replica.now = node.clock(now)
     history = node.client.history
+    exit_reason = _exit_reason(node)
     status = NodeStatus(
         is_running=is_running,
-        exit_reason=_exit_reason(node),
+        exit_reason=exit_reason,
         is_stopping=is_running and bool(node.stopping),
         is_starting=is_running and bool(node.starting),
         actions=[(action.fault, action.what) for action in node.open_actions],
         changes={it.fault: it.what == "taken" for it in node.members if it.fault >= 0},
-        work=node.replica.pending_work() if is_running else None,
+        work=node.replica.pending_work() if is_running or exit_reason is not None else None,
         can_write=_can_write(history, now, first_fault_at, calm_since)
         if node.scenario.rates[node.id]
         else None,

@@ -12,19 +12,8 @@ from capray.policies.profiles import profile_of
 from capray.scenario.scenario import Scenario
 
 WRONG_TIMEOUTS = {"doubled": 2.0, "halved": 0.5}
-# The setting that decides when a failure is detected, and the lowest value that the product accepts
-# if a halved value can fall below it.
-_SETTINGS = {
-    "etcd": ("election_timeout_us", 0),
-    "redis": ("down_after_us", 0),
-    "zookeeper": ("tick_time_us", 0),
-    "mongodb": ("election_timeout_us", 0),
-    "mysql": ("promote_after_us", 0),
-    "patroni": ("ttl_us", 20_000_000),
-    "cassandra": ("phi_convict_threshold", 5),
-    "kafka": ("broker_session_timeout_us", 0),
-}
-_GROUP_SETTING = ("group_replication_member_expel_timeout_us", 0)
+# The lowest value that the product accepts for a setting, if a halved value can fall below it.
+_LOWEST_VALUES = {"ttl_us": 20_000_000, "phi_convict_threshold": 5}
 
 
 def failover_timeout_us(scenario: Scenario) -> int:
@@ -35,8 +24,8 @@ def failover_timeout_us(scenario: Scenario) -> int:
 
 def with_scaled_timeout(scenario: Scenario, factor: float) -> Scenario | None:
     """Return the scenario with another timeout, or None if the product accepts no lower value."""
-    is_group = getattr(scenario.policy_settings, "replication", "") == "group"
-    name, lowest = _GROUP_SETTING if is_group else _SETTINGS[scenario.policy]
+    name = profile_of(scenario.policy_class).reactions(scenario.policy_settings)[0].settings[0]
+    lowest = _LOWEST_VALUES.get(name, 0)
     before = getattr(scenario.policy_settings, name)
     if (after := max(lowest, round(before * factor))) == before:
         return None

@@ -1,0 +1,172 @@
+"""A trial runs until its cluster has settled, and says so if it could not."""
+
+import random
+from itertools import pairwise
+
+import pytest
+from msgspec.structs import replace
+
+from capray import measure, simulate
+from capray.choose.constraints import parse_constraint
+from capray.engines.shared_prefix import run_jobs_with_shared_prefix
+from capray.engines.trial_jobs import Job
+from capray.policies import POLICIES
+from capray.replica import MINUTE, SECOND, PendingWork, Replica
+from capray.report.prose.trial_headline import describe_unsettled_end
+from capray.scenario.scenario import from_dict
+from capray.simulation.trial import Trial
+from capray.simulation.windowed import simulate_in_windows
+
+
+def scenario_of(policy, *faults, **fields):
+    faults = [{"at": "10s", **fault} for fault in faults]
+    plain = {"policy": policy, "nodes": 3, "workload": {"rate": 1}, "faults": faults}
+    return from_dict(plain | fields)
+
+
+SHORT_CRASH = {"kind": "crash-process", "for": "1s"}
+
+
+def slow_start(**fields):
+    return scenario_of("abd", SHORT_CRASH, start_time="45s", duration="20s", **fields)
+
+
+def test_an_extended_trial_equals_one_that_was_given_its_length():
+    scenario = slow_start(until_settled=True)
+    record = simulate(scenario, 1)
+    assert record.extension_us >= 40 * SECOND
+    assert record.unsettled == []
+    load_us = scenario.load_us + record.extension_us
+    fixed = simulate(replace(scenario, duration_us=load_us, until_settled=False), 1)
+    assert replace(fixed, scenario=record.scenario).digest() == record.digest()
+
+
+def test_lookahead_windows_extend_a_trial_alike():
+    scenario = slow_start(until_settled=True, clients=[{"count": 2}])
+    assert simulate_in_windows(scenario, 1) == simulate(scenario, 1)
+
+
+def test_a_program_that_advances_to_the_planned_end_gets_the_whole_record():
+    scenario = slow_start(until_settled=True)
+    trial = Trial(scenario, 1)
+    trial.advance(scenario.end_us)
+    assert trial.build_record() == simulate(scenario, 1)
+
+
+def test_trials_with_a_shared_prefix_are_extended_separately():
+    cuts = [{"shape": "leader|rest", "for": length} for length in ("1s", "30s", "60s")]
+    jobs = [Job(key, scenario_of("zookeeper", cut), 1) for key, cut in enumerate(cuts)]
+    shared = {it[0]: it[1] for it, _ in run_jobs_with_shared_prefix(jobs, None, False)}
+    assert shared[0].extension_us == 0
+    assert any(record.extension_us for record in shared.values())
+    for job in jobs:
+        assert shared[job.key].digest() == simulate(job.scenario, 1).digest()
+
+
+@pytest.mark.parametrize("limit", ["lost_writes=0", "write_outage<=60s"])
+def test_a_trial_that_was_cut_short_confirms_no_limit(limit):
+    record = simulate(slow_start(), 1)
+    assert record.extension_us == 0
+    assert "node 0 was still starting" in describe_unsettled_end(record)
+    constraint = parse_constraint(limit)
+    assert "had not settled" in constraint.why_unknown(measure(record))
+    assert constraint.mean_over([measure(record)]) is None
+    assert constraint.why_unknown(measure(simulate(slow_start(until_settled=True), 1))) == ""
+
+
+class NeverDone(Replica):
+    def on_request(self, request):
+        self.reply(request.id, "ok")
+
+    def pending_work(self):
+        return PendingWork("was busy")
+
+
+class Broken(NeverDone):
+    def pending_work(self):
+        return PendingWork("was broken", "repair it") if self.node == 1 else None
+
+
+def test_a_trial_gives_up_ten_minutes_after_its_last_fault():
+    scenario = scenario_of(f"{__name__}:NeverDone", SHORT_CRASH)
+    record = simulate(scenario, 1)
+    assert scenario.load_us + record.extension_us == 11 * SECOND + 10 * MINUTE
+    assert measure(record)["unsettled"] == "node 0, like 2 other nodes, was busy"
+
+
+def test_a_trial_does_not_wait_for_an_operator():
+    record = simulate(scenario_of(f"{__name__}:Broken", SHORT_CRASH), 1)
+    assert record.extension_us == 0
+    assert describe_unsettled_end(record).endswith("node 1 was broken. An operator must repair it.")
+
+
+def test_a_fault_that_never_ends_is_followed_until_the_failover():
+    record = simulate(scenario_of("redis", {"kind": "crash-host"}), 1)
+    assert 30 * SECOND < measure(record)["write_outage"] < 40 * SECOND
+    assert record.unsettled == []
+
+
+@pytest.mark.parametrize("seed", [0, 1])
+def test_a_crash_lasts_for_a_measured_start_time_unless_the_timing_is_scripted(seed):
+    scenario = scenario_of("mysql", SHORT_CRASH, duration="15s")
+    measured_us = scenario.policy_class.start_times_us[seed]
+    assert simulate(scenario, seed).faults[0].until == 11 * SECOND + measured_us
+    for field in ({"scripted": True}, {"start_time_us": 0}):
+        assert simulate(replace(scenario, **field), seed).faults[0].until == 11 * SECOND
+
+
+def test_every_restart_of_a_periodic_crash_takes_the_start_time():
+    crash = {"kind": "crash-process", "nodes": [0], "for": "12s", "period": "3s"}
+    record = simulate(scenario_of("abd", crash, start_time="2s", workload={"rate": 10}), 1)
+    refused = {op.invoke // SECOND for op in record.history if op.error == "connection refused"}
+    assert refused == {*range(10, 15), *range(16, 21)}
+
+
+# ---- five more minutes change nothing ------------------------------------------------------------
+CONFIGURATIONS = [
+    *((policy, {}) for policy in POLICIES),
+    ("kafka", {"acks": "1"}),
+    ("mongodb", {"w": "1"}),
+    ("mysql", {"replication": "group"}),
+    ("mysql", {"replication": "semisync", "promote_after": "15s"}),
+    ("patroni", {"synchronous_mode": True, "use_pg_rewind": True}),
+    ("postgres", {"promotion": "automatic"}),
+]
+
+
+def draw_fault(draw):
+    partitions = [{"shape": "leader|rest"}, {"shape": "isolate"}]
+    others = [{"kind": kind} for kind in ("crash-process", "crash-host", "pause", "stop")]
+    return draw.choice(partitions + others) | {"for": f"{draw.choice([2, 8, 17, 35, 70])}s"}
+
+
+def longest_outage_us(record):
+    """Return the longest pause between acknowledged writes in which a write failed.
+
+    A longer trial has longer pauses by chance, but none of them contains a failure.
+    """
+    writes = [op for op in record.history if op.f in ("write", "append")]
+    times = sorted([0, record.end, *(op.complete for op in writes if op.type == "ok")])
+    failures = [op.invoke for op in writes if op.type != "ok"]
+    pauses = [b - a for a, b in pairwise(times) if any(a <= at < b for at in failures)]
+    return max(pauses, default=0)
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize(("policy", "settings"), CONFIGURATIONS, ids=str)
+def test_five_more_minutes_change_neither_the_loss_nor_the_outage(policy, settings):
+    draw = random.Random(f"{policy} {settings}")
+    settled = 0
+    for seed in range(6):
+        fault = draw_fault(draw)
+        scenario = scenario_of(policy, fault, settings=settings, nodes=draw.choice([3, 3, 5]))
+        record = simulate(scenario, seed)
+        if record.unsettled:
+            assert record.unsettled[0].remedy, (fault, seed, record.unsettled)
+            continue
+        settled += 1
+        load_us = scenario.load_us + record.extension_us + 5 * MINUTE
+        longer = simulate(replace(scenario, duration_us=load_us), seed)
+        assert measure(longer)["lost_writes"] == measure(record)["lost_writes"], (fault, seed)
+        assert longest_outage_us(longer) == longest_outage_us(record), (fault, seed)
+    assert settled >= 2
