@@ -51,7 +51,8 @@ class RecommendationText:
         stores = dict.fromkeys(policy_name(item.policy, scenarios[0].nodes) for item in scenarios)
         sizes = _join_with_or({item.nodes for item in scenarios})
         regions = {min(len(item.regions), item.nodes) or 1 for item in scenarios}
-        where = f" in {_join_with_or(regions)} regions" if max(regions) > 1 else ""
+        areas = "zones" if all(item.zones for item in scenarios) else "regions"
+        where = f" in {_join_with_or(regions)} {areas}" if max(regions) > 1 else ""
         has_leader = scenarios[0].policy_class.has_leader
         faults = [fear.said(has_leader) for fear in self.found.trials.asked.fears]
         faults = faults or ["the faults in the scenario file occur"]

@@ -126,10 +126,12 @@ def fill_question_defaults(asked: TuningQuestion) -> TuningQuestion:
     calm = [
         _baseline_scenario(cluster._replace(fears=()), cluster.stores[0]) for cluster in singles
     ]
-    fears, regions = asked.fears, all(cluster.regions for cluster in calm)
+    fears = asked.fears
+    zones = all(cluster.zones for cluster in calm)
+    regions = all(cluster.regions and not cluster.zones for cluster in calm)
     if not fears and not any(cluster.raw.get("faults") for cluster in singles):
         sizes = {cluster.nodes for cluster in calm}
-        fears = tuple(default_fault_profiles(regions, bool(asked.beside), sizes))
+        fears = tuple(default_fault_profiles(regions, bool(asked.beside), sizes, zones))
     if not regions and (fear := next((it for it in fears if "region" in it.name), None)):
         raise invalid_value(
             "fault",

@@ -7,20 +7,22 @@ engines `local` and `actors` produce the same record.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, Self
 
 import msgspec
 
 from capray.engines.interactive_trial import InteractiveTrial
 from capray.errors import InputError, duration_us, invalid_value, show_us
-from capray.record.record import Operation, Record
+from capray.record.record import FaultWindow, Operation, Record
 from capray.scenario.fault_kinds import KindsWith
 from capray.scenario.faults import Fault
 from capray.scenario.latency.distributions import AnyDistribution
 from capray.scenario.links import Link
-from capray.scenario.scenario import Scenario, from_dict
-from capray.scenario.workload import FOLLOWER, LEADER, Workload
+from capray.scenario.named_groups import groups_to_shape, join_groups, names_within
+from capray.scenario.scenario import Scenario, fault_from_dict, from_dict
+from capray.scenario.workload import FOLLOWER, LEADER, LEADER_ZONE, Workload
+from capray.scenario.zones import missing_zone_problems
 from capray.simulation.net.network import Network
 from capray.simulation.trial import Trial
 
@@ -99,6 +101,7 @@ class Cluster:
     Args:
         policy: The model of a replication protocol. `capray policies` lists the names.
         nodes: The number of nodes, which are numbered from 0.
+        zones: The number of availability zones, or 0 for none. Node `i` is in zone `i % zones`.
         link: The network links: a preset's name, a `Link`, or a table as in a scenario file.
         disk: The disks' latency: a preset's name, a distribution, or a table as in a scenario file.
         seed: The seed of all random choices.
@@ -131,6 +134,7 @@ class Cluster:
         policy: str = "zookeeper",
         nodes: int = 5,
         *,
+        zones: int = 0,
         link: str | Link | dict[str, Any] = "lan",
         disk: str | AnyDistribution | dict[str, Any] = "ssd",
         seed: int = 0,
@@ -153,6 +157,7 @@ class Cluster:
             policy=policy,
             settings=settings,
             nodes=nodes,
+            zones=zones,
             link=link,
             disk=disk,
             cut_mode=cut_mode,
@@ -257,24 +262,30 @@ class Cluster:
         return self
 
     # ---- what goes wrong -------------------------------------------------------------------------
-    def begin(self, fault: Fault) -> int:
+    def begin(self, fault: Fault | dict[str, Any]) -> int:
         """Start a fault of any kind now. The fault lasts until `Cluster.end` is called.
 
         Args:
-            fault: The fault to start. The fault's own start time, duration and triggering event are
-                ignored.
+            fault: The fault to start, as in a scenario file, such as `{"kind": "pause", "nodes":
+                [0]}`. The fault's own start time, duration and triggering event are ignored.
 
         Returns:
             A number that identifies the fault. Pass the number to `Cluster.end` to end the fault.
         """
         scenario = self.scenario
+        if not isinstance(fault, Fault):
+            fault = fault_from_dict(fault)
+        for problem in () if scenario.zones else missing_zone_problems(fault):
+            raise InputError(problem)
         fault = _fault_without_timing(fault).numbered(scenario.nodes, scenario.regions)
         for problem in fault.problems(
             scenario.nodes, scenario.regions
         ) or fault.what.policy_problems(fault, scenario.policy_class, scenario.policy):
             raise InputError(problem)
         number = self.engine.begin_fault(self.now, fault)
-        if {LEADER, FOLLOWER} & set(fault.numbers):  # Record which node has the role now.
+        if {LEADER, FOLLOWER, LEADER_ZONE} & set(
+            fault.numbers
+        ):  # Record which node has the role now.
             fault = msgspec.structs.replace(
                 fault, nodes=self.engine.nodes_affected_by_fault(number)
             )
@@ -301,23 +312,51 @@ class Cluster:
         self.engine.end_fault(self.now, number)
         self.engine.advance(self.now)
 
-    def partition(self, groups: str) -> Cluster:
+    def partition(
+        self, groups: str | Mapping[str, Iterable[int | str]] | Sequence[Iterable[int | str]]
+    ) -> Cluster:
         """Partition the network. Earlier partitions stay in effect until `Cluster.heal` is called.
 
         Args:
-            groups: The sides, such as `"0,1|2,3,4"`, or a topology such as `"isolate-leader"`.
+            groups: The sides, such as `{"eu": [0, 1], "us": [2, 3]}`, `[[0, 1], [2, 3]]` or
+                `"0,1|2,3"`, or a topology such as `"isolate-leader"`. Any other nodes form one more
+                side.
 
         Returns:
             This cluster, so that calls can be chained.
         """
-        self.begin(Fault(shape=groups))
+        self.begin(Fault(shape=groups if isinstance(groups, str) else groups_to_shape(groups)))
         return self
 
-    def heal(self) -> Cluster:
-        """End every network partition, and return this cluster."""
-        for number in [
-            number for number, fault in self.active.items() if fault.kind == "partition"
-        ]:
+    def heal(self, *groups: str) -> Cluster:
+        """End every network partition, or join some of a partition's named groups.
+
+        Args:
+            *groups: The names of two or more groups, which become one group. After `heal("eu",
+                "us")`, that group is called `eu+us`, and either name still denotes it.
+
+        Returns:
+            This cluster, so that calls can be chained.
+
+        Raises:
+            InputError: No active partition separates the groups.
+        """
+        partitions = [number for number, fault in self.active.items() if fault.kind == "partition"]
+        if not groups:
+            for number in partitions:
+                self.end(number)
+            return self
+        windows = {number: self.engine.fault_window(number) for number in partitions}
+        joins = {number: _find_groups(window, groups) for number, window in windows.items()}
+        separating = [number for number in partitions if len(joins[number]) > 1]
+        if not separating:
+            raise invalid_value("groups", list(groups), _describe_joinable(windows.values()))
+        for number in separating:
+            window = windows[number]
+            # The smaller partition begins first, so that no message crosses its links in between.
+            if len(joins[number]) < len(window.groups):
+                shape = join_groups(window.groups, window.group_names or (), joins[number])
+                self.begin(msgspec.structs.replace(self.active[number], shape=shape))
             self.end(number)
         return self
 
@@ -461,6 +500,26 @@ class Cluster:
             or "no operations yet"
         )
         return f"<Cluster {'; '.join(parts)}>"
+
+
+def _find_groups(partition: FaultWindow, names: Sequence[str]) -> set[int]:
+    """Return the positions of a partition's groups with these names, or none if one is missing."""
+    positions = {
+        name: position
+        for position, group_name in enumerate(partition.group_names or ())
+        for name in names_within(group_name)
+    }
+    if not all(isinstance(name, str) and name in positions for name in names):
+        return set()
+    return {positions[name] for name in names}
+
+
+def _describe_joinable(partitions: Iterable[FaultWindow]) -> str:
+    """Describe the arguments that `Cluster.heal` accepts during these partitions."""
+    choices = [", ".join(filter(None, it.group_names)) for it in partitions if it.group_names]
+    if not choices:
+        return "no names, because no active partition has named groups"
+    return f"two or more of the groups {' or of '.join(choices)}"
 
 
 def _fault_without_timing(fault: Fault) -> Fault:

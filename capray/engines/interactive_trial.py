@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from capray.record.record import Operation
+from capray.record.record import FaultWindow, Operation
 from capray.scenario.faults import Fault
 from capray.simulation.net.network import Network
 
@@ -51,6 +51,10 @@ class InteractiveTrial:
     def nodes_affected_by_fault(self, index: int) -> tuple[int, ...]:
         """Return the nodes that the fault with this index has affected."""
         return self._network().fault_windows[index].nodes
+
+    def fault_window(self, index: int) -> FaultWindow:
+        """Return the window of the fault with this index, which has a partition's groups."""
+        return self._network().fault_windows[index]
 
     def end_fault(self, at: int, index: int) -> None:
         """End the fault with this index at virtual time `at`."""

@@ -14,6 +14,8 @@ from functools import partial
 from itertools import permutations
 from typing import TYPE_CHECKING, Any, cast
 
+from msgspec import UNSET
+
 from capray.real.relay import Impairment, Relay
 from capray.record.record import FaultWindow
 from capray.replica import Action, Stream
@@ -47,7 +49,7 @@ class RealFault:
         leader = network.find_leader(is_current=True) if fault.what.is_planned else None
         leader = network.find_leader() if leader is None else leader
         self.nodes, self.leader, self.now = network.scenario.nodes, leader or 0, fault.at_us
-        self.struck = fault.targets(self.leader, {})
+        self.struck = fault.targets(self.leader, {}, self.nodes, network.scenario.zones)
         earlier_custom_faults = sum(window.kind not in KINDS for window in network.windows)
         self.stream = Stream(network.plan.seed, "fault", earlier_custom_faults)
         earlier_kinds = [window.kind for window in network.windows]
@@ -203,6 +205,7 @@ class RealFault:
             partition = partition_from_links(self.nodes, (*window.blocked, *partition.blocked))
         self.is_partitioning = True
         window.groups, window.blocked = partition.groups, partition.blocked
+        window.group_names = partition.names or UNSET
         window.nodes = window.nodes or partition.unplugged
         self._block(partition.first or partition.blocked)
         if partition.first:

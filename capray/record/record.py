@@ -10,6 +10,7 @@ how the metrics use the versions.
 from __future__ import annotations
 
 import hashlib
+from collections.abc import Iterable
 from typing import Any, Literal
 
 import msgspec
@@ -134,6 +135,7 @@ class FaultWindow(msgspec.Struct, kw_only=True):
     timers or requests `held`, and journal records lost as `unsynced`. A fault whose counts are all
     0 had no effect. `process` is set if the fault hit only that process of each node. `stops`
     has the stages of a clean stop, and `step_of` is the index of the procedure that began the fault.
+    `group_names` has a name or "" for each of the `groups`, if the user named any.
     """
 
     kind: str
@@ -148,6 +150,13 @@ class FaultWindow(msgspec.Struct, kw_only=True):
     process: str | msgspec.UnsetType = msgspec.UNSET  # An unset field is not part of the digest.
     stops: tuple[NodeStop, ...] | msgspec.UnsetType = msgspec.UNSET
     step_of: int | msgspec.UnsetType = msgspec.UNSET
+    group_names: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
+
+    def name_of(self, nodes: Iterable[int]) -> str:
+        """Return the user's name for the group that consists of `nodes`, or "" if it has none."""
+        members = set(nodes)
+        named = zip(self.groups, self.group_names or ())
+        return next((name for group, name in named if set(group) == members), "")
 
     @property
     def touched_nothing(self) -> bool:

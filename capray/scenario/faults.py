@@ -29,8 +29,8 @@ from capray.scenario.latency.distributions import (
 )
 from capray.scenario.membership_changes import NOBODY
 from capray.scenario.parse_settings import parse_settings_struct
-from capray.scenario.partition_shapes import WHO_LEADS, ZONE, named_shape, resolve_nodes
-from capray.scenario.workload import FOLLOWER, LEADER
+from capray.scenario.partition_shapes import WHO_LEADS, ZONE, named_shape, resolve_nodes, zone_of
+from capray.scenario.workload import FOLLOWER, LEADER, LEADER_ZONE
 
 FLAPPING_US = 2_000_000  # The default period of the shape `flapping`.
 
@@ -44,8 +44,9 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
         for_us: The duration. With 0, the fault never ends, except that a membership change is over
             at once and a wiped node restarts one lookahead later.
         shape: The affected links, as a topology's name, groups (`0,1|2,3,4`) or links (`0-3, 1>2`).
-            TOML also accepts `links = ["0-3", "1>2"]`.
-        nodes: The affected nodes, as numbers, regions (`dc:virginia`), `leader` or `follower`.
+            TOML also accepts `links = ["0-3", "1>2"]` and `groups = {eu = [0, 1], us = [2]}`.
+        nodes: The affected nodes, as numbers, regions (`dc:virginia`), zones (`zone:b` or
+            `zone:leader`), `leader` or `follower`.
         period_us: If set, the fault alternates between on and off, for this long each.
         factor: How many times longer a `slow` node takes.
         service_us: The minimum time that a `slow` node takes for each message.
@@ -113,7 +114,7 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
         links.
         """
         if self.nodes:
-            return LEADER in self.nodes
+            return LEADER in self.nodes or LEADER_ZONE in self.nodes
         if self.kind == "partition":
             return (topology := named_shape(self.shape)) is not None and topology.by_leader
         return self.what.at_leader
@@ -132,11 +133,16 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
         """The fault's `nodes` as integers, which is only valid after `numbered`."""
         return cast(tuple[int, ...], self.nodes)
 
-    def targets(self, leader: int, roles: Mapping[int, str]) -> tuple[int, ...]:
+    def targets(
+        self, leader: int, roles: Mapping[int, str], count: int = 0, zones: int = 0
+    ) -> tuple[int, ...]:
         """Return the nodes that the fault strikes, given the leader and the nodes' current roles.
 
-        `follower` is the first node in the role of a follower, or else the first other node.
+        `follower` is the first node in the role of a follower, or else the first other node. The
+        leader's zone also depends on the cluster's numbers of nodes and zones, `count` and `zones`.
         """
+        if zones and LEADER_ZONE in self.nodes:
+            return zone_of(leader, count, zones)
         followers = [node for node, role in roles.items() if role == "follower" and node != leader]
         by_role = {LEADER: leader, FOLLOWER: min(followers, default=1 if leader == 0 else 0)}
         return tuple(by_role.get(node, node) for node in self.numbers or (LEADER,))
@@ -153,7 +159,11 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
         nodes, period = list(self.nodes), self.period_us
         # A follower cannot be named beside a number, because both could be the same node.
         by_role = count > 1 and not kind.changes_members and {LEADER, FOLLOWER}.issuperset(nodes)
-        is_known = by_role or {LEADER, *range(most)}.issuperset(nodes)
+        by_zone = nodes == [LEADER_ZONE] and not kind.changes_members
+        if LEADER_ZONE in nodes and not by_zone:
+            accepts = "no other node beside the leader's zone, and no membership change"
+            return [str(invalid_value("fault.nodes", ZONE + WHO_LEADS, accepts))]
+        is_known = by_role or by_zone or {LEADER, *range(most)}.issuperset(nodes)
         apart = is_known and len(set(nodes)) == len(nodes)
         if FOLLOWER in nodes and not by_role:
             accepts = (
@@ -181,6 +191,8 @@ def _numbers(node: int | str, count: int, regions: tuple[str, ...]) -> tuple[int
         return (node,)
     if node == "follower":
         return (FOLLOWER,)
+    if node == ZONE + WHO_LEADS:
+        return (LEADER_ZONE,)
     numbers = (LEADER,) if node == WHO_LEADS else resolve_nodes(node, count, regions, LEADER)
     if not numbers:
         prefix = ZONE if node.startswith(ZONE) else "dc:"
@@ -199,7 +211,7 @@ def placed_by_leader(shape: str) -> bool:
     """
     if topology := named_shape(shape):
         return topology.by_leader
-    members = re.split("[|,]" if "|" in shape else "[,>-]", shape)
+    members = re.split("[|,=]" if "|" in shape else "[,>-]", shape)
     return WHO_LEADS in (member.strip().rpartition(":")[2] for member in members)
 
 

@@ -9,6 +9,8 @@ One trial injects all named faults in sequence, with 20 s of recovery after each
     isolate-region=10min/year  The partition lasts ten minutes and occurs once a year.
     stop=20s,grace=5s          Options follow after commas. They are the settings of the fault's
                                kind, and the scenario's `start_time`.
+    crash-host,node=2          The fault hits that node in place of the leader.
+    crash-process,zone=b       The fault hits every node of that zone.
 """
 
 from __future__ import annotations
@@ -25,6 +27,7 @@ from capray.replica import MINUTE, SECOND
 from capray.scenario import fault_kinds
 from capray.scenario.fault_kinds import FaultKind, FaultTemplate
 from capray.scenario.links import disk_preset
+from capray.scenario.partition_shapes import WHO_LEADS, ZONE
 from capray.scenario.scenario import overrun_in
 from capray.theme import format_duration
 from capray.vocabulary import NAMED_FAULTS
@@ -33,6 +36,8 @@ FIRST_US, REST_US = 10_000_000, 20_000_000  # The time before the first fault, a
 STALLS = 0.002  # The fraction of fsyncs that stall, which is one in 20 s at 25 writes per second.
 PATIENCE_US = 5_000_000  # etcd's clients wait this long for a server whose disk stalls.
 START_TIME = "start_time"
+# The options that choose a fault's nodes, each with the prefix that its value has in `Fault.nodes`.
+TARGETS = {"node": "", "zone": ZONE}
 # The number of each period in a year.
 OFTEN = {"hour": 8766, "day": 365.25, "week": 52.18, "month": 12, "year": 1}
 
@@ -100,15 +105,25 @@ class FaultProfile(NamedTuple):
     def fields(self) -> Raw:
         """Return the fields of the scenario's fault apart from its start, or {} for `slow-disk`."""
         fault = self.template.fault(self.us)
-        if settings := {name: value for name, value in self.options if name != START_TIME}:
+        settings = {name: value for name, value in self.options if name != START_TIME}
+        for name in TARGETS.keys() & settings.keys():
+            fault = {**fault, "nodes": [TARGETS[name] + settings.pop(name)]}
+        if settings:
             fault = {**fault, "settings": settings}
         return {"for_us": self.us, **fault} if fault else {}
 
     def said(self, has_leader: bool) -> str:
         """Describe the fault in a clause, such as "the leader is isolated for 20 s"."""
         who, whose = ("the leader", "the leader's") if has_leader else ("one node", "one node's")
+        options = dict(self.options)
+        if (node := options.pop("node", WHO_LEADS)) != WHO_LEADS:
+            who = f"node {node}" if node.isdecimal() else f"a {node}"
+            whose = f"{who}'s"
+        if zone := options.pop("zone", ""):
+            who = f"each node in {whose} zone" if zone == WHO_LEADS else f"each node in zone {zone}"
+            whose = f"on {who}, the"
         said = self.template.said.format(who=who, whose=whose, long=format_duration(self.us))
-        return f"{said} ({', '.join(map('='.join, self.options))})" if self.options else said
+        return f"{said} ({', '.join(map('='.join, options.items()))})" if options else said
 
 
 def parse_fault_profile(text: str) -> FaultProfile:
@@ -118,9 +133,12 @@ def parse_fault_profile(text: str) -> FaultProfile:
     """
     timed, *options = text.split(",")
     profile = _parse_timed_fault(timed)
-    kind = fault_kinds.kind_named(profile.template.fault(profile.us).get("kind", ""))
+    fields = profile.template.fault(profile.us)
+    kind = fault_kinds.kind_named(fields.get("kind", ""))
     known = [name.removesuffix("_us") for name in kind.__struct_fields__]
     known += [START_TIME] if kind.ends_process or kind.is_procedure else []
+    if kind.is_node_down and kind.at_leader and fields.get("nodes", [WHO_LEADS]) == [WHO_LEADS]:
+        known += TARGETS
     pairs = {}
     for option in options:
         name, _, value = (part.strip() for part in option.partition("="))
@@ -130,6 +148,8 @@ def parse_fault_profile(text: str) -> FaultProfile:
             only = f"no options for {profile.name}. Repeat --fault to inject several faults"
             raise invalid_value("fault", text, accepts if known else only)
         pairs[name] = value if "=" in option else "true"
+    if TARGETS.keys() <= pairs.keys():
+        raise invalid_value("fault", text, "either node or zone, but not both")
     return profile._replace(options=tuple(pairs.items()))
 
 
@@ -162,16 +182,18 @@ def note_ambiguous_crash(faults: Sequence[str]) -> None:
 
 
 def default_fault_profiles(
-    regions: bool, places: bool = False, sizes: Collection[int] = ()
+    regions: bool, places: bool = False, sizes: Collection[int] = (), zones: bool = False
 ) -> list[FaultProfile]:
     """Return the faults that `capray choose` tests if the user names none.
 
     The default is a partition, a crash and a pause. If several cluster files with regions are
     compared (`places`), a region crashes instead. If several cluster `sizes` are compared, one or
-    two nodes crash.
+    two nodes crash. With `zones`, a zone takes the place of a region.
     """
-    if places and regions:
-        return [parse_fault_profile("crash-region")]
+    area = "zone" if zones else "region"
+    has_areas = zones or regions
+    if places and has_areas:
+        return [parse_fault_profile(f"crash-{area}")]
     if len(sizes) > 1:
         return [
             parse_fault_profile(
@@ -180,7 +202,7 @@ def default_fault_profiles(
         ]
     return [
         parse_fault_profile(name)
-        for name in ("isolate-region" if regions else "isolate-leader", "crash-host", "pause")
+        for name in (f"isolate-{area}" if has_areas else "isolate-leader", "crash-host", "pause")
     ]
 
 

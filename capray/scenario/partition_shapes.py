@@ -7,6 +7,7 @@ description has one of these forms:
     minority:2        Two followers and all other nodes. `leader-minority:2` includes the leader.
     random-minority:2 The same with random followers. `leader-random-minority:2` includes the leader.
     0,1|2,3,4         Groups that cannot reach each other. Any other nodes form one more group.
+    eu=0,1|us=2,3     Groups with names, which the output uses.
     dc:0|rest         A region or data centre, by number or name, and all other nodes.
     zone:b|rest       An availability zone, which can stand wherever a region can.
     0-3, 1>2          Single links, blocked in both directions or in one direction.
@@ -46,6 +47,10 @@ NOBODY_LED = "no leader announced: node 0 taken"  # A fault's note in the record
 LAG_US = 500_000  # Half of etcd's shortest election timeout, as in the Omni-Paxos artifact.
 ZONE = "zone:"
 REGION = ("dc:", "region:", ZONE)
+GROUP_NAME = re.compile(r"[^\W\d][\w+-]*")
+NAMES_ACCEPTED = (
+    "a different name for each group, made of a letter and then letters, digits, _ or -"
+)
 
 
 class ResolvedPartition(msgspec.Struct, frozen=True):
@@ -57,12 +62,14 @@ class ResolvedPartition(msgspec.Struct, frozen=True):
         first: If not empty, only these links are blocked at first, and the others after LAG_US.
         unplugged: The hosts that also lose their links between clients and servers. Remote clients
             are numbered after the nodes.
+        names: The name of each group, or "" if it has none. It is empty if no group has a name.
     """
 
     groups: Groups
     blocked: Pairs
     first: Pairs = ()
     unplugged: tuple[int, ...] = ()
+    names: tuple[str, ...] = ()
 
 
 class Shape(NamedTuple):
@@ -406,15 +413,20 @@ def resolve_nodes(
     return None
 
 
-def _groups(text: str, count: int, regions: tuple[str, ...], leader: int = 0) -> Groups | None:
-    """Parse groups separated by `|`, or return None if a member is neither a node nor a region.
+def _groups(
+    text: str, count: int, regions: tuple[str, ...], leader: int = 0
+) -> tuple[Groups, tuple[str, ...]] | None:
+    """Parse groups separated by `|` into their nodes and their names.
 
+    The result is None if a member is neither a node nor a region.
     If exactly one group names `leader`, the leader is removed from the other groups.
     """
-    written = [[word.strip() for word in group.split(",")] for group in text.split("|")]
+    parts = [group.rpartition("=") for group in text.split("|")]
+    written = [[word.strip() for word in members.split(",")] for _, _, members in parts]
     placed = sum(WHO_LEADS in words for words in written) == 1
     groups: list[tuple[int, ...]] = []
-    for words in written:
+    names: list[str] = []
+    for (name, _, _), words in zip(parts, written):
         resolved = [
             resolve_nodes(word, count, regions, leader) for word in words if words != [REST]
         ]
@@ -428,13 +440,15 @@ def _groups(text: str, count: int, regions: tuple[str, ...], leader: int = 0) ->
             left.insert(0, leader)
         if left or not nodes:
             groups.append(tuple(left))
+            names.append(name.strip())
     named = {node for group in groups for node in group}
     rest = tuple(node for node in range(count) if node not in named)
     if () in groups:
         groups[groups.index(())] = rest
     elif rest:
         groups.append(rest)
-    return tuple(groups)
+        names.append("")
+    return tuple(groups), tuple(names) if any(names) else ()
 
 
 def _links(text: str, count: int, regions: tuple[str, ...], leader: int = 0) -> Pairs | None:
@@ -475,9 +489,9 @@ def resolve(
         if topology.select is not None:
             nodes = topology.select(count, leader, len(regions), seed)
         return topology.cut(count, leader, nodes)
-    groups = _groups(shape, count, regions, leader) if "|" in shape else None
-    if groups is not None:
-        return complete_partition(groups)
+    if "|" in shape and (parsed := _groups(shape, count, regions, leader)):
+        groups, names = parsed
+        return msgspec.structs.replace(complete_partition(groups), names=names)
     return partition_from_links(count, _links(shape, count, regions, leader) or ())
 
 
@@ -522,8 +536,11 @@ def _accepted(shape: str, count: int, regions: tuple[str, ...]) -> str:
     written = shape.split("|")
     if len(written) > count:
         return f"at most {count} groups for {count} nodes"
-    groups = _groups(shape, count, regions)
-    nodes = [node for group in groups or () for node in group]
+    names = [group.rpartition("=")[0].strip() for group in written if "=" in group]
+    if len(set(names)) < len(names) or not all(map(GROUP_NAME.fullmatch, names)):
+        return NAMES_ACCEPTED
+    groups, _ = _groups(shape, count, regions) or ((), ())
+    nodes = [node for group in groups for node in group]
     twice = len(set(nodes)) != len(nodes) or written.count(REST) > 1
-    odd = groups is None or twice or () in groups or any(node >= count for node in nodes)
+    odd = not groups or twice or () in groups or any(node >= count for node in nodes)
     return f"two or more groups of distinct nodes from 0 to {count - 1}{named}" if odd else ""

@@ -644,6 +644,15 @@ def from_dict(raw: dict[str, Any]) -> Scenario:
     return _convert({**plain, "transactions": raw.get("transactions", {})})
 
 
+def fault_from_dict(raw: object) -> Fault:
+    """Build a fault from one entry of a scenario file's `faults`. Raises InputError."""
+    plain = convert_units({"faults": [raw]})
+    try:
+        return msgspec.convert(plain, Scenario).faults[0]
+    except msgspec.ValidationError as error:
+        raise translate_msgspec_error("scenario", plain, str(error), _KNOWN, _CHOICES) from None
+
+
 def overrun_in(raw: dict[str, Any], fault: dict[str, Any]) -> int:
     """Return `Scenario.overrun_us` for unvalidated data, or 0 if `from_dict` will reject the data."""
     named = {name: raw[name] for name in raw if name in ("policy", "nodes")}
@@ -685,7 +694,7 @@ _KNOWN: dict[str, list[str]] = {
     name: [field.removesuffix("_us") for field in part.__struct_fields__]
     for name, part in _PARTS.items()
 } | {"disk": ["its shape's parameters"]}
-_KNOWN["faults"].append("links")
+_KNOWN["faults"] += ["links", "groups"]
 _CHOICES: dict[str, list[str]] = {
     "kind": list(KINDS),
     "shape": [str(kind.__struct_config__.tag) for kind in get_args(AnyDistribution)],

@@ -16,6 +16,7 @@ from typing import Any
 
 from capray.errors import duration_us, invalid_value, refused_because, warn_unitless_duration
 from capray.scenario.latency.regions import OPTIONS, read_regions
+from capray.scenario.named_groups import groups_to_shape
 from capray.scenario.partition_shapes import links_to_shape
 from capray.text_files import UnreadableFile, file_extension, normalize_typography, read_text
 
@@ -60,6 +61,10 @@ def convert_units(raw: Any, field: str = "") -> Any:
             out[name] = parse_bandwidth(value, field + name)
         elif name == "levels" and isinstance(value, dict):  # { QUORUM = 0.5 }
             out[name] = [list(pair) for pair in value.items()]
+        elif name == "groups" and "faults" in field:
+            for other in sorted(raw.keys() & {"shape", "links"}):
+                raise invalid_value(field + other, raw[other], "no value if the fault has groups")
+            out["shape"] = groups_to_shape(value, field + name)
         elif name == "links":
             out["shape"] = links_to_shape(value, raw.get("shape"))
         elif (name.endswith("_us") and isinstance(value, (str, list))) or name == "regions":

@@ -30,6 +30,7 @@ ALONE = "only false if the workload also has deletes, updates or writes with a T
 ABOVE_0 = "a number above 0 and at most 100"
 LEADER = -1  # As a node number, this stands for the current leader.
 FOLLOWER = -2  # In the nodes of a fault, this stands for a node that follows the leader.
+LEADER_ZONE = -3  # In the nodes of a fault, this stands for all nodes in the leader's zone.
 OF_LOGS = {"write": "append", "read": "poll"}  # The operations used if keys are logs.
 # Only remote clients can send these operations.
 FOR_THE_NAMED = ("cas", "acquire", "release", "increment", "write-for")

@@ -13,7 +13,8 @@ from typing import TYPE_CHECKING
 
 from capray.errors import invalid_value
 from capray.scenario.links import LINKS
-from capray.scenario.partition_shapes import needs_zones
+from capray.scenario.partition_shapes import ZONE, needs_zones
+from capray.scenario.workload import LEADER_ZONE
 
 if TYPE_CHECKING:
     from capray.scenario.faults import Fault
@@ -53,5 +54,5 @@ def missing_zone_problems(fault: Fault) -> Iterator[str]:
     if needs_zones(fault.shape):
         yield str(invalid_value("partition", fault.shape, NEEDS_ZONES))
     for node in fault.nodes:
-        if needs_zones(str(node)):
+        if node == LEADER_ZONE or str(node).startswith(ZONE):
             yield str(invalid_value("fault.nodes", node, NEEDS_ZONES))

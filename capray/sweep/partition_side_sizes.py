@@ -8,7 +8,8 @@ from __future__ import annotations
 from itertools import combinations
 
 from capray.scenario.faults import placed_by_leader
-from capray.scenario.partition_shapes import ResolvedPartition, needs_zones, resolve
+from capray.scenario.partition_shapes import ResolvedPartition, resolve
+from capray.scenario.partition_shapes import needs_zones as needs_zones  # noqa: PLC0414
 from capray.scenario.zones import ZONE_NAMES
 
 

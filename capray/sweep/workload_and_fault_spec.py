@@ -15,6 +15,7 @@ from capray.record.record import FaultWindow
 from capray.scenario.remote_clients import ClientGroup
 from capray.scenario.scenario import from_dict
 from capray.scenario.workload import LEADER, Workload
+from capray.scenario.workload import LEADER_ZONE as LEADER_ZONE  # noqa: PLC0414
 from capray.sweep.grid import Point, Sweep, build_scenario_dict
 
 

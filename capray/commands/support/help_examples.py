@@ -58,7 +58,9 @@ Faults for --fault, with their default durations:
 {faults}
   Give another duration with --for, or as in pause=10s. The leader is also \
 called the primary. In a policy without a leader, node 0 takes its place. \
-Faults of regions need --link wan-3dc or --link three-zones.
+Faults of regions need --link wan-3dc or --link three-zones, and those of \
+zones need --zones. A crash, a pause or a stop can hit other nodes, as in \
+crash-host,node=2 or crash-process=10s,zone=b.
 
 Options of planned faults follow after commas:
   stop=20s,grace=30s,switchover_first=true,start_time=5s

@@ -250,6 +250,8 @@ def _require_regions(raw: dict[str, Any], fault: str) -> None:
         has_regions = bool(parse_scenario_quietly(cluster).regions)
     except InputError:  # The check of the whole scenario reports this.
         return
+    if raw.get("zones"):
+        raise invalid_value("fault", fault, "isolate-zone or crash-zone in a cluster with zones")
     if not has_regions:
         raise invalid_value("fault", fault, "a cluster with regions, so add --link wan-3dc")
 
@@ -271,7 +273,7 @@ def _with_named_faults(raw: dict[str, Any], cut: FaultOptions, seed: int) -> dic
         timed = [
             position
             for position, text in enumerate(cut.fears)
-            if "=" not in text and not faults[position].own_timing
+            if "=" not in text.partition(",")[0] and not faults[position].own_timing
         ]
         if not timed:
             reason = faults[0].own_timing or "every --fault has its own duration"

@@ -30,6 +30,7 @@ from capray.rendering.fault_caveats import (
     fault_notes,
     note_of,
 )
+from capray.rendering.placements import describe_placements, describe_sampling
 from capray.report.prose.trial import summarize_trial
 from capray.report.prose.trial_faults import FaultDetails
 from capray.report.prose.trial_headline import describe_trial_outcome, list_verdicts
@@ -118,6 +119,11 @@ def _whole(
         console.print("  " + line)
     if workload := dict(list_setup(record, scenario)).get("Workload"):
         console.print(f"  workload: {workload}")
+    if scenario is not None:
+        for placement in describe_placements(scenario, record):
+            console.print(f"  placement: {placement}", markup=False)
+        if warning := describe_sampling(scenario):
+            console.print(f"  {warning}", markup=False)
     if len(record.history) <= MOST_TOLD:
         asked = FaultDetails() if scenario is None else extract_fault_details(scenario, record)
         trial, name = summarize_trial(record, asked), _display_name(record, scenario)

@@ -7,7 +7,6 @@ the key metrics.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from itertools import groupby
 
 from capray.commands.terminal.planned_stops_text import list_stop_assumptions, list_stop_results
 from capray.errors import show_us
@@ -16,6 +15,7 @@ from capray.measures.inputs.leadership_spans import leaders_at
 from capray.policies.profiles import profile_of, registered_profile
 from capray.record.record import FaultWindow, Record
 from capray.rendering.fault_caveats import describe_disk_stalls, extract_fault_details
+from capray.rendering.placements import describe_placements, name_nodes, name_zones
 from capray.report.prose.outage import describe_outage
 from capray.report.prose.trial import TrialSummary
 from capray.report.prose.trial_faults import FaultDetails, format_seconds
@@ -54,14 +54,17 @@ def list_setup(record: Record, scenario: Scenario | None) -> list[Pair]:
     """Return the lines that describe the cluster, the faults and the workload."""
     settings = [] if scenario is None else _list_settings(scenario)
     kind = "simulated node" if record.real is None else "real node"
-    cluster = [format_count(record.nodes, kind), *settings, f"seed {record.seed}"]
+    zones = f" in {scenario.zones} zones" if scenario and scenario.zones else ""
+    cluster = [format_count(record.nodes, kind) + zones, *settings, f"seed {record.seed}"]
     pairs = [("Cluster", ", ".join(cluster))]
     faults = record.scheduled_faults
     for fault in faults[:MOST_FAULTS]:
         label = "Partition" if fault.kind == "partition" else "Fault"
-        pairs.append((label, _describe_fault(fault, record, _details(record, scenario))))
+        pairs.append((label, _describe_fault(fault, record, scenario)))
     if len(faults) > MOST_FAULTS:
         pairs.append(("", f"and {format_count(len(faults) - MOST_FAULTS, 'more fault')}"))
+    if scenario is not None:
+        pairs += [("Placement", text) for text in describe_placements(scenario, record)]
     pairs += list_stop_assumptions(record, scenario)
     if stalls := describe_disk_stalls(scenario):
         pairs.append(("Disk", stalls))
@@ -96,40 +99,33 @@ def _format_setting(name: str, value: object) -> str:
     return f"{name}={str(value).lower() if isinstance(value, bool) else value}"
 
 
-def _describe_fault(fault: FaultWindow, record: Record, details: FaultDetails) -> str:
+def _describe_fault(fault: FaultWindow, record: Record, scenario: Scenario | None) -> str:
+    details = _details(record, scenario)
     leaders = leaders_at(record, max(0, fault.at - 1))
     role = leader_title(record.policy)
 
-    def name_nodes(nodes: Sequence[int]) -> str:
-        text = f"{'node' if len(nodes) == 1 else 'nodes'} {_format_ranges(nodes)}"
+    def describe_nodes(nodes: Sequence[int]) -> str:
+        name = fault.name_of(nodes) or name_zones(nodes, scenario)
+        text = f"{name}: {name_nodes(nodes)}" if name else name_nodes(nodes)
         if set(nodes).isdisjoint(leaders):
             return text
         return f"{text} ({'the' if len(nodes) == 1 else 'with the'} {role})"
 
     if is_partial_partition(fault):
         what = f"{fault.shape} (some nodes reach more than one side)"
-    elif len(fault.groups) > MOST_SIDES:
+    elif len(fault.groups) > MOST_SIDES and not fault.group_names:
         what = f"{len(fault.groups)} sides"
     elif fault.groups:
-        what = " | ".join(map(name_nodes, fault.groups))
+        what = " | ".join(map(describe_nodes, fault.groups))
     else:
         nodes = details.nodes or fault.nodes
-        what = name_fault(fault) + (f" on {name_nodes(nodes)}" if nodes else "")
+        what = name_fault(fault) + (f" on {describe_nodes(nodes)}" if nodes else "")
         what += f" ({details.manner})" if details.manner else ""
     if any(record.faults[number] is fault for number, _, _ in record.whole):
         what += ", flapping"
     begins = format_seconds(fault.at)
     ends = "the end" if fault.until is None else format_seconds(fault.until)
     return f"{what}, at {begins}" if ends == begins else f"{what}, from {begins} to {ends}"
-
-
-def _format_ranges(nodes: Sequence[int]) -> str:
-    """List node numbers, and abbreviate a run of more than three as in `0-48`."""
-    parts = []
-    for _, pairs in groupby(enumerate(sorted(nodes)), lambda pair: pair[1] - pair[0]):
-        run = [str(node) for _, node in pairs]
-        parts += [f"{run[0]}-{run[-1]}"] if len(run) > 3 else run
-    return ",".join(parts)
 
 
 # ---- the rows of the table -----------------------------------------------------------------------
@@ -146,7 +142,7 @@ def label_rows(trial: TrialSummary, record: Record, scenario: Scenario | None) -
     if record.visitors or not sides:
         names = [row.label for row in sides]  # These are the names of the groups of clients.
     elif record.faults[0].groups:
-        names = _name_sides(trial.groups)
+        names = _name_sides(trial.groups, record.faults[0])
     else:
         affected = len(_details(record, scenario).nodes or record.faults[0].nodes)
         counts = {"affected": affected, "others": record.nodes - affected}
@@ -157,11 +153,14 @@ def label_rows(trial: TrialSummary, record: Record, scenario: Scenario | None) -
     return [row._replace(label=label) for row, label in zip([before, main, *sides, after], labels)]
 
 
-def _name_sides(groups: Sequence[Sequence[int]]) -> list[str]:
+def _name_sides(groups: Sequence[Sequence[int]], partition: FaultWindow) -> list[str]:
+    names = [partition.name_of(group) for group in groups]
     if len(groups) == 2 and len(groups[0]) < len(groups[1]):
-        named = zip(("minority", "majority"), groups)
-        return [f"{name} ({format_count(len(group), 'node')})" for name, group in named]
-    return [f"{'node' if len(group) == 1 else 'nodes'} {_format_ranges(group)}" for group in groups]
+        names = [names[0] or "minority", names[1] or "majority"]
+    return [
+        f"{name} ({format_count(len(group), 'node')})" if name else name_nodes(group)
+        for name, group in zip(names, groups)
+    ]
 
 
 # ---- the key metrics -----------------------------------------------------------------------------

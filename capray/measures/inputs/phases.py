@@ -105,6 +105,12 @@ def sides_of(groups: Groups, nodes: int) -> dict[str, frozenset[int]]:
     return sides
 
 
+def _named_sides(cut: FaultWindow) -> dict[str, frozenset[int]]:
+    """Return the groups that the user named. The suffix keeps a name like `us` from being a unit."""
+    named = zip(cut.group_names or (), cut.groups)
+    return {f"{name}_group": frozenset(group) for name, group in named if name}
+
+
 def span_of(fault: FaultWindow) -> Span:
     """Return the start and end of a fault. The end is `NEVER_US` if the fault never ended."""
     return fault.at, NEVER_US if fault.until is None else fault.until
@@ -203,7 +209,8 @@ class FaultTimeline:
             phases.update(f"during_{i + 1}" for i in inside)
         begun = bisect_right(self.cuts, at, key=lambda cut: cut.at)
         cut = self.cuts[max(0, begun - 1)] if self.cuts else None
-        return PhaseSegment(frozenset(phases), sides_of(cut.groups, self.nodes) if cut else {})
+        sides = sides_of(cut.groups, self.nodes) | _named_sides(cut) if cut else {}
+        return PhaseSegment(frozenset(phases), sides)
 
     @property
     def begins(self) -> int | None:

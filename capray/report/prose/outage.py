@@ -80,6 +80,8 @@ def _describe_where(outage: Outage, where: str) -> str:
 
 def _name_side(record: Record, fault: FaultWindow, side: Collection[int]) -> str:
     """Name the nodes on one side of a fault, for example as `the majority side`."""
+    if name := fault.name_of(side):
+        return f"the {name} side"
     sizes = [len(group) for group in fault.groups]
     if sizes.count(len(side)) == 1 and set(side) in map(set, fault.groups):
         if len(side) == max(sizes):

@@ -100,7 +100,11 @@ def format_partition(fault: FaultWindow, names: Sequence[str]) -> str:
     Links beyond the first `MOST_LINKS` are only counted.
     """
     if not is_partial(fault):
-        return " | ".join(",".join(names[node] for node in group) for group in fault.groups)
+        sides = [
+            (fault.name_of(group), ",".join(names[node] for node in group))
+            for group in fault.groups
+        ]
+        return " | ".join(f"{name}={nodes}" if name else nodes for name, nodes in sides)
     blocked = set(fault.blocked)
     both = [f"{names[a]}-{names[b]}" for a, b in fault.blocked if a < b and (b, a) in blocked]
     one_way = [f"{names[a]}>{names[b]}" for a, b in fault.blocked if (b, a) not in blocked]

@@ -13,8 +13,8 @@ from capray.record.record import FaultWindow
 from capray.report.prose.trial_faults import fault_wording
 from capray.sweep.grid import points, sweep_from_manifest
 from capray.sweep.import_runs import runs_listed_in_manifest
-from capray.sweep.partition_side_sizes import side_sizes
-from capray.sweep.workload_and_fault_spec import planned_fault_windows
+from capray.sweep.partition_side_sizes import needs_zones, side_sizes
+from capray.sweep.workload_and_fault_spec import LEADER_ZONE, planned_fault_windows
 from capray.theme import format_duration
 
 Place = tuple[str, int, str]  # label, cluster size, partition duration
@@ -50,6 +50,8 @@ def describe_faults(faults: Sequence[FaultWindow], nodes: int) -> str:
     lengths = {None if fault.until is None else fault.until - fault.at for fault in faults}
     length = lengths.pop() if len(lengths) == 1 else None
     lasting = f" for {format_duration(length)}" if length else ""
+    if cuts and needs_zones(first.shape):
+        return f"{nodes} nodes partitioned between zones{lasting}"
     if cuts:
         return describe_partition(side_sizes(first.shape, nodes), nodes) + lasting
     state = fault_wording(first).state.format(who=_who(faults, nodes))
@@ -61,6 +63,8 @@ def _who(faults: Sequence[FaultWindow], nodes: int) -> str:
     struck = {node for fault in faults for node in fault.nodes}
     if not struck:
         return f"some of {nodes} nodes"
+    if LEADER_ZONE in struck:
+        return f"the leader's zone of {nodes} nodes"
     if min(struck) < 0:  # A negative number stands for a role at the time of the fault.
         others = f" and {len(struck) - 1} more" if len(struck) > 1 else ""
         return f"{'the leader' if -1 in struck else 'a follower'}{others} of {nodes} nodes"

@@ -331,7 +331,9 @@ def _sides(
         whole = 1 < len(fault.groups) <= MOST_PARTS and not (fault.blocked and is_partial(fault))
         parts = sorted(fault.groups, key=len) if whole else []
         sizes = [len(part) for part in parts]
-        labels = [_side_label(part, sizes.count(len(part)) == 1) for part in parts]
+        labels = [
+            fault.name_of(part) or _side_label(part, sizes.count(len(part)) == 1) for part in parts
+        ]
     else:
         struck = nodes or tuple(fault.nodes)
         others = tuple(node for node in range(record.nodes) if node not in struck)

@@ -13,7 +13,7 @@ from capray.measures.inputs.leadership_spans import leaders_at
 from capray.record.record import FaultWindow, Record
 from capray.report.prose.story_formatting import is_partial
 from capray.scenario.fault_kinds import FaultWording, kind_named
-from capray.theme import format_duration
+from capray.theme import format_duration, join_names
 
 MOST_PARTS = 4  # the most sides of a partition that are reported separately
 
@@ -119,6 +119,8 @@ def _describe_several(record: Record) -> str:
 def _describe_partition(record: Record, fault: FaultWindow) -> str:
     if fault.blocked and is_partial(fault):
         return "the network was partially partitioned"
+    if len(fault.groups) != 2 and fault.group_names and all(fault.group_names):
+        return f"the network was partitioned into {join_names(fault.group_names)}"
     if len(fault.groups) != 2:
         return f"the network was partitioned into {len(fault.groups)} groups"
     few = min(fault.groups, key=len)

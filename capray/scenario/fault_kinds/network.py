@@ -71,6 +71,10 @@ class Partition(FaultKind, frozen=True):
         "isolate-leader": FaultTemplate(
             "{who} is isolated for {long}", fault=lambda us: {"shape": "isolate-leader"}
         ),
+        "isolate-zone": FaultTemplate(
+            "{whose} zone is partitioned from the others for {long}",
+            fault=lambda us: {"shape": "leader-zone"},
+        ),
     }
     search_choices = (
         SearchChoice("cut", 4, _sample_partition, ({"shape": "isolate-leader"},) * 2),

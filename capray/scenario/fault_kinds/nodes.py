@@ -89,6 +89,9 @@ class CrashHost(_Crash, frozen=True):
         "crash-region": FaultTemplate(
             "the largest region loses power for {long}", fault=lambda us: {"nodes": ["dc:0"]}
         ),
+        "crash-zone": FaultTemplate(
+            "{whose} zone loses power for {long}", fault=lambda us: {"nodes": ["zone:leader"]}
+        ),
     }
     search_choices = (
         ANY_CRASH,

@@ -10,6 +10,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from msgspec import UNSET
+
 from capray.replica import NEVER_US
 from capray.replica.actions import FIRST_PROCESS
 from capray.replica.random_streams import Stream
@@ -80,7 +82,7 @@ class ActiveFault:
         if self.fault_kind.is_planned and (current := network.current_leader(fault.shard)) >= 0:
             leader = current
         self.leader = max(leader, 0)
-        self.struck = fault.targets(self.leader, roles)
+        self.struck = fault.targets(self.leader, roles, self.nodes, network.scenario.zones)
         if leader < 0 and fault.seeks_leader:
             self.window.note = NOBODY_LED
         # A custom fault's random stream is named after the number of earlier custom faults.
@@ -177,6 +179,7 @@ class ActiveFault:
             cut = partition_from_links(self.nodes, (*window.blocked, *cut.blocked))
         self.has_blocked_links = True
         window.groups, window.blocked = cut.groups, cut.blocked
+        window.group_names = cut.names or UNSET
         window.nodes = window.nodes or cut.unplugged
         if cut.first:
             network.block_links(self.index, ResolvedPartition((), cut.first))

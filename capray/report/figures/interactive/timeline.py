@@ -47,6 +47,9 @@ class OutcomeStyle(NamedTuple):
     width: float
 
 
+MOST_LABELS = 6
+LABEL_HEIGHT = 14  # pixels
+AXIS_CHARACTERS = 80  # The characters of a label that fit along the time axis of a narrow figure.
 TICKS = {
     "read": OutcomeStyle("successful read", LIGHT["answered"], 0.12, 1.2),
     "write": OutcomeStyle("acknowledged write", LIGHT["answered"], 0.28, 1.2),
@@ -58,16 +61,26 @@ TICKS = {
 
 
 def lane_order(record: Record) -> list[int]:
-    """Return the nodes from top to bottom, grouped by their side of the trial's first partition."""
-    groups = next((fault.groups for fault in record.faults if fault.groups), ())
+    """Return the nodes from top to bottom, grouped by their side of the trial's first partition.
+
+    Sides that later partitions keep together are neighbours, so that no barrier runs between them.
+    """
+    partitions = [fault.groups for fault in record.faults if fault.groups]
+    groups = list(partitions[0]) if partitions else []
+    for later in partitions[1:]:
+        side_of = {node: side for side, group in enumerate(later) for node in group}
+        joined: dict[frozenset[int | None], list[tuple[int, ...]]] = {}
+        for group in groups:
+            joined.setdefault(frozenset(map(side_of.get, group)), []).append(group)
+        groups = [group for together in joined.values() for group in together]
     grouped = [node for group in groups for node in group]
-    return [*dict.fromkeys(grouped), *(node for node in range(record.nodes) if node not in grouped)]
+    return list(dict.fromkeys([*grouped, *range(record.nodes)]))
 
 
 def side_names_by_node(record: Record) -> dict[int, str]:
     """Map each node to its side of the first partition: `majority`, `minority` or `side N`.
 
-    The result is empty if the trial had no partition.
+    A name that the user gave takes precedence. The result is empty if there was no partition.
     """
     groups = next((fault.groups for fault in record.faults if fault.groups), ())
     sides: dict[int, str] = {}
@@ -76,6 +89,10 @@ def side_names_by_node(record: Record) -> dict[int, str]:
         if len(groups) == 2 and 2 * len(group) < record.nodes:
             side = "minority"
         sides |= dict.fromkeys(group, side)
+    for fault in reversed(record.faults):  # A node keeps the first name that its group had.
+        for group, name in zip(fault.groups, fault.group_names or ()):
+            if name:
+                sides |= dict.fromkeys(group, name)
     return sides
 
 
@@ -90,7 +107,9 @@ def lane_names(
         node: f"n{node}" if names is None else escape_for_plotly(names[node]) for node in order
     }
     return [
-        f"{name} <span style='color:{FAINT}'>{side[node]}</span>" if node in side else name
+        f"{name} <span style='color:{FAINT}'>{escape_for_plotly(side[node])}</span>"
+        if node in side
+        else name
         for node, name in called.items()
     ]
 
@@ -173,8 +192,10 @@ def _timeline_layout(
     grid = {"color": GRID, "width": 1}
     lines = [make_line_shape((0, i), (1, i), grid, xref="x domain") for i in range(1, len(order))]
     layout["shapes"] = [*_shades(record, order), *lines]
-    layout["annotations"] = [_fault_label(fault) for fault in record.faults[:6]]
-    layout["margin"] |= {"t": 112, "b": 84}
+    layout["annotations"] = _fault_labels(record)
+    raised = max((label["yshift"] for label in layout["annotations"]), default=0)
+    layout["height"] += raised
+    layout["margin"] |= {"t": 112 + raised, "b": 84}
     return layout
 
 
@@ -248,22 +269,29 @@ def fault_name(fault: FaultWindow) -> str:
     """Name a fault by its topology and sides, as in `majority 1,2 | 0,3,4`, or by kind and
     nodes.
     """
+    if fault.group_names:
+        return f"partition {_name_groups(fault)}"
     if fault.groups:
         sides = " | ".join(",".join(map(str, group)) for group in fault.groups)
         return f"{fault.shape or 'partition'} {sides}"
     return fault.kind + (" " + ",".join(f"n{node}" for node in fault.nodes) if fault.nodes else "")
 
 
+def _name_groups(fault: FaultWindow) -> str:
+    """List a partition's groups by name, or by their nodes if they have no name."""
+    return " | ".join(fault.name_of(group) or ",".join(map(str, group)) for group in fault.groups)
+
+
 def _shades(record: Record, order: Sequence[int]) -> list[dict[str, Any]]:
     """Return a shaded band for each fault, and thick lines between the lanes during each partition.
 
-    The lines always separate the sides of the trial's first partition, which determines the order
-    of the lanes.
+    A line separates two neighbouring lanes for as long as their nodes are on different sides.
     """
-    side, out = side_names_by_node(record), []
+    out = []
     for fault in record.faults:
         left, right = fault.at / S, (record.end if fault.until is None else fault.until) / S
         out.append(make_fault_band(left, right))
+        side = {node: number for number, group in enumerate(fault.groups) for node in group}
         for i, (above, below) in enumerate(pairwise(order), 1) if fault.groups else ():
             if side.get(above) != side.get(below):
                 heavy = {"color": LIGHT["cut"], "width": 2.5}
@@ -271,10 +299,19 @@ def _shades(record: Record, order: Sequence[int]) -> list[dict[str, Any]]:
     return out
 
 
-def _fault_label(fault: FaultWindow) -> dict[str, Any]:
-    label = escape_for_plotly(fault.kind + (f": {fault.shape}" if fault.shape else ""))
+def _fault_labels(record: Record) -> list[dict[str, Any]]:
+    """Label the first faults above the lanes, each in the lowest row that has room for it."""
     place = {"xref": "x", "yref": "y domain", "xanchor": "left", "yanchor": "bottom"}
-    return make_annotation(fault.at / S, 1, label, 11, LIGHT["cut"], **place)
+    row_ends_us = [0.0] * MOST_LABELS
+    labels = []
+    for fault in record.faults[:MOST_LABELS]:
+        shape = _name_groups(fault) if fault.group_names else fault.shape
+        text = f"{fault.kind}: {shape}" if shape else fault.kind
+        row = next(row for row, end_us in enumerate(row_ends_us) if end_us <= fault.at)
+        row_ends_us[row] = fault.at + record.end * len(text) / AXIS_CHARACTERS
+        label = make_annotation(fault.at / S, 1, escape_for_plotly(text), 11, LIGHT["cut"], **place)
+        labels.append(label | {"yshift": row * LABEL_HEIGHT})
+    return labels
 
 
 def _divergence_trace(record: Record) -> dict[str, Any] | None:

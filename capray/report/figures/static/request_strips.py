@@ -100,6 +100,8 @@ class StripsDrawing(Drawing):
             side = f"{len(group)} node{'s' if len(group) > 1 else ''}"
             if [*map(len, trial.groups)] == [1, 1]:  # The sizes would not tell the sides apart.
                 side = f"Node {'AB'[group[0] > min(map(min, trial.groups))]}"
+            if trial.fault is not None:
+                side = trial.fault.name_of(group) or side
             self.text(0, side, 13, weight=700, down=12)
             self.y += 0 if self.wide else 17
             for kind in kinds:

@@ -1,0 +1,111 @@
+"""Describe where a trial's nodes are: in which zone, and on which side of its faults.
+
+Some roles exist on only a few nodes, such as a failover tool or Kafka's controllers. The same
+partition can then end in a failover or in an outage, so the output says where those roles were.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Sequence
+from itertools import groupby
+
+from capray.policies.profiles import profile_of
+from capray.record.record import FaultWindow, Record
+from capray.replica.profile import Placement
+from capray.report.prose.trial_headline import is_partial_partition
+from capray.scenario.scenario import Scenario
+from capray.theme import format_count, join_names
+
+MOST_RANGES = 12  # A longer list of nodes is only counted, and `capray run --all` prints it.
+
+
+def name_nodes(nodes: Collection[int]) -> str:
+    """List node numbers, and abbreviate a run of more than three.
+
+    >>> name_nodes([4]), name_nodes([7, 0, 1, 2, 3]), name_nodes(range(0, 99, 3))
+    ('node 4', 'nodes 0-3,7', '33 nodes')
+    """
+    parts = []
+    for _, pairs in groupby(enumerate(sorted(nodes)), lambda pair: pair[1] - pair[0]):
+        run = [str(node) for _, node in pairs]
+        parts += [f"{run[0]}-{run[-1]}"] if len(run) > 3 else run
+    if len(parts) > MOST_RANGES:
+        return format_count(len(nodes), "node")
+    return f"{'node' if len(nodes) == 1 else 'nodes'} {','.join(parts)}"
+
+
+def name_zones(nodes: Collection[int], scenario: Scenario | None) -> str:
+    """Return a name such as `zones b,c` if `nodes` are exactly those zones, and otherwise ""."""
+    if scenario is None or not scenario.zones:
+        return ""
+    zones = sorted({node % scenario.zones for node in nodes})
+    if set(nodes) != {node for node in range(scenario.nodes) if node % scenario.zones in zones}:
+        return ""
+    names = ",".join(scenario.regions[zone] for zone in zones)
+    return f"{'zone' if len(zones) == 1 else 'zones'} {names}"
+
+
+def placements_of(scenario: Scenario) -> tuple[Placement, ...]:
+    """Return the roles that only some of the scenario's nodes have."""
+    return profile_of(scenario.policy_class).placements(scenario.policy_settings, scenario.nodes)
+
+
+def describe_placements(scenario: Scenario, record: Record) -> Iterator[str]:
+    """Yield a phrase for each role whose place can decide the outcome of the trial's faults.
+
+    If the trial has a single fault, the phrase also says how that fault divided the role's nodes.
+    """
+    faults = record.scheduled_faults
+    if not faults:
+        return
+    for placement in placements_of(scenario):
+        text = f"{placement.role} on {name_nodes(placement.nodes)}"
+        if len(faults) == 1 and (sides := _describe_sides(placement.nodes, faults[0])):
+            text += f", {sides}"
+        yield f"{text} (set by {placement.setting})" if placement.setting else text
+
+
+def placement_notes(scenario: Scenario, record: Record) -> list[str]:
+    """Return one note with all placements for an HTML report, or no note if there are none."""
+    phrases = "; ".join(describe_placements(scenario, record))
+    return [f"Placement: {phrases}"] if phrases else []
+
+
+def _describe_sides(nodes: Sequence[int], fault: FaultWindow) -> str:
+    """Say how many of `nodes` were on each side of a partition, or were hit by another fault."""
+    counts = [
+        (count, place)
+        for side, place in _name_places(fault)
+        if (count := len(set(side).intersection(nodes)))
+    ]
+    if counts and counts[0][0] == len(nodes):
+        return counts[0][1] if len(nodes) == 1 else f"all {counts[0][1]}"
+    return join_names([f"{count} {place}" for count, place in counts]) if counts else ""
+
+
+def _name_places(fault: FaultWindow) -> Iterator[tuple[Sequence[int], str]]:
+    """Yield each set of nodes that a fault sets apart, with a phrase for being in that set."""
+    if not fault.groups:
+        yield fault.nodes, "hit by the fault"
+    if is_partial_partition(fault):
+        return
+    total = sum(map(len, fault.groups))
+    for group in fault.groups:
+        if name := fault.name_of(group):
+            yield group, f"in {name}"
+        elif 2 * len(group) > total:
+            yield group, "on the majority side"
+        elif 2 * len(group) < total and len(fault.groups) == 2:
+            yield group, "on the minority side"
+        else:
+            yield group, f"on node {min(group)}'s side"
+
+
+def describe_sampling(scenario: Scenario) -> str:
+    """Return a warning if too few keys or tokens make the effect of faults unrepresentative."""
+    if not scenario.faults or not any(scenario.rates):
+        return ""
+    profile = profile_of(scenario.policy_class)
+    return profile.sampling_warning(
+        scenario.policy_settings, scenario.nodes, scenario.workload.keys
+    )
