@@ -49,6 +49,11 @@ class CloudNativePgSettings(ServerSettings, frozen=True):
         CloudNativePG's default is 5 s.
     replication_slots: Whether the primary keeps WAL until every standby has received it. The
         default is true (replicationSlots.highAvailability).
+    liveness_grace_period: The time from SIGTERM to SIGKILL after a failed liveness probe.
+        CloudNativePG calls it probes.liveness.terminationGracePeriodSeconds. The default is 0,
+        which means `stop_delay`.
+    reconciliation_loop: Whether the operator manages the cluster, and so fails over. The annotation
+        cnpg.io/reconciliationLoop can disable that. The default is true.
     """
 
     usual: ClassVar = {
@@ -72,6 +77,8 @@ class CloudNativePgSettings(ServerSettings, frozen=True):
     wal_receiver_timeout_us: Time = 5_000_000
     wal_sender_timeout_us: Time = 5_000_000
     replication_slots: bool = True
+    liveness_grace_period_us: NonNegative = 0
+    reconciliation_loop: bool = True
 
     def api_node(self, nodes: int) -> int:
         """Return the node of the control plane."""
@@ -87,6 +94,11 @@ class CloudNativePgSettings(ServerSettings, frozen=True):
         """The longest time that a smart shutdown takes (TryShuttingDownSmartFast)."""
         timeout_us = self.smart_shutdown_timeout_us
         return timeout_us if timeout_us < self.stop_delay_us else 0
+
+    @property
+    def probe_grace_us(self) -> int:
+        """The time from SIGTERM to SIGKILL after a failed liveness probe (Probe.ApplyInto)."""
+        return self.liveness_grace_period_us or self.stop_delay_us
 
     def standby_names(self, standbys: Collection[int], ready: Collection[int]) -> Names | None:
         """Return a primary's synchronous_standby_names (pkg/postgres/replication/explicit.go).

@@ -26,7 +26,8 @@ class PatroniSettings(ServerSettings, frozen=True):
     promotion: How a standby is promoted. The only value is `automatic`, because Patroni promotes a
         standby by itself.
     etcd: The nodes that run an etcd 3.4 member, with or without a PostgreSQL server. The default,
-        chosen for capray, is all initial nodes.
+        chosen for capray, is all initial nodes. With three or more `zones`, it is nodes 0, 1 and 2,
+        which are in different zones.
     ttl: How long the leader key lasts after its last renewal. The default is Patroni's, 30 s.
         Version 4.1.5 raises a value below 20 s to 20 s.
     loop_wait: The time between two cycles of Patroni's HA loop. The default is Patroni's, 10 s.
@@ -90,6 +91,13 @@ class PatroniSettings(ServerSettings, frozen=True):
         """Return the nodes that run PostgreSQL, the primary first. By default, all nodes do."""
         others = tuple(node for node in range(nodes) if node != self.server)
         return (self.server, *(self.all_standbys or others))
+
+    def in_zones(self, zones: int) -> PatroniSettings:
+        """Place three etcd members in different zones, unless `etcd` names the members.
+
+        With two zones, no placement survives the loss of either zone, so every node keeps its member.
+        """
+        return self if self.etcd or zones < 3 else replace(self, etcd=(0, 1, 2))
 
     def checks(self, nodes: int) -> Iterator[Check]:
         yield from super().checks(nodes)
