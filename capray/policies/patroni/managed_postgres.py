@@ -12,13 +12,11 @@ from typing import TYPE_CHECKING, Any
 
 from capray.policies.common.generator_threads import Thread, Wait
 from capray.policies.common.sql_driver import TERMINATED
-from capray.policies.postgres.server import PRIMARY, PROMOTING, STANDBY, Server
+from capray.policies.postgres.server import PRIMARY, PROMOTING, STANDBY, WAL_FULL, Server
 from capray.policies.postgres.server import STOPPED as STOPPED  # noqa: PLC0414
 from capray.policies.postgres.server import STOPPING as STOPPING  # noqa: PLC0414
 from capray.policies.postgres.standby_names import Names
 from capray.policies.postgres.wal import (
-    NO_ROW,
-    PLANNED_CHECKPOINT,
     Fork,
     StartReplication,
     Wal,
@@ -31,7 +29,6 @@ if TYPE_CHECKING:
 STARTING = "starting"
 CLEAN = "clean"  # the tag of the journal record that says that the server was shut down cleanly
 TABLE_FULL = "53100 could not extend file: No space left on device"
-WAL_FULL = "PANIC: could not write to the WAL: No space left on device"
 
 
 class Instance(Server):
@@ -52,7 +49,7 @@ class Instance(Server):
         self.killed = False  # the primary was killed under a live Patroni, and has not restarted
         self.start_failed = False  # whether the latest start as a primary has failed
         self.killed_upstream: int | None = None  # the upstream at a kill, until the next start
-        # the standbys that have connected in a planned handover, before this server's promotion
+        # the standbys that have connected before this server's promotion
         self.early: dict[int, StartReplication] = {}
 
     def set_names(self, names: Names | None) -> None:
@@ -75,15 +72,10 @@ class Instance(Server):
             self.senders.hang_up(self.early.popitem()[0])
 
     def crash(self, error: str = TERMINATED) -> None:
-        """Kill the postmaster of a running server, which ends all its sessions with `error`."""
         self.killed_upstream = self.upstream
         if self.state == PRIMARY:
             self.crashed = self.killed = True
-        else:  # The next start replays all WAL that the standby has written.
-            for lsn in range(self.replay.applied + 1, self.log.lsn + 1):
-                self.sessions.show(lsn)
-            self.replay.applied = self.log.lsn
-        self.stop(False, error)
+        super().crash(error)
 
     def may_have_diverged(self, leader: int) -> bool:
         """Return whether this server was killed while it was not following `leader`."""
@@ -164,13 +156,12 @@ class Instance(Server):
         self.threads.tell("server")
 
     def _on_start_replication(self, src: int, message: StartReplication) -> None:
-        """Keep a standby connected that arrives before this server's planned promotion.
+        """Keep a standby connected that arrives before this server's promotion.
 
-        A real standby accepts such a connection as cascading replication. A rejection would delay
-        synchronous commits by wal_retrieve_retry_interval, which is longer than the handover.
+        A real standby accepts such a connection as cascading replication (manual 27.2.7). A
+        rejection would delay synchronous commits by up to wal_retrieve_retry_interval.
         """
-        last = self.log.entries[-1][1:] if self.log.entries else ()
-        if self.state in (STANDBY, PROMOTING) and last == (NO_ROW, PLANNED_CHECKPOINT):
+        if self.state in (STANDBY, PROMOTING):
             self.early[src] = message
         else:
             self.early.pop(src, None)

@@ -28,7 +28,7 @@ Simplifications:
 
 - Cascading replication is not modelled.
 - Log sequence numbers count records, and not bytes.
-- A rewind takes no time and leaves idle connections open.
+- A rewind takes no time.
 - A time limit, `wal_kept`, stands in for wal_keep_size and checkpoints.
 - Statements take no time.
 - Transactions access rows by name, so there are no phantoms.
@@ -269,7 +269,9 @@ class Postgres(Replica):
 
     def on_message(self, src: int, message: Any) -> None:
         # Client traffic says nothing about a server, because clients can be outside a partition.
-        if self.others and src != self.node and (message.between_servers or not message.client):
+        # A request for a base backup comes from a node whose server is not running.
+        is_from_server = message.between_servers or not message.client
+        if is_from_server and self.others and src != self.node and type(message) is not Fetch:
             self.manager.heard[src] = self.elapsed
         self.handlers[type(message)](src, message)
         if self.server.process:
@@ -300,10 +302,10 @@ class Postgres(Replica):
         timeline.
         """
         server = self.server
-        if server.process:
+        if server.process or server.is_empty:  # PostgreSQL cannot start without its data.
             self.close_named(src, probe_connection_name(src))
             return
-        pong = Pong(message.id, server.state == PRIMARY, server.log.lsn)
+        pong = Pong(message.id, server.state == PRIMARY, server.log.lsn, server.log.timeline)
         self.send_named(src, probe_connection_name(src), pong)
         if (
             message.primary

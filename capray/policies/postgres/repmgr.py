@@ -12,6 +12,7 @@
   has an active primary server"). It then tells the other standbys to follow it.
 - A standby that has no majority, or is not notified within a minute, keeps looking for the old
   primary or a new primary.
+- A standby never follows a primary on an older timeline than its own.
 
 With one standby and six attempts, failover therefore comes 50 s after the first refused connection.
 If packets are dropped, it comes after 66 to 68 s: eight checks of 2 s, five pauses of 10 s, and up
@@ -53,13 +54,14 @@ class Ping(Message, frozen=True):
 
 
 class Pong(Message, frozen=True):
-    """The response to a `Ping` (PQPING_OK), with the server's role and its last LSN."""
+    """The response to a `Ping` (PQPING_OK), with the server's role, last LSN and timeline."""
 
     kind = RESPONSE
     client = between_servers = True
     id: int
     primary: bool
     lsn: int = 0
+    timeline: int = 1
 
 
 class Follow(Message, frozen=True):
@@ -198,16 +200,20 @@ class Manager:
             answer = yield from self.ping(node)
             if answer is None:
                 continue
-            if answer.primary:
+            if self.can_follow(answer):
                 self.follow(node)
                 return None
             seen.append(node)
-            if settings.priority(node):
+            if settings.priority(node) and not answer.primary:
                 best = max(best, (answer.lsn, settings.priority(node), -node))
         near = any(settings.location(node) == location for node in seen)
         if self.server.upstream != primary or not near or 2 * len(seen) <= len(siblings) + 1:
             return None
         return best == mine and settings.priority(me) > 0
+
+    def can_follow(self, other: Pong) -> bool:
+        """Return whether `other` is a primary whose timeline is not older (check_node_can_follow)."""
+        return other.primary and other.timeline >= self.server.log.timeline
 
     def promote(self) -> None:
         """Promote this standby, and stop counting the old primary in elections (promote_self)."""
@@ -220,7 +226,7 @@ class Manager:
         while not (yield from self.ping(self.server.upstream)):
             for node in sorted(self.registered - {self.server.upstream}):
                 answer = yield from self.ping(node)
-                if answer is not None and answer.primary:
+                if answer is not None and self.can_follow(answer):
                     self.follow(node)
                     return
             yield from sleep(self.settings.monitor_interval_us)
@@ -251,7 +257,8 @@ class Manager:
     def notify_followers(self) -> Thread[None]:
         """Tell each reachable standby to follow this new primary. There are no retries."""
         for node in sorted(self.registered):
-            if (yield from self.ping(node)):
+            answer = yield from self.ping(node)
+            if answer is not None and answer.timeline <= self.server.log.timeline:
                 self._tell(node, Follow())
 
     def meet_others(self) -> Thread[None]:

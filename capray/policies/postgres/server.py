@@ -8,9 +8,8 @@ A fast shutdown ends all sessions at once. A primary then writes a checkpoint, a
 connected standby has flushed all of the WAL or has been silent for wal_sender_timeout (walsender.c,
 WalSndDone and WalSndCheckTimeOut). An immediate shutdown waits for nothing.
 
-As simplifications, LSNs count records, and `Server.rewind` takes no time and leaves idle
-connections open. A node has one journal, so with `fsync = off` a sync by an etcd member on the same
-node also syncs the WAL.
+As simplifications, LSNs count records, and `Server.rewind` takes no time. A node has one journal, so
+with `fsync = off` a sync by an etcd member on the same node also syncs the WAL.
 Sources: PostgreSQL manual 27.2 (log shipping), 27.3 (failover), 26.3.5 (timelines), and pg_rewind.
 """
 
@@ -42,7 +41,6 @@ from capray.policies.postgres.standby_names import Names
 from capray.policies.postgres.wal import (
     CHECKPOINT,
     NO_ROW,
-    PLANNED_CHECKPOINT,
     VACUUM,
     Entry,
     Fork,
@@ -59,6 +57,7 @@ from capray.replica.validation import call_connection_handler
 PRIMARY, STANDBY, PROMOTING = "leader", "follower", "promoting"
 STOPPING, STOPPED = "stopping", "stopped"
 SHUT_DOWN = "terminating connection due to administrator command"
+WAL_FULL = "PANIC: could not write to the WAL: No space left on device"
 READ_WRITE = "read-write"  # the `level` of a request whose client needs a primary
 ROW = "row"  # the value of an `acquire` that uses SELECT ... FOR UPDATE and no advisory lock
 # The time from a start to the first query, in four restarts of an almost empty PostgreSQL 15.18.
@@ -166,7 +165,9 @@ class Server:
         """Run pg_rewind and follow `upstream`. All sessions end, and diverged records are
         dropped.
         """
-        self.sessions.terminate()
+        self.end_sessions()  # pg_rewind needs a stopped server.
+        if self.is_primary:
+            self._disconnect_remote_clients()
         # unwritten records were never sent, so the new primary has none of them
         self.sessions.unwritten = 0
         shared = min(fork for later, fork in forks if later > self.log.timeline)
@@ -283,10 +284,7 @@ class Server:
             return
         self.was_primary = self.state == PRIMARY
         self.end_sessions(error)
-        for client in self.clients:
-            self.owner.close(client)
-        self.clients.clear()
-        self.advisory = AdvisoryLocks(self.owner)
+        self._disconnect_remote_clients()
         self.sessions.show_up_to(self.log.lsn)
         self.receiver.stop()
         self.replay.busy = False
@@ -294,10 +292,24 @@ class Server:
         self.process, self.state, self.upstream = STOPPING, "", -1
         self.owner.role("down")
         if fast and self.was_primary:
-            self.sessions.note(PLANNED_CHECKPOINT if error == SHUT_DOWN else CHECKPOINT)
+            self.sessions.note(CHECKPOINT)
         else:
             self.sessions.lose_unwritten()
             self._stopped()
+
+    def crash(self, error: str = TERMINATED) -> None:
+        """Kill the postmaster of a running server, which ends all its sessions with `error`."""
+        if not self.is_primary:  # The next start replays all WAL that the standby has written.
+            for lsn in range(self.replay.applied + 1, self.log.lsn + 1):
+                self.sessions.show(lsn)
+            self.replay.applied = self.log.lsn
+        self.stop(False, error)
+
+    def _disconnect_remote_clients(self) -> None:
+        for client in self.clients:
+            self.owner.close(client)
+        self.clients.clear()
+        self.advisory = AdvisoryLocks(self.owner)
 
     def look_whether_stopped(self) -> None:
         """Complete a fast shutdown once this server and all connected standbys have flushed the

@@ -18,7 +18,6 @@ Entry = tuple[int, str, Any]  # a WAL record: the timeline it was written on, ke
 # transaction's commit (capray/policies/common/transactions/mvcc_table.py).
 NO_ROW = ""
 VACUUM, CHECKPOINT = "vacuum", "checkpoint"
-PLANNED_CHECKPOINT = "planned checkpoint"  # the CHECKPOINT of a shutdown that an operator ordered
 Fork = tuple[int, int]  # a timeline, and the last LSN that it shares with its parent
 
 
