@@ -46,6 +46,7 @@ class ControlPlane:
         self.labelled = self.state.current  # the pod with the label of the primary, or NOBODY
         self.ready = set(owner.servers)
         self.deleted: set[int] = set()  # the pods that are being deleted
+        self.full: set[int] = set()  # the pods that have exited on a full disk
         self.restarts_in_place = False  # whether a rolling update has deleted the primary's pod
         # the object `FailoverQuorum`, which holds the primary's synchronous_standby_names
         self.quorum = owner.settings.standby_names(owner.servers[1:], owner.servers)
@@ -65,11 +66,13 @@ class ControlPlane:
         """Start the controllers. `silences_us` is the age of each node's last report."""
         self.heard = {node: self.owner.elapsed - age for node, age in silences_us.items()}
         self.owner.threads.start("node monitor", self._monitor_nodes())
-        self.owner.threads.start("operator", self.operator.run())
+        if self.owner.settings.reconciliation_loop:
+            self.owner.threads.start("operator", self.operator.run())
 
     def recover(self, stored: tuple[Any, ...]) -> None:
         """Restore the objects from the last journal record."""
-        fields, self.labelled, deleted, self.restarts_in_place, quorum = stored
+        fields, self.labelled, deleted, self.restarts_in_place, quorum, full = stored
+        self.full = set(full)
         self.state = ClusterState(*fields)
         self.ready, self.deleted, self.quorum = set(self.state.ready), set(deleted), quorum
 
@@ -81,7 +84,9 @@ class ControlPlane:
         is_changed = state != self.state
         self.state = replace(state, version=state.version + is_changed)
         objects = self.labelled, sorted(self.deleted), self.restarts_in_place, self.quorum
-        self.owner.persist((STORED, 0, (astuple(self.state), *objects)))
+        if self.owner.is_disk_full and self.owner.node not in self.owner.servers:
+            self.owner.exit("the API server cannot store its objects")
+        self.owner.persist((STORED, 0, (astuple(self.state), *objects, sorted(self.full))))
         if is_changed:
             for node in range(self.owner.nodes):
                 self.owner.send_named(node, api_connection_name(node), self.state)
@@ -103,13 +108,17 @@ class ControlPlane:
                 self.update()
             yield from sleep(NODE_MONITOR_PERIOD_US)
 
-    def _report(self, node: int, is_ready: bool, is_deleted: bool, is_updated: bool) -> None:
+    def _report(
+        self, node: int, is_ready: bool, is_deleted: bool, is_full: bool, is_updated: bool
+    ) -> None:
         """Note a kubelet's report. `is_updated` means that a rolling update deleted the pod."""
         if node not in self.heard:
             return
         self.heard[node] = self.owner.elapsed
-        if (is_ready, is_deleted) == (node in self.ready, node in self.deleted):
+        before = node in self.ready, node in self.deleted, node in self.full
+        if (is_ready, is_deleted, is_full) == before:
             return
+        (self.full.add if is_full else self.full.discard)(node)
         (self.ready.add if is_ready else self.ready.discard)(node)
         (self.deleted.add if is_deleted else self.deleted.discard)(node)
         self.restarts_in_place |= is_updated and node == self.state.current == self.state.target

@@ -2,11 +2,12 @@
 
 - The target primary takes a released lease at once, and any other lease after it has seen that
   lease unchanged for `lease_duration`. It promotes its server once the WAL receiver is down.
-- A primary that cannot renew the lease keeps running. It begins a smart shutdown if it sees another
-  holder, and otherwise a fast shutdown if it is no longer the target.
+- A primary that cannot renew the lease keeps running. It makes a fast shutdown once it learns that
+  it is no longer the target, and a smart shutdown if it only sees another holder of the lease.
 - SIGTERM begins a smart shutdown, which refuses new connections. Open connections keep working
   until they end or the timeout expires, even if the instance learns that it was replaced.
-- After a shutdown, the manager releases the lease and exits, and the container restarts.
+- After a shutdown, the manager releases the lease and exits, and the container restarts. If the
+  disk is full, the exit code says so, and the server does not start until there is room.
 - A former primary starts only when the failover is complete, and runs pg_rewind first. A standby is
   never rewound, so a standby that is ahead of the new primary cannot follow it.
 
@@ -75,6 +76,9 @@ class InstanceManager:
     def _prepare_data(self) -> Thread[bool]:
         """Clone or rewind the data directory if necessary, and return whether it can start."""
         owner, server, state = self.owner, self.server, self.owner.state
+        if owner.is_disk_full:
+            owner.kubelet.note_container_exit()
+            return False
         if not server.is_empty and (not server.was_primary or state.target == owner.node):
             return True
         if state.endpoint in (NOBODY, owner.node):
@@ -93,10 +97,10 @@ class InstanceManager:
         owner, server = self.owner, self.server
         while True:
             state, pause_us = owner.state, FOREVER
-            if server.is_primary and self.has_lease and state.holder not in (owner.node, NOBODY):
-                owner.later(0, self.terminate)
-            elif server.is_primary and state.target != owner.node:
+            if server.is_primary and state.target != owner.node:
                 owner.later(0, self._shut_down, 0, 0)
+            elif server.is_primary and self.has_lease and state.holder not in (owner.node, NOBODY):
+                owner.later(0, self.terminate)
             elif state.target == owner.node:
                 pause_us = yield from self._become_primary()
             if owner.state.version == state.version:
@@ -134,7 +138,9 @@ class InstanceManager:
 
     def _wanted_names(self) -> Names | None:
         standbys = [node for node in self.owner.servers if node != self.owner.node]
-        return self.settings.standby_names(standbys, self.owner.state.ready)
+        # The manager learns from the operator which pods are ready.
+        ready = self.owner.state.ready if self.settings.reconciliation_loop else standbys
+        return self.settings.standby_names(standbys, ready)
 
     def _reconcile_names(self) -> Thread[None]:
         """Keep synchronous_standby_names up to date.
@@ -174,12 +180,13 @@ class InstanceManager:
 
     def _stop(self, smart_us: int, grace_us: int) -> Thread[None]:
         owner, server, began = self.owner, self.server, self.owner.elapsed
+        smart_us = min(smart_us, grace_us or smart_us)
         while owner.has_sessions() and owner.elapsed - began < smart_us:
             yield from sleep(min(PG_CTL_POLL_US, began + smart_us - owner.elapsed))
         while server.state not in ("", PRIMARY, STANDBY):  # A promotion completes first.
             yield from sleep(PG_CTL_POLL_US)
-        server.stop(fast=True, error=SHUT_DOWN)
-        is_killed = False
+        is_killed = 0 < grace_us <= owner.elapsed - began
+        server.stop(fast=not is_killed, error=SHUT_DOWN)
         while server.process != STOPPED and not is_killed:
             left_us = max(0, began + grace_us - owner.elapsed) if grace_us else FOREVER
             is_killed = not (yield Wait("server stopped", left_us))
@@ -193,5 +200,5 @@ class InstanceManager:
         if owner.kubelet.is_deleted:
             owner.finish_stop()
             return
-        owner.kubelet.set_status(is_ready=False)
+        owner.kubelet.note_container_exit()
         self.start_container()

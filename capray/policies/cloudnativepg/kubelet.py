@@ -33,6 +33,8 @@ class Kubelet:
         self.owner = owner
         self.is_ready = False
         self.is_deleted = False
+        self.lacks_space = False  # whether the pod has not been ready since an exit on a full disk
+        self.liveness_failures = 0
 
     def start(self, first_report_us: int) -> None:
         """Start to report after `first_report_us`, and to probe at a random phase."""
@@ -46,10 +48,24 @@ class Kubelet:
 
     def set_status(self, is_ready: bool, is_deleted: bool = False) -> None:
         """Change the pod's status, and report a change at once."""
-        status = is_ready, is_deleted or self.is_deleted
-        if status != (self.is_ready, self.is_deleted):
-            self.is_ready, self.is_deleted = status
+        before = self._status()
+        self.is_ready = is_ready
+        self.is_deleted |= is_deleted
+        if is_ready:
+            self.lacks_space = False
+        if self._status() != before:
             self.owner.threads.tell("pod changed")
+
+    def note_container_exit(self) -> None:
+        """Report that the pod is not ready, and whether its exit code means a full disk."""
+        before = self._status()
+        self.is_ready = False
+        self.lacks_space = self.owner.is_disk_full
+        if self._status() != before:
+            self.owner.threads.tell("pod changed")
+
+    def _status(self) -> tuple[bool, bool, bool]:
+        return self.is_ready, self.is_deleted, self.lacks_space
 
     def _connect(self) -> None:
         owner = self.owner
@@ -60,11 +76,12 @@ class Kubelet:
         owner = self.owner
         while True:
             yield Wait("pod changed", pause_us)
-            began, status = owner.elapsed, (self.is_ready, self.is_deleted)
+            began = owner.elapsed
+            status = self._status()
             is_updated = self.is_deleted and owner.is_in_rolling_restart
             if (yield from owner.caller.call("report", *status, is_updated)):
                 self._connect()
-            is_current = status == (self.is_ready, self.is_deleted)
+            is_current = status == self._status()
             pause_us = max(0, began + REPORT_PERIOD_US - owner.elapsed) if is_current else 0
 
     def _probe_readiness(self) -> Thread[None]:
@@ -77,14 +94,15 @@ class Kubelet:
             yield from sleep(PROBE_PERIOD_US)
 
     def _probe_liveness(self) -> Thread[None]:
-        owner, failures = self.owner, 0
+        owner = self.owner
         yield from sleep(owner.stream.below(PROBE_PERIOD_US))
         while owner.settings.isolation_check:
             began = owner.elapsed
-            failures = failures + 1 if (yield from self._is_isolated()) else 0
-            if failures * PROBE_PERIOD_US >= owner.settings.liveness_probe_timeout_us:
-                failures = 0
-                owner.manager.terminate(grace_us=owner.settings.stop_delay_us)
+            is_isolated = yield from self._is_isolated()
+            self.liveness_failures = self.liveness_failures + 1 if is_isolated else 0
+            if self.liveness_failures * PROBE_PERIOD_US >= owner.settings.liveness_probe_timeout_us:
+                self.liveness_failures = 0
+                owner.manager.terminate(grace_us=owner.settings.probe_grace_us)
             yield from sleep(max(0, began + PROBE_PERIOD_US - owner.elapsed))
 
     def _is_isolated(self) -> Thread[bool]:

@@ -9,7 +9,8 @@
   receiver. It then chooses the highest received LSN, the highest replayed LSN and the first name,
   in that order. No lag is too large.
 - It waits for the chosen standby until that standby is promoted or its pod is deleted.
-- It does not fail over while a rolling update restarts the primary in place.
+- It does not fail over while a rolling update restarts the primary in place, or while any instance
+  is down because of a full disk (ensureNoFailoverOnFullDisk).
 
 Sources: CloudNativePG 1.30, internal/controller: cluster_controller.go (evaluatePodReadinessGuards,
 handleSwitchover), replicas.go, replicas_quorum.go, cluster_status.go and cluster_upgrade.go
@@ -96,7 +97,7 @@ class Operator:
     def _choose_target(self, statuses: dict[int, InstanceStatus]) -> int:
         """Take the next step of a failover if one is due, and return the time until the next."""
         plane, state, best = self.plane, self.plane.state, most_advanced(statuses)
-        if best not in state.ready or plane.restarts_in_place:
+        if best not in state.ready or plane.restarts_in_place or plane.full - plane.deleted:
             return LATER_US
         if state.current in state.ready and state.current not in statuses:
             return LATER_US
@@ -130,6 +131,8 @@ class Operator:
 
     def switch_over(self, caller: int, to: int) -> str:
         """Make `to` the target primary, as `kubectl cnpg promote` does, or return why not."""
+        if not self.owner.settings.reconciliation_loop:
+            return "the reconciliation loop is disabled"
         if to not in self.owner.servers:
             return f"node {to} runs no instance"
         if to == self.plane.state.target:

@@ -8,7 +8,9 @@ of its own. Clients and standbys reach the primary through a Service.
   ready. The operator then chooses the most advanced standby that it can reach, and that standby
   watches the primary's lease for 15 s before it is promoted.
 - An isolated primary gets SIGTERM after 20 to 30 s, but open connections can write for another
-  180 s. With asynchronous replication, the primary's rewind later discards those writes.
+  180 s. With asynchronous replication, the primary's rewind later discards those writes. The
+  standbys cannot reconnect during that time, even if the partition heals.
+- An instance whose disk is full stops, and the operator does not fail over until it is ready again.
 - With synchronous replication, a standby that is isolated together with the primary can acknowledge
   commits that the promoted standby lacks, unless `failover_quorum` is set.
 - A clean stop is the deletion of the pod. The operator fails over once the primary has shut down,
@@ -21,8 +23,11 @@ Simplifications:
 - A container restarts in 1 s, without a growing backoff. pg_rewind takes no time.
 - `crash-process` kills the postmaster, so the instance manager still releases the lease. `pause`
   stops the whole node, including its kubelet.
+- A full disk always means that the WAL cannot grow. A smart shutdown aborts a running base backup.
+- Without `reconciliation_loop`, a deleted pod still returns, and a switchover is refused.
 - There is no WAL archive, and `switchoverDelay` never expires.
-- Remote clients try the instances in turn, and only the Service's endpoint accepts them.
+- Remote clients try the instances in turn. Only the Service's endpoint accepts those that need the
+  primary.
 """
 
 from __future__ import annotations
@@ -44,13 +49,14 @@ from capray.policies.cloudnativepg.control_plane import CONTAINER, STORED, Contr
 from capray.policies.cloudnativepg.instance_manager import CHANGED, InstanceManager
 from capray.policies.cloudnativepg.kubelet import REPORT_PERIOD_US, Kubelet
 from capray.policies.cloudnativepg.operator import STATUS_TIMEOUT_US, most_advanced
+from capray.policies.cloudnativepg.pod_server import PodServer
 from capray.policies.cloudnativepg.service import ServiceDriver, ServiceReceiver
 from capray.policies.cloudnativepg.settings import CloudNativePgSettings
 from capray.policies.common.generator_threads import Thread, Threads, Wait
-from capray.policies.common.sql_driver import REFUSED, Ready, Result, Startup
-from capray.policies.postgres.backup import Backup, Fetch, Part
+from capray.policies.common.sql_driver import REFUSED, Ready, Result
+from capray.policies.postgres.backup import Backup, Fetch, Part, backup_connection_name
 from capray.policies.postgres.receiver import IDLE
-from capray.policies.postgres.server import MESSAGES, STANDBY, STOPPED, Server
+from capray.policies.postgres.server import MESSAGES, READ_WRITE, STANDBY, STOPPED
 from capray.replica import Action, Doing, Message, Replica, Request, Stream
 from capray.replica.actions import SWITCHOVER
 from capray.replica.status_text import node_placeholder
@@ -71,6 +77,7 @@ class CloudNativePg(Replica):
     Settings = CloudNativePgSettings
     settings: CloudNativePgSettings
     operator_actions = (SWITCHOVER,)
+    survives_full_disk = True
     stop_rules = (
         "The pod is deleted. PostgreSQL refuses new connections, serves open ones for up to "
         "smart_shutdown_timeout, and then sends its remaining WAL to the standbys."
@@ -89,7 +96,7 @@ class CloudNativePg(Replica):
         self.caller = Caller(self, self.threads, settings.api_node(nodes))
         timeouts = settings.query_timeout_us, settings.connect_timeout_us
         self.driver = ServiceDriver(self, self.servers, *timeouts)
-        self.server = Server(self, settings, lambda: self.threads.tell(CHANGED))
+        self.server = PodServer(self, settings, lambda: self.threads.tell(CHANGED))
         self.server.receiver = ServiceReceiver(self.server)
         self.server.on_stopped = lambda: self.threads.tell("server stopped")
         if node in self.servers:
@@ -100,10 +107,9 @@ class CloudNativePg(Replica):
         self.plane = ControlPlane(self) if node == self.caller.api_node else None
         self.handlers: dict[type[Message], Any] = {
             **self.server.handlers,
-            Startup: self._on_startup,
             Result: self.driver.answered,
             Ready: self.driver.ready,
-            Fetch: self.backup.on_fetch,
+            Fetch: self._on_fetch,
             Part: self.backup.on_part,
             ClusterState: self._on_state,
             ApiRequest: self._on_api_request,
@@ -243,7 +249,9 @@ class CloudNativePg(Replica):
         server = self.server
         is_routed = self.state.endpoint == self.node or not server.is_primary
         if client in server.clients or (is_routed and self.accepts_clients()):
-            server.clients.add(client)
+            # The Service would not have led a client that needs the primary to a standby.
+            if server.is_primary or (request.f == "read" and request.level != READ_WRITE):
+                server.clients.add(client)
             server.call(request)
         else:
             self.reply(request.id, "fail", None, REFUSED)
@@ -251,11 +259,11 @@ class CloudNativePg(Replica):
     def on_hang_up(self, client: int) -> None:
         self.server.clients.discard(client)
 
-    def _on_startup(self, src: int, message: Startup) -> None:
+    def _on_fetch(self, src: int, message: Fetch) -> None:
         if self.manager.is_terminating:
-            self.send_named(src, message.connection, Ready(message.id, read_only=True))
+            self.send_named(src, backup_connection_name(src), Part(primary=False))
         else:
-            self.server.handlers[Startup](src, message)
+            self.backup.on_fetch(src, message)
 
     def has_sessions(self) -> bool:
         """Return whether a client's connection is open, as far as the server can tell."""
@@ -290,7 +298,7 @@ class CloudNativePg(Replica):
     def _on_inspect(self, src: int, message: Inspect) -> None:
         server, log = self.server, self.server.log
         wal = None
-        if message.with_wal and server.is_primary:
+        if message.with_wal and server.is_primary and self.accepts_clients():
             wal = log.timeline, log.forks, tuple(log.entries[: server.flushed])
         # The status comes from a new SQL connection, which a smart shutdown refuses.
         facts = self.accepts_clients(), server.state not in ("", STANDBY), server.flushed

@@ -28,14 +28,20 @@ class ServiceDriver(Driver):
     owner: CloudNativePg
 
     def ask(self, request: Request, server: int | None = None) -> None:
-        server = self.idle[-1][0] if self.idle else self.owner.state.endpoint
-        if server == NOBODY:
-            self.owner.reply(request.id, "fail", None, REFUSED)
+        """Send a request on an idle connection, or else on a new connection to the Service.
+
+        As in `Driver`, a one-off request reuses only a connection within its own node.
+        """
+        owner = self.owner
+        if self.idle and (not request.once or self.idle[-1][0] == owner.node):
+            super().ask(request, self.idle[-1][0])
+        elif owner.state.endpoint == NOBODY:
+            owner.reply(request.id, "fail", None, REFUSED)
         else:
-            super().ask(request, server)
+            self._begin(request, owner.state.endpoint, request.timeout_us if request.once else 0)
 
     def _refused(self, pending: PendingQuery, why: str) -> None:
-        self._give_up(pending, REFUSED)
+        self._give_up(pending, why if pending.silent else REFUSED)
 
 
 class ServiceReceiver(Receiver):

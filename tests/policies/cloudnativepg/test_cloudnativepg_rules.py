@@ -113,9 +113,9 @@ def test_the_liveness_probe_stops_an_isolated_primary(shape, settings, stops_by)
     assert stops == [] if stops_by is None else stops_by - 12 <= stops[0] <= stops_by
 
 
-def test_a_primary_that_sees_another_holder_of_the_lease_begins_a_smart_shutdown():
+def test_a_primary_that_learns_of_its_replacement_makes_a_fast_shutdown():
     run = Run(isolate(**{"for": "80s"}), isolation_check=False, smart_shutdown_timeout="10s")
-    assert 80 + 10 <= run.changes("down")[0][0] <= 80 + 14
+    assert 80 <= run.changes("down")[0][0] <= 80 + 4
 
 
 @pytest.mark.parametrize("has_quorum_check", [False, True])
