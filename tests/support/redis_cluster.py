@@ -18,6 +18,7 @@ def cluster(
 
     Node 0 is the primary and the other nodes are replicas. Every node has a Sentinel and a client.
     """
+    settings.setdefault("ping_phase_us", 0)  # The tests script their own timing.
     return FakeLink(
         policy,
         nodes,

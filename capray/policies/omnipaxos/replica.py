@@ -42,7 +42,7 @@ from capray.policies.omnipaxos.messages import (
 from capray.policies.omnipaxos.paxos import ACCEPT, ASKED, FOLLOWER, LEADER, SequencePaxos
 from capray.policies.omnipaxos.sessions import Sessions
 from capray.policies.omnipaxos.settings import OmniPaxosSettings
-from capray.replica import Doing, Request
+from capray.replica import Doing, PendingWork, Request
 from capray.replica.status_text import node_placeholder
 
 ROUND, RESEND, RECONNECTED = "round", "resend", "reconnected"  # events other than messages
@@ -94,9 +94,9 @@ class OmniPaxos(Sessions):
         if paxos.role == LEADER:
             behind = tuple(n for n, p in paxos.peers.items() if p.accepted < len(self.log.entries))
             if paxos.phase != ACCEPT:
-                asked = tuple(n for n, p in paxos.peers.items() if p.state == ASKED)
+                awaited = tuple(n for n, p in paxos.peers.items() if p.state == ASKED)
                 says = f"wants to lead: {needed} must promise to follow"
-                return Doing(says, asked, needs=most, lacks=leaderless)
+                return Doing(says, awaited, needs=most, lacks=leaderless)
             if self.log.decided < len(self.log.entries):
                 have = self.nodes - len(behind)
                 says = f"leads: {needed} must write it down, {have} did"
@@ -112,6 +112,13 @@ class OmniPaxos(Sessions):
             else f"follows {node_placeholder(leader)}"
         )
         return Doing(says, (leader,))
+
+    def pending_work(self) -> PendingWork | None:
+        if not self.election.happy:
+            return PendingWork("was still waiting for a leader", can_lose_writes=False)
+        if self.paxos.phase != ACCEPT:
+            return PendingWork("was still synchronizing its log", can_lose_writes=False)
+        return None
 
     # ---- Start and restart -----------------------------------------------------------------------
     def on_start(self) -> None:

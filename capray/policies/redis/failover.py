@@ -95,19 +95,25 @@ class Failover:
 
     def force(self, command: Action) -> None:
         """Run SENTINEL FAILOVER. The action lasts until this Sentinel monitors the new primary."""
-        now = self.owner.now
-        if command.to != NOBODY:
-            self.owner.finish_action(command, CANNOT_NAME)
-        elif not self.sentinel.is_running:
-            self.owner.finish_action(command, "the Sentinel is not running")
-        elif self.state != NONE:
-            self.owner.finish_action(command, "a failover is already in progress (INPROG)")
-        elif self.best_replica(now) is None:
-            self.owner.finish_action(command, NO_GOOD_REPLICA)
+        refusal = CANNOT_NAME if command.to != NOBODY else self.start_forced()
+        if refusal:
+            self.owner.finish_action(command, refusal)
         else:
-            self._start(now)
-            self.command, self.is_forced = command, True
-            self.sentinel.make_all_due()
+            self.command = command
+
+    def start_forced(self) -> str:
+        """Start a failover that needs no votes. Return the reason for a refusal, or ""."""
+        now = self.owner.now
+        if not self.sentinel.is_running:
+            return "the Sentinel is not running"
+        if self.state != NONE:
+            return "a failover is already in progress (INPROG)"
+        if self.best_replica(now) is None:
+            return NO_GOOD_REPLICA
+        self._start(now)
+        self.is_forced = True
+        self.sentinel.make_all_due()
+        return ""
 
     def end_command(self, why: str = "") -> None:
         """Report the end of a forced failover, with the reason `why` if it has failed."""

@@ -23,7 +23,9 @@ EXITED = "connection closed by server"  # Redis ended while it executed the comm
 
 def outcome_of(error: str | None) -> str:
     """Return the outcome that a client records for a write that ended with `error`."""
-    return "ok" if error is None else "info" if error == EXITED else "fail"
+    if error is None:
+        return "ok"
+    return "info" if error == EXITED else "fail"
 
 
 class Entry(NamedTuple):
@@ -186,6 +188,20 @@ class Forget(Message, frozen=True):
     """The command SENTINEL RESET, which an operator sends after removing `node`."""
 
     node: int
+
+
+class FindPrimary(Message, frozen=True):
+    """An operator's check whether a node is the primary, according to its Redis and its Sentinel."""
+
+
+class PrimaryFound(Message, frozen=True):
+    """The primary's response to `FindPrimary`, with its Sentinel's configuration epoch."""
+
+    config_epoch: int
+
+
+class ForceFailover(Message, frozen=True):
+    """The command SENTINEL FAILOVER, which a stop hook sends to the Sentinel of another node."""
 
 
 class ReplicaOf(Message, frozen=True):

@@ -14,8 +14,9 @@ writes of the clients on its side. After the partition heals, the old primary be
 the new primary and discards the writes that it accepted during the partition (example 2 in the
 Sentinel documentation). `min_replicas_to_write` limits how long an isolated primary accepts writes.
 
-A clean stop keeps the data but hands over to nobody, so the Sentinels still wait for `down_after`.
-A switchover (SENTINEL FAILOVER) causes no outage, but loses the writes of about one second.
+A clean stop keeps the data but hands over to nobody, so the Sentinels still wait for `down_after`,
+unless a `stop_hook` forces a failover. A switchover (SENTINEL FAILOVER) causes no outage, but loses
+the writes of about 1 s, or of about 10 s for a client that keeps its connection to the old primary.
 
 Simplifications:
 
@@ -58,6 +59,7 @@ from capray.policies.redis.messages import (
     REFUSED,
     Continue,
     Feed,
+    ForceFailover,
     FullSync,
     Hello,
     Info,
@@ -80,6 +82,7 @@ from capray.policies.redis.node_connections import (
     SENTINEL,
     connection_name,
 )
+from capray.policies.redis.pending_work import work_of_sentinel, work_of_server
 from capray.policies.redis.remote_requests import handle_remote_request
 from capray.policies.redis.replication import ONLINE, Server
 from capray.policies.redis.sentinel import Sentinel
@@ -87,7 +90,18 @@ from capray.policies.redis.sentinel_watched_process import PUBLISH_PERIOD_US
 from capray.policies.redis.server_process import ServerProcess
 from capray.policies.redis.settings import RedisSettings
 from capray.policies.redis.shutdown import Shutdown
-from capray.replica import Action, Change, Doing, Message, Replica, Request, Stream, majority
+from capray.policies.redis.stop_hook import StopHook
+from capray.replica import (
+    Action,
+    Change,
+    Doing,
+    Message,
+    PendingWork,
+    Replica,
+    Request,
+    Stream,
+    majority,
+)
 from capray.replica.actions import SWITCHOVER
 from capray.replica.status_text import node_placeholder
 
@@ -106,8 +120,8 @@ class Redis(Replica):
     survives_full_disk = True
     operator_actions = ("crash-one-process", SWITCHOVER)
     stop_rules = (
-        "The Sentinel exits, and Redis waits up to 10 s for lagging replicas, saves its data and "
-        "exits without handing over its role."
+        "After any stop_hook, the Sentinel exits, and Redis waits for lagging replicas, saves its "
+        "data if it is configured to, and exits without handing over its role."
     )
     start_time_us = 50_000  # A real Redis 7.0.15 with a few keys opened its port within 50 ms.
     process_names = ("redis",)
@@ -135,6 +149,7 @@ class Redis(Replica):
         self.catching_up = 0  # until this time every hello is relayed, for a new subscriber's sake
         self.process = ServerProcess(self)
         self.shutdown = Shutdown(self)
+        self.stop_hook = StopHook(self)
         sentinel, pools = self.sentinel, self.pools
         self.handlers: dict[type[Message], Any] = {
             Startup: self._on_startup,
@@ -144,6 +159,7 @@ class Redis(Replica):
             Pong: sentinel.on_pong,
             InfoReply: sentinel.on_info,
             Hello: self._on_hello,
+            ForceFailover: self._on_force_failover,
             IsMasterDown: sentinel.on_is_master_down,
             IsMasterDownReply: sentinel.on_is_master_down_reply,
         }
@@ -222,15 +238,20 @@ class Redis(Replica):
         self.sentinel.boot()
 
     def on_restart(self, journal: list[Any]) -> None:
-        self.members.begin_with(self.first_members)
+        self.members.recover(journal)
         self.subscribers.clear()
         self.pools.lost_at_boot()
         self.sentinel.reboot(journal)
+        if self.settings.stop_hook != "none" and self.sentinel.master != self.node:
+            # The start scripts of both charts make Redis follow the primary that Sentinel names.
+            journal = [*journal, ("role", self.sentinel.master, 0)]
         self.process.boot(journal)
 
     def on_join(self, wiped: bool) -> None:
         if wiped:
             self.server.forget_all()
+        else:
+            self.members.join()
         self.on_restart([])
         self.members.begin_anew()
 
@@ -241,7 +262,12 @@ class Redis(Replica):
             self.process.kill(action)
 
     def on_stop(self) -> None:
-        self.shutdown.begin()
+        self.stop_hook.run()
+
+    def pending_work(self) -> PendingWork | None:
+        if self.members.is_joining:
+            return PendingWork("was still joining", can_lose_writes=False, can_cause_outage=False)
+        return work_of_sentinel(self) or work_of_server(self)
 
     def has_caught_up(self) -> bool:
         """Return whether INFO shows working replication with the primary that Sentinel names.
@@ -341,6 +367,9 @@ class Redis(Replica):
     def _on_hello(self, src: int, message: Hello) -> None:
         self.members.meet(message.sender)
         self.sentinel.on_hello(src, message)
+
+    def _on_force_failover(self, src: int, message: ForceFailover) -> None:
+        self.sentinel.failover.start_forced()
 
     def _on_info(self, src: int, message: Info) -> None:
         server = self.server

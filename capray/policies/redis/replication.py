@@ -94,9 +94,7 @@ class Server:
         self.knows_nothing = False  # whether it restarted without an RDB file (PSYNC ? -1)
         self.replicas: dict[int, Attached] = {}
         self.good_replicas = 0
-        # According to redis.conf, a value of 0 for either min-replicas option disables the check.
-        disabled = settings.min_replicas_max_lag_us < SECOND_US
-        self.needed = 0 if disabled else settings.min_replicas_to_write
+        self.needed = settings.required_replicas
         self.cron_loops = 0
         self.dirty = 0
         self.saved_at = 0
@@ -198,7 +196,7 @@ class Server:
         self.stop()
         if self.settings.appendonly != "no":
             self._retry_appends()
-        elif self.settings.save:
+        elif self.settings.saves_at_shutdown:
             self._save()
 
     def forget_all(self) -> None:
@@ -322,14 +320,16 @@ class Server:
                 self._bgsave()
         self._count_good()
 
-    def _can_continue(self, asked: Psync) -> bool:
+    def _can_continue(self, request: Psync) -> bool:
         """Return whether the replica's ID and offset allow a partial resynchronization."""
-        if self.knows_nothing and asked.replid != self.lineage[-1][0]:
+        if self.knows_nothing and request.replid != self.lineage[-1][0]:
             # A server that restarted without an RDB file has no previous replication ID. The older
             # entries of `lineage` exist only to tell the trial's record which writes are lost.
             return False
         oldest = max(self.base, self.offset - self.settings.repl_backlog_size // ENTRY_BYTES)
-        return oldest <= asked.offset <= max_psync_offset(self.lineage, self.offset, asked.replid)
+        return (
+            oldest <= request.offset <= max_psync_offset(self.lineage, self.offset, request.replid)
+        )
 
     def _start_pending_fork(self) -> None:
         """Start a full resynchronization once a replica has waited `repl_diskless_sync_delay`.
@@ -554,7 +554,8 @@ class Server:
         if self.has_disk_error and self.owner.now - self.save_failed_at <= SAVE_RETRY_US:
             return
         if self.owner.is_disk_full:
-            self.has_disk_error, self.save_failed_at = True, self.owner.now
+            self.has_disk_error = self.settings.stop_writes_on_bgsave_error
+            self.save_failed_at = self.owner.now
         else:
             self._save()
 

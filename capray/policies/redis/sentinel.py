@@ -62,7 +62,7 @@ from capray.policies.redis.sentinel_watched_process import (
     Watched,
 )
 from capray.policies.redis.settings import RedisSettings
-from capray.replica import LONG_AGO_US, Replica
+from capray.replica import LONG_AGO_US, Replica, Stream
 
 ASK_PERIOD_US = 1_000_000
 TILT_TRIGGER_US = 2_000_000
@@ -116,7 +116,7 @@ class Sentinel:
         now = self.owner.now
         published = now - self.owner.stream.below(PUBLISH_PERIOD_US)
         informed = now - self.owner.stream.below(INFO_PERIOD_US)
-        phase_us = self.settings.ping_phase_us % self.ping_period_us
+        phase_us = self._ping_phase_us() % self.ping_period_us
         pinged = now + phase_us - self.ping_period_us if phase_us else now - 2 * PING_PERIOD_US
         for instance in [*self.redis, *self.sentinels]:
             instance.last_ping = instance.last_pong = instance.last_avail = pinged
@@ -129,6 +129,14 @@ class Sentinel:
                 instance.priority = self.settings.replica_priorities[instance.node]
         self.previous = now
         self._arm()
+
+    def _ping_phase_us(self) -> int:
+        """Return the phase of all Sentinels' pings. A real fault begins anywhere between two pings."""
+        if self.settings.ping_phase_us is not None:
+            return self.settings.ping_phase_us
+        if self.owner.is_scripted:
+            return 0
+        return Stream(self.owner.trial_seed, "ping phase", 0).below(PING_PERIOD_US)
 
     def reboot(self, journal: list[Any]) -> None:
         """Restart the Sentinel with the epochs, the vote and the primary saved in sentinel.conf."""

@@ -14,11 +14,12 @@ from typing import Annotated, ClassVar, Literal
 from msgspec import Meta
 
 from capray.errors import Check, describe_failed_checks
-from capray.replica import Settings
+from capray.replica import SECOND, Settings
 
 Count = Annotated[int, Meta(ge=1)]
 Time = Annotated[int, Meta(ge=1)]  # a duration in microseconds
 Pause = Annotated[int, Meta(ge=0)]  # a duration in microseconds that may be 0
+NO_FAILOVER_US = 24 * 3600 * SECOND  # This `down_after` stands for a cluster without Sentinel.
 
 
 class RedisSettings(Settings, frozen=True):
@@ -40,7 +41,8 @@ class RedisSettings(Settings, frozen=True):
         7.0.
     ping_phase: How long after the start of a trial the Sentinels send their first pings, modulo the
         second between two pings. A failure is noticed from the first unanswered ping, so this phase
-        can delay a failover by up to a second. The default is 0, chosen for capray.
+        can delay a failover by up to a second. By default the trial's seed selects it, and it is 0
+        in a story.
     failover_delay: A fixed time that a Sentinel waits before it carries out a failover. The default
         is 0, as in sentinel.c of Redis 7.0. Redis 2.6 waited 5 s.
     failover_delay_jitter: The upper limit of a uniformly random wait that is added to
@@ -73,6 +75,21 @@ class RedisSettings(Settings, frozen=True):
     save: Whether Redis has its default save points, at which it writes an RDB snapshot. It then also
         writes one when it shuts down. False stands for `save ""`. The default is true, as in
         redis.conf of Redis 7.0.
+    stop_writes_on_bgsave_error: Whether Redis rejects writes after a snapshot has failed. Redis
+        calls it `stop-writes-on-bgsave-error`. The default is true, as in redis.conf of Redis 7.0.
+    shutdown_timeout: How long a Redis that has got SIGTERM waits for lagging replicas. Redis calls
+        it `shutdown-timeout`. The default is 10 s, as in redis.conf of Redis 7.0.
+    shutdown_on_sigterm: Whether Redis writes a snapshot at SIGTERM. Redis calls it
+        `shutdown-on-sigterm`. By default it does so if it has save points, as in redis.conf of
+        Redis 7.0.
+    stop_hook: The script that runs on a primary before a clean stop. `failover` runs SENTINEL
+        FAILOVER, as the chart redis-ha 4.39 does. `pause-and-failover` pauses writes first, as
+        Bitnami's chart does. By default there is no script.
+    stop_hook_timeout: How long the stop hook waits for the failover. The default is 30 s, as in the
+        chart redis-ha 4.39. Bitnami's chart waits 20 s.
+    sentinel_outlives_hook: Whether the node's Sentinel keeps running until the hook `failover` has
+        ended. The default is true, chosen for capray. In the chart redis-ha 4.39, it does so only
+        if `sentinel.lifecycle` delays its SIGTERM.
     query_timeout: How long a client on a node waits for the response to a command that it has sent.
         The default is 1 s, as in the runs on real servers in real_servers.toml.
     connect_timeout: How long a client on a node waits for a connection before its command fails.
@@ -119,7 +136,30 @@ class RedisSettings(Settings, frozen=True):
     kill_for_us: Pause = 0
     kill_node: int | None = None
     save: bool = True
-    ping_phase_us: Pause = 0
+    ping_phase_us: Pause | None = None
+    stop_writes_on_bgsave_error: bool = True
+    shutdown_timeout_us: Pause = 10_000_000
+    shutdown_on_sigterm: Literal["default", "save", "nosave"] = "default"
+    stop_hook: Literal["none", "failover", "pause-and-failover"] = "none"
+    stop_hook_timeout_us: Pause = 30_000_000
+    sentinel_outlives_hook: bool = True
+
+    @property
+    def fails_over(self) -> bool:
+        """Whether the Sentinels ever give up on a primary."""
+        return self.down_after_us < NO_FAILOVER_US
+
+    @property
+    def required_replicas(self) -> int:
+        """The number of replicas that a write needs. A lag of 0 whole seconds disables the check."""
+        return self.min_replicas_to_write if self.min_replicas_max_lag_us >= SECOND else 0
+
+    @property
+    def saves_at_shutdown(self) -> bool:
+        """Whether SIGTERM makes Redis write a snapshot (finishShutdown in server.c)."""
+        if self.shutdown_on_sigterm == "default":
+            return self.save
+        return self.shutdown_on_sigterm == "save"
 
     @property
     def killed_node(self) -> int:

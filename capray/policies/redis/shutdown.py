@@ -4,9 +4,10 @@ Each process acts on SIGTERM at the next tick of its timer. The Sentinel just ex
 role to nobody, and takes these steps:
 
 1. If a replica has not acknowledged the latest offset, Redis holds all writes, sends REPLCONF GETACK
-   and waits for up to 10 s. The response to GETACK does not cover the GETACK itself, which also
-   advances the offset, so the wait lasts until each replica's next periodic acknowledgement.
-2. It syncs the append-only file, and saves a snapshot if `save` is set.
+   and waits for up to `shutdown_timeout`. The response to GETACK does not cover the GETACK itself,
+   which also advances the offset, so the wait lasts until each replica's next periodic
+   acknowledgement.
+2. It syncs the append-only file, and saves a snapshot if `save` or `shutdown_on_sigterm` asks for one.
 3. It exits, which fails the held writes. If the snapshot could not be saved, it keeps running
    instead, and executes them.
 
@@ -25,7 +26,6 @@ if TYPE_CHECKING:
     from capray.policies.redis.replica import Redis
 
 TICK_US = 100_000  # the period of serverCron at the default `hz` of 10
-SHUTDOWN_TIMEOUT_US = 10_000_000  # shutdown-timeout
 
 
 class Shutdown:
@@ -38,23 +38,34 @@ class Shutdown:
         self.held: list[Callable[[], None]] | None = None
 
     def begin(self) -> None:
-        """Send SIGTERM to the Sentinel."""
-        self.owner.later(self.owner.stream.below(TICK_US), self._stop_sentinel)
+        """Send SIGTERM to the Sentinel, and to Redis once the Sentinel has exited."""
+        self.owner.later(self.owner.stream.below(TICK_US), self._stop_both)
 
-    def _stop_sentinel(self) -> None:
+    def pause_writes(self) -> None:
+        """Hold every write from now on, as CLIENT PAUSE WRITE does."""
+        if self.held is None:
+            self.held = []
+
+    def stop_sentinel(self) -> None:
+        """End the Sentinel, and close its connections."""
         owner = self.owner
         owner.sentinel.stop()
         owner.drop_sentinel_messages()
         for peer in owner.sentinel.sentinel_of:
             owner.close_named(peer, connection_name(SENTINEL, peer))
-        owner.later(owner.stream.below(TICK_US), self._prepare)
+
+    def _stop_both(self) -> None:
+        self.stop_sentinel()
+        self.owner.later(self.owner.stream.below(TICK_US), self._prepare)
 
     def _prepare(self) -> None:
         owner = self.owner
-        if not owner.server.has_lagging_replica():
+        timeout_us = owner.settings.shutdown_timeout_us
+        if not timeout_us or not owner.server.has_lagging_replica():
             self._finish()
             return
-        self.held, self.give_up_at = [], owner.now + SHUTDOWN_TIMEOUT_US
+        self.pause_writes()
+        self.give_up_at = owner.now + timeout_us
         owner.server.ask_for_acks()
         owner.later(TICK_US, self._wait_for_replicas)
 
@@ -68,7 +79,7 @@ class Shutdown:
         owner = self.owner
         if not owner.server.is_running:
             owner.finish_stop(sync=False)
-        elif owner.is_disk_full and owner.settings.save:
+        elif owner.is_disk_full and owner.settings.saves_at_shutdown:
             held, self.held = self.held or [], None
             for execute in held:
                 execute()

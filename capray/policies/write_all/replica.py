@@ -79,7 +79,7 @@ from capray.policies.write_all.two_phase_messages import (
     Transaction,
     Vote,
 )
-from capray.replica import Doing, Replica, Request, Stream
+from capray.replica import Doing, PendingWork, Replica, Request, Stream
 from capray.replica.status_text import node_placeholder
 
 BACKOFF_LIMIT = 4  # how many times the pause between attempts may double
@@ -137,6 +137,14 @@ class WriteAll(Replica):
             )
         says = f"answers reads alone; a write needs all {self.nodes} nodes"
         return Doing(says, reads=1, writes=self.nodes)
+
+    def pending_work(self) -> PendingWork | None:
+        # Every write is in doubt for a moment, so only a write that has outlasted both phases counts.
+        usual_us = self.settings.prepare_timeout_us + self.settings.confirm_timeout_us
+        for _, voted_at in self.in_doubt.values():
+            if self.elapsed - voted_at > usual_us:
+                return PendingWork("still had an in-doubt transaction", can_lose_writes=False)
+        return None
 
     # ---- events ----------------------------------------------------------------------------------
     def on_request(self, request: Request) -> None:

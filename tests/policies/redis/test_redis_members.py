@@ -53,3 +53,25 @@ def test_a_wiped_primary_empties_its_replicas() -> None:
     record = trial("10s wipe A", nodes=3)
     row = measure(record)
     assert primaries(record) == [0, 0] and row["lost_writes"] == row["forgotten_writes"] > 0
+
+
+@pytest.mark.parametrize(
+    "steps",
+    [
+        ("2s crash A", "15s replace A by D"),
+        ("2s replace A by D",),
+        ("2s replace A by D", "4s crash D for 8s"),
+        ("2s remove A", "15s add A"),
+    ],
+)
+def test_a_new_node_follows_the_current_primary(steps: tuple[str, ...]) -> None:
+    record = trial(*steps, nodes=4)
+    assert len(primaries(record)) == 2
+    assert len({version.node for version in record.versions or () if version.at > 35 * S}) >= 3
+    assert measure(record)["divergence_final"] == 0
+
+
+def test_a_restarted_sentinel_still_remembers_a_reset() -> None:
+    restarts = ("9s crash B for 1s", "9s crash E for 1s")
+    record = trial("6s remove C", "7s remove D", *restarts, "20s crash A", reset_sentinels=True)
+    assert len(primaries(record)) == 2
