@@ -3,8 +3,8 @@
 A fraction counts by its difference. Any other metric counts by its difference relative to its largest
 mean in either result, which is roughly the share of a plot's height that the change takes. A
 duration is measured against at least the longest partition and the default client timeout, so that a
-latency that rises from 2 to 3 ms does not outrank a loss of availability. A difference that is not
-significant comes last.
+latency that rises from 2 to 3 ms does not outrank a loss of availability. Whatever their size, newly
+lost writes come first, then new violations of linearizability, and then significant differences.
 """
 
 from __future__ import annotations
@@ -13,28 +13,21 @@ from collections.abc import Callable, Sequence
 
 from capray.errors import duration_us
 from capray.report.plot_series import DEFAULT_DEADLINE_US
-from capray.sweep.comparison.point_differences import SIDES, Line
-
-
-def is_fraction(measure: str) -> bool:
-    """Return whether a metric's values are fractions, which are shown as percentages."""
-    prefixes = ("availability", "p_fresh", "p_within", "linearizable")
-    is_named_so = (
-        "share" in measure or measure.startswith(prefixes) or measure.endswith("_censored")
-    )
-    return is_named_so and not measure.endswith("_us")
+from capray.sweep.comparison.point_differences import (
+    SIDES,
+    Line,
+    increase_in_left_out_fraction,
+    is_fraction,
+)
 
 
 def censored_change(line: Line) -> float:
     """Return the change in the fraction of trials in which the timed event never happened."""
-    first, second = (
-        line.get(f"{side}_censored", 0) / line.get(f"{side}_total", 1) for side in SIDES
-    )
-    return float(second - first)
+    return increase_in_left_out_fraction(line, "censored")
 
 
-def change_sizer(table: Sequence[Line]) -> Callable[[Line], float]:
-    """Return a function that gives the size of each difference in `table`, from about 0 to 1."""
+def change_sizer(table: Sequence[Line]) -> Callable[[Line], tuple[bool, bool, bool, float]]:
+    """Return a sort key that is largest for the most important difference in `table`."""
     durations = {line["duration"] for line in table if line["duration"][:1].isdigit()}
     least_us = max([DEFAULT_DEADLINE_US, *map(duration_us, durations)])
     scales: dict[str, float] = {}
@@ -43,8 +36,11 @@ def change_sizer(table: Sequence[Line]) -> Callable[[Line], float]:
         means = (abs(line[side] or 0) for side in SIDES)
         scales[line["measure"]] = max(scales.get(line["measure"], least), *means)
 
-    def size(line: Line) -> float:
+    def size(line: Line) -> tuple[bool, bool, bool, float]:
         relative = abs(line["difference"] or 0) / (scales.get(line["measure"]) or 1)
-        return float(max(relative, abs(censored_change(line)))) if line["told_apart"] else 0.0
+        magnitude = max(relative, abs(censored_change(line)))
+        is_new = bool(line.get("new_anomaly"))
+        is_new_loss = is_new and line["measure"] == "lost_writes"
+        return is_new_loss, is_new, bool(line["told_apart"]), magnitude
 
     return size

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from html import escape
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -16,7 +17,7 @@ from capray.measures.measure import find_column
 from capray.plain_data import Row
 from capray.real.stored_records import is_real
 from capray.sweep.adaptive_seeds import standard_metric_names
-from capray.sweep.comparable_spec import describe_spec_differences
+from capray.sweep.comparable_spec import describe_spec_differences, find_spec_differences
 from capray.sweep.comparison.point_differences import (
     SIDES,
     Line,
@@ -28,7 +29,6 @@ from capray.sweep.comparison.point_differences import (
     rests_on_one_pair,
 )
 from capray.sweep.comparison.point_matching import (
-    Place,
     find_metrics_missing_from_second_table,
     find_unmatched_points,
     group_by_point,
@@ -38,6 +38,7 @@ from capray.sweep.results import Results, require_coordinate_columns, resolve_me
 from capray.sweep.stats import (
     describe_censoring,
 )
+from capray.sweep.storage.manifest import Manifest
 from capray.sweep.storage.rows import LazyRows, results_directory
 from capray.sweep.user_measures import AXIS_PREFIX, NON_METRIC_COLUMNS, is_user_measure_column
 from capray.vocabulary import metric_name
@@ -54,6 +55,18 @@ DEFAULT_MEASURES = (
     *("failover_write_us", "failover_write_censored"),
     *("recovery_first_write_us", "recovery_first_write_censored", "latency_p99_us"),
     *("p_fresh_0", "read_p99_us", "write_p99_us", "p_within_2"),
+    *("stale_share_ordered_during", "lost_writes_during", "gap_write_us"),
+)
+NOTEBOOK_COLUMNS = (
+    "label",
+    "nodes",
+    "duration",
+    "measure",
+    "first",
+    "second",
+    "told_apart",
+    "undecided",
+    "worse",
 )
 
 
@@ -120,12 +133,14 @@ class Comparison:
         values: One dictionary for each common point and metric, with the fields that
             `capray compare --json` prints. `difference` is the second mean minus the first,
             `told_apart` says whether it is significant, and `worse` whether it is a regression.
+            `new_anomaly` marks lost writes or violations of linearizability that the baseline lacks.
         spec_differences: A phrase for each parameter in which the specifications of the two results
             differ, such as the time after the heal. Any of them can explain a difference.
         caveats: The reasons why the comparison cannot rule out a regression, such as missing trials.
         is_paired: Whether trials with the same seed received the same requests.
         never_in_both: A phrase for each metric that has no mean at some points, because the event
             that it times never happened in any trial of either result.
+        only_seeds_differ: Whether the same code simulated the same specification with other seeds.
 
     >>> compare_results("results/mine", "results/mine", ["availability"]).significant
     []
@@ -136,11 +151,17 @@ class Comparison:
     caveats: list[str]
     is_paired: bool
     never_in_both: list[str]
+    only_seeds_differ: bool = False
 
     @property
     def significant(self) -> list[Line]:
         """The entries of `values` whose difference is statistically significant."""
         return [line for line in self.values if line["told_apart"]]
+
+    @property
+    def undecided(self) -> list[Line]:
+        """The entries of `values` whose difference may be large, but needs more seeds to decide."""
+        return [line for line in self.values if line.get("undecided")]
 
     @property
     def passed(self) -> bool:
@@ -154,12 +175,25 @@ class Comparison:
         return polars.DataFrame(self.values, infer_schema_length=None)
 
     def __repr__(self) -> str:
+        return f"<Comparison: {self._summarize()}>"
+
+    def _repr_html_(self) -> str:
+        import polars
+
+        lines = [*self.significant, *self.undecided] or self.values
+        table = polars.DataFrame(lines, infer_schema_length=None).select(NOTEBOOK_COLUMNS)
+        return f"<p>{escape(self._summarize())}.</p>{table._repr_html_()}"
+
+    def _summarize(self) -> str:
         worse = sum(line["worse"] is True for line in self.significant)
-        counts = (
+        parts = [
             f"{len(self.significant)} of {len(self.values)} values differ, {worse} for the worse"
-        )
-        specs = ["the specifications differ in " + "; ".join(self.spec_differences[:3])]
-        return f"<Comparison: {'; '.join([counts, *specs[: len(self.spec_differences)], *self.caveats])}>"
+        ]
+        if self.undecided:
+            parts.append(f"{len(self.undecided)} undecided, so add seeds")
+        if self.spec_differences:
+            parts.append("the specifications differ in " + "; ".join(self.spec_differences[:3]))
+        return "; ".join([*parts, *self.caveats])
 
 
 def compare_results(
@@ -180,8 +214,8 @@ def compare_results(
         pairs: For each label that differs between the results, its label in the second results.
 
     Returns:
-        A `Comparison` with the differences and their 95% confidence intervals. It also lists how
-        the specifications of the two results differ.
+        A `Comparison` with the differences and their 95% confidence intervals. The verdicts are
+        corrected for the number of tests. The comparison also lists how the specifications differ.
 
     Raises:
         InputError: A directory has no results, a metric is unknown, or the results have no point or
@@ -208,15 +242,64 @@ def compare_results(
     if not table:
         accepts = "a metric that both results have values for, at one point or more"
         raise invalid_value("measure", " ".join(wanted[:6]), accepts)
-    missing = [("trials", place) for place in find_unmatched_points(a, b, pairs)]
-    missing += [
-        (what, place) for place, what in find_metrics_missing_from_second_table(a, b, wanted, pairs)
-    ]
-    caveats = _list_caveats(table, missing, bool(manifests[1].get("digest")))
-    specs = describe_spec_differences(manifests[0], manifests[1], pairs)
+    only_seeds_differ = is_paired and _differ_only_in_seeds(manifests, table, a, b, pairs)
+    caveats = []
+    if not manifests[1].get("digest"):
+        caveats.append(
+            "the second result is incomplete, because trials failed or it was interrupted"
+        )
+    missing = [(place, "trials") for place in find_unmatched_points(a, b, pairs)]
+    suspicions = []
+    if not only_seeds_differ:  # Otherwise there is no change that could have caused a regression.
+        missing += find_metrics_missing_from_second_table(a, b, wanted, pairs)
+        suspicions = _describe_possible_regressions(table)
+    if missing:
+        (label, nodes, duration), what = missing[0]
+        more = f" and {len(missing) - 1} more" if len(missing) > 1 else ""
+        caveats.append(
+            f"the second result has no {what} for {label}, {nodes} nodes, {duration}{more}, "
+            "although the first result has"
+        )
+    caveats += suspicions
+    if is_untestable(table):
+        caveats.append("single trials with different seeds cannot be compared, so run more seeds")
     return Comparison(
-        table, specs, caveats, is_paired, _list_metrics_never_in_both_tables(a, b, wanted, pairs)
+        values=table,
+        spec_differences=describe_spec_differences(manifests[0], manifests[1], pairs),
+        caveats=caveats,
+        is_paired=is_paired,
+        never_in_both=_list_metrics_never_in_both_tables(a, b, wanted, pairs),
+        only_seeds_differ=only_seeds_differ,
     )
+
+
+def is_untestable(table: Sequence[Line]) -> bool:
+    """Return whether every compared value comes from a single trial that has no partner."""
+    has_verdict = any(line["told_apart"] is not None for line in table)
+    return not has_verdict and not any(map(is_inconclusive_from_left_out_trials, table))
+
+
+def _differ_only_in_seeds(
+    manifests: Sequence[Manifest],
+    table: Sequence[Line],
+    a: Sequence[Row],
+    b: Sequence[Row],
+    pairs: Mapping[str, str],
+) -> bool:
+    """Return whether the same code simulated the same scenarios, but with other seeds."""
+    first, second = manifests
+    if not first.get("capray") or any(
+        first.get(it) != second.get(it) for it in ("capray", "sources")
+    ):
+        return False
+    if any(it.path != "seed_offset" for it in find_spec_differences(first, second, pairs)):
+        return False
+    # Two labels of one specification can stand for different values of an axis.
+    if not {line["label"] for line in table} <= {row["label"] for row in a}:
+        return False
+    if any(line["paired"] and line["difference"] for line in table):
+        return False
+    return {row["seed"] for row in a} != {row["seed"] for row in b}
 
 
 def resolve_metric_column_names(
@@ -251,46 +334,44 @@ def _list_metrics_never_in_both_tables(
     ]
 
 
-def _list_caveats(table: list[Line], missing: list[tuple[str, Place]], complete: bool) -> list[str]:
-    """List the reasons why the comparison cannot rule out a regression.
-
-    `missing` pairs each thing that the second result is missing (trials or a metric) with its
-    point.
-    """
+def _describe_possible_regressions(table: Sequence[Line]) -> list[str]:
+    """Describe the values that look worse in the second result, although no test confirms that."""
+    with_fewer_values = []
+    with_one_pair = []
+    always_worse = []
+    for line in table:
+        lacks_values = any(
+            increase_in_left_out_fraction(line, kind) > 0 for kind in ("censored", "omitted")
+        )
+        if line["told_apart"] is None and lacks_values:
+            with_fewer_values.append(line)
+        elif line["told_apart"] is None and rests_on_one_pair(line) and line["worse"]:
+            with_one_pair.append(line)
+        elif line["told_apart"] is False and line["always_much_worse"]:
+            always_worse.append(line)
     reasons = []
-    if not complete:
+    if with_fewer_values:
+        line, *others = with_fewer_values
+        more = f", and likewise for {len(others)} more" if others else ""
         reasons.append(
-            "the second result is incomplete, because trials failed or it was interrupted"
+            f"more trials of the second result lack {line['measure']} for {name_point(line)} "
+            f"({describe_left_out_trials(line)}){more}"
         )
-    if missing:
-        what, (label, nodes, duration) = missing[0]
-        more = f" and {len(missing) - 1} more" if len(missing) > 1 else ""
+    if with_one_pair:
+        line = with_one_pair[0]
         reasons.append(
-            f"the second result has no {what} for {label}, {nodes} nodes, {duration}{more}, "
-            "although the first result has"
+            f"{line['measure']} is worse for {name_point(line)}, but only one seed has a value in "
+            "both results, so run more seeds"
         )
-    unknown = [line for line in table if line["told_apart"] is None]
-    if fewer := [
-        it
-        for it in unknown
-        if max(
-            increase_in_left_out_fraction(it, "censored"),
-            increase_in_left_out_fraction(it, "omitted"),
-        )
-        > 0
-    ]:
-        line = fewer[0]
-        more = f", and likewise for {len(fewer) - 1} more" if len(fewer) > 1 else ""
+    if always_worse:
+        line = always_worse[0]
         reasons.append(
-            f"more trials of the second result lack {line['measure']} for {line['label']}, "
-            f"{line['nodes']} nodes, {line['duration']} ({describe_left_out_trials(line)}){more}"
+            f"{metric_name(line['measure'])} is much worse in every trial of {name_point(line)}, "
+            "but the trials are too few for a verdict, so run more seeds"
         )
-    if lone := [it for it in unknown if rests_on_one_pair(it) and it["worse"] and it not in fewer]:
-        line = lone[0]
-        reasons.append(
-            f"{line['measure']} is worse for {line['label']}, {line['nodes']} nodes, "
-            f"{line['duration']}, but only one seed has a value in both results, so run more seeds"
-        )
-    if len(unknown) == len(table) and not any(map(is_inconclusive_from_left_out_trials, table)):
-        reasons.append("single trials with different seeds cannot be compared, so run more seeds")
     return reasons
+
+
+def name_point(line: Line) -> str:
+    """Return the label, the cluster size and the duration of a compared value as one phrase."""
+    return f"{line['label']}, {line['nodes']} nodes, {line['duration']}"

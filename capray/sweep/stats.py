@@ -130,22 +130,30 @@ def round_significant(value: float) -> float:
     return float(f"{value:.{DIGITS - 1}e}")
 
 
+def t_tail_probability(t: float, freedom: float) -> float:
+    """Return the probability outside [-t, t] of Student's t with `freedom` degrees of freedom.
+
+    This is the regularized incomplete beta function I_x(f / 2, 1 / 2) with x = f / (f + t^2)
+    (Abramowitz and Stegun 26.7.1).
+    """
+    from mpmath import mp
+
+    return float(mp.betainc(freedom / 2, 0.5, 0, freedom / (freedom + t**2), regularized=True))
+
+
 @lru_cache(maxsize=1024)
 def t_critical_value(freedom: float) -> float:
     """Return the 97.5th percentile of Student's t distribution with `freedom` degrees of freedom.
 
-    The probability outside [-t, t] is the regularized incomplete beta function I_x(f / 2, 1 / 2)
-    with x = f / (f + t^2) (Abramowitz and Stegun 26.7.1). This probability is decreasing and convex
-    in t, so Newton's method converges from below when started at the normal quantile.
+    The tail probability is decreasing and convex in t, so Newton's method converges from below
+    when started at the normal quantile.
     """
-    from mpmath import mp
-
     half = freedom / 2
     scale = math.exp(math.lgamma(half + 0.5) - math.lgamma(half)) / math.sqrt(math.pi * freedom)
     point = Z
     for _ in range(STEPS):
         x = freedom / (freedom + point**2)
-        outside = float(mp.betainc(half, 0.5, 0, x, regularized=True))
+        outside = t_tail_probability(point, freedom)
         step = (outside - (1 - CONFIDENCE)) / (2 * scale * x ** (half + 0.5))
         point += step
         if abs(step) < 1e-13 * point:

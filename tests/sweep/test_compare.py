@@ -376,3 +376,64 @@ def test_a_point_that_never_converged_in_either_result_is_named(tmp_path: Path) 
     results = store(tmp_path / "a", converging([S, S]) + never)
     (note,) = compare_results(results, results, ["convergence"]).never_in_both
     assert note.startswith("at 1 of 2 points, all trials of both results never converged")
+
+
+@pytest.mark.parametrize(
+    ("measure", "before", "after", "options", "is_new"),
+    [
+        ("lost_writes", [0, 0, 0], [42, 0, 55], {}, True),
+        ("lost_writes", [0], [42, 0, 55], {}, True),
+        ("lost_writes", [0, 0, 0], [42, 0, 55], {"threshold": 30}, True),
+        ("lost_writes", [0, 0, 0], [42, 0, 55], {"threshold": 33}, False),
+        ("lost_writes", [0, 0, 0], [42, 0, 55], {"same_requests": False}, False),
+        ("lost_writes", [0, 9, 0], [42, 0, 55], {}, False),
+        ("lost_writes", [0, 0], [0, 0, 55], {}, False),
+        ("linearizable", ["valid"] * 3, ["valid", "invalid", "unknown"], {}, True),
+    ],
+)
+def test_an_anomaly_that_the_baseline_lacks_with_the_same_seed_needs_no_test(
+    measure, before, after, options, is_new
+):
+    line = one(rows(before, measure=measure), rows(after, measure=measure), measure, **options)
+    assert line["new_anomaly"] is is_new
+    assert bool(line["told_apart"]) is is_new
+
+
+@pytest.mark.parametrize(("after", "code"), [([0.9, 0.2, 0.3], 0), ([0.7, 0.1, 0.6], 1)])
+def test_an_undecided_regression_fails_only_if_every_trial_shows_it(
+    tmp_path, monkeypatch, capsys, after, code
+):
+    both = store(tmp_path / "a", rows([0.9] * 3)), store(tmp_path / "b", rows(after))
+    status, out, _ = call(monkeypatch, capsys, "compare", *both, "--worse")
+    assert status == code
+    assert out.startswith("The comparison is undecided.")
+    assert "Add seeds" in out
+
+
+def test_a_new_loss_is_mentioned_although_another_metric_was_selected(
+    tmp_path, monkeypatch, capsys
+):
+    both = [
+        store(tmp_path / str(lost), [row | {"lost_writes": lost} for row in rows([0.9] * 3)])
+        for lost in (0, 5)
+    ]
+    _, _, notes = call(monkeypatch, capsys, "compare", *both, "--measure", "availability")
+    assert "--measure lost_writes" in notes
+
+
+def test_two_simulations_are_plotted_with_the_metric_of_the_headline(tmp_path):
+    both = [
+        store(tmp_path / name, converging([us] * 3)) for name, us in (("old", S), ("new", 5 * S))
+    ]
+    compare_directories(*both, [], [], [], False, tmp_path / "page.html", False)
+    assert "converge of store in both results" in (tmp_path / "page.html").read_text()
+    compare_directories(
+        *both, ["convergence"], [], [], False, None, False, figure=tmp_path / "f.svg"
+    )
+    assert "old: store" in (tmp_path / "f.svg").read_text()
+    assert "new: store" in (tmp_path / "f.svg").read_text()
+
+
+def test_a_notebook_shows_the_compared_values_as_text(tmp_path):
+    results = store(tmp_path, rows([0.9, 0.8], label="<b>"))
+    assert "&lt;b&gt;" in compare_results(results, results)._repr_html_()

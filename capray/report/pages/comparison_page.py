@@ -12,12 +12,11 @@ from capray.plain_data import Row
 from capray.report.change_size import change_sizer
 from capray.report.figures.static.canvas import PAGE, render_responsive
 from capray.report.figures.static.headline_bars import draw_headline_bars
-from capray.report.pages.comparison_panels import render_comparison_panels
+from capray.report.pages.comparison_panels import render_comparison_panels, rows_for_plotting
 from capray.report.pages.html import collapsible_section, write_page
 from capray.report.pages.sections import definitions_section
-from capray.report.pages.sweep_page import add_display_names, variants_of
 from capray.report.pages.trial_table import trials_table
-from capray.report.plot_series import DEFAULT_DEADLINE_US, OF_RESULT, normalize_rows, sort_rows
+from capray.report.plot_series import DEFAULT_DEADLINE_US, OF_RESULT, sort_rows
 from capray.report.prose.comparison import Change, NarratedComparison
 from capray.sweep.comparison.point_differences import describe_left_out_trials
 
@@ -26,15 +25,14 @@ NUMBER = {"class": "n"}  # The attributes of a right-aligned cell.
 WHOLE_ROW = {"colspan": "4"}
 COLUMNS = (
     *("label", "nodes", "duration", "measure", "first", "second", "difference", "low", "high"),
-    *("trials", "paired", "told_apart", "worse", "left_out"),
+    *("trials", "paired", "told_apart", "undecided", "worse", "left_out"),
 )
-ANSWER = """
-<section id=answer><p class=lead>{said}</p>{apart}</section>"""
 ALL = """
 <p>The difference is the second result minus the first, and low and high are the ends of its
 95% confidence interval. The comparison is paired if both results used the same seeds, and otherwise
 it uses Welch's interval. A difference is significant if its whole interval lies beyond the
-threshold, which is 0 by default. Durations are in microseconds.{more}</p>"""
+threshold, which is 0 by default, and it survives the correction for the number of tests. Newly lost
+writes and new violations of linearizability need no test. Durations are in microseconds.{more}</p>"""
 HEADINGS = {"told_apart": "significant", "measure": "metric", "left_out": "trials left out"}
 
 
@@ -45,59 +43,62 @@ def write_comparison(
     second_name: str,
     table: Sequence[Mapping[str, Any]],
     path: Path,
-    told: NarratedComparison | None = None,
+    narration: NarratedComparison | None = None,
     manifests: tuple[Mapping[str, Any], Mapping[str, Any]] = ({}, {}),
     pairs: Mapping[str, str] | None = None,
     measures: Sequence[str] = (),
 ) -> None:
     """Write the page that compares the rows `first` with the rows `second`.
 
-    `table` has the compared points, and `told` their description. The manifests give the display
+    `table` has the compared points, and `narration` their description. The manifests give the display
     names, `pairs` matches labels that differ, and `measures` names the metrics to plot.
     """
+    title = f"{first_name} and {second_name}"
     names = first_name, second_name if second_name != first_name else f"{second_name} (second)"
-    rows = sorted(
-        (
-            {**row, "label": f"{row['label']} [{name}]", OF_RESULT: name}
-            for result_rows, name in zip((first, second), names)
-            for row in sort_rows(result_rows)
-        ),
-        key=lambda row: str(row["label"]),
+    lines = [dict(line) for line in table]
+    significant = [line for line in lines if line["told_apart"]]
+    significant.sort(key=change_sizer(lines), reverse=True)
+    differences = (
+        f"<p>Of the {len(table):,} compared values, {_count_differences(len(significant))}.</p>"
     )
-    significant = [dict(line) for line in table if line["told_apart"]]
-    significant.sort(key=change_sizer([dict(line) for line in table]), reverse=True)
-    summary = f"Of the {len(table):,} compared values, {_count_differences(len(significant))}."
-    first, second = (
-        normalize_rows(add_display_names(sort_rows(result_rows, variants_of(manifest)), manifest))
-        for result_rows, manifest in zip((first, second), manifests)
+    if significant:
+        differences += _value_table(significant)
+    if narration is None:
+        narration = NarratedComparison(names, _heading(table, significant), None, [], 0, title)
+        findings = f"<section id=answer>{differences}</section>"
+    else:
+        findings = comparison_section(narration)
+        if significant:
+            findings += collapsible_section("apart", "Significant differences", differences)
+    panels = render_comparison_panels(
+        results=(rows_for_plotting(first, manifests[0]), rows_for_plotting(second, manifests[1])),
+        names=narration.names,
+        pairs=pairs or {},
+        columns=measures,
+        changed=narration.headline_metrics,
+        largest=narration.points[0].place if narration.points else None,
     )
-    changed = [str(line["measure"]) for line in significant]
-    largest = told.points[0].place if told is not None and told.points else None
-    legend = names if told is None else told.names
-    differences = f"<p>{summary}</p>{_lines(significant)}"
+    sections = [
+        panels,
+        findings,
+        collapsible_section("differences", "All compared values", _all_values(table)),
+        _trials_of_both((first, second), names),
+        definitions_section(),
+    ]
     write_page(
-        path,
-        f"capray: {first_name} and {second_name}",
-        html.escape(f"{first_name} and {second_name}" if told is None else told.ran),
-        [],
-        [
-            render_comparison_panels(
-                (first, second), legend, pairs or {}, measures, changed, largest
-            ),
-            *([] if told is None else [comparison_section(told)]),
-            ANSWER.format(said=summary, apart=_lines(significant) if significant else "")
-            if told is None
-            else (
-                collapsible_section("apart", "Significant differences", differences)
-                if significant
-                else ""
-            ),
-            collapsible_section("differences", "All compared values", _all(table)),
-            trials_table(rows, {}, DEFAULT_DEADLINE_US),
-            definitions_section(),
-        ],
-        _heading(table, significant) if told is None else told.said,
+        path, f"capray: {title}", html.escape(narration.scope), [], sections, narration.headline
     )
+
+
+def _trials_of_both(results: Sequence[Sequence[Row]], names: Sequence[str]) -> str:
+    """Return the table of all trials, in which each label ends with the name of its result."""
+    rows = [
+        {**row, "label": f"{row['label']} [{name}]", OF_RESULT: name}
+        for result_rows, name in zip(results, names)
+        for row in sort_rows(result_rows)
+    ]
+    rows.sort(key=lambda row: str(row["label"]))
+    return trials_table(rows, {}, DEFAULT_DEADLINE_US)
 
 
 def _count_differences(count: int) -> str:
@@ -108,36 +109,36 @@ def _count_differences(count: int) -> str:
     )
 
 
-def comparison_section(told: NarratedComparison) -> str:
+def comparison_section(narration: NarratedComparison) -> str:
     """Return the HTML section with the table of changes, and a figure if there is only one point."""
-    drawn = ""
-    if told.cut is not None:
-        cut = told.cut._replace(forced=False)
-        drawn = render_responsive(
-            lambda is_wide: draw_headline_bars(cut, is_wide, PAGE, clicks=False)
+    figure = ""
+    if narration.partition is not None:
+        partition = narration.partition._replace(forced=False)
+        figure = render_responsive(
+            lambda is_wide: draw_headline_bars(partition, is_wide, PAGE, clicks=False)
         )
-    rows: list[TableRow] = [] if told.points else list(map(_change_cells, told.changes))
-    for point in told.points:
+    rows: list[TableRow] = [] if narration.points else list(map(_change_cells, narration.changes))
+    for point in narration.points:
         rows.append([TableCell(html=f"<b>{html.escape(point.name)}</b>", attributes=WHOLE_ROW)])
         rows += map(_change_cells, point.changes)
     interval_heading = (
         "<br><small>95% confidence interval</small>"
-        if any(change.between for change in told.changes)
+        if any(change.between for change in narration.changes)
         else ""
     )
-    names = (TableCell(name, attributes=NUMBER) for name in told.names)
+    names = (TableCell(name, attributes=NUMBER) for name in narration.names)
     head: TableRow = (
         "metric",
         *names,
         TableCell(html=f"change{interval_heading}", attributes=NUMBER),
     )
     table = (
-        f"<h2>Changes, from the largest down</h2>{DisplayTable(rows, [head]).html()}"
+        f"<h2>Changes, from the most important down</h2>{DisplayTable(rows, [head]).html()}"
         if rows
         else ""
     )
-    notes = "".join(f"<p>{html.escape(note)}</p>" for note in told.notes)
-    return f"<section id=answer>{drawn}{table}{notes}</section>"
+    notes = "".join(f"<p>{html.escape(note)}</p>" for note in narration.notes)
+    return f"<section id=answer>{figure}{table}{notes}</section>"
 
 
 def _change_cells(change: Change) -> TableRow:
@@ -150,30 +151,37 @@ def _change_cells(change: Change) -> TableRow:
     ]
 
 
-def _heading(table: Sequence[Mapping[str, Any]], apart: Sequence[Mapping[str, Any]]) -> str:
+def _heading(table: Sequence[Mapping[str, Any]], significant: Sequence[Mapping[str, Any]]) -> str:
     """Return the comparison's headline, which says how many values differ significantly."""
-    if apart:
-        return f"Of {len(table):,} values, {_count_differences(len(apart))}."
+    if significant:
+        return f"Of {len(table):,} values, {_count_differences(len(significant))}."
     if table and all(line.get("low") is None for line in table):
         return "Single trials cannot show whether a difference is significant."
+    if any(line.get("undecided") for line in table):
+        return "Some differences are undecided, so add seeds."
     return "No value differs significantly."
 
 
-def _all(table: Sequence[Mapping[str, Any]]) -> str:
+def _all_values(table: Sequence[Mapping[str, Any]]) -> str:
     """Return the table of compared values, significant ones first, up to `MOST_DIFFERENCES`
     rows.
     """
     lines = sorted(
-        table, key=lambda line: (not line["told_apart"], str(line["label"]), line["nodes"])
+        table,
+        key=lambda line: (
+            not line["told_apart"],
+            not line.get("undecided"),
+            str(line["label"]),
+            line["nodes"],
+        ),
     )
-    left = len(lines) > MOST_DIFFERENCES
-    more = (
-        f" The table shows the first {MOST_DIFFERENCES} of {len(table):,} values." if left else ""
-    )
-    return ALL.format(more=more) + _lines(lines)
+    more = ""
+    if len(lines) > MOST_DIFFERENCES:
+        more = f" The table shows the first {MOST_DIFFERENCES} of {len(table):,} values."
+    return ALL.format(more=more) + _value_table(lines)
 
 
-def _lines(lines: Sequence[Mapping[str, Any]]) -> str:
+def _value_table(lines: Sequence[Mapping[str, Any]]) -> str:
     shown = (
         {**line, "left_out": describe_left_out_trials(line)} for line in lines[:MOST_DIFFERENCES]
     )

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from html import escape
+from typing import Any
 
 from capray.plain_data import Row
 from capray.report.configuration_styles import GREY
@@ -21,6 +22,7 @@ from capray.report.curves import (
     build_panel,
     default_plotted_metrics,
     has_medians,
+    in_fitting_unit,
     metric_for,
 )
 from capray.report.figures.interactive.style import LineStyle
@@ -29,8 +31,11 @@ from capray.report.figures.static.curves_svg import draw_curve_panel, room_below
 from capray.report.figures.static.plot_frame import PlotArea, trial_legend
 from capray.report.pages.curves_html import line_sample_svg
 from capray.report.pages.html import collapsible_section
+from capray.report.pages.sweep_page import add_display_names, variants_of
+from capray.report.plot_series import normalize_rows, sort_rows
 from capray.report.prose.curves_caption import describe_curves
 from capray.report.summary_by_database import default_size_and_duration
+from capray.sweep.stats import verdict_to_bool
 from capray.sweep.user_measures import AXIS_PREFIX
 
 WIDTH = 240  # pixels of a panel
@@ -38,6 +43,30 @@ AREA = PlotArea(left=56, top=44, width=174, height=112)
 ZERO_NOTE = (
     " A configuration has no panel for stale reads or lost writes if both results have none."
 )
+
+
+def rows_for_plotting(rows: Sequence[Row], manifest: Mapping[str, Any]) -> list[Row]:
+    """Return one result's rows in the order of its sweep, with display names and Boolean verdicts."""
+    named = add_display_names(sort_rows(rows, variants_of(manifest)), manifest)
+    return normalize_rows(
+        {**row, "linearizable": verdict_to_bool(row.get("linearizable"))} for row in named
+    )
+
+
+def merge_results(
+    results: Sequence[Sequence[Row]], manifests: Sequence[Mapping[str, Any]], names: Sequence[str]
+) -> list[Row]:
+    """Return the rows of two results, labelled so that each configuration has two adjacent lines."""
+    by_configuration: dict[str, list[Row]] = {}
+    for rows, manifest, name in zip(results, manifests, names):
+        for row in rows_for_plotting(rows, manifest):
+            renamed = {
+                column: f"{name}: {row[column]}"
+                for column in ("label", "name", f"{AXIS_PREFIX}label")
+                if row.get(column)
+            }
+            by_configuration.setdefault(line_label(row), []).append(row | renamed)
+    return [row for rows in by_configuration.values() for row in rows]
 
 
 def render_comparison_panels(
@@ -55,7 +84,7 @@ def render_comparison_panels(
         names: The names of the two results.
         pairs: The label in the second result for each label that is different there.
         columns: The metrics to plot. The default is those of a sweep's own figure.
-        changed: The metrics that differ significantly. Their panels come first.
+        changed: The metrics of the page's headline, which are always plotted and come first.
         largest: The point that changed most. The axis through it comes first, and others are folded.
     """
     first, second = _matching_rows(results, pairs)
@@ -65,11 +94,14 @@ def render_comparison_panels(
     axes = find_curve_axes(rows, default_size_and_duration({}, rows))
     axes.sort(key=lambda axis: all(point_of(row) != largest for row in axis.rows))
     axes, left_out = axes[:MOST_ROWS], axes[MOST_ROWS:]
-    asked = [metric_for(column) for column in columns]
+    requested = [metric_for(column) for column in columns]
     metrics = [
-        metric for metric in asked if any(map(build_panel(axes[0], metric).has, axes[0].trials))
+        metric for metric in requested if any(map(build_panel(axes[0], metric).has, axes[0].trials))
     ] or default_plotted_metrics(axes[0])
-    metrics.sort(key=lambda metric: metric.column not in changed)
+    by_column = {metric.column: metric for metric in metrics}
+    by_column["linearizable"] = Metric("linearizable", "Linearizable", "% of trials", "share")
+    order = dict.fromkeys([*changed, *(metric.column for metric in metrics)])
+    metrics = [by_column.get(column) or metric_for(column) for column in order]
     configurations = build_lines(results[0])
     legend = "".join(
         f"<span>{line_sample_svg(line)}{escape(line.name)}</span>"
@@ -96,6 +128,9 @@ def _matching_rows(
 ) -> tuple[list[Row], list[Row]]:
     """Keep the points that both results have, and give each result's rows lines of their own."""
     first, second = results
+    labels = [{row["label"] for row in rows} for rows in results]
+    if len(labels[0]) == len(labels[1]) == 1:
+        pairs = {min(labels[0]): min(labels[1])}
     in_second: dict[tuple[str, int, str], list[Row]] = {}
     for row in second:
         in_second.setdefault((row["label"], row["nodes"], row["duration"]), []).append(row)
@@ -132,12 +167,12 @@ def _figure(
     """Return a group of panels for each metric. The panels of a group share their scale."""
     groups, has_omissions = [], False
     lines = {line: _both_lines(line, names) for line in configurations}
-    panels = [build_panel(axis, metric) for metric in metrics]
+    panels = [in_fitting_unit([build_panel(axis, metric)])[0] for metric in metrics]
     for metric, panel in zip(metrics, panels):
         measured = [
             line for line in lines if any(panel.has(overlaid.label) for overlaid in lines[line])
         ]
-        is_anomaly = metric.title in ("Stale reads", "Lost writes") and len(metrics) > 1
+        is_anomaly = metric.column.startswith(("stale_share", "lost_write")) and len(metrics) > 1
         drawn = [line for line in measured if not is_anomaly or _has_values(panel, lines[line])]
         has_omissions |= drawn != measured
         ticks = shared_value_ticks(

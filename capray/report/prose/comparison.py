@@ -1,14 +1,14 @@
 """Describe the differences between two results for `capray compare` and its page.
 
-The description lists every grid point with a statistically significant difference, and opens with
-the largest. `capray.sweep.compare` finds the differences, and `report/change_size.py` ranks them.
+The description lists every grid point with a significant or undecided difference, and opens with
+the first. `capray.sweep.compare` finds the differences, and `report/change_size.py` ranks them.
 """
 
 from __future__ import annotations
 
+import math
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
-from statistics import median
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from capray.errors import duration_us, show_us
@@ -17,9 +17,8 @@ from capray.policies.profiles import registered_profile
 from capray.report.change_size import censored_change, change_sizer, is_fraction
 from capray.report.curve_dimensions import describe_swept_values
 from capray.report.metric_titles import title_of
-from capray.report.outcomes import has_distinct_outcomes
 from capray.report.plot_series import DEFAULT_DEADLINE_US
-from capray.report.prose.headline import format_mean_count, format_partition_duration
+from capray.report.prose.headline import format_partition_duration
 from capray.report.summary_by_database import (
     PartitionSummary,
     summarize_partition,
@@ -30,10 +29,9 @@ from capray.sweep.comparison.point_differences import (
     Line,
     describe_left_out_trials,
     is_inconclusive_from_left_out_trials,
-    point_coordinate_columns,
     rests_on_one_pair,
 )
-from capray.sweep.comparison.point_matching import Place, group_by_point, match_points
+from capray.sweep.comparison.point_matching import Place
 from capray.sweep.grid import variant_display_names
 from capray.sweep.stats import describe_censoring
 from capray.theme import format_duration, join_names, percent
@@ -43,7 +41,7 @@ Both = tuple[Sequence[Row], Sequence[Row]]  # the rows of the first result, and 
 MINUS, DASH = "\u2212", "\u2013"
 WRITE_OUTAGE = metric_column("write_outage_us")
 # The metrics that the summary covers by default, with the names that a sweep's summary uses.
-TOLD: Mapping[str, str] = {
+SUMMARY_METRICS: Mapping[str, str] = {
     "stale_share_ordered_during": "stale reads",
     "lost_writes": "lost writes",
     "lost_writes_during": "lost writes during the partition",
@@ -57,11 +55,11 @@ TOLD: Mapping[str, str] = {
     "latency_p99_us": "p99 latency",
 }
 MOST_NAMED = 3
-MEAN = "  mean"  # The name of the row that follows a row with a median.
-MEDIAN_NOTE = (
-    "* The trials fall into distinct outcomes, so this is their median, as in the sweep's summary. "
-    "The test of significance uses the means."
+NEW_ANOMALY_NOTE = (
+    "A change marked as new needs no test, because the first result has the same seeds and no such "
+    "trial at that point."
 )
+UNDECIDED_NOTE = "An undecided difference could be chance. Add seeds to both results to decide it."
 ONE_SEED_NOTE = "A change without a confidence interval comes from one seed, and others may differ."
 _SIDES = ("availability_during_minority", "availability_during_majority")
 
@@ -90,21 +88,27 @@ class ChangedPoint(NamedTuple):
 class NarratedComparison(NamedTuple):
     """The description of a comparison.
 
-    `names` names the two results, and `said` is the summary sentence. `cut` holds both results for
-    a figure if only one point was compared. `changes` belongs to the point that changed most, and
-    `same` counts that point's unchanged metrics. `ran` says what was compared. `notes` has a sentence
-    for each metric whose means leave out trials, and for differences between the specifications.
-    If several points were compared, `points` has those that differ, with the largest change first.
+    Attributes:
+        names: The names of the two results.
+        headline: The sentence that summarizes the comparison.
+        partition: Both results for a figure, if only one point was compared.
+        changes: The changes at the point that changed most.
+        same: The number of values without a change at that point, or in all if none changed.
+        scope: A sentence that says what was compared.
+        notes: Sentences on undecided values, left-out trials and changed specifications.
+        points: The points that differ, from the most important down, if several were compared.
+        headline_metrics: The result columns that the headline mentions.
     """
 
     names: tuple[str, str]
-    said: str
-    cut: PartitionSummary | None
+    headline: str
+    partition: PartitionSummary | None
     changes: list[Change]
     same: int
-    ran: str
+    scope: str
     notes: tuple[str, ...] = ()
     points: Sequence[ChangedPoint] = ()
+    headline_metrics: Sequence[str] = ()
 
 
 def narrate_comparison(
@@ -113,34 +117,64 @@ def narrate_comparison(
     folders: tuple[str, str],
     table: Sequence[Line],
     spec_differences: Sequence[str] = (),
+    only_seeds_differ: bool = False,
 ) -> NarratedComparison:
     """Describe how two results differ. `table` is the output of `compare_rows` for them."""
     names = name_compared_results(manifests, folders)
-    specs = [describe_changed_specs(spec_differences)] if spec_differences else []
-    if not any(map(_is_visible_change, table)):
-        unchanged = _describe_no_difference(rows, names, table)
-        return unchanged._replace(notes=(*specs, *_left_out_notes(table, names)))
-    by_place = _changes_by_point(table)
-    shown = [line for lines in by_place.values() for line in lines]
-    notes = (*_notes_on_changes(shown), *specs, *_left_out_notes(table, names))
-    place, largest = next(iter(by_place.items()))
-    point_lines = [line for line in table if _place_of(line) == place]
-    changes = _changes(largest)
-    same = sum(not _is_visible_change(line) for line in point_lines)
-    if len(point_lines) == len(table):
-        summary = _sentence([line for line in table if line in largest], names)
-        cut, scope = _summarize_both(rows, place, names), _describe_point(rows, place, table)
-        return NarratedComparison(names, summary, cut, changes, same, scope, notes)
-    point_names = _name_points(table, manifests[0], rows[0])
-    summary = (
-        f"With {_contrast(names)}, the largest change is that "
-        f"{_describe_change(largest[0])} for {point_names[place]}."
+    notes = _left_out_notes(table, names)
+    if spec_differences:
+        notes.insert(0, describe_changed_specs(spec_differences))
+    places = set(map(_place_of, table))
+    scope = (
+        _describe_points(table) if len(places) > 1 else _describe_point(rows, min(places), table)
     )
-    points = [
-        ChangedPoint(own, point_names[own], _changes(lines)) for own, lines in by_place.items()
-    ]
-    scope = f"{_describe_points(table)} The results differ at {len(points)} of these points."
-    return NarratedComparison(names, summary, None, changes, same, scope, notes, points)
+    by_place = _changes_by_point(table)
+    if only_seeds_differ and not any(line["told_apart"] for line in table):
+        headline = "Only the seeds differ, and the differences are consistent with chance."
+        if by_place:
+            notes.insert(
+                0, "Some differences are large and undecided, so add seeds to both results."
+            )
+        return NarratedComparison(names, headline, None, [], 0, scope, tuple(notes))
+    if not by_place:
+        headline = _describe_no_difference(names, table)
+        return NarratedComparison(names, headline, None, [], len(table), scope, tuple(notes))
+    if only_seeds_differ:
+        notes.insert(0, "Only the seeds differ, so these differences are due to chance.")
+    shown = [line for lines in by_place.values() for line in lines]
+    place = _place_of(shown[0])
+    partition = None
+    points = []
+    if len(places) == 1:
+        featured = _select_headline_changes([line for line in table if line in shown])
+        clause = _join_changes(featured)
+        partition = _summarize_both(rows, place, names)
+    else:
+        featured = shown[:1]
+        point_names = _name_points(table, manifests[0], rows[0])
+        clause = f"{_describe_change(shown[0])} for {point_names[place]}"
+        if not shown[0].get("new_anomaly"):
+            clause = f"the largest change is that {clause}"
+        points = [
+            ChangedPoint(own, point_names[own], list(map(_change, lines)))
+            for own, lines in by_place.items()
+        ]
+        if differing := {_place_of(line) for line in table if line["told_apart"]}:
+            scope += f" The results differ at {len(differing)} of these points."
+    headline = f"With {_contrast(names)}, {clause}."
+    if not featured[0]["told_apart"]:
+        headline = f"The comparison is undecided. {headline}"
+    return NarratedComparison(
+        names=names,
+        headline=headline,
+        partition=partition,
+        changes=list(map(_change, by_place[place])),
+        same=sum(_place_of(line) == place and not _is_visible_change(line) for line in table),
+        scope=scope,
+        notes=(*_notes_on_changes(shown), *notes),
+        points=points,
+        headline_metrics=[line["measure"] for line in featured],
+    )
 
 
 def _changes_by_point(table: Sequence[Line]) -> dict[Place, list[Line]]:
@@ -153,53 +187,34 @@ def _changes_by_point(table: Sequence[Line]) -> dict[Place, list[Line]]:
         place: [line for line in lines if not _is_part(line, lines)]
         for place, lines in changed.items()
     }
-    return dict(sorted(shown.items(), key=lambda item: -size(item[1][0])))
+    return dict(sorted(shown.items(), key=lambda item: size(item[1][0]), reverse=True))
 
 
-def add_unexplained_differences(table: Sequence[Line], tested: Sequence[Line]) -> list[Line]:
-    """Add the significant differences of `tested` at the points where `table` shows no change.
+def select_summary_lines(table: Sequence[Line], metrics: Collection[str]) -> list[Line]:
+    """Return the compared values of `metrics`, and any others that a summary must not hide.
 
-    The exit code depends on more metrics than the summary covers, and every point that makes the
-    command fail must be listed.
+    Those are new anomalies, and changes at a point where `metrics` show no change of that kind. The
+    exit code depends on all metrics, and every point that makes the command fail must be listed.
     """
-    explained = {_place_of(line) for line in table if _is_visible_change(line)}
-    covered = {line["measure"] for line in table}
-    further = (line for line in tested if line["told_apart"] and line["measure"] not in covered)
-    return [*table, *(line for line in further if _place_of(line) not in explained)]
+    main = [line for line in table if line["measure"] in metrics]
+    visible = list(filter(_is_visible_change, main))
+    changed = set(map(_place_of, visible))
+    explained = {(_place_of(line), line["worse"]) for line in visible if line["told_apart"]}
 
+    def adds_information(line: Line) -> bool:
+        if line["told_apart"]:
+            return line["new_anomaly"] or (_place_of(line), line["worse"]) not in explained
+        return line["undecided"] and _place_of(line) not in changed
 
-def add_medians(table: Sequence[Line], rows: Both, pairs: Mapping[str, str]) -> list[Line]:
-    """Add `first_median` or `second_median` if a sweep's summary shows a median for that result."""
-    measures = list(dict.fromkeys(line["measure"] for line in table))
-    first, second = (group_by_point(own, measures) for own in rows)
-    points = {
-        _place_of(point_coordinate_columns(a, b)): (first[a], second[b])
-        for a, b in match_points(first, second, pairs)
-    }
-
-    def medians(line: Line) -> Iterator[tuple[str, float]]:
-        for side, point in zip(SIDES, points[_place_of(line)]):
-            values = list(point.values.get(line["measure"], {}).values())
-            is_numeric = len(values) > 2 and all(type(it) in (int, float) for it in values)
-            if is_numeric and has_distinct_outcomes(values, is_fraction(line["measure"])):
-                yield f"{side}_median", median(values)
-
-    return [line | dict(medians(line)) if line["told_apart"] else line for line in table]
-
-
-def _has_median(line: Line) -> bool:
-    """Return whether a change is shown with a median. Censored trials are counted instead."""
-    return any(f"{side}_median" in line for side in SIDES) and not _censoring_decides(line)
-
-
-def _typical_values(line: Line) -> list[float]:
-    """Return the numbers that the summaries of the two sweeps show."""
-    return [line[f"{side}_median" if f"{side}_median" in line else side] for side in SIDES]
+    further = [line for line in table if line["measure"] not in metrics and adds_information(line)]
+    return [*main, *further] or list(table)
 
 
 def _notes_on_changes(shown: Sequence[Line]) -> Iterator[str]:
-    if any(map(_has_median, shown)):
-        yield MEDIAN_NOTE
+    if any(line.get("new_anomaly") for line in shown):
+        yield NEW_ANOMALY_NOTE
+    if not all(line["told_apart"] for line in shown):
+        yield UNDECIDED_NOTE
     if any(line["told_apart"] and line.get("first_total") == 1 for line in shown):
         yield ONE_SEED_NOTE
 
@@ -232,8 +247,10 @@ def _left_out_notes(lines: Sequence[Line], names: tuple[str, str]) -> list[str]:
 def _is_visible_change(line: Line) -> bool:
     """Return whether a difference is significant and still visible after rounding for display.
 
-    A metric that is undecided because trials lack a value is always shown.
+    A new anomaly and an undecided difference are always shown.
     """
+    if line.get("new_anomaly") or line.get("undecided"):
+        return True
     if is_inconclusive_from_left_out_trials(line) or _censoring_decides(line):
         return True
     first, second = (_value(line[which], line["measure"]) for which in ("first", "second"))
@@ -245,17 +262,11 @@ def _censoring_decides(line: Line) -> bool:
     return bool(censored_change(line))
 
 
-def _describe_no_difference(
-    rows: Both, names: tuple[str, str], table: Sequence[Line]
-) -> NarratedComparison:
-    """Describe two results that have no visible significant difference at any grid point."""
-    small = sum(line["told_apart"] is True for line in table)
-    summary = f"There is no significant difference between {names[0]} and {names[1]}."
-    if small:
-        summary = f"The differences between {names[0]} and {names[1]} are too small to matter."
-    places = {_place_of(line) for line in table}
-    ran = _describe_points(table) if len(places) > 1 else _describe_point(rows, min(places), table)
-    return NarratedComparison(names, summary, None, [], len(table), ran)
+def _describe_no_difference(names: tuple[str, str], table: Sequence[Line]) -> str:
+    """Return the headline for two results that have no visible change at any grid point."""
+    if any(line["told_apart"] for line in table):
+        return f"The differences between {names[0]} and {names[1]} are too small to matter."
+    return f"There is no significant difference between {names[0]} and {names[1]}."
 
 
 # ---- naming the grid points and the results -----------------------------------------------------
@@ -404,31 +415,36 @@ def _contrast(names: tuple[str, str]) -> str:
     return f"{names[1]} instead of {split_shared_setting(names)[1]}"
 
 
-def _sentence(apart: Sequence[Line], names: tuple[str, str]) -> str:
-    """Summarize up to four changes of one point, with the improvements before the regressions."""
-    changed = {line["measure"]: line for line in apart}
-    sides = [changed[name] for name in _SIDES if name in changed]
-    if sides:  # Only the side that changed most is named.
-        most = max(sides, key=lambda line: abs(line["difference"] or 0))
-        named = [name for name in changed if not name.startswith("availability")]
-        changed = {name: changed[name] for name in (*named, most["measure"])}
-    known = [name for name in changed if name in _SUBJECTS]
-    first = [
-        name for name in known if not name.endswith("_us") or _censoring_decides(changed[name])
+def _select_headline_changes(lines: Sequence[Line]) -> list[Line]:
+    """Choose up to four changes of one point, all of which are either significant or undecided."""
+    if anomalies := [line for line in lines if line.get("new_anomaly")]:
+        return sorted(anomalies, key=change_sizer(lines), reverse=True)
+    lines = [line for line in lines if line["told_apart"]] or lines
+    if sides := [line for line in lines if line["measure"] in _SIDES]:
+        most_changed = max(sides, key=lambda line: abs(line["difference"] or 0))
+        others = [line for line in lines if not line["measure"].startswith("availability")]
+        lines = [*others, most_changed]
+    known = [line for line in lines if line["measure"] in _SUBJECTS]
+    preferred = [
+        line for line in known if not line["measure"].endswith("_us") or _censoring_decides(line)
     ]
-    named = first or known or list(changed)
-    better, worse, others = (
-        [_describe_change(changed[name]) for name in named[:4] if changed[name]["worse"] is kind]
-        for kind in (False, True, None)
+    return list(preferred or known or lines)[:4]
+
+
+def _join_changes(lines: Sequence[Line]) -> str:
+    """Describe several changes in one clause, with the improvements before the regressions."""
+    better, worse, neutral = (
+        " and ".join(_describe_change(line) for line in lines if line["worse"] is direction)
+        for direction in (False, True, None)
     )
-    parts = [" and ".join(some) for some in (better, worse) if some] or [" and ".join(others)]
-    return f"With {_contrast(names)}, {', but '.join(parts)}."
+    return ", but ".join(filter(None, (better, worse))) or neutral
 
 
 _SUBJECTS = {  # the metrics that the summary prefers, as subjects of a sentence
     "stale_share_ordered_during": "stale reads",
     "lost_writes": "lost writes",
     "lost_writes_during": "lost writes during the partition",
+    "linearizable": "the fraction of linearizable trials",
     WRITE_OUTAGE: "the write outage",
     "availability_during_minority": "availability on the minority side",
     "availability_during_majority": "availability on the majority side",
@@ -455,80 +471,87 @@ def _describe_change(line: Line) -> str:
         )
         return f"{now} trials {what} instead of {before}"
     verb = "rose" if line["second"] > line["first"] else "fell"
-    first, second = (_value(line[which], measure) for which in ("first", "second"))
-    if not _has_median(line):
-        return f"{subject} {verb} from {first} to {second}"
-    old, new = _typical_values(line)
-    texts = [_value(value, measure) for value in (old, new)]
-    if texts[0] == texts[1] or (new > old) != (verb == "rose"):  # The medians hide the change.
-        return f"{subject} {verb} from a mean of {first} to {second}"
-    first, second = (
-        "a median of " * (f"{side}_median" in line) + text for side, text in zip(SIDES, texts)
-    )
+    first, second = (_value(line[side], measure, decimals=_decimals_of(line)) for side in SIDES)
     return f"{subject} {verb} from {first} to {second}"
 
 
 # ---- the table -----------------------------------------------------------------------------------
-def _is_part(line: Line, apart: Sequence[Line]) -> bool:
+def _is_part(line: Line, changes: Sequence[Line]) -> bool:
     """Return whether `line` adds nothing to another change of the same point."""
-    changed = {other["measure"] for other in apart}
+    # An undecided change cannot stand for a significant change.
+    changed = {
+        other["measure"] for other in changes if other["told_apart"] or not line["told_apart"]
+    }
     if line["measure"] == "lost_writes_during":
         return "lost_writes" in changed
     sided = not changed.isdisjoint(_SIDES)
     return sided and line["measure"] in ("availability", "availability_during")
 
 
-def _changes(lines: Sequence[Line]) -> list[Change]:
-    """Return the rows of one point. A row with a median is followed by a row with the means."""
-    changes = []
-    for line in lines:
-        change = _change(line)
-        if _has_median(line):
-            first, second = (
-                _value(value, line["measure"]) + "*" * (f"{side}_median" in line)
-                for side, value in zip(SIDES, _typical_values(line))
-            )
-            changes.append(Change(change.name, first, second, "", ""))
-            change = change._replace(name=MEAN)
-        changes.append(change)
-    return changes
-
-
 def _change(line: Line) -> Change:
+    """Format one compared value as a row of the table."""
     measure = line["measure"]
-    change = "" if line["difference"] is None else _value(line["difference"], measure, signed=True)
-    low, high = (
-        None if line[end] is None else _value(line[end], measure, True) for end in ("low", "high")
-    )
+    name = _name(measure)
+    decimals = _decimals_of(line)
     first, second = (
-        "never" if line[side] is None else _value(line[side], measure)
-        for side in ("first", "second")
+        "never" if line[side] is None else _value(line[side], measure, decimals=decimals)
+        for side in SIDES
     )
-    if _censoring_decides(line) or is_inconclusive_from_left_out_trials(
-        line
-    ):  # The means cover different trials.
-        verdict = (
-            {True: "worse", False: "better"}[line["worse"]] if line["told_apart"] else "undecided"
-        )
-        return Change(_name(measure), first, second, verdict, "")
-    return Change(_name(measure), first, second, change, f"{low} to {high}" if low else "")
+    if line.get("new_anomaly"):
+        return Change(name, first, second, "new", "")
+    if not line["told_apart"]:
+        return Change(name, first, second, "undecided", "")
+    if _censoring_decides(line):  # The means cover different trials.
+        return Change(name, first, second, "worse" if line["worse"] else "better", "")
+    change, low, high = (
+        _value(line[key], measure, signed=True, decimals=decimals)
+        for key in ("difference", "low", "high")
+    )
+    return Change(name, first, second, change, "" if line["low"] is None else f"{low} to {high}")
+
+
+def _decimals_of(line: Line) -> int | None:
+    """Return the decimals of seconds, percentages or counts that show a small change, or None.
+
+    The usual formats round to whole numbers, which would show a change of 0.2 s as 11 s and 10 s.
+    """
+    change = abs(line["difference"] or 0)
+    if line["measure"].endswith("_us"):
+        if max(line[side] or 0 for side in SIDES) < 100_000:  # These are shown in milliseconds.
+            return None
+        change /= 1e6
+    elif is_fraction(line["measure"]):
+        change *= 100
+    if not 0 < change < 3:
+        return None
+    return max(1, -math.floor(math.log10(change)))
 
 
 def _name(measure: str) -> str:
     title = title_of(measure)
-    return TOLD.get(measure, title[0].lower() + title[1:])
+    if not title[:2].isupper():  # An abbreviation such as RPO keeps its capitals.
+        title = title[0].lower() + title[1:]
+    return SUMMARY_METRICS.get(measure, title)
 
 
-def _value(value: float | None, measure: str, signed: bool = False) -> str:
+def _value(
+    value: float | None, measure: str, signed: bool = False, decimals: int | None = None
+) -> str:
     """Format a metric's value with its unit. A `signed` fraction is in percentage points."""
     if value is None:
         return DASH
-    sign = ("+" if value > 0 else MINUS if value < 0 else "") if signed else ""
-    size = abs(value) if signed else value
+    sign = MINUS if value < 0 else ""
+    if signed and value > 0:
+        sign = "+"
+    size = abs(value)
     if measure.endswith("_us"):
-        return sign + format_duration(size)
+        if decimals is None and size < 1e8:
+            return sign + (f"{round(size / 1e3, 1):g} ms" if size < 1e5 else format_duration(size))
+        return f"{sign}{size / 1e6:.{decimals or 0}f} s"
     if is_fraction(measure):
-        return sign + (f"{100 * size:.0f} pp" if signed else percent(size))
-    if measure.startswith("lost_writes") or abs(size) >= 1000:
-        return sign + format_mean_count(size)
-    return f"{sign}{size:.3g}"
+        if signed:
+            return f"{sign}{100 * size:.{decimals or 0}f} pp"
+        return f"{size:.{decimals}%}" if decimals else percent(size)
+    if decimals and size:
+        return f"{sign}{size:,.{decimals}f}"
+    return sign + (f"{size:,.0f}" if size >= 10 else f"{size:.2g}")

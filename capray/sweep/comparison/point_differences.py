@@ -4,7 +4,10 @@
   received the same requests, and the remaining trials are left out. Other points, including all
   imported runs, are compared as independent samples (Welch).
 - A difference is significant (`told_apart`) if its whole 95% confidence interval lies beyond the
-  threshold, in either direction.
+  threshold, and it survives the correction for the number of tests (`multiple_testing.py`).
+- A lost write or a violation of linearizability needs no test if the baseline has the same seed and
+  no such trial at that point (`new_anomaly`). Trials are deterministic, so the change caused it.
+- A large difference that is not significant is `undecided`, because more seeds may confirm it.
 - A single trial has no interval. If each point has only one trial and their seeds are equal, any
   difference beyond the threshold counts, because trials are deterministic. Otherwise `told_apart`
   is None, also if only one pair out of several has values and these differ.
@@ -16,12 +19,14 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterable, Mapping, Sequence
 from itertools import product
 from typing import Any, NamedTuple
 
 from capray.errors import InputError
 from capray.plain_data import Row
+from capray.sweep.comparison.multiple_testing import Hypothesis, reject_hypotheses
 from capray.sweep.comparison.point_matching import (
     Place,
     PointValues,
@@ -30,11 +35,12 @@ from capray.sweep.comparison.point_matching import (
     match_points,
 )
 from capray.sweep.stats import (
-    Difference,
     MetricSummary,
     difference,
     independent_difference,
-    summarize,
+    mean_of,
+    round_significant,
+    verdict_to_bool,
 )
 
 HIGHER_IS_BETTER = (
@@ -44,14 +50,17 @@ HIGHER_IS_BETTER = (
 LOWER_IS_BETTER = (
     *("stale", "versions_behind", "gamma"),
     *("read_your_writes", "monotonic", "writes_follow_reads"),
-    *("lost_writes", "never_visible", "conflicts", "divergence", "convergence"),
+    *("lost_write", "forgotten_writes", "never_visible", "conflicts", "divergence", "convergence"),
     *("latency", "unanswered", "boot", "failover", "gap", "recovery", "read_p", "write_p"),
     *("messages_per_op", "bytes_per_op"),
     *("money_", "overdrawn", "transfers_lost", "paid_twice", "nobody_on_call", "harmful"),
     *("aborted", "deadlocks", "unknown_outcomes", "waited_for_locks", "anomalies"),
 )
 SIDES = ("first", "second")
-Line = dict[str, Any]
+# A fraction changes much if it moves by 10 percentage points, and another metric by a factor of 1.5.
+LARGE_FRACTION_CHANGE = 0.1
+LARGE_FACTOR = 1.5
+Line = dict[str, Any]  # One metric at one point, with the keys that `compare_rows` describes.
 
 
 class Thresholds(NamedTuple):
@@ -63,6 +72,15 @@ class Thresholds(NamedTuple):
     def of(self, measure: str) -> float:
         """Return the largest tolerated difference of a metric."""
         return self.own.get(measure, self.every)
+
+
+class _MetricTests(NamedTuple):
+    """The two tests of a metric at one point: of its mean, and of its fraction of censored trials."""
+
+    coordinates: Line
+    measure: str
+    mean: Hypothesis
+    censoring: Hypothesis
 
 
 def compare_rows(
@@ -83,7 +101,9 @@ def compare_rows(
     `worse` says whether the second table is worse, and is None if there is no difference or the
     metric has no preferred direction. For each table, `first_total` or `second_total` counts the
     trials, and the keys that end in `_censored` and `_omitted` count those that its mean leaves
-    out, as in `MetricSummary`. The mean of a table without any value is None.
+    out, as in `MetricSummary`. The mean of a table without any value is None. The module's
+    docstring explains `new_anomaly` and `undecided`. `always_much_worse` says whether every trial is
+    much worse than the baseline's trial with its seed, or than all of them if the seeds differ.
 
     `same_requests` says whether trials with the same seed received the same requests and can be
     paired. Raises InputError if the tables have no point in common.
@@ -97,61 +117,174 @@ def compare_rows(
             f"compare: no point (label, nodes, partition duration) is in both results: the first has {labels[0]}, the second {labels[1]}; "
             "use --pair FIRST=SECOND to match different labels"
         )
-    out = []
+    compared = []
     for (first_key, second_key), measure in product(common, measures):
-        line = _compare_point(
-            first[first_key], second[second_key], measure, limits.of(measure), same_requests
+        old = first[first_key]
+        new = second[second_key]
+        if not _is_comparable(old, new, measure):
+            continue
+        mean = _build_hypothesis(
+            _values_by_seed(old, measure),
+            _values_by_seed(new, measure),
+            limits.of(measure),
+            same_requests,
         )
-        if line is not None:
-            out.append(
-                {**point_coordinate_columns(first_key, second_key), "measure": measure, **line}
-            )
-    return out
+        censoring = _build_hypothesis(
+            old.censored[measure], new.censored[measure], 0, same_requests
+        )
+        coordinates = point_coordinate_columns(first_key, second_key)
+        compared.append(_MetricTests(coordinates, measure, mean, censoring))
+    rejected = reject_hypotheses(
+        [test for tests in compared for test in (tests.mean, tests.censoring)]
+    )
+    return [_judge_metric(tests, rejected, same_requests) for tests in compared]
 
 
-def _compare_point(
-    first: PointValues, second: PointValues, measure: str, limit: float, same_requests: bool
-) -> Line | None:
-    """Compare one metric at one point, or return None if there is nothing to compare."""
-    old, new = (point.values.get(measure, {}) for point in (first, second))
-    censored_flags = first.censored[measure], second.censored[measure]
-    if not (old or new) or not all(
-        known or any(n.values()) for known, n in zip((old, new), censored_flags)
-    ):
-        return None
-    change = _paired_or_independent_difference(old, new, same_requests)
-    line = {
-        "first": _mean_over_compared_seeds(old, new, change.paired),
-        "second": _mean_over_compared_seeds(new, old, change.paired),
+def _is_comparable(first: PointValues, second: PointValues, measure: str) -> bool:
+    """Return whether one point has values of a metric, and the other has values or censored trials."""
+    if measure not in first.values and measure not in second.values:
+        return False
+    return all(
+        measure in point.values or any(point.censored[measure].values())
+        for point in (first, second)
+    )
+
+
+def _values_by_seed(point: PointValues, measure: str) -> dict[int, float]:
+    """Return a metric's value for every seed of a point, with NaN for a trial without a value."""
+    values = point.values.get(measure, {})
+    return {
+        seed: float(verdict_to_bool(values.get(seed, math.nan))) for seed in point.censored[measure]
     }
-    line |= _difference_and_significance_columns(measure, change, limit)
-    for side, known, flags in zip(SIDES, (old, new), censored_flags):
-        total, censored = len(flags), sum(flags.values())
-        line |= {f"{side}_total": total, f"{side}_censored": censored}
-        line[f"{side}_omitted"] = total - censored - len(known)
-    if line["told_apart"] and rests_on_one_pair(line):
-        line["told_apart"] = None
-    if more := increase_in_left_out_fraction(line, "censored"):
-        # A censored trial is worse than any trial with a value, whatever the means say.
-        agrees = line["told_apart"] and line["worse"] is (more > 0)
-        rate = _difference_and_significance_columns(
-            "", _paired_or_independent_difference(*censored_flags, same_requests), 0
-        )
-        line |= {"told_apart": agrees or rate["told_apart"] or None, "worse": more > 0}
-    if increase_in_left_out_fraction(line, "omitted") > 0 and not (
-        line["told_apart"] and line["worse"] is not False
-    ):
-        line |= {"told_apart": None, "worse": line["worse"] or None}
+
+
+def _without_nan(values: Mapping[int, float]) -> dict[int, float]:
+    return {seed: value for seed, value in values.items() if not math.isnan(value)}
+
+
+def _build_hypothesis(
+    first: Mapping[int, float], second: Mapping[int, float], threshold: float, same_requests: bool
+) -> Hypothesis:
+    """Compute the difference of two samples, and pair them by seed if that is possible."""
+    old = _without_nan(first)
+    new = _without_nan(second)
+    if not same_requests:
+        change = independent_difference(list(old.values()), list(new.values()))
+    elif len(old) == 1 and old.keys() == new.keys():
+        change = difference(old, new)._replace(paired=True)
+    else:
+        change = difference(old, new)
+    return Hypothesis(first, second, change, threshold)
+
+
+def _judge_metric(tests: _MetricTests, rejected: set[Hypothesis], same_requests: bool) -> Line:
+    """Return the means, the counts and the verdict of one metric at one point."""
+    coordinates, measure, mean, censoring = tests
+    old = _without_nan(mean.first)
+    new = _without_nan(mean.second)
+    line = {
+        **coordinates,
+        "measure": measure,
+        "first": _mean_over_compared_seeds(old, new, mean.change.paired),
+        "second": _mean_over_compared_seeds(new, old, mean.change.paired),
+        "difference": mean.change.mean,
+        "low": mean.change.low,
+        "high": mean.change.high,
+        "trials": mean.change.trials,
+        "paired": mean.change.paired,
+        "told_apart": _is_significant(mean, rejected),
+        "worse": is_regression(measure, mean.change.mean or 0),
+    }
+    for side, values, flags in zip(SIDES, (old, new), (censoring.first, censoring.second)):
+        censored = sum(flags.values())
+        line[f"{side}_total"] = len(flags)
+        line[f"{side}_censored"] = censored
+        line[f"{side}_omitted"] = len(flags) - censored - len(values)
+    _account_for_left_out_trials(line, _is_significant(censoring, rejected))
+    line["new_anomaly"] = same_requests and _has_new_anomaly(measure, mean)
+    if line["new_anomaly"]:
+        line.update(told_apart=True, worse=True)
+    is_large = _is_large_change(measure, line["first"], line["second"], mean.threshold)
+    line["undecided"] = not line["told_apart"] and (
+        is_large or is_inconclusive_from_left_out_trials(line)
+    )
+    line["always_much_worse"] = is_large and _is_always_much_worse(measure, mean)
     return line
 
 
-def _paired_or_independent_difference(
-    old: Mapping[int, Any], new: Mapping[int, Any], same_requests: bool
-) -> Difference:
-    if not same_requests:
-        return independent_difference(list(old.values()), list(new.values()))
-    change = difference(old, new)
-    return change._replace(paired=True) if len(old) == 1 and old.keys() == new.keys() else change
+def _is_significant(test: Hypothesis, rejected: set[Hypothesis]) -> bool | None:
+    """Return whether a difference is significant, or None if there are too few trials for a test."""
+    if test.change.low is not None:
+        return test in rejected
+    if test.change.paired and test.change.mean is not None:
+        return abs(test.change.mean) > test.threshold
+    return None
+
+
+def _account_for_left_out_trials(line: Line, censoring_differs: bool | None) -> None:
+    """Correct the verdict in `line` if its means leave out trials."""
+    if line["told_apart"] and rests_on_one_pair(line):
+        line["told_apart"] = None
+    if increase := increase_in_left_out_fraction(line, "censored"):
+        # A censored trial is worse than any trial with a value, whatever the means say.
+        means_agree = line["told_apart"] and line["worse"] is (increase > 0)
+        line["told_apart"] = means_agree or censoring_differs or None
+        line["worse"] = increase > 0
+    shows_regression = line["told_apart"] and line["worse"] is not False
+    if increase_in_left_out_fraction(line, "omitted") > 0 and not shows_regression:
+        line["told_apart"] = None
+        line["worse"] = line["worse"] or None
+
+
+def _has_new_anomaly(measure: str, test: Hypothesis) -> bool:
+    """Return whether a common seed loses writes or linearizability, which no baseline trial did."""
+    if measure == "linearizable":
+        flawless = 1
+    elif measure.startswith(("lost_write", "forgotten_writes")):
+        flawless = 0
+    else:
+        return False
+    if any(value != flawless for value in _without_nan(test.first).values()):
+        return False
+    new = _without_nan(test.second)
+    anomalies = [abs(new[seed] - flawless) for seed in new if seed in test.first]
+    return sum(anomalies) > test.threshold * len(anomalies)
+
+
+def _is_large_change(measure: str, old: float | None, new: float | None, threshold: float) -> bool:
+    """Return whether two values are too far apart to be dismissed without evidence."""
+    if old is None or new is None:
+        return False
+    distance = round_significant(abs(new - old))
+    if distance <= threshold:
+        return False
+    if is_fraction(measure):
+        return distance >= LARGE_FRACTION_CHANGE
+    return distance >= (LARGE_FACTOR - 1) * min(abs(old), abs(new))
+
+
+def _is_always_much_worse(measure: str, test: Hypothesis) -> bool:
+    """Return whether each trial is much worse than every baseline trial that it is compared with."""
+    old = _without_nan(test.first)
+    new = _without_nan(test.second)
+    if test.change.paired:
+        pairs = [(old[seed], new[seed]) for seed in old.keys() & new.keys()]
+    else:
+        pairs = [(min(old.values()), max(new.values())), (max(old.values()), min(new.values()))]
+    return all(
+        is_regression(measure, after - before)
+        and _is_large_change(measure, before, after, test.threshold)
+        for before, after in pairs
+    )
+
+
+def is_fraction(measure: str) -> bool:
+    """Return whether a metric's values are fractions, which are shown as percentages."""
+    prefixes = ("availability", "p_fresh", "p_within", "linearizable")
+    is_named_so = (
+        "share" in measure or measure.startswith(prefixes) or measure.endswith("_censored")
+    )
+    return is_named_so and not measure.endswith("_us")
 
 
 def increase_in_left_out_fraction(line: Mapping[str, Any], kind: str) -> float:
@@ -184,12 +317,10 @@ def describe_left_out_trials(line: Mapping[str, Any], names: Sequence[str] = SID
     """
     notes = []
     for side, name in zip(SIDES, names):
-        total, censored_flags, omitted = (
+        total, censored, omitted = (
             line.get(f"{side}_{n}", 0) for n in ("total", "censored", "omitted")
         )
-        counts = MetricSummary(
-            None, None, None, total - censored_flags - omitted, censored_flags, omitted
-        )
+        counts = MetricSummary(None, None, None, total - censored - omitted, censored, omitted)
         if note := counts.note(line["measure"]):
             notes.append(f"{name}: {note}")
     return "; ".join(notes)
@@ -199,7 +330,8 @@ def _mean_over_compared_seeds(
     values: Mapping[int, Any], others: Mapping[int, Any], paired: bool
 ) -> float | None:
     """Return the mean of `values`. In a paired comparison, only seeds in `others` count."""
-    return summarize([value for seed, value in values.items() if not paired or seed in others]).mean
+    compared = [value for seed, value in values.items() if not paired or seed in others]
+    return round_significant(mean_of(compared)) if compared else None
 
 
 def point_coordinate_columns(first: Place, second: Place) -> Line:
@@ -209,23 +341,6 @@ def point_coordinate_columns(first: Place, second: Place) -> Line:
         "label": label if label == second_label else f"{label} -> {second_label}",
         "nodes": nodes,
         "duration": duration,
-    }
-
-
-def _difference_and_significance_columns(measure: str, change: Difference, limit: float) -> Line:
-    is_significant: bool | None = None
-    if change.low is not None and change.high is not None:
-        is_significant = change.low > limit or change.high < -limit
-    elif change.paired and change.mean is not None:
-        is_significant = abs(change.mean) > limit
-    return {
-        "difference": change.mean,
-        "low": change.low,
-        "high": change.high,
-        "trials": change.trials,
-        "paired": change.paired,
-        "told_apart": is_significant,
-        "worse": is_regression(measure, change.mean or 0),
     }
 
 

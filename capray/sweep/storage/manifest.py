@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from itertools import islice
 from pathlib import Path
-from typing import Any
+from typing import Any, NotRequired, TypedDict
 
 from capray._compat.manifests import as_of_today
 from capray.errors import invalid_value
@@ -18,6 +18,43 @@ from capray.version import VERSION
 FORMAT = 1
 LABEL_SAMPLE_SIZE = 500  # the number of trials whose labels are read along with the manifest
 SOURCES = "sources"
+
+
+class Manifest(TypedDict):
+    """The content of manifest.json. Earlier releases wrote only the required fields.
+
+    Attributes:
+        format: The version of the directory's file format.
+        version: The version of capray that wrote the results.
+        kind: What the directory holds: `sweep`, `run`, `recorded` or `pbs`.
+        name: The name of the sweep or trial.
+        engine: The engine of the last command that ran trials.
+        command: That command, as the user typed it.
+        spec: The specification of the trials, whose fields depend on `kind`.
+        digest: The digest of all result rows, or "" while the results are incomplete.
+        trials: The number of result rows, or 0 while the results are incomplete.
+
+    `provenance.py` explains the next four fields, and `ran_on.py` the others.
+    """
+
+    format: int
+    version: str
+    kind: str
+    name: str
+    engine: str
+    command: str
+    spec: dict[str, Any]
+    digest: str
+    trials: int
+    capray: NotRequired[str]
+    sources: NotRequired[dict[str, str]]
+    metrics_revision: NotRequired[int]
+    models_revision: NotRequired[int]
+    ran_on: NotRequired[dict[str, int]]
+    machines: NotRequired[int]
+    cross_checked: NotRequired[int]
+    predicted: NotRequired[int]
+    nodes_per_actor: NotRequired[dict[str, int]]
 
 
 def new_manifest(

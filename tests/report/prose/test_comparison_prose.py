@@ -7,12 +7,11 @@ from typing import Any
 import pytest
 
 from capray.report.prose.comparison import (
-    TOLD,
+    SUMMARY_METRICS,
     NarratedComparison,
-    add_medians,
-    add_unexplained_differences,
     name_compared_results,
     narrate_comparison,
+    select_summary_lines,
 )
 from capray.sweep.comparison.point_differences import compare_rows
 
@@ -37,13 +36,13 @@ def rows(label: str = "store", duration: str = "9s", **changes: float) -> list[d
     ]
 
 
-def told(first: list[dict[str, Any]], second: list[dict[str, Any]]) -> NarratedComparison:
-    table = add_medians(compare_rows(first, second, list(TOLD)), (first, second), {})
+def narrate(first: list[dict[str, Any]], second: list[dict[str, Any]]) -> NarratedComparison:
+    table = compare_rows(first, second, list(SUMMARY_METRICS))
     return narrate_comparison((first, second), ({}, {}), ("old", "new"), table)
 
 
 @pytest.mark.parametrize(
-    ("changes", "said"),
+    ("changes", "headline"),
     [
         ({}, "There is no significant difference between old and new."),
         (
@@ -55,10 +54,7 @@ def told(first: list[dict[str, Any]], second: list[dict[str, Any]]) -> NarratedC
         ),
         (
             {"stale_share_ordered_during": 0.8, "lost_writes": 7},
-            (
-                "With new instead of old, stale reads rose from 40% to 80% and lost writes rose"
-                " from 0 to 7."
-            ),
+            "With new instead of old, lost writes rose from 0 to 7.",
         ),
         (
             {"latency_p99_us": 9000},
@@ -67,36 +63,42 @@ def told(first: list[dict[str, Any]], second: list[dict[str, Any]]) -> NarratedC
     ],
 )
 def test_the_comparison_summary_describes_the_significant_changes(
-    changes: dict[str, float], said: str
+    changes: dict[str, float], headline: str
 ) -> None:
-    assert told(rows(), rows(**changes)).said == said
+    assert narrate(rows(), rows(**changes)).headline == headline
 
 
-def test_distinct_outcomes_are_compared_with_the_median_that_the_sweep_prints() -> None:
-    losses = [row | {"lost_writes": 200 if row["seed"] == 0 else 300} for row in rows()]
-    found = told(rows(), losses)
-    assert found.said == "With new instead of old, lost writes rose from 0 to a median of 300."
-    assert [change[:4] for change in found.changes] == [
-        ("lost writes", "0", "300*", ""),
-        ("  mean", "0", "275", "+275"),
-    ]
+def test_a_new_loss_ranks_above_any_other_change() -> None:
+    second = [*rows("a", availability_during_minority=0), *rows("b")]
+    second[-1]["lost_writes"] = 2
+    found = narrate([*rows("a"), *rows("b")], second)
+    assert found.headline == "With new instead of old, lost writes rose from 0 to 0.5 for b."
+    assert found.headline_metrics == ["lost_writes"]
+
+
+def test_a_small_change_gets_the_digits_that_explain_it() -> None:
+    [change] = narrate(rows(gap_write_us=10.6e6), rows(gap_write_us=10.4e6)).changes
+    assert change[1:4] == ("10.6 s", "10.4 s", "\u22120.2 s")
 
 
 def test_the_change_table_matches_the_summary_and_gives_confidence_intervals() -> None:
-    found = told(rows(), rows(availability_during_minority=0.3))
-    assert "on the minority side fell from 90% to 30%" in found.said
+    found = narrate(rows(), rows(availability_during_minority=0.3))
+    assert "on the minority side fell from 90% to 30%" in found.headline
     [change] = found.changes
     assert change[:4] == ("availability, minority side", "90%", "30%", "\u221260 pp")
     assert change.between == "\u221260 pp to \u221260 pp" and found.same == len(WELL) - 1
-    assert found.cut is not None and [store.name for store in found.cut.stores] == ["old", "new"]
+    assert found.partition is not None and [store.name for store in found.partition.stores] == [
+        "old",
+        "new",
+    ]
 
 
 def test_the_summary_names_the_grid_point_that_changed() -> None:
     first = [*rows("a"), *rows("b"), *rows("b", "20s")]
     second = [*rows("a"), *rows("b", latency_p99_us=4000), *rows("b", "20s")]
-    found = told(first, second)
-    assert found.said.endswith("p99 latency rose from 2 ms to 4 ms for b, 9 s partition.")
-    assert found.ran.endswith("at 3 points (5 nodes). The results differ at 1 of these points.")
+    found = narrate(first, second)
+    assert found.headline.endswith("p99 latency rose from 2 ms to 4 ms for b, 9 s partition.")
+    assert found.scope.endswith("at 3 points (5 nodes). The results differ at 1 of these points.")
 
 
 def test_every_point_that_differs_is_listed_with_the_largest_change_first() -> None:
@@ -109,8 +111,8 @@ def test_every_point_that_differs_is_listed_with_the_largest_change_first() -> N
         *rows("same"),
         *rows("b", "20s", availability_during_minority=0.85, convergence_us=9, **{stale: 0.33}),
     ]
-    found = told(first, second)
-    assert "the largest change is that stale reads fell from 40% to 7%" in found.said
+    found = narrate(first, second)
+    assert "the largest change is that stale reads fell from 40% to 7%" in found.headline
     assert [(point.name, [it.change for it in point.changes]) for point in found.points] == [
         ("b, 9 s partition", ["\u221233 pp", "\u221210 pp"]),
         ("c, 9 s partition", ["\u221220 pp"]),
@@ -123,23 +125,23 @@ def test_an_undecided_difference_is_listed_after_the_significant_ones() -> None:
     first = [*rows("a", convergence_us=9e6), *rows("b")]
     second = [*rows("a", convergence_us=9e6), *rows("b", availability_during_minority=0.85)]
     second[0] |= {"convergence_us": None, "convergence_censored": True}
-    changes = [point.changes[0].change for point in told(first, second).points]
+    changes = [point.changes[0].change for point in narrate(first, second).points]
     assert changes == ["\u22125 pp", "undecided"]
 
 
 def test_an_outage_that_never_ended_is_not_averaged_as_its_length_so_far() -> None:
     ended = [row | {"gap_write_censored": False} for row in rows(gap_write_us=8e6)]
     endless = [row | {"gap_write_censored": True} for row in rows(gap_write_us=5e6)]
-    [change] = told(ended, endless).changes
+    [change] = narrate(ended, endless).changes
     assert change[:4] == ("write outage", "8 s", "never", "worse")
 
 
 def test_a_point_that_fails_the_comparison_is_listed_whatever_its_metric() -> None:
     first, second = rows(conflicts=1), rows(conflicts=9)
-    tested = compare_rows(first, second, ["conflicts"])
-    table = add_unexplained_differences(compare_rows(first, second, list(TOLD)), tested)
+    tested = compare_rows(first, second, [*SUMMARY_METRICS, "conflicts"])
+    table = select_summary_lines(tested, SUMMARY_METRICS)
     found = narrate_comparison((first, second), ({}, {}), ("old", "new"), table)
-    assert "rose from 1 to 9" in found.said
+    assert "rose from 1 to 9" in found.headline
 
 
 @pytest.mark.parametrize(
@@ -163,11 +165,11 @@ def test_sweeps_of_several_configurations_are_named_after_their_only_difference(
 def test_a_difference_that_disappears_in_rounding_is_not_reported_as_a_change() -> None:
     """Four runs tell 2,001 us from 2,000 apart, and nobody cares."""
     slower = {"latency_p99_us": 2001, "availability_during_minority": 0.3}
-    found = told(rows(), rows(**slower))
+    found = narrate(rows(), rows(**slower))
     assert [change.name for change in found.changes] == ["availability, minority side"]
-    found = told(rows(), rows(latency_p99_us=2001))
-    assert found.said == "The differences between old and new are too small to matter."
-    assert (found.cut, found.changes, found.same) == (None, [], len(WELL))
+    found = narrate(rows(), rows(latency_p99_us=2001))
+    assert found.headline == "The differences between old and new are too small to matter."
+    assert (found.partition, found.changes, found.same) == (None, [], len(WELL))
 
 
 @pytest.mark.parametrize(
@@ -190,4 +192,4 @@ def test_results_of_different_databases_are_named_after_the_databases() -> None:
     runs = [{"spec": {"scenario": {"policy": policy}}} for policy in ("etcd", "zookeeper")]
     assert name_compared_results((runs[0], runs[1]), ("old", "new")) == ("etcd", "ZooKeeper")
     other = [row | {"policy": "zookeeper"} for row in rows(stale_share_ordered_during=0.1)]
-    assert told(rows(), other).ran.startswith("This compares 5 nodes with a partition of 9 s")
+    assert narrate(rows(), other).scope.startswith("This compares 5 nodes with a partition of 9 s")

@@ -1,0 +1,146 @@
+"""Decide which of many differences are significant, with one error rate for all of them together.
+
+A comparison makes hundreds of tests, so some 95% confidence intervals always exclude 0 by chance.
+
+- Independent samples get the step-down permutation test of the maximum statistic (Westfall and
+  Young 1993). It assumes no distribution. A t test would be certain of a change if three trials
+  happened to fail over and three others did not.
+- Trials with the same seeds get paired t tests with Holm's correction (Holm 1979). A permutation
+  test could find nothing in fewer than six pairs. It is also less needed here, because the trials
+  are deterministic, so the two trials of a pair differ only if something was changed.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from functools import lru_cache
+from statistics import fmean, stdev
+
+import numpy as np
+
+from capray.sweep.stats import CONFIDENCE, Difference, Floats, t_tail_probability
+
+ERROR_RATE = 1 - CONFIDENCE
+# A permutation test is exact, so unchanged code would fail as often as this rate allows.
+INDEPENDENT_ERROR_RATE = ERROR_RATE / 2
+PERMUTATIONS = 1_999
+PERMUTATION_SEED = 1993  # Any fixed number makes the verdicts repeatable.
+TIE_TOLERANCE = 1e-9  # Equal statistics can differ this much through rounding.
+
+
+@dataclass(frozen=True, eq=False)
+class Hypothesis:
+    """The null hypothesis that the means of two samples differ by at most `threshold`.
+
+    Attributes:
+        first: The baseline's value for each of its seeds, which is NaN if the trial has no value.
+        second: The same for the second result.
+        change: The observed difference of the means, with its uncorrected confidence interval.
+        threshold: The largest tolerated difference.
+    """
+
+    first: Mapping[int, float]
+    second: Mapping[int, float]
+    change: Difference
+    threshold: float
+
+    def paired_differences(self) -> list[float]:
+        """Return the second value minus the first for each seed that has both."""
+        seeds = sorted(self.first.keys() & self.second.keys())
+        differences = (self.second[seed] - self.first[seed] for seed in seeds)
+        return [value for value in differences if not math.isnan(value)]
+
+    def is_interval_beyond_threshold(self) -> bool:
+        """Return whether the whole confidence interval lies above or below the tolerated range."""
+        if self.change.low is None or self.change.high is None:
+            return False
+        return self.change.low > self.threshold or self.change.high < -self.threshold
+
+
+def reject_hypotheses(family: Sequence[Hypothesis]) -> set[Hypothesis]:
+    """Return the hypotheses that the trials refute at a family-wise error rate of at most 5%.
+
+    A hypothesis is never rejected if its own confidence interval agrees with it.
+    """
+    testable = [test for test in family if test.change.low is not None]
+    independent = [test for test in testable if not test.change.paired]
+    # Identical pairs cannot give a false alarm, so they need not make the other tests stricter.
+    paired = [test for test in testable if test.change.paired and any(test.paired_differences())]
+    paired_rate = ERROR_RATE - INDEPENDENT_ERROR_RATE if independent else ERROR_RATE
+    rejected = [*_holm(paired, paired_rate), *_westfall_young(independent, INDEPENDENT_ERROR_RATE)]
+    return {test for test in rejected if test.is_interval_beyond_threshold()}
+
+
+def _holm(family: Sequence[Hypothesis], error_rate: float) -> Iterator[Hypothesis]:
+    """Yield the rejected hypotheses about paired samples, from the smallest p-value up."""
+    p_values = {
+        test: _paired_p_value(test) for test in family if test.is_interval_beyond_threshold()
+    }
+    for rank, test in enumerate(sorted(p_values, key=p_values.__getitem__)):
+        if p_values[test] > error_rate / (len(family) - rank):
+            return
+        yield test
+
+
+def _paired_p_value(test: Hypothesis) -> float:
+    """Return the two-sided p-value of a mean difference that lies beyond its threshold."""
+    differences = test.paired_differences()
+    standard_error = stdev(differences) / math.sqrt(len(differences))
+    if not standard_error:
+        return 0.0
+    excess = abs(fmean(differences)) - test.threshold
+    return t_tail_probability(excess / standard_error, len(differences) - 1)
+
+
+def _westfall_young(family: Sequence[Hypothesis], error_rate: float) -> Iterator[Hypothesis]:
+    """Yield the rejected hypotheses about independent samples, from the largest statistic down."""
+    observed = {test: float(_permutation_statistics(test, 1)[0]) for test in family}
+    ascending = sorted(family, key=observed.__getitem__)
+    # Each statistic is ranked among the maxima of its own test and of all weaker tests.
+    maxima = np.zeros(1 + PERMUTATIONS)
+    p_values = {}
+    for test in ascending:
+        maxima = np.maximum(maxima, _permutation_statistics(test, len(maxima)))
+        p_values[test] = np.mean(maxima >= observed[test] - TIE_TOLERANCE)
+    for test in reversed(ascending):
+        if p_values[test] > error_rate:
+            return
+        yield test
+
+
+def _permutation_statistics(test: Hypothesis, count: int) -> Floats:
+    """Return the standardized difference of the means under the first `count` assignments.
+
+    The difference is squared and divided by its variance over all permutations, so that metrics
+    with different units are comparable.
+    """
+    tolerated = min(max(test.change.mean or 0, -test.threshold), test.threshold)
+    values = np.array(
+        [*test.first.values(), *(value - tolerated for value in test.second.values())]
+    )
+    has_value = ~np.isnan(values)
+    values = values[has_value]
+    if values.min() == values.max():
+        return np.zeros(count)
+    in_second = _assignments(len(test.first), len(test.second))[:count, has_value]
+    second_sizes = in_second.sum(axis=1)
+    sums = in_second @ (values - values.mean())
+    # If all values fall into one result, their centred sum is 0, and so is the statistic.
+    size_products = np.maximum(second_sizes * (len(values) - second_sizes), 1)
+    statistics: Floats = sums**2 / (size_products * values.var(ddof=1) / len(values))
+    return statistics
+
+
+@lru_cache(maxsize=8)
+def _assignments(first_size: int, second_size: int) -> Floats:
+    """Return the observed assignment of trials to the results, followed by random assignments.
+
+    A row has a 1 for each trial of the second result. Tests with the same sizes share the rows,
+    which preserves the correlation between the metrics and points of one seed.
+    """
+    rows = np.zeros((1 + PERMUTATIONS, first_size + second_size))
+    rows[:, first_size:] = 1
+    rows[1:] = np.random.default_rng(PERMUTATION_SEED).permuted(rows[1:], axis=1)
+    return rows

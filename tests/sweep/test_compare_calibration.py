@@ -1,0 +1,123 @@
+"""How often `capray compare` mistakes chance for a change, and whether it finds a real change.
+
+The long form measures the rates that the manual states. To see them, run
+`CAPRAY_FULL=1 pytest -n0 -s tests/sweep/test_compare_calibration.py`.
+"""
+
+import math
+import os
+import random
+
+import pytest
+
+import capray
+from capray.sweep import stats
+from capray.sweep.compare import DEFAULT_MEASURES
+from capray.sweep.comparison.point_differences import compare_rows
+
+long_form = pytest.mark.skipif(not os.environ.get("CAPRAY_FULL"), reason="needs CAPRAY_FULL=1")
+MOST_FALSE_ALARMS = 0.07
+POOL_SEEDS = 60
+# The policy, its fixed settings, its failover timeout, and that timeout's usual value in ms.
+FAILOVERS = {
+    "etcd": ("etcd", {}, "election_timeout", 1_000),
+    "omnipaxos": ("omnipaxos", {}, "election_timeout", 500),
+    "zookeeper": ("zookeeper", {}, "tick_time", 2_000),
+    "redis": ("redis", {}, "down_after", 30_000),
+    "kafka": ("kafka", {}, "broker_session_timeout", 9_000),
+    "mongodb": ("mongodb", {}, "election_timeout", 10_000),
+    "mysql": ("mysql", {"replication": "semisync"}, "promote_after", 15_000),
+    "group": ("mysql", {"replication": "group"}, "group_replication_member_expel_timeout", 5_000),
+    "patroni": ("patroni", {}, "ttl", 30_000),
+    "repmgr": ("postgres", {"promotion": "automatic"}, "reconnect_interval", 10_000),
+    "cloudnativepg": ("cloudnativepg", {}, "node_monitor_grace_period", 50_000),
+}
+PARTITIONS = {"etcd": "20s", "omnipaxos": "20s", "repmgr": "160s", "cloudnativepg": "160s"}
+
+
+def count_false_alarms(pool, metrics, seeds, pairs):
+    """Draw pairs of sweeps with disjoint seeds from `pool`, and count those that fail."""
+    draw = random.Random(seeds)
+    all_seeds = sorted({row["seed"] for row in pool})
+    exact = stats.t_critical_value
+    failures = 0
+    with pytest.MonkeyPatch.context() as patch:
+        # Whole degrees of freedom are cached. Rounding up can only add false alarms.
+        patch.setattr(stats, "t_critical_value", lambda freedom: exact(math.ceil(freedom)))
+        for _ in range(pairs):
+            drawn = draw.sample(all_seeds, 2 * seeds)
+            first = [row for row in pool if row["seed"] in drawn[:seeds]]
+            second = [row for row in pool if row["seed"] in drawn[seeds:]]
+            failures += any(line["told_apart"] for line in compare_rows(first, second, metrics))
+    return failures
+
+
+def synthetic_trials(seeds, timeout_us=10e6):
+    """Return eight points, at four of which half of the trials lose writes."""
+    rows = []
+    for seed in seeds:
+        draw = random.Random(f"{seed} {timeout_us}")
+        for nodes in range(1, 9):
+            row = {"key": f"{nodes}|{seed}", "label": "a", "nodes": nodes, "duration": "60s"}
+            row["seed"] = seed
+            row["gap_write_us"] = timeout_us * draw.uniform(1, 1.5)
+            row["lost_writes"] = draw.choice([0, draw.randint(48, 52)]) if nodes > 4 else 0
+            rows.append(row)
+    return rows
+
+
+@pytest.mark.parametrize("seeds", [3, 10])
+def test_synthetic_sweeps_that_differ_only_in_their_seeds_rarely_fail(seeds):
+    pool = synthetic_trials(range(200))
+    failures = count_false_alarms(pool, ["gap_write_us", "lost_writes"], seeds, pairs=100)
+    assert failures / 100 <= MOST_FALSE_ALARMS
+
+
+@pytest.mark.parametrize("seeds", [range(10), range(10, 20)])
+def test_ten_seeds_find_a_doubled_timeout_at_every_synthetic_point(seeds):
+    doubled = synthetic_trials(seeds, timeout_us=20e6)
+    table = compare_rows(synthetic_trials(range(10)), doubled, ["gap_write_us", "lost_writes"])
+    assert [line["measure"] for line in table if line["told_apart"]] == ["gap_write_us"] * 8
+
+
+def simulate(directory, configurations, grid, seeds):
+    variants = tuple(
+        capray.Variant(label=str(number), policy=policy, settings=settings, shape="leader-minority")
+        for number, (policy, settings) in enumerate(configurations)
+    )
+    base = {"workload": {"rate": 5}}
+    sweep = capray.Sweep(
+        name="calibration", variants=variants, grids=(grid,), seeds=seeds, after="10s", base=base
+    )
+    _, rows = capray.run_sweep(sweep, directory, engine="local")
+    return list(rows)
+
+
+@long_form
+def test_simulated_sweeps_that_differ_only_in_their_seeds_rarely_fail(tmp_path):
+    redis = [("redis", {"down_after": timeout}) for timeout in ("3s", "12s")]
+    grid = capray.Grid(nodes=(3, 5), durations=("10s", "20s"))
+    pool = simulate(tmp_path, [("zookeeper", {}), *redis], grid, POOL_SEEDS)
+    losing = {(row["label"], row["nodes"], row["duration"]) for row in pool if row["lost_writes"]}
+    safe = {(row["label"], row["nodes"], row["duration"]) for row in pool if not row["lost_writes"]}
+    print(f"\n{len(losing & safe)} of {len(losing | safe)} points lose writes in only some trials.")
+    assert losing & safe
+    for seeds in (3, 10):
+        failures = count_false_alarms(pool, DEFAULT_MEASURES, seeds, pairs=300)
+        print(f"With {seeds} seeds, {failures} of 300 pairs fail.")
+        assert failures / 300 <= MOST_FALSE_ALARMS
+
+
+@long_form
+@pytest.mark.parametrize("name", FAILOVERS)
+def test_ten_seeds_find_a_doubled_failover_timeout(tmp_path, name):
+    policy, settings, timeout, usual_ms = FAILOVERS[name]
+    grid = capray.Grid(nodes=(3,), durations=(PARTITIONS.get(name, "80s"),))
+    usual = simulate(tmp_path / name, [(policy, settings | {timeout: f"{usual_ms}ms"})], grid, 20)
+    slower = [(policy, settings | {timeout: f"{2 * usual_ms}ms"})]
+    doubled = simulate(tmp_path / "doubled", slower, grid, 10)
+    for baseline in (usual[:10], usual[10:]):  # These are the same seeds, and then other seeds.
+        table = compare_rows(baseline, doubled, DEFAULT_MEASURES)
+        regressions = [line["measure"] for line in table if line["told_apart"] and line["worse"]]
+        print(name, regressions)
+        assert regressions
