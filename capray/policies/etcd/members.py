@@ -15,6 +15,9 @@ administrator removes it first, as in "How to replace a failed member" in etcd's
 `member promote` is repeated every second, and a command times out after 5 s (etcdctl
 --command-timeout). The new process starts as soon as a member connects to it.
 
+An administrator outlives the member that received a command. The model therefore keeps unfinished
+commands in that member's journal, and takes the remaining steps once the member is healthy again.
+
 A member that has lost its disk follows server.go (NewServer) and cluster_util.go
 (isMemberBootstrapped). With the initial cluster state `new`, it exits if another member reports
 within 1 s that it was bootstrapped before. With `existing`, it takes part until the leader sends a
@@ -23,7 +26,9 @@ commit index beyond its log, and then panics (raft/log.go, commitTo).
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
+
+import msgspec
 
 from capray.policies.etcd.raft_messages import CONFIGURE, NONE, Entry, Promote
 from capray.replica import Change, majority
@@ -47,6 +52,13 @@ REMOVED = "the member has been permanently removed from the cluster"
 BOOTSTRAPPED = "member {} has already been bootstrapped"
 
 
+class CommandRecord(msgspec.Struct, frozen=True, array_like=True, tag=True):
+    """The journal record with which an administrator's command begins or ends."""
+
+    change: Change
+    is_finished: bool
+
+
 class Members:
     """An etcd member's view of the membership, and the changes that were requested through it."""
 
@@ -56,6 +68,7 @@ class Members:
         self.started = set(range(server.nodes))  # members that have published their attributes
         self.removed: set[int] = set()
         self.commands: dict[int, Change] = {}  # pending commands, by the index of their fault
+        self.interrupted: dict[int, Change] = {}  # the commands that an earlier process left
         self.dormant = False  # the disk is empty and the process has not started yet
         self.founds = False  # the member believes that it is bootstrapping a new cluster
         self.joins = False  # the member has not yet applied the entry that adds it
@@ -83,10 +96,52 @@ class Members:
         learner = server.settings.new_members == "learner"
         why = self.may_add(node, learner) if how == "add" else self.may_remove(node)
         if why:
-            server.changed(self.commands.pop(fault), why)
+            self._finish(fault, why)
             return
+        self._record(self.commands[fault], is_finished=False)
         server.later(COMMAND_US, self.on_timeout, fault)
         self.propose(fault, "learner" if how == "add" and learner else how, node)
+
+    def _finish(self, fault: int, why: str = "") -> None:
+        """End a command, with the reason `why` if it has failed."""
+        change = self.commands.pop(fault)
+        self.server.changed(change, why)
+        self._record(change, is_finished=True)
+
+    def _record(self, change: Change, is_finished: bool) -> None:
+        # A real member writes no such record, so it must neither take time nor end the process.
+        if not self.server.is_disk_full:
+            self.server.persist(CommandRecord(change, is_finished), sync=False)
+
+    def recover(self, journal: list[Any]) -> list[Any]:
+        """Remember the unfinished commands in `journal`, and return the records of Raft."""
+        raft_records = []
+        for record in journal:
+            if not isinstance(record, CommandRecord):
+                raft_records.append(record)
+            elif record.is_finished:
+                self.interrupted.pop(record.change.fault, None)
+            else:
+                self.interrupted[record.change.fault] = record.change
+        return raft_records
+
+    def resume_when_healthy(self) -> None:
+        """Continue interrupted commands once every peer can have been connected for 5 s."""
+        if self.interrupted:
+            self.server.later(self.server.settings.dial_patience_us + HEALTH_US, self._resume)
+
+    def _resume(self) -> None:
+        """Take the first step of each interrupted command that the member list does not show."""
+        members = {*self.raft.voters, *self.raft.learners}
+        for fault, change in self.interrupted.items():
+            self.commands[fault] = change
+            if change.what != "add" and change.node in members:
+                self.ask(fault, "remove", change.node)
+            elif change.what != "remove" and change.newcomer not in members:
+                self.ask(fault, "add", change.newcomer)
+            else:
+                self._finish(fault)
+        self.interrupted.clear()
 
     def propose(self, fault: int, how: str, node: int) -> None:
         entry = Entry(0, self.server.node, CONFIGURE, how, [node, fault])
@@ -144,7 +199,7 @@ class Members:
         if change is not None and change.what == "replace" and change.node in self.removed:
             self.ask(fault, "add", change.by)
         elif change is not None:
-            self.server.changed(self.commands.pop(fault), TIMED_OUT)
+            self._finish(fault, TIMED_OUT)
 
     def ask_for_promotion(self) -> None:
         """Send `member promote` to the leader every second while this member is a learner."""
@@ -212,7 +267,7 @@ class Members:
         if how == "remove" and change.what == "replace":
             self.ask(fault, "add", change.by)
         else:
-            server.changed(self.commands.pop(fault))
+            self._finish(fault)
 
     def stand_alone(self) -> None:
         """Discard uncommitted entries and remove all other members, as --force-new-cluster does.

@@ -79,17 +79,14 @@ class Controller:
 
     # ---- becoming active -------------------------------------------------------------------------
     def activate(self, image: Image, passed: int = 0) -> None:
-        """Become the active controller, and give every broker a fresh session.
+        """Become the active controller, and give every unfenced broker a fresh session.
 
-        A broker that has completed a controlled shutdown gets no session, so it can register at
-        once. The first check for expired sessions comes `passed` microseconds early. The source is
+        A fenced broker gets no session, so its next process can register at once. The first check
+        for expired sessions comes `passed` microseconds early. The source is
         ClusterControlManager.activate.
         """
         self.image = image.copy()
-        running = [
-            n for n, known in image.brokers.items() if not (known.fenced and known.shuts_down)
-        ]
-        self.heard = dict.fromkeys(running, self.owner.elapsed)
+        self.heard = dict.fromkeys(image.alive(), self.owner.elapsed)
         self.offsets, self.shutdown_offsets = {}, {}
         self.owner.later(self.look_us - passed, self._fence_silent)
         if self.settings.leader_imbalance_check_interval_us:

@@ -173,7 +173,9 @@ class Quorum:
         if epoch == self.epoch and voted == NOBODY:
             voted = self.voted
         self.state, self.epoch, self.leader, self.voted = state, epoch, leader, voted
-        if before != (epoch, voted, leader):
+        # On disk, a resigned node stays its epoch's leader, so that its next process raises the
+        # epoch too (QuorumState.transitionToResigned).
+        if state != RESIGNED and before != (epoch, voted, leader):
             self.owner.persist(("quorum", epoch, voted, leader))
         self.granted = {}
         self.has_fetched = False
@@ -295,10 +297,6 @@ class Quorum:
             self.successors = tuple(self.uninformed)
             self._resign()
             self.act()
-        elif self.state == RESIGNED:
-            # Kafka stores a resigned node as its epoch's leader, so that its next process raises the
-            # epoch. Otherwise, a follower could keep naming that process as the leader.
-            self.owner.persist(("quorum", self.epoch, self.voted, self.owner.node))
 
     def _ended(self, node: int, answer: QuorumEpochBegun | None) -> None:
         if answer is not None and node in self.uninformed:
@@ -373,7 +371,9 @@ class Quorum:
 
         The source is maybeHandleCommonResponse.
         """
-        if epoch > self.epoch or (epoch == self.epoch and self.leader == NOBODY != leader):
+        # A follower may still name this node after its resignation, which is no news.
+        reveals_leader = self.leader == NOBODY and leader not in (NOBODY, self.owner.node)
+        if epoch > self.epoch or (epoch == self.epoch and reveals_leader):
             if leader in (NOBODY, self.owner.node):
                 self._lose_leader(epoch)
             else:

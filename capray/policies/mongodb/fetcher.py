@@ -141,18 +141,18 @@ class Fetcher:
             line.close()
             self._fetch()
         else:
-            self._reject_source(source)
+            self._change_source(source)
 
     def _reject_source(self, source: Peer) -> None:
-        """Look for another sync source, and exclude `source` until it responds to a heartbeat.
-
-        A real member that finds no other source sends its heartbeats early (chooseNewSyncSource).
-        This model does so only if the old source was shutting down.
-        """
+        """Look for another sync source, and exclude `source` until it responds to a heartbeat."""
         source.last = self.me.oplog.entries[0].at
         self.leave()
         self.look_for_source()
-        if self.source is None and source.is_stopping:
+
+    def _change_source(self, source: Peer) -> None:
+        """Leave `source`, and send heartbeats early if no other is known (chooseNewSyncSource)."""
+        self._reject_source(source)
+        if self.source is None:
             for peer in self.me.peers.values():
                 if peer is not source:
                     peer.beat_early()
@@ -175,7 +175,7 @@ class Fetcher:
         if batch.entries:
             me.progressed()
         if self._should_leave(source, batch):
-            self._reject_source(source)
+            self._change_source(source)
         me.election.look_whether_caught_up()
 
     def _apply(self, up_to: Position) -> None:

@@ -44,7 +44,7 @@ class Peer:
         self.node = node
         self.line = me.lines.to(node, "heartbeats")
         self.state, self.term, self.last = UNKNOWN, 0, FIRST  # from its last heartbeat response
-        self.is_frozen = self.is_stopping = False
+        self.is_frozen = False
         self.ping_us = 0
         self.progress = Progress(node)  # the highest positions reported for it
         self.heard = LONG_AGO_US
@@ -122,7 +122,7 @@ class Peer:
             took = me.elapsed - self.line.since
             self.ping_us = (4 * self.ping_us + took) // 5 if self.ping_us else took
             self.state, self.term, self.last = status.state, status.term, status.last
-            self.is_frozen, self.is_stopping = status.is_frozen, status.is_stopping
+            self.is_frozen = status.is_frozen
             self.tell(status.progress)
         elif self.tries > 1 and me.elapsed - self.began < me.settings.heartbeat_timeout_us:
             self.tries -= 1

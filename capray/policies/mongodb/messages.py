@@ -68,7 +68,6 @@ class Status(Answer, frozen=True):
     progress: Progress
     committed: Position
     is_frozen: bool = False  # whether it refuses to stand after rs.stepDown() or rs.freeze()
-    is_stopping: bool = False  # A real response lacks this field (see `Fetcher._reject_source`).
 
 
 class AskVote(Question, frozen=True):

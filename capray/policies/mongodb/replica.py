@@ -377,7 +377,7 @@ class MongoDB(Replica):
         self.peers[src].heard = self.elapsed
         about = self.term, self.state, self.oplog.applied, self.progress(), self.committed
         is_frozen = self.elapsed < self.election.frozen_until
-        self.answer(src, beat, Status, *about, is_frozen, self.maintenance.is_stopping)
+        self.answer(src, beat, Status, *about, is_frozen)
         if self.state == STARTUP:
             self._receive_configuration()
         elif beat.leads and beat.term == self.term and self.primary != src:
