@@ -20,5 +20,6 @@ Start reading at `replica.py`, which dispatches a node's events to the parts bel
     client_dispatch.py  a process with one producer and one consumer
     connections.py      connections, request timeouts and reconnect backoff
     messages.py         requests and responses
+    pending_work.py     what a node still has to do after a fault
     status_text.py      a node's status line on the play pages
 """

@@ -66,6 +66,8 @@ class Broker:
         self.fetchers: dict[int, Fetcher] = {}
         self.parked: dict[int, Fetch] = {}  # delayed fetch requests, by follower
         self.created: set[str] = set()  # topic partitions whose creation is pending
+        # whether a producer is known that does not wait for the in-sync replicas
+        self.has_weak_producer = settings.acks != "all"
 
     @property
     def elapsed(self) -> int:
@@ -232,6 +234,7 @@ class Broker:
 
         A duplicate batch is not appended again, and is acknowledged with its original offset.
         """
+        self.has_weak_producer |= asked.acks >= 0
         error, at = self._may_append(asked)
         if error:
             self._refuse(src, asked, error)

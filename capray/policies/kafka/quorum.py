@@ -70,6 +70,7 @@ class Quorum:
         self.voted = NOBODY
         self.log = MetadataLog(owner, server.committed)
         self.has_fetched = False  # whether a fetch from the current leader has succeeded
+        self.fetched_at = 0  # when a fetch last succeeded
         self.guide = NOBODY  # the voter from which an observer fetches
         self.calm = 0  # the end of the backoff after a rejected fetch
         self.granted: dict[int, bool] = {}  # the responses in the current vote or pre-vote
@@ -502,6 +503,7 @@ class Quorum:
         if self.state != FOLLOWER or answer.epoch != self.epoch or end != self.log.end:
             return
         self.has_fetched = True
+        self.fetched_at = self.owner.elapsed
         self._wait(self.settings.controller_quorum_fetch_timeout_us)
         if answer.parts is not None:
             epoch, end = answer.parts

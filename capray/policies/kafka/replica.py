@@ -77,9 +77,10 @@ from capray.policies.kafka.metadata import (
 )
 from capray.policies.kafka.metadata import Broker as Registration
 from capray.policies.kafka.partition import PartitionReplica
+from capray.policies.kafka.pending_work import find_pending_work
 from capray.policies.kafka.quorum import Quorum
 from capray.policies.kafka.settings import KafkaSettings
-from capray.replica import Action, Doing, Message, Replica, Request, Stream
+from capray.replica import Action, Doing, Message, PendingWork, Replica, Request, Stream
 from capray.replica.recovery import median_us
 
 LEADER, FOLLOWER, LAGGING = "leader", "follower", "lagging"  # a lagging broker is not in the ISR
@@ -236,6 +237,9 @@ class Kafka(Replica):
     def accepts_clients(self) -> bool:
         """Return whether the port is open, which a broker delays until it is unfenced."""
         return self.running if self.broker is None else self.broker.life.is_running
+
+    def pending_work(self) -> PendingWork | None:
+        return find_pending_work(self)
 
     def has_caught_up(self) -> bool:
         """Return whether the broker is in all of its ISRs, or a pure controller has its leader."""

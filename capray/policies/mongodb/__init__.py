@@ -8,5 +8,6 @@ Start with replica.py, which describes the protocol and connects these parts:
 - fetcher.py replicates the oplog from member to member.
 - commands.py serves the reads and writes of clients.
 - driver.py is the client, and driver_server_selection.py chooses the member for each request.
+- pending_work.py says what a member still has to do after a fault.
 - connections.py, messages.py, settings.py and status_text.py support the other modules.
 """

@@ -91,6 +91,8 @@ class Commands:
         self.watchers: dict[int, Watcher] = {}
         self.waiting: dict[Concern, deque[ConcernWaiter]] = {}  # each queue is in oplog order
         self.held: list[tuple[int, Read]] = []  # reads that wait for the oplog to advance
+        # whether a client is known whose acknowledged writes can be rolled back
+        self.has_weak_writer = me.default_w != "majority"
 
     # ---- monitors --------------------------------------------------------------------------------
     def on_hello(self, src: int, asked: Hello) -> None:
@@ -151,6 +153,7 @@ class Commands:
         if not me.accepts_writes:
             self._answer(src, asked, "fail", error=NOT_PRIMARY)
             return
+        self.has_weak_writer |= isinstance(asked.w, int)
         value, refusal = self._write(asked)
         if asked.w == 0:
             me.progressed()

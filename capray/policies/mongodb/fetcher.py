@@ -60,6 +60,7 @@ class Fetcher:
         self.source: Peer | None = None
         self.line: PeerConnection | None = None
         self.may_restart = False  # one restart, as in oplogFetcherSteadyStateMaxFetcherRestarts
+        self.needs_resync = False  # whether the member has exited instead of rolling back
 
     # ---- choosing a sync source ------------------------------------------------------------------
     def look_for_source(self) -> None:
@@ -196,6 +197,7 @@ class Fetcher:
         elif me.state == PRIMARY:  # it won the election with this oplog, so it keeps it
             me.become_writable()
         elif me.oplog.last[1] - common[1] > me.settings.rollback_time_limit_us:
+            self.needs_resync = True
             me.exit("not willing to roll back so much: it needs a new copy of the data")
         else:
             me.readers.end_all()
@@ -214,6 +216,7 @@ class Reporter:
         self.next = Alarm(me, self._send)
         self.is_waiting = False  # whether the last report is still unacknowledged
         self.has_news = False
+        self.line: PeerConnection | None = None  # the connection of the last report
 
     def report(self) -> None:
         """Send a report after the current instant's events, or once the pending report has
@@ -231,8 +234,8 @@ class Reporter:
             since = me.elapsed - me.settings.election_timeout_us
             others = [peer.progress for peer in me.peers.values() if peer.heard > since]
             alive = (me.progress(), *others)
-            line = me.lines.to(me.fetcher.source.node, "reports")
-            line.ask(self._take, REPORT_US, Report, me.term, alive)
+            self.line = me.lines.to(me.fetcher.source.node, "reports")
+            self.line.ask(self._take, REPORT_US, Report, me.term, alive)
 
     def _take(self, _: Noted | str) -> None:
         self.is_waiting = False

@@ -90,9 +90,10 @@ from capray.policies.mongodb.messages import (
     Write,
 )
 from capray.policies.mongodb.oplog import Oplog
+from capray.policies.mongodb.pending_work import find_pending_work
 from capray.policies.mongodb.settings import MongoSettings
 from capray.policies.mongodb.status_text import describe_status
-from capray.replica import Action, Doing, Replica, Request, Stream
+from capray.replica import Action, Doing, PendingWork, Replica, Request, Stream
 from capray.replica.recovery import median_us
 
 NOOP_US = 10_000_000  # periodicNoopIntervalSecs
@@ -454,6 +455,9 @@ class MongoDB(Replica):
 
     def on_stop(self) -> None:
         self.maintenance.begin_shutdown()
+
+    def pending_work(self) -> PendingWork | None:
+        return find_pending_work(self)
 
     def has_caught_up(self) -> bool:
         """Return whether rs.status() shows a primary, and this member with that primary's optime."""

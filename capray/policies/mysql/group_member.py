@@ -89,6 +89,7 @@ class GroupMember(Server):
         self.last_barrier = self.minority_ticks = self.tries_left = 0
         self.held: deque[tuple[int, Resume]] = deque()  # by the log position that they wait for
         self.is_joining = False
+        self.has_given_up = False  # whether no attempt to join is left
         self.is_startup = False  # whether the server has restarted, and has not joined since
         self.partitioned_at = LONG_AGO_US  # when this member last lacked a majority
         self.recovery_us = RECOVERY_US
@@ -280,6 +281,7 @@ class GroupMember(Server):
 
     def _rejoin_or_exit(self, rejoin_in_us: int, abort_in_us: int) -> None:
         action = self.settings.group_replication_exit_state_action
+        self.has_given_up = not self.tries_left
         if self.tries_left:
             self.tries_left -= 1
             self.owner.later(rejoin_in_us, self._join)
@@ -317,7 +319,9 @@ class GroupMember(Server):
     def _join_failed(self) -> None:
         self.is_joining = False
         self.channel.leave()
-        if not self.is_startup:
+        if self.is_startup:
+            self.has_given_up = True
+        else:
             self._rejoin_or_exit(REJOIN_PAUSE_US, 0)
 
     # ---- planned stops ---------------------------------------------------------------------------

@@ -65,10 +65,11 @@ from capray.policies.common.sql_driver import REFUSED, Driver
 from capray.policies.common.sql_messages import Cancel, Ready, Result, Select, Startup, Update
 from capray.policies.mysql import messages
 from capray.policies.mysql.group_member import GroupMember
+from capray.policies.mysql.pending_work import find_pending_work
 from capray.policies.mysql.server import Query, Server
 from capray.policies.mysql.settings import MySqlSettings
 from capray.policies.mysql.source import ReplicatingServer
-from capray.replica import Action, Doing, Message, Replica, Request, Stream
+from capray.replica import Action, Doing, Message, PendingWork, Replica, Request, Stream
 from capray.replica.recovery import median_us
 
 
@@ -172,6 +173,9 @@ class MySql(Replica):
 
     def on_action(self, action: Action) -> None:
         self.server.switch_over(action)
+
+    def pending_work(self) -> PendingWork | None:
+        return find_pending_work(self)
 
     def has_caught_up(self) -> bool:
         return self.server.has_caught_up()

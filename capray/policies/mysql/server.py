@@ -77,6 +77,7 @@ class Server:
         self.executed: GtidSet = {}
         self.written = self.flushed = self.applied = self.truncations = 0
         self.commit_groups = 0
+        self.waits_for_space = False  # whether the last write to the log found the disk full
         self.is_redo_sync_due = False
         self.epoch = self.last_number = 0  # the GTID of this server's latest commit
         self.values: dict[str, Any] = {}
@@ -243,7 +244,8 @@ class Server:
         self.written = len(self.log)
 
     def _flush(self) -> None:
-        if self.owner.is_disk_full:
+        self.waits_for_space = self.owner.is_disk_full
+        if self.waits_for_space:
             self.owner.later(FULL_DISK_RETRY_US, self._flush)
             return
         self.commit_groups += 1

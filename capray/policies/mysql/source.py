@@ -52,6 +52,7 @@ class DumpThread:
     stream: int
     sent: int
     received: int = 0
+    is_errant: bool = False  # whether the replica has transactions that this server lacks
 
 
 class ReplicatingServer(Server):
@@ -69,6 +70,7 @@ class ReplicatingServer(Server):
         self.operator = Operator(owner, settings)
         self.polled_at = LONG_AGO_US  # when the operator's latest check arrived
         self.is_frozen = False  # whether a switchover has made this source read-only
+        self.announced_epoch = 0  # the greatest `Poll.epoch` so far
         self.ordered_at = 0  # the greatest `Poll.since` so far
         self.switchovers = SwitchoverRequests(owner)
         self.handlers |= {
@@ -138,6 +140,7 @@ class ReplicatingServer(Server):
         node = self.owner.node
         if self.is_closed:
             return
+        self.announced_epoch = max(self.announced_epoch, poll.epoch)
         if poll.since > self.ordered_at and (poll.epoch, poll.source) == (self.epoch, node):
             self.ordered_at = poll.since
             self._freeze(poll.is_frozen)
@@ -201,7 +204,7 @@ class ReplicatingServer(Server):
         if is_errant and self.settings.errant_transactions == "discard":
             self.owner.send_named(src, name, Rebuild(dump.stream, dict(self.executed)))
             return
-        self.dumps[src] = DumpThread(dump.stream, self.flushed)
+        self.dumps[src] = DumpThread(dump.stream, self.flushed, is_errant=is_errant)
         synced = self.log[: self.flushed]
         missing = tuple(event for event in synced if event.number > executed.get(event.epoch, 0))
         self.owner.send_named(src, name, Binlog(dump.stream, self.flushed, missing))

@@ -74,6 +74,7 @@ class GroupChannel:
         self.is_booting = False  # whether this incarnation still waits for XCom's snapshot
         self.is_added = False  # whether the group has added it, so that the snapshot will come
         self.booting: set[int] = set()  # the other servers that wait for the snapshot
+        self.joiners: dict[int, int] = {}  # the incarnation of each server that is asking to join
         # Since when this member has not heard a majority, and its ballot at that time.
         self.stall: tuple[int, Ballot] | None = None
 
@@ -296,6 +297,9 @@ class GroupChannel:
             self.detector.hear(src)
             self.thread.hear(src)
             self.booting.discard(src)
+            self.joiners.pop(src, None)
+        elif isinstance(message, Join):
+            self.joiners[src] = message.incarnation
         self.thread.run(partial(self._handle, src, message))
 
     def _handle(self, src: int, message: GroupMessage) -> None:
