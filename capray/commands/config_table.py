@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import shutil
 import sys
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
@@ -14,6 +15,7 @@ from capray.commands.terminal.wrap_and_progress import columns, show_progress_li
 from capray.configs import describe
 from capray.configs.cluster import ClusterConfig
 from capray.configs.fault_table import FaultTable, build_fault_table
+from capray.configs.fault_trials import FaultRow, with_worst_lengths
 from capray.configs.requirements import unmodelled_keys
 from capray.display_table import DisplayTable
 from capray.engines.engine import REAL, Engine
@@ -24,6 +26,8 @@ if TYPE_CHECKING:
 
 PAGE = "config.html"
 WIDTH = 100
+LINE_UP = "\x1b[A"
+ERASE_BELOW = "\r\x1b[J"
 
 
 def run_fault_table(request: RunRequest, config: ClusterConfig, raw: dict[str, Any]) -> None:
@@ -53,10 +57,7 @@ def run_fault_table(request: RunRequest, config: ClusterConfig, raw: dict[str, A
         answer = describe.as_json(config, table, constraints) | {"violations": violations}
         print(json.dumps(answer | ({"real": real.as_json()} if real else {})))
     else:
-        lines = [*_wrap(describe.headline(table)), *_wrap(describe.warning(table))]
-        lines += ["", describe.title(config), "", *_table(table), ""]
-        lines += _wrap(" ".join([*describe.footnotes(table), *describe.caveats(table)]))
-        lines += _advice(table)
+        lines = [*_advice(table), "", *_wrap(" ".join(describe.footnotes(table)))]
         lines += ["", *_real_table(real)] if real else []
         lines += ["", *_inputs(config, request.every_measure)]
         print("\n".join(lines if out is None else [*lines, "", f"Report: {out / PAGE}"]))
@@ -68,14 +69,65 @@ def _run_faults(
     request: RunRequest, config: ClusterConfig, raw: dict[str, Any]
 ) -> tuple[FaultTable, RealFaultTable | None]:
     """Simulate the usual faults, and with `--engine real` also run them on real servers."""
+    preview = _RowPreview(config)
+
+    def print_table(table: FaultTable) -> None:
+        preview.erase()
+        if not request.as_json:
+            print("\n".join(_answer(table, config)), flush=True)
+
+    def build(engine: Engine) -> FaultTable:
+        return build_fault_table(
+            raw, request.seed, engine, _show_progress, config, preview.add, print_table
+        )
+
     if request.where.engine != REAL:
         with Engine(request.where, "config") as engine:
-            return build_fault_table(raw, request.seed, engine, _show_progress, config), None
+            return build(engine), None
     from capray.configs.real_faults import RealFaultRun
 
     real = RealFaultRun(raw, config, request.seed, request.where, request.out, _show_progress)
-    table = build_fault_table(raw, request.seed, real.runner.engine, _show_progress, config)
-    return table, real.run()
+    return build(real.runner.engine), real.run()
+
+
+class _RowPreview:
+    """Shows finished rows in a terminal, until the summary that must precede them is known."""
+
+    def __init__(self, config: ClusterConfig) -> None:
+        self.config = config
+        self.rows: list[FaultRow] = []
+        self.height = 0
+
+    def add(self, row: FaultRow) -> None:
+        """Draw the preview again with one more row, as far as the terminal has room."""
+        if not sys.stderr.isatty() or os.environ.get("TERM") == "dumb":
+            return
+        self.rows += with_worst_lengths([row])
+        cells: list[Sequence[str]] = [("", *words) for words in zip(*describe.HEADINGS)]
+        for one in self.rows:
+            label = f"{one.fault.label}, at {one.level}" if one.level else one.fault.label
+            cells.append((label, *describe.cells(one, self.config)))
+        room = shutil.get_terminal_size()
+        lines = DisplayTable(cells, align="<>").text_lines()[: room.lines - 1]
+        self.erase()
+        for line in lines:
+            print(ERASE_BELOW + line[: room.columns - 1], file=sys.stderr)
+        self.height = len(lines)
+
+    def erase(self) -> None:
+        """Remove the preview and the progress line below it."""
+        if self.height:
+            print(LINE_UP * self.height + ERASE_BELOW, end="", file=sys.stderr, flush=True)
+        self.height = 0
+
+
+def _answer(table: FaultTable, config: ClusterConfig) -> list[str]:
+    """Return the lines that do not depend on the fix: the summary, the table and its caveats."""
+    lines = [*_wrap(describe.headline(table)), *_wrap(describe.warning(table))]
+    lines += ["", describe.title(config), "", *_table(table)]
+    if caveats := describe.caveats(table):
+        lines += ["", *_wrap(" ".join(caveats))]
+    return lines
 
 
 def _real_table(real: RealFaultTable) -> list[str]:
@@ -112,6 +164,8 @@ def _advice(table: FaultTable) -> list[str]:
         details = _bullets("To apply the change:", describe.fix_steps(table))
         details += _bullets("Price of the change:", describe.fix_prices(table))
         lines += ["", *details] if details else []
+    if remedies := describe.remedies(table):
+        lines += ["", *_bullets("Remedies that were not simulated:", remedies)]
     return lines
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -10,6 +10,7 @@ import msgspec
 
 from capray.configs.entries import Entry, Section, last_entry
 from capray.configs.entries import Place as Place  # noqa: PLC0414
+from capray.scenario.fault_kinds import kind_named
 
 ASSUMED_NODES = 3
 
@@ -55,6 +56,7 @@ class ClusterConfig(msgspec.Struct, frozen=True, kw_only=True, dict=True):
         stop_settings: The settings of the fault `rolling-restart` that the deployment implies, such
             as `grace`.
         unread_stop_keys: The hooks and grace periods that capray found but could not use.
+        composition: The number of nodes of each role in words, if some nodes hold no data.
 
     >>> config = ClusterConfig(policy="etcd", nodes=3, settings={"election_timeout": "2s"})
     >>> simulate(config.scenario(duration="1s"), seed=1).nodes
@@ -84,6 +86,7 @@ class ClusterConfig(msgspec.Struct, frozen=True, kw_only=True, dict=True):
     version: list[int] = []
     stop_settings: dict[str, Any] = {}
     unread_stop_keys: list[str] = []
+    composition: str = ""
 
     def scenario(self, **fields: Any) -> dict[str, Any]:
         """Return a scenario for this cluster, as plain data that `simulate` takes.
@@ -102,7 +105,52 @@ class ClusterConfig(msgspec.Struct, frozen=True, kw_only=True, dict=True):
         settings = {**self.settings, **overrides} if isinstance(overrides, dict) else overrides
         if fields.get("nodes") == self.nodes - len(self.external_nodes):
             fields["nodes"] = self.nodes  # The caller has counted only the cluster's own nodes.
-        return {"policy": self.policy, "nodes": self.nodes, **fields, "settings": settings}
+        return self.with_planned_stops(
+            {"policy": self.policy, "nodes": self.nodes, **fields, "settings": settings}
+        )
+
+    def with_planned_stops(self, scenario: dict[str, Any]) -> dict[str, Any]:
+        """Return a scenario whose clean stops and rolling restarts are those of this deployment.
+
+        They get the deployment's grace period and switchover, and leave the external nodes alone.
+        The fields that a fault already has are kept.
+
+        Args:
+            scenario: A scenario for this cluster, as plain data.
+
+        Returns:
+            A copy of the scenario.
+        """
+        faults = scenario.get("faults")
+        if not isinstance(faults, (list, tuple)):
+            return dict(scenario)
+        adapted = [
+            as_deployed(fault, self.nodes, self.external_nodes, self.stop_settings)
+            for fault in faults
+        ]
+        return {**scenario, "faults": adapted}
+
+
+def as_deployed(
+    fault: Any, nodes: int, external_nodes: Collection[int], stop_settings: Mapping[str, Any]
+) -> Any:
+    """Return the fields of a fault with a deployment's way of stopping, if the fault is planned.
+
+    A malformed fault is returned unchanged, because the scenario's validation reports it.
+    """
+    if not (isinstance(fault, dict) and isinstance(fault.get("settings", {}), dict)):
+        return fault
+    kind = kind_named(str(fault.get("kind", "")))
+    if not (kind.is_planned and "grace_us" in kind.__struct_fields__):
+        return fault
+    given = fault.get("settings", {})
+    implied = {name: value for name, value in stop_settings.items() if f"{name}_us" not in given}
+    if not kind.is_procedure:  # An operator switches over for an update, but not for a deleted pod.
+        implied.pop("switchover_first", None)
+    adapted = {**fault, "settings": implied | given}
+    if kind.is_procedure and external_nodes and not fault.get("nodes"):
+        adapted["nodes"] = [node for node in range(nodes) if node not in external_nodes]
+    return adapted
 
 
 @dataclass
@@ -150,6 +198,7 @@ class Draft:
     applied: list[Entry] = field(default_factory=list)
     only_after_failover: list[str] = field(default_factory=list)
     placed_elsewhere: set[str] = field(default_factory=set)
+    composition: str = ""
 
     @property
     def entries(self) -> list[Entry]:

@@ -12,21 +12,33 @@ from capray.configs.advice import advice_of
 from capray.configs.advice.find_fix import IMPROVEMENT, Fix
 from capray.configs.cluster import ClusterConfig
 from capray.configs.fault_table import FaultTable
-from capray.configs.fault_trials import LEAST_OUTAGE_US, MEASURED_BY, OUTAGE, FaultRow, worst_row
+from capray.configs.fault_trials import (
+    LEAST_OUTAGE_US,
+    MEASURED_BY,
+    OUTAGE,
+    FaultRow,
+    worst_of_family,
+    worst_row,
+)
+from capray.configs.reading.planned_stops import KILL_AT_ONCE_US
 from capray.configs.requirements import (
     POWER_FAILURE,
-    STOP_HOOK,
     UNEXPIRED_TIMEOUT,
+    describe_unread_stop_keys,
     describe_unsafe_keys,
 )
 from capray.configs.usual_faults import ROLLING, leader_word
 from capray.errors import duration_us
+from capray.policies import load
 from capray.policies.common.render_config_files import format_value
+from capray.scenario.parse_settings import settings_of
 from capray.theme import format_duration, join_names, policy_name
 
 HEADINGS = (("Write outage", "(RTO)"), ("Writes lost", "(RPO)"), ("Stale", "reads"))
+UNKNOWN = "unknown"
 CHECKS = {
-    "passed": "Pasted into a copy of your files, these lines gave the same settings.",
+    "passed": "capray reads the same settings from a copy of your files with these lines, "
+    "but has not deployed them.",
     "untested": "Not all of these lines can be tested on your files, so check them before use.",
     "failed": "capray found no lines that give your files these settings, so make the change yourself.",
 }
@@ -35,7 +47,10 @@ CHECKS = {
 def title(config: ClusterConfig) -> str:
     """Return the product and the size of the cluster, such as `etcd, 3 nodes`."""
     count = config.nodes - len(config.external_nodes)
-    return f"{policy_name(config.policy, count)}, {count} {'node' if count == 1 else 'nodes'}"
+    size = config.composition or f"{count} {'node' if count == 1 else 'nodes'}"
+    settings = settings_of(load(config.policy), config.settings)
+    parts = [policy_name(config.policy, count), advice_of(config.policy).variant(settings), size]
+    return ", ".join(filter(None, parts))
 
 
 # ---- the summary ---------------------------------------------------------------------------------
@@ -51,7 +66,7 @@ def headline(table: FaultTable) -> str:
     else:
         harms = ["loses a write"] if is_safe else []
         if not any(row.count_unmeasured(OUTAGE) for row in table.rows):
-            harms.append("interrupts writes")
+            harms.append(f"interrupts writes for {format_duration(LEAST_OUTAGE_US)} or more")
         if not any(row.count_unmeasured("stale_share_ordered") for row in table.rows):
             harms.append("causes a stale read")
         result = f"none of these faults {join_names(harms or ['has a known result'], 'or')}"
@@ -106,10 +121,7 @@ def _describe_doubt(row: FaultRow, config: ClusterConfig | None) -> str:
     """Return why a row on planned stops may show less harm than the real procedure has, or ""."""
     if row.unfinished_restart:
         return "the rolling restart did not finish"
-    if row.fault.is_planned and config and STOP_HOOK not in config.accepted_risks:
-        keys = join_names(config.unread_stop_keys) if config.unread_stop_keys else ""
-        return keys and f"the planned stops ignore {keys}"
-    return ""
+    return describe_unread_stop_keys(config) if row.fault.is_planned else ""
 
 
 def caveats(table: FaultTable) -> list[str]:
@@ -173,7 +185,7 @@ def fix_sentence(table: FaultTable) -> str:
         if not any(table.worst.outcome):
             return ""
         return "None of the usual changes of settings improved this result without a worse harm."
-    mended = next(row for row in table.fix.rows if row.fault.name == table.worst.fault.name)
+    mended = worst_of_family(table.fix.rows, table.worst.fault)
     remaining = worst_row(table.fix.rows)
     loss = "simulated loss" if describe_unsafe_keys(table.config) else "loss"
     if remaining.outcome.lost_us:
@@ -194,7 +206,7 @@ def fix_sentence(table: FaultTable) -> str:
     longest = max(table.fix.rows, key=lambda row: row.outcome.outage_us)
     cost = ""
     if longest.lasts_whole_fault or longest.outlasts_trial:
-        before = [row for row in table.rows if row.fault.name == longest.fault.name]
+        before = [row for row in table.rows if row.fault.name == longest.fault.family]
         word = "still" if all(row.lasts_whole_fault for row in before) else "then"
         cost = f" If {longest.fault.name}, writes {word} fail {_describe_outage(longest)}."
     elif longest.outcome.outage_us and not effect.endswith(
@@ -219,9 +231,25 @@ def fix_prices(table: FaultTable) -> list[str]:
     if table.fix is None:
         return []
     before = [row for row in table.rows if row.level == table.worst.level]
-    simulated = map(_describe_worsening, before, table.fix.rows)
+    simulated = [_describe_worsening(_counterpart(before, row), row) for row in table.fix.rows]
     prices = advice_of(table.scenario.policy).prices
     return [*filter(None, dict.fromkeys([*simulated, *map(prices.get, table.fix.settings)]))]
+
+
+def _counterpart(rows: Sequence[FaultRow], changed: FaultRow) -> FaultRow:
+    """Return the row that shows the same fault as a row after a fix, with its longest outage."""
+    family = [row for row in rows if row.fault.family == changed.fault.family]
+    if not changed.fault.shortened_from:
+        return family[0]
+    return max(family, key=lambda row: row.outcome.outage_us)
+
+
+def remedies(table: FaultTable) -> list[str]:
+    """Return the sentences on remedies that were not simulated, if any fault causes harm."""
+    if table.config is None or not any(table.worst.outcome):
+        return []
+    advice = advice_of(table.scenario.policy)
+    return list(advice.remedies(table.scenario.policy_settings, table.config))
 
 
 def fix_steps(table: FaultTable) -> list[str]:
@@ -276,15 +304,16 @@ def cells(row: FaultRow, config: ClusterConfig | None = None) -> tuple[str, str,
         outage = f"over {outage}" if row.outlasts_trial else f"{outage}+"
     brief = f"under {format_duration(LEAST_OUTAGE_US)}"
     is_unknown = describe_unsafe_keys(config) or _describe_doubt(row, config)
-    harmless = ("unknown" if is_unknown else "none", brief, "none")
-    texts = (_format_row_loss(row), outage, _format_share(stale_share))
-    lost, outage, stale = (
-        (text if value else "unknown") + "*"
-        if row.count_unmeasured(metric)
-        else (text if value else otherwise)
-        for value, text, otherwise, metric in zip(row.outcome, texts, harmless, MEASURED_BY)
-    )
-    return outage, lost, stale
+    harmless = (UNKNOWN if is_unknown else "none", brief, "none")
+    loss = _format_row_loss(row) + ("+" if row.loss_grows_with_fault else "")
+    harmful = (loss, outage, _format_share(stale_share))
+    texts = []
+    for value, text, otherwise, metric in zip(row.outcome, harmful, harmless, MEASURED_BY):
+        if row.count_unmeasured(metric):
+            texts.append(f"{text}*" if value else f"{UNKNOWN}*")
+        else:
+            texts.append(text if value else otherwise)
+    return texts[1], texts[0], texts[2]
 
 
 def grid(rows: Sequence[FaultRow]) -> tuple[list[str], dict[str, list[FaultRow]]]:
@@ -304,14 +333,16 @@ def footnotes(table: FaultTable) -> list[str]:
     notes = [
         f"Crashes (of the whole host) and partitions last {length} unless the row gives a time.",
         *_describe_planned_stops(table),
+        *_describe_other_lengths(table),
         f"Each cell shows {basis}.",
     ]
     if any(row.other_trials for row in table.rows):
         notes.append(
             f"Each kind of {advice_of(table.scenario.policy).follower} is tried that often."
         )
-    if any(row.lasts_whole_fault and not row.outlasts_trial for row in table.rows):
-        notes.append("A + means that writes resume only after the fault has ended.")
+    is_outage_marked = any(row.lasts_whole_fault and not row.outlasts_trial for row in table.rows)
+    if is_outage_marked or any(row.loss_grows_with_fault for row in table.rows):
+        notes.append("A + marks a value that grows with the length of the fault.")
     if any(row.outlasts_trial for row in table.rows):
         notes.append('An outage of "over" some time still lasted when the trial ended.')
     if any(row.has("loses_all_writes") for row in table.rows):
@@ -326,16 +357,27 @@ def footnotes(table: FaultTable) -> list[str]:
     return [*notes, *filter(None, [advice.describe_disabled_syncs(table.scenario.policy_settings)])]
 
 
+def _describe_other_lengths(table: FaultTable) -> Iterator[str]:
+    """Yield a sentence on the shorter partitions, if any were tried."""
+    if lengths_us := {us for row in table.rows for us in row.fault.other_lengths_us}:
+        count = f"{len(lengths_us)} shorter lengths" if len(lengths_us) > 1 else "a shorter length"
+        is_shown = any(row.fault.shortened_from for row in table.rows)
+        result = "the worst has its own row" if is_shown else "none was clearly worse"
+        yield f"Partitions were also tried with {count} around the timeouts, and {result}."
+
+
 def _describe_planned_stops(table: FaultTable) -> Iterator[str]:
     """Yield the sentences on the procedure that the rows on planned stops follow."""
     leader, start_us = leader_word(table.scenario), table.scenario.stop_start_us
     if not (rows := [row for row in table.rows if row.fault.is_planned]):
         return
     settings = rows[-1].fault.fault["settings"]
-    grace = settings.get("grace") and format_duration(duration_us(settings["grace"]))
-    kill = f", then SIGKILL after {grace}" if grace else ""
+    grace_us = duration_us(settings.get("grace", 0))
+    signals = f"SIGTERM, then SIGKILL after {format_duration(grace_us)}" if grace_us else "SIGTERM"
+    if grace_us == KILL_AT_ONCE_US:
+        signals = "which is SIGKILL in these files"
     start = f", and a start is assumed to take {format_duration(start_us)}" if start_us else ""
-    yield f"A clean stop (SIGTERM{kill}) lasts as long{start}."
+    yield f"A clean stop ({signals}) lasts as long{start}."
     if rolling := [one for row in rows if row.fault.name == ROLLING for one in row.all_trials]:
         last = f"takes the {leader} last" if leader else ""
         last += " after a switchover" if settings.get("switchover_first") else ""
@@ -387,6 +429,7 @@ def as_json(
         "manual_promotion_loss_us": table.manual_promotion_loss_us,
         "summary": " ".join(filter(None, [headline(table), warning(table), *caveats(table)])),
         "fix": fix,
+        "remedies": remedies(table),
         "violations": table.violations(constraints),
     }
 
@@ -404,12 +447,14 @@ def _row_as_json(row: FaultRow) -> dict[str, Any]:
         "outage_lasts_whole_fault": row.lasts_whole_fault,
         "outage_outlasts_trial": row.outlasts_trial,
         "lost_write_time_us": worst(row.outcome.lost_us, "lost_writes"),
+        "loss_grows_with_fault": row.loss_grows_with_fault,
         "loses_all_writes": row.has("loses_all_writes"),
         "lost_writes": worst(lost_writes, "lost_writes"),
         "stale_share": worst(row.outcome.stale_share, "stale_share_ordered"),
         "both_sides_write": row.is_split_brain,
         "both_sides_acknowledge": row.has("both_sides_acknowledge"),
         "unfinished_restart": row.unfinished_restart or None,
+        "other_lengths_us": list(row.fault.other_lengths_us),
         "worst_seed": row.worst_seed,
         "trials": len(row.all_trials),
         "trials_without_value": {name: row.count_unmeasured(name) for name in MEASURED_BY},

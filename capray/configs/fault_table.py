@@ -2,12 +2,13 @@
 
 `usual_faults.py` selects the faults, `fault_trials.py` runs them, and `advice/find_fix.py` searches
 for the change. Each fault runs with one to three seeds, depending on the size of the cluster, and
-its row shows the worst value of each column over those trials.
+its row shows the worst value of each column over those trials. A partition also runs with the
+lengths at which the database reacts, and a length that does more harm gets a row of its own.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
 from capray.choose.constraints import Constraint
@@ -15,13 +16,20 @@ from capray.configs.advice import LONGEST_DETECTION_US, advice_of
 from capray.configs.advice.find_fix import Fix, find_fix
 from capray.configs.cluster import ClusterConfig
 from capray.configs.fault_length import why_fault_is_too_short
-from capray.configs.fault_trials import FaultRow, FaultRunner, Progress, worst_row
+from capray.configs.fault_trials import (
+    FaultRow,
+    FaultRunner,
+    Progress,
+    with_worst_lengths,
+    worst_row,
+)
 from capray.configs.requirements import (
     LONGER_FAULT,
     MANUAL_PROMOTION,
     POWER_FAILURE,
     STOP_HOOK,
     UNEXPIRED_TIMEOUT,
+    describe_unread_stop_keys,
     why_requirements_cannot_pass,
     with_accept_option,
 )
@@ -35,7 +43,7 @@ from capray.engines.engine import Engine, EngineConfig
 from capray.plain_data import Raw
 from capray.replica import SECOND
 from capray.scenario.scenario import Scenario
-from capray.theme import format_duration, join_names
+from capray.theme import format_duration
 
 DAY_US = 24 * 3600 * SECOND
 REQUESTS_PER_SECOND = 15  # This is the total of all clients, so that large clusters stay fast.
@@ -121,7 +129,7 @@ class FaultTable(NamedTuple):
         reasons = [*_join_rows(unknown), why_requirements_cannot_pass(self.config)]
         risks = {LONGER_FAULT: ", and ".join(_join_rows(lasting))}
         if self.config and self.config.unread_stop_keys:
-            risks[STOP_HOOK] = f"{join_names(self.config.unread_stop_keys)} was not read"
+            risks[STOP_HOOK] = describe_unread_stop_keys(self.config)
         if constraint.measure.startswith("lost_write"):
             risks |= self.risks
         accepted = {*self.config.accepted_risks} if self.config else set()
@@ -138,7 +146,22 @@ class FaultTable(NamedTuple):
             "failed_requests": planned,
             "restart_time_us": [row for row in planned if row.fault.name == ROLLING],
         }
-        return own.get(constraint.measure) or self.rows
+        return own.get(constraint.measure) or [*self.rows, *self._hidden_failures(constraint)]
+
+    def _hidden_failures(self, constraint: Constraint) -> list[FaultRow]:
+        """Return the worst length that fails a condition, for each fault whose rows meet it."""
+
+        def fails(row: FaultRow) -> bool:
+            trials = row.all_trials
+            return any(constraint.is_violated_by(it) or constraint.why_unknown(it) for it in trials)
+
+        shown = {(row.fault.family, row.level) for row in self.rows if fails(row)}
+        return [
+            worst_row(failing)
+            for row in self.rows
+            if (row.fault.family, row.level) not in shown
+            and (failing := list(filter(fails, row.other_lengths)))
+        ]
 
 
 def _join_rows(names_by_reason: dict[str, list[str]]) -> list[str]:
@@ -147,7 +170,9 @@ def _join_rows(names_by_reason: dict[str, list[str]]) -> list[str]:
 
 def seed_count(nodes: int) -> int:
     """Return the number of seeds per fault, which falls with the size of the cluster for speed."""
-    return 3 if nodes <= 4 else 2 if nodes <= 6 else 1
+    if nodes <= 4:
+        return 3
+    return 2 if nodes <= 6 else 1
 
 
 def build_fault_table(
@@ -156,17 +181,24 @@ def build_fault_table(
     engine: Engine,
     progress: Progress,
     config: ClusterConfig | None = None,
+    on_row: Callable[[FaultRow], None] | None = None,
+    on_table: Callable[[FaultTable], None] | None = None,
 ) -> FaultTable:
     """Simulate the usual faults on the cluster that the scenario `raw` describes.
 
+    `on_row` receives each finished row, and `on_table` the table before the search for a fix.
     Raises InputError if the scenario is invalid, and TrialsFailed if a trial raises an error.
     """
     config = config or ClusterConfig(policy=raw["policy"], nodes=raw["nodes"])
     runner, empty = plan_fault_rows(raw, engine, progress, config)
     scenario = runner.scenario({})
     seeds = range(first_seed, first_seed + seed_count(scenario.nodes))
-    rows = runner.run("Simulating the faults", [(row, {}, seeds) for row in empty])
-    return FaultTable(scenario, rows, find_fix(runner, config, rows), config)
+    wanted = [(row, dict[str, str](), seeds) for row in empty]
+    rows = runner._replace(on_row=on_row).run("Simulating the faults", wanted)
+    table = FaultTable(scenario, with_worst_lengths(rows), None, config)
+    if on_table:
+        on_table(table)
+    return table._replace(fix=find_fix(runner, config, table.rows))
 
 
 def plan_fault_rows(
@@ -195,5 +227,9 @@ def simulate_manual_promotion(raw: Raw, seed: int) -> FaultTable:
         runner, rows = plan_fault_rows(raw, engine, lambda *_: None, config)
         isolated = [row for row in rows if row.fault.fault.get("shape") == LEADER_ALONE]
         wanted = isolated[:1] if advice_of(config.policy).has_manual_promotion else []
-        rows = runner.run("", [(row, {}, [seed]) for row in wanted]) if wanted else []
+        rows = (
+            runner.run("", [(row.with_fault(other_lengths_us=()), {}, [seed]) for row in wanted])
+            if wanted
+            else []
+        )
     return FaultTable(runner.scenario({}), rows, None)

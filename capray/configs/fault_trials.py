@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import warnings
-from collections.abc import Callable, Mapping, Sequence
+from collections import Counter
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from itertools import chain
 from typing import Any, NamedTuple
 
 from capray.configs.advice import Settings
@@ -21,6 +23,8 @@ from capray.scenario.scenario import Scenario, from_dict
 
 # A shorter time without a write is only the distance between two requests.
 LEAST_OUTAGE_US = 2 * SECOND
+# Another length gets a row of its own if it is worse by more than this and by a twentieth.
+LEAST_EXCESS_US = SECOND
 Progress = Callable[[str, int, int], None]  # the stage, the finished trials and all its trials
 OUTAGE = "gap_write_us"  # This is the column of the metric `write_outage`.
 # The metric that a trial needs for each field of `Outcome`.
@@ -46,13 +50,15 @@ class FaultRow(NamedTuple):
     """One fault under one variant of the client settings, with the metrics of each seed.
 
     If the fault can strike nodes of several roles, `fault` and `trials` are those of the role with
-    the worst outcome, and `other_trials` has the metrics of the other roles.
+    the worst outcome, and `other_trials` has the metrics of the other roles. `other_lengths` has a
+    row for each shorter length with which the fault was tried.
     """
 
     fault: UsualFault
     level: str
     trials: dict[int, dict[str, Any]]
     other_trials: tuple[dict[str, Any], ...] = ()
+    other_lengths: tuple[FaultRow, ...] = ()
 
     @property
     def all_trials(self) -> list[dict[str, Any]]:
@@ -78,6 +84,14 @@ class FaultRow(NamedTuple):
         return stalled and self.outcome.outage_us > 0 and not self.fault.is_short
 
     @property
+    def loss_grows_with_fault(self) -> bool:
+        """Whether, in a trial, an isolated leader was still losing writes when a long fault ended."""
+        return not self.fault.is_short and any(
+            trial.get("isolated_side_writes") and trial.get("lost_writes")
+            for trial in self.all_trials
+        )
+
+    @property
     def outlasts_trial(self) -> bool:
         """Whether a trial ended during a write outage, whose length is therefore a minimum."""
         return any(never_ended(trial, OUTAGE) for trial in self.all_trials)
@@ -96,6 +110,10 @@ class FaultRow(NamedTuple):
     def is_split_brain(self) -> bool:
         return self.has("both_sides_write")
 
+    def with_fault(self, **fields: Any) -> FaultRow:
+        """Return this row with other values for some fields of its `UsualFault`."""
+        return self._replace(fault=self.fault._replace(**fields))
+
     def has(self, flag: str) -> bool:
         """Return whether any trial has one of the flags of `measure_fault_trial`."""
         return any(trial.get(flag) for trial in self.all_trials)
@@ -108,6 +126,40 @@ class FaultRow(NamedTuple):
 def worst_row(rows: Sequence[FaultRow]) -> FaultRow:
     """Return the row with the most lost writes, then the longest outage, then most stale reads."""
     return max(rows, key=lambda row: row.outcome)
+
+
+def with_worst_lengths(rows: Sequence[FaultRow]) -> list[FaultRow]:
+    """Return the rows, each followed by the lengths with a clearly larger loss or outage.
+
+    If a length is the worst at one consistency level, it is shown for all levels.
+    """
+    names = {other.fault.name for row in rows for other in _worst_lengths(row)}
+    names -= {row.fault.name for row in rows}
+    shown = []
+    for row in rows:
+        shown += [row, *(other for other in row.other_lengths if other.fault.name in names)]
+    return shown
+
+
+def _worst_lengths(row: FaultRow) -> Iterator[FaultRow]:
+    if not row.other_lengths:
+        return
+    most_lost = max(row.other_lengths, key=lambda other: other.outcome.lost_us)
+    if _is_clearly_larger(most_lost.outcome.lost_us, row.outcome.lost_us):
+        yield most_lost
+    longest = max(row.other_lengths, key=lambda other: other.outcome.outage_us)
+    if _is_clearly_larger(longest.outcome.outage_us, row.outcome.outage_us):
+        yield longest
+
+
+def _is_clearly_larger(harm_us: int, usual_us: int) -> bool:
+    margin_us = max(LEAST_EXCESS_US, usual_us // 20) if usual_us else 0
+    return harm_us > usual_us + margin_us
+
+
+def worst_of_family(rows: Sequence[FaultRow], fault: UsualFault) -> FaultRow:
+    """Return the worst of the rows that show a fault with any length."""
+    return worst_row([row for row in rows if row.fault.family == fault.family])
 
 
 def outcome_of(metrics: Mapping[str, Any]) -> Outcome:
@@ -171,13 +223,15 @@ def measure_fault_trial(scenario: Scenario, record: Record) -> dict[str, Any]:
 class FaultRunner(NamedTuple):
     """Runs faults on a cluster, which `raw` gives as a scenario without faults.
 
-    `levels` holds the client settings for each `FaultRow.level`.
+    `levels` holds the client settings for each `FaultRow.level`. `on_row` receives each row as
+    soon as its trials have finished.
     """
 
     raw: Raw
     engine: Engine
     progress: Progress
     levels: Mapping[str, Settings] = {}
+    on_row: Callable[[FaultRow], None] | None = None
 
     def scenario(self, settings: Settings, fault: UsualFault | None = None) -> Scenario:
         """Return the cluster with changed settings. Raises InputError if they do not fit."""
@@ -210,29 +264,40 @@ class FaultRunner(NamedTuple):
     def _run(
         self, stage: str, wanted: Sequence[tuple[FaultRow, Settings, Sequence[int]]]
     ) -> list[FaultRow]:
-        by_role = [
-            [
-                FaultRow(one, row.level, {seed: {} for seed in seeds})
-                for one in row.fault.for_each_role()
-            ]
-            for row, _, seeds in wanted
-        ]
-        places: list[tuple[FaultRow, int]] = []
+        parts = [_split_row(row, seeds) for row, _, seeds in wanted]
+        places: list[tuple[int, FaultRow, int]] = []  # the row's index, its part and the seed
         jobs: list[tuple[int, Scenario, int]] = []
-        for rows, (_, settings, seeds) in zip(by_role, wanted):
-            for row in rows:
-                scenario = self.scenario({**self.levels.get(row.level, {}), **settings}, row.fault)
+        for index, (row, settings, seeds) in enumerate(wanted):
+            for part in chain.from_iterable(parts[index]):
+                scenario = self.scenario({**self.levels.get(row.level, {}), **settings}, part.fault)
                 jobs += [(len(jobs) + n, scenario, seed) for n, seed in enumerate(seeds)]
-                places += [(row, seed) for seed in seeds]
+                places += [(index, part, seed) for seed in seeds]
+        unfinished = Counter(index for index, _, _ in places)
         self.progress(stage, 0, len(jobs))
         results = self.engine.run_on_all_cores(jobs, measure_fault_trial)
         for done, (number, metrics, _) in enumerate(results, 1):
-            row, seed = places[number]
+            index, part, seed = places[number]
             if isinstance(metrics, TrialFailure):
-                raise TrialsFailed(f"the trial in which {row.fault.name} failed: {metrics.reason}")
-            row.trials[seed] = metrics
+                raise TrialsFailed(f"the trial in which {part.fault.name} failed: {metrics.reason}")
+            part.trials[seed] = metrics
+            unfinished[index] -= 1
+            if self.on_row and not unfinished[index]:
+                self.on_row(_join_row(parts[index]))
             self.progress(stage, done, len(jobs))
-        return list(map(_merge_roles, by_role))
+        return list(map(_join_row, parts))
+
+
+def _split_row(row: FaultRow, seeds: Sequence[int]) -> list[list[FaultRow]]:
+    """Return, for each length of a row's fault, a row without results for each role."""
+    return [
+        [FaultRow(one, row.level, {seed: {} for seed in seeds}) for one in fault.for_each_role()]
+        for fault in row.fault.for_each_length()
+    ]
+
+
+def _join_row(parts: Sequence[Sequence[FaultRow]]) -> FaultRow:
+    longest, *shorter = map(_merge_roles, parts)
+    return longest._replace(other_lengths=tuple(shorter))
 
 
 def _merge_roles(rows: Sequence[FaultRow]) -> FaultRow:

@@ -42,7 +42,6 @@ def render_page(
         *(f"<p>{_text(sentence)}</p>" for sentence in [describe.warning(table)] if sentence),
         *(f"<p><b>The requirement {_text(violation)}.</b></p>" for violation in violations),
         _table(table.rows, table.worst, config),
-        f'<p class="faint">{_text(" ".join(describe.footnotes(table)))}</p>',
         *(f"<p>{_text(sentence)}</p>" for sentence in describe.caveats(table)),
     ]
     if real:
@@ -58,6 +57,10 @@ def render_page(
             "<p>With this change, the same faults have these results:</p>",
             _table(table.fix.rows, None, config),
         ]
+    parts += [
+        _list("<h2>Remedies that were not simulated</h2>", describe.remedies(table)),
+        f"<h2>Method</h2><p>{_text(' '.join(describe.footnotes(table)))}</p>",
+    ]
     lists = {
         "Settings used": [f"{pair} ({source})" for pair, source in describe.used_settings(config)],
         "Keys that matter but are not modelled": unmodelled_keys(config),
@@ -121,12 +124,9 @@ def _cells(row: FaultRow, is_worst: bool, config: ClusterConfig) -> list[TableCe
         bar = (
             f'<i class="bar" style="width:{min(share, 1) * BAR_WIDTH:.0f}px"></i>' if share else ""
         )
-        style = (
-            "harmless"
-            if not share and "unknown" not in text
-            else "worst"
-            if is_worst and share
-            else ""
-        )
+        if share:
+            style = "worst" if is_worst else ""
+        else:
+            style = "" if text.startswith(describe.UNKNOWN) else "harmless"
         cells.append(TableCell(html=_text(text) + bar, attributes={"class": style}))
     return cells

@@ -141,6 +141,7 @@ def _read(
         version=list(draft.version),
         stop_settings=stop_settings,
         unread_stop_keys=unread_stop_keys,
+        composition=draft.composition,
     )
     texts = {path: text for loader in loaders for path, (_, text) in loader.texts.items()}
     unread, disputed = frozenset(draft.unread_settings), frozenset(draft.disputed_settings)

@@ -188,8 +188,8 @@ class RealFaultRun:
             for row in rows
             if not row.fault.is_planned or _can_stop(self.runner.scenario({}, row.fault), database)
         ]
-        # A real trial strikes one node, so the simulations beside it strike only that role too.
-        self.rows = [row._replace(fault=row.fault._replace(variants=())) for row in rows]
+        # A real trial strikes one node for one length, and so do the simulations beside it.
+        self.rows = [row.with_fault(variants=(), other_lengths_us=()) for row in rows]
         names = {row.fault.name for row in self.rows}
         self.skipped = [*dict.fromkeys(r.fault.name for r in all_rows if r.fault.name not in names)]
         self.jobs = [

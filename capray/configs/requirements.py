@@ -11,12 +11,13 @@ stop whose hook was not read.
 from __future__ import annotations
 
 import shlex
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 
 from capray.configs.cluster import ClusterConfig
 from capray.configs.entries import normalize
 from capray.configs.source import replace_fields
 from capray.errors import warn_input
+from capray.scenario.fault_kinds import kind_named
 from capray.theme import join_names
 
 ACCEPT_OPTION = "--accept-unmodelled"
@@ -70,7 +71,24 @@ def describe_unsafe_keys(config: ClusterConfig | None) -> str:
         [f"{join_names(keys)} can cause a loss of writes and {verb} not modelled"] if keys else []
     )
     clauses += [config.reasons[key] for key in config.unsafe if key in config.reasons]
-    return ", and because ".join(clauses)
+    return ", and because ".join(dict.fromkeys(clauses))  # Several keys can share a reason.
+
+
+def describe_unread_stop_keys(config: ClusterConfig | None) -> str:
+    """Return a clause on the hooks and grace periods that are neither simulated nor accepted, or ""."""
+    if config is None or not config.unread_stop_keys or STOP_HOOK in config.accepted_risks:
+        return ""
+    return f"the planned stops ignore {join_names(config.unread_stop_keys)}"
+
+
+def with_risks_of_faults(config: ClusterConfig, kinds: Iterable[str]) -> ClusterConfig:
+    """Return the cluster with its unread hooks as an unsafe key, if one of the faults runs them."""
+    reason = describe_unread_stop_keys(config)
+    if not (reason and any(kind_named(kind).is_planned for kind in kinds)):
+        return config
+    return replace_fields(
+        config, unsafe=[*config.unsafe, STOP_HOOK], reasons={**config.reasons, STOP_HOOK: reason}
+    )
 
 
 def unmodelled_keys(config: ClusterConfig) -> list[str]:

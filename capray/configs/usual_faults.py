@@ -8,6 +8,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from capray.configs.advice import LONGEST_DETECTION_US, advice_of
+from capray.configs.cluster import as_deployed
 from capray.policies import load
 from capray.policies.profiles import profile_of
 from capray.replica import SECOND
@@ -40,6 +41,8 @@ class UsualFault(NamedTuple):
         variants: The fields that replace those of `fault` for each role that the fault can strike.
             The tuple is empty if all such nodes are alike.
         fields: Further fields of the scenario, such as its duration.
+        other_lengths_us: The shorter lengths with which a long partition is tried too.
+        shortened_from: In such a shorter partition, the name of the long one.
     """
 
     name: str
@@ -48,6 +51,13 @@ class UsualFault(NamedTuple):
     requests: tuple[dict[str, Any], ...] = ()
     variants: tuple[dict[str, Any], ...] = ()
     fields: Mapping[str, Any] = {}
+    other_lengths_us: tuple[int, ...] = ()
+    shortened_from: str = ""
+
+    @property
+    def family(self) -> str:
+        """The name that all lengths of the same fault share."""
+        return self.shortened_from or self.name
 
     @property
     def label(self) -> str:
@@ -63,6 +73,20 @@ class UsualFault(NamedTuple):
         """Return this fault once for each role that it can strike."""
         return [self._replace(fault=self.fault | own) for own in self.variants or [{}]]
 
+    def for_each_length(self) -> list[UsualFault]:
+        """Return this fault, followed by the same fault with each of its other lengths."""
+        shorter = [
+            self._replace(
+                name=f"{self.name} for {length_us / SECOND:g} s",
+                fault=self.fault | {"for_us": length_us},
+                is_short=True,
+                other_lengths_us=(),
+                shortened_from=self.name,
+            )
+            for length_us in self.other_lengths_us
+        ]
+        return [self, *shorter]
+
 
 def fault_length_us(scenario: Scenario) -> int:
     """Return how long crashes and partitions last, in microseconds.
@@ -73,6 +97,16 @@ def fault_length_us(scenario: Scenario) -> int:
     detection_us = advice_of(scenario.policy).detection_us(scenario.policy_settings)
     needed_us = detection_us + AFTER_DETECTION_US
     return needed_us if USUAL_LENGTH_US < needed_us <= MAX_LENGTH_US else USUAL_LENGTH_US
+
+
+def critical_lengths_us(scenario: Scenario) -> tuple[int, ...]:
+    """Return the lengths of a partition that heals while the database is reacting to it."""
+    lengths_us = set()
+    for reaction in profile_of(scenario.policy).reactions(scenario.policy_settings):
+        middle_us = (reaction.configured_us + reaction.latest_us) // 2
+        lengths_us |= {reaction.configured_us, middle_us, reaction.latest_us}
+    whole_us = {-(-us // SECOND) * SECOND for us in lengths_us}
+    return tuple(sorted(us for us in whole_us if 0 < us < fault_length_us(scenario)))
 
 
 def usual_faults(scenario: Scenario, external_nodes: Collection[int] = ()) -> list[UsualFault]:
@@ -117,6 +151,7 @@ def usual_faults(scenario: Scenario, external_nodes: Collection[int] = ()) -> li
         power_failure = _crash(cluster) | {"for_us": PAUSE_US}
         short[f"all nodes lose power for {PAUSE_US // SECOND} s"] = power_failure
     timing = {"at_us": START_US, "for_us": fault_length_us(scenario)}
+    lengths_us = critical_lengths_us(scenario)
     return [
         UsualFault(
             name,
@@ -124,6 +159,7 @@ def usual_faults(scenario: Scenario, external_nodes: Collection[int] = ()) -> li
             name in short,
             _last_write(scenario, holders[0], fault),
             tuple(variants[name]) if len(variants.get(name, ())) > 1 else (),
+            other_lengths_us=lengths_us if "shape" in fault and name not in short else (),
         )
         for name, fault in (faults | short).items()
     ]
@@ -144,6 +180,7 @@ def planned_faults(
     def planned(name: str, busy_us: int, **fault: Any) -> UsualFault:
         duration_us = scenario.duration_us or START_US + busy_us + DEFAULT_AFTER_US
         fields = {"duration_us": duration_us}
+        fault = as_deployed(fault, scenario.nodes, external_nodes, settings)
         return UsualFault(name, {"at_us": START_US, **fault}, name == ROLLING, fields=fields)
 
     stop = planned(
@@ -152,12 +189,9 @@ def planned_faults(
         kind="stop",
         nodes=["leader" if leader else scenario.placement("k0")[0]],
         for_us=length_us,
-        settings={name: value for name, value in settings.items() if name == "grace"},
     )
     steps_us = max(len(cluster) * ALLOWANCE_US, length_us) + len(cluster) * scenario.stop_start_us
-    rolling = planned(
-        ROLLING, steps_us, kind="rolling-restart", nodes=cluster, for_us=0, settings=dict(settings)
-    )
+    rolling = planned(ROLLING, steps_us, kind="rolling-restart", nodes=cluster, for_us=0)
     return [stop, rolling] if len(cluster) > 1 else [stop]
 
 

@@ -9,17 +9,19 @@ from __future__ import annotations
 import os
 import pickle
 import signal
+import sys
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ProcessPoolExecutor, as_completed
 from concurrent.futures.process import BrokenProcessPool
 from contextlib import contextmanager
 
+from capray.engines.shared_prefix import group_jobs_by_shared_prefix, run_jobs_with_shared_prefix
 from capray.engines.trial_jobs import (
+    Job,
     JobResult,
     JobTuple,
     Then,
     reduce_gc_frequency,
-    run_trial_catching_failure,
 )
 from capray.errors import TrialsFailed
 
@@ -60,13 +62,15 @@ def can_send_to_workers(jobs: Sequence[JobTuple], then: Then) -> bool:
 def run_in_process_pool(jobs: Sequence[JobTuple], then: Then) -> Iterator[JobResult]:
     """Run jobs on all CPU cores of this machine, and yield their results as they finish.
 
-    `then` runs inside the worker, so that no whole record is sent back. Raises TrialsFailed if a
-    worker dies.
+    `then` runs inside the worker, so that no whole record is sent back. On Linux, trials that differ
+    only in their partition's duration share their beginning. Raises TrialsFailed if a worker dies.
     """
-    with open_process_pool(len(jobs)) as pool:
-        keys = {
-            pool.submit(run_trial_catching_failure, scenario, seed, then): key
-            for key, scenario, seed in jobs
-        }
-        for future in as_completed(keys):
-            yield JobResult(keys[future], future.result())
+    largest = len(jobs) if sys.platform == "linux" else 1
+    families = group_jobs_by_shared_prefix(jobs, largest)
+    with open_process_pool(len(families)) as pool:
+        for future in as_completed([pool.submit(_run_family, one, then) for one in families]):
+            yield from future.result()
+
+
+def _run_family(family: list[Job], then: Then) -> list[JobResult]:
+    return [result for result, _ in run_jobs_with_shared_prefix(family, then)]

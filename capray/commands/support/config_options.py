@@ -33,6 +33,9 @@ def note_config(config: ClusterConfig) -> None:
     used = [f"{name}={format_value(value)}" for name, value in config.settings.items()]
     cluster = f"{config.policy} with nodes={config.nodes}"
     warn_input(f"the configuration is read as {', '.join([cluster, *used])}")
+    if config.external_nodes:
+        own = config.nodes - len(config.external_nodes)
+        warn_input(f"the cluster itself has {own} nodes, and node {own} is a service outside it")
     if config.nearest:
         warn_input(config.nearest)
     if keys := unmodelled_keys(config):

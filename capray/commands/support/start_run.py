@@ -16,7 +16,7 @@ from capray.commands.support.trial_options import (
     require_parent_option,
     trial_from_options,
 )
-from capray.configs.requirements import accept_unmodelled_keys
+from capray.configs.requirements import accept_unmodelled_keys, with_risks_of_faults
 from capray.engines.engine import EngineConfig
 from capray.errors import duration_us, refused_because, require_writable
 from capray.scenario.faults import FIELD_DURATIONS
@@ -124,7 +124,9 @@ def start_run(
             return
         from capray.commands.support.config_options import note_config
 
-        note_config(trial.config)
+        config = with_risks_of_faults(trial.config, (it.kind for it in trial.scenario.faults))
+        request = replace(request, config=config)
+        note_config(config)
     if seeds is None:
         run.run_one(request)
         return

@@ -13,8 +13,15 @@ from typing import Any, NamedTuple
 from capray.configs.advice import Settings, advice_of
 from capray.configs.advice.checked_lines import Check, checked_lines
 from capray.configs.cluster import ClusterConfig
-from capray.configs.fault_trials import FaultRow, FaultRunner, Outcome, worst_row
-from capray.configs.usual_faults import usual_faults
+from capray.configs.fault_trials import (
+    FaultRow,
+    FaultRunner,
+    Outcome,
+    with_worst_lengths,
+    worst_of_family,
+    worst_row,
+)
+from capray.configs.usual_faults import UsualFault, usual_faults
 from capray.errors import InputError, duration_us
 from capray.replica import SECOND
 from capray.scenario.scenario import Scenario
@@ -79,28 +86,34 @@ def find_fix(runner: FaultRunner, config: ClusterConfig, rows: list[FaultRow]) -
     candidates = candidate_fixes(runner, config)
     if column is None or not candidates:
         return None
-    tried = runner.run("Trying fixes", [(worst, fix, [worst.worst_seed]) for fix in candidates])
+    one_length = worst.with_fault(other_lengths_us=())
+    tried = runner.run(
+        "Trying fixes", [(one_length, fix, [worst.worst_seed]) for fix in candidates]
+    )
     helping = [pair for pair in zip(candidates, tried) if mends(worst, pair[1], [pair[1]], column)]
     # The sort is stable, so the smaller change wins among fixes with about the same result.
     helping.sort(key=lambda pair: _rank(pair[1].outcome, column))
-    same_level = [row for row in rows if row.level == worst.level]
+    same_level = [row for row in rows if row.level == worst.level and not row.fault.shortened_from]
     for settings, _ in helping[:2]:
-        # The change may give the nodes new roles, such as that of a synchronous standby.
-        changed = usual_faults(runner.scenario(settings), config.external_nodes)
-        variants = {fault.name: fault.variants for fault in changed if fault.variants}
+        faults = usual_faults(runner.scenario(settings), config.external_nodes)
+        changed = {fault.name: fault for fault in faults}
         wanted = [
-            (_with_variants(row, variants.get(row.fault.name)), settings, list(row.trials))
+            (_after_change(row, changed.get(row.fault.name)), settings, list(row.trials))
             for row in same_level
         ]
-        verified = runner.run("Verifying the fix", wanted)
-        if mends(worst, verified[same_level.index(worst)], verified, column):
+        verified = with_worst_lengths(runner.run("Verifying the fix", wanted))
+        if mends(worst, worst_of_family(verified, worst.fault), verified, column):
             lines, check = checked_lines(config, settings)
             return Fix(settings, lines, verified, runner.scenario(settings), check)
     return None
 
 
-def _with_variants(row: FaultRow, variants: tuple[dict[str, Any], ...] | None) -> FaultRow:
-    return row._replace(fault=row.fault._replace(variants=variants)) if variants else row
+def _after_change(row: FaultRow, changed: UsualFault | None) -> FaultRow:
+    """Return a row for a cluster in which a fix has changed the timeouts or the nodes' roles."""
+    if changed is None:
+        return row
+    variants = changed.variants or row.fault.variants
+    return row.with_fault(variants=variants, other_lengths_us=changed.other_lengths_us)
 
 
 def mends(worst: FaultRow, mended: FaultRow, rows: Sequence[FaultRow], column: int) -> bool:

@@ -13,6 +13,7 @@ from capray.configs.cluster import Draft
 from capray.configs.values import format_exact_duration
 from capray.errors import UNITS_US
 
+KILL_AT_ONCE_US = 1  # A grace period of 0 would mean that SIGKILL never comes.
 _PART = re.compile(r"([0-9]{1,9}) ?(us|ms|s|sec|m|min|h|) ?")  # as in `1m30s` and `1min 30s`
 _UNITS_US = {**UNITS_US, "": UNITS_US["s"], "sec": UNITS_US["s"], "m": UNITS_US["min"]}
 
