@@ -96,6 +96,7 @@ def choose(
     accept_unmodelled: options.AcceptUnmodelled = [],  # noqa: B006
     fear: options.Fear = [],  # noqa: B006
     move: Move = [],  # noqa: B006
+    zones: options.Zones = None,
 ) -> None:
     """Compare configurations of a database under faults, recommend one, and show the trade-offs."""
     from capray.commands.support.trial_options import require_parent_option
@@ -108,7 +109,7 @@ def choose(
         raise invalid_value("out", str(out), "a folder")
     where = EngineConfig(engine=engine, address=address)
     where.validate()
-    cluster = {"nodes": nodes, "link": link, "disk": disk, "rate": rate}
+    cluster = {"nodes": nodes, "zones": zones, "link": link, "disk": disk, "rate": rate}
     note_ambiguous_crash(fault)
     own = {"fault": [*fear, *fault], "require": require, "vary": [*move, *vary]}
     question = question_of(asked, cluster, set_, own, seed, config, accept_unmodelled)
