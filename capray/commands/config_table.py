@@ -11,7 +11,12 @@ from typing import TYPE_CHECKING, Any
 
 from capray.atomic_write import replace_file
 from capray.commands.run import RunRequest
-from capray.commands.terminal.wrap_and_progress import columns, show_progress_line, wrap_line
+from capray.commands.terminal.wrap_and_progress import (
+    Terminal,
+    columns,
+    show_progress_line,
+    wrap_line,
+)
 from capray.configs import describe
 from capray.configs.cluster import ClusterConfig
 from capray.configs.fault_table import FaultTable, build_fault_table
@@ -111,13 +116,14 @@ class _RowPreview:
         lines = DisplayTable(cells, align="<>").text_lines()[: room.lines - 1]
         self.erase()
         for line in lines:
-            print(ERASE_BELOW + line[: room.columns - 1], file=sys.stderr)
+            print(line[: min(room.columns, columns()) - 1], file=sys.stderr)
         self.height = len(lines)
 
     def erase(self) -> None:
         """Remove the preview and the progress line below it."""
         if self.height:
-            print(LINE_UP * self.height + ERASE_BELOW, end="", file=sys.stderr, flush=True)
+            out = sys.stderr.out if isinstance(sys.stderr, Terminal) else sys.stderr
+            print(LINE_UP * self.height + ERASE_BELOW, end="", file=out, flush=True)
         self.height = 0
 
 

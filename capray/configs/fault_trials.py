@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 from capray.configs.advice import Settings
 from capray.configs.fault_length import READS, find_lasting_harms
-from capray.configs.usual_faults import MAX_LENGTH_US, UsualFault
+from capray.configs.usual_faults import UsualFault
 from capray.engines.engine import Engine
 from capray.errors import InputWarning, TrialFailure, TrialsFailed
 from capray.measures.conditions import never_ended
@@ -19,6 +19,7 @@ from capray.plain_data import Raw
 from capray.policies.profiles import profile_of
 from capray.record.record import Record
 from capray.replica import SECOND
+from capray.report.prose.trial_headline import describe_unsettled_end
 from capray.scenario.scenario import Scenario, from_dict
 
 # A shorter time without a write is only the distance between two requests.
@@ -186,6 +187,7 @@ def measure_fault_trial(scenario: Scenario, record: Record) -> dict[str, Any]:
     - `both_sides_write`: they did so in the same period.
     - `write_time_by_side_us`: for how much of the fault each side went on acknowledging writes.
     - `unfinished_restart`: a sentence on a rolling restart that did not finish, or "".
+    - `unsettled_end`: a sentence on what was still under way when the trial ended, or "".
     - `known_differences`: notes on the cases in which real servers differ from this trial.
     - The flags of `find_lasting_harms`.
     """
@@ -210,6 +212,7 @@ def measure_fault_trial(scenario: Scenario, record: Record) -> dict[str, Any]:
         "known_differences": profile_of(scenario.policy_class).describe_known_differences(
             scenario.policy_settings, record
         ),
+        "unsettled_end": describe_unsettled_end(record),
         "writes_before": earlier > 0,
         "loses_all_writes": not window.groups and 0 < earlier <= (metrics["lost_writes"] or 0),
         "writes_resume": any(late_us <= at < end_us for at in serving),
@@ -249,21 +252,8 @@ class FaultRunner(NamedTuple):
     ) -> list[FaultRow]:
         """Return each row with new trials under the changed settings and with the given seeds.
 
-        A rolling restart that does not finish in time runs again for much longer, because it may
-        only be slow. Raises TrialsFailed if a trial raises an error.
+        Raises TrialsFailed if a trial raises an error.
         """
-        rows = self._run(stage, wanted)
-        for index, (row, (_, settings, seeds)) in enumerate(zip(rows, wanted)):
-            if row.unfinished_restart and not self.scenario({}).duration_us:
-                fields = {"duration_us": row.fault.fields["duration_us"] + MAX_LENGTH_US}
-                longer = row._replace(fault=row.fault._replace(fields=fields))
-                [again] = self._run("Waiting longer for the restart", [(longer, settings, seeds)])
-                rows[index] = again._replace(fault=row.fault)
-        return rows
-
-    def _run(
-        self, stage: str, wanted: Sequence[tuple[FaultRow, Settings, Sequence[int]]]
-    ) -> list[FaultRow]:
         parts = [_split_row(row, seeds) for row, _, seeds in wanted]
         places: list[tuple[int, FaultRow, int]] = []  # the row's index, its part and the seed
         jobs: list[tuple[int, Scenario, int]] = []

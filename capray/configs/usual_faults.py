@@ -13,7 +13,6 @@ from capray.policies import load
 from capray.policies.profiles import profile_of
 from capray.replica import SECOND
 from capray.scenario.fault_kinds import kind_named
-from capray.scenario.fault_kinds.planned import ALLOWANCE_US
 from capray.scenario.scenario import DEFAULT_AFTER_US, Scenario
 from capray.simulation.trial import simulate
 
@@ -170,7 +169,7 @@ def planned_faults(
 ) -> list[UsualFault]:
     """Return a clean stop of the leader and, for several nodes, a rolling restart.
 
-    `settings` are those of the rolling restart. Both trials get their duration here, because a
+    `settings` are those of the rolling restart. Both trials get their least duration here, because a
     scenario would allow each stop its whole grace period, which is often half an hour.
     """
     leader, length_us = leader_word(scenario), fault_length_us(scenario)
@@ -178,8 +177,8 @@ def planned_faults(
     cluster = [node for node in range(scenario.nodes) if node not in external_nodes]
 
     def planned(name: str, busy_us: int, **fault: Any) -> UsualFault:
-        duration_us = scenario.duration_us or START_US + busy_us + DEFAULT_AFTER_US
-        fields = {"duration_us": duration_us}
+        least = {"duration_us": START_US + busy_us + DEFAULT_AFTER_US, "until_settled": True}
+        fields = {} if scenario.duration_us else least
         fault = as_deployed(fault, scenario.nodes, external_nodes, settings)
         return UsualFault(name, {"at_us": START_US, **fault}, name == ROLLING, fields=fields)
 
@@ -190,7 +189,7 @@ def planned_faults(
         nodes=["leader" if leader else scenario.placement("k0")[0]],
         for_us=length_us,
     )
-    steps_us = max(len(cluster) * ALLOWANCE_US, length_us) + len(cluster) * scenario.stop_start_us
+    steps_us = len(cluster) * scenario.stop_start_us
     rolling = planned(ROLLING, steps_us, kind="rolling-restart", nodes=cluster, for_us=0)
     return [stop, rolling] if len(cluster) > 1 else [stop]
 
