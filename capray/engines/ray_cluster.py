@@ -15,15 +15,12 @@ import socket
 import sys
 import threading
 import time
-from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager, nullcontext, suppress
+from collections.abc import Callable
+from contextlib import nullcontext, suppress
 from pathlib import Path
 from typing import Any
 
 import ray
-from ray._private import ray_constants
-from ray._private import utils as ray_utils
-from ray._private.node import Node
 from ray.job_config import JobConfig
 from ray.util import get_current_placement_group
 from ray.util.scheduling_strategies import (
@@ -32,6 +29,11 @@ from ray.util.scheduling_strategies import (
 )
 
 from capray.engines import pickle_by_value  # noqa: F401 (registers how a scenario is pickled)
+from capray.engines.ray_internals import (
+    keep_own_sigterm,
+    keep_token_private,
+    omit_unused_ray_processes,
+)
 from capray.errors import InputError, invalid_value
 
 HEAD_TIMEOUT_S = 30.0  # Half of Ray's gcs_rpc_server_reconnect_timeout_s.
@@ -72,7 +74,8 @@ def start_ray(address: str | None = None, dashboard: bool = False) -> None:
             os.environ.update({**FAST_START_VARIABLES, **os.environ})
             # The address "local" starts a new Ray even if another cluster runs on this machine.
             options |= {"address": "local", "include_dashboard": dashboard}
-            with nullcontext() if dashboard else omit_unused_ray_processes(), _keep_own_sigterm():
+            fewer_processes = nullcontext() if dashboard else omit_unused_ray_processes()
+            with fewer_processes, keep_own_sigterm(), keep_token_private():
                 context = _start_with_retries(
                     lambda: ray.init(job_config=SameCaprayJobConfig(), **options)
                 )
@@ -82,8 +85,10 @@ def start_ray(address: str | None = None, dashboard: bool = False) -> None:
             _check_reachable(address)
             if not address.startswith("ray://"):
                 options["job_config"] = SameCaprayJobConfig()
-            with _keep_own_sigterm():
+            with keep_own_sigterm():
                 ray.init(address=address, **options)
+    except InputError:
+        raise
     except Exception as error:  # noqa: BLE001 (Ray raises a bare Exception on a timeout.)
         raise _build_ray_unavailable_error(address, _summarize_error(error)[:160]) from None
     if not (address or "").startswith("ray://"):
@@ -92,46 +97,6 @@ def start_ray(address: str | None = None, dashboard: bool = False) -> None:
         threading.Thread(
             target=_exit_if_head_node_goes_silent, args=(_joined_address,), daemon=True
         ).start()
-
-
-@contextmanager
-def omit_unused_ray_processes() -> Iterator[None]:
-    """Keep a Ray head node that starts during the block from starting two processes.
-
-    Without a dashboard, the API server runs only Ray's usage reporter, which sends requests to the
-    metadata services of three cloud providers even if reporting is disabled (`UsageStatsHead.run`
-    in Ray 2.60). The log monitor spends CPU time on forwarding the workers' output, which capray
-    does not show. `ray.init` has no option for either, so the block replaces private methods, if
-    they exist.
-    """
-    names = ("start_api_server", "start_log_monitor")
-    originals = {name: getattr(Node, name) for name in names if hasattr(Node, name)}
-    for name in originals:
-        setattr(Node, name, lambda *_, **__: None)
-    try:
-        yield
-    finally:
-        for name, original in originals.items():
-            setattr(Node, name, original)
-
-
-@contextmanager
-def _keep_own_sigterm() -> Iterator[None]:
-    """Keep `ray.init` from replacing this program's handler of SIGTERM, if the program has one.
-
-    Ray's handlers print a native stack trace, abort, and leave Ray's agents running. `ray.init` has
-    no option for this, so the block replaces two private names, if they exist.
-    """
-    replacements = (
-        (ray_utils, "set_sigterm_handler", lambda _: None),
-        (ray_constants, "RAY_DISABLE_FAILURE_SIGNAL_HANDLER", True),
-    )
-    with ExitStack() as originals:
-        for module, name, value in replacements:
-            if callable(signal.getsignal(signal.SIGTERM)) and hasattr(module, name):
-                originals.callback(setattr, module, name, getattr(module, name))
-                setattr(module, name, value)
-        yield
 
 
 class SameCaprayJobConfig(JobConfig):  # type: ignore[misc]
