@@ -16,7 +16,16 @@ partitions, and measures availability and consistency from what the clients obse
 
 Use `capray.replica` to model your own protocol, and `capray.replica.testing` to test the model. The
 public API consists of `capray.__all__`, `capray.replica`, the imports that the manual shows, and
-the command line (docs/public-api.md). docs/contributing.md lists the layers of the package.
+the command line (docs/public-api.md).
+
+The packages form five groups, and docs/contributing.md says which may import which:
+
+- Models of databases: `replica`, `policies` and `clients`.
+- Running trials: `scenario`, `simulation`, `engines`, `real` and `sweep`.
+- Judging trials: `record`, `checkers`, `measures` and `guarantees`.
+- Showing results: `report`, `rendering`, `play` and `browser`.
+- Tools and support: `commands`, `studies`, `configs`, `choose`, `searching`, `why`, `benchmarks`
+  and `_compat`.
 """
 
 from typing import TYPE_CHECKING, Any
@@ -59,11 +68,12 @@ if TYPE_CHECKING:
     from capray.sweep.grid import Variant as Variant
     from capray.sweep.results import Results as Results
     from capray.sweep.run import run_sweep as run_sweep
-    from capray.version import VERSION as __version__  # noqa: F401 (an editor's)
+    from capray.version import VERSION as __version__  # noqa: F401
 
     draw = write_report
 
-_FACE = {
+# The module below `capray` that defines each public name, followed by its name there if that differs.
+_EXPORTS = {
     "Answer": "studies.framework.measured_vs_published",
     "Cluster": "engines.interactive_cluster",
     "ClusterConfig": "configs.cluster",
@@ -100,21 +110,24 @@ _FACE = {
     "write_report": "rendering.results_directory",
     "__version__": "version:VERSION",
 }
-__all__ = [name for name in _FACE if name[0] != "_"]
+__all__ = [name for name in _EXPORTS if not name.startswith("_")]
 
 
 def __getattr__(name: str) -> Any:
-    if name not in _FACE:
+    """Import a public name on first use, so that `import capray` loads neither Ray nor plotly."""
+    if name not in _EXPORTS:
         raise AttributeError(f"module 'capray' has no attribute {name!r}")
     from importlib import import_module
 
-    place, _, its_name = _FACE[name].partition(":")
-    globals()[name] = value = getattr(import_module(f"capray.{place}"), its_name or name)
+    module, _, defined_name = _EXPORTS[name].partition(":")
+    value = getattr(import_module(f"capray.{module}"), defined_name or name)
+    globals()[name] = value
     return value
 
 
 def __dir__() -> list[str]:
-    return sorted({*globals(), *_FACE})
+    return sorted({*globals(), *_EXPORTS})
 
 
+# Programs for earlier releases import modules and names that have since moved.
 _install_old_names()

@@ -39,7 +39,7 @@ WORK = (
     "gallery.write_interactive_pages",
     "course.run_course_command",
     "choose.run_and_print_choice",
-    "support.servers_command.list_or_install",
+    "servers.list_or_install",
 )
 
 each_page = pytest.mark.parametrize("page", PAGES_WITH_COMMANDS, ids=lambda page: page.name)

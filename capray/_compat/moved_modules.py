@@ -85,6 +85,8 @@ MOVED = {
     "capray.clients.zookeeper": "capray.policies.zookeeper.integration.client",
     "capray.clock": "capray.simulation.nodes.machine",
     "capray.cluster": "capray.engines.interactive_cluster",
+    "capray.commands.support.server_installation": "capray.real.installation",
+    "capray.commands.support.servers_command": "capray.commands.servers",
     "capray.commands.answers": "capray.commands.terminal.stdout",
     "capray.commands.earlier": "capray._compat.legacy_cli_functions",
     "capray.commands.early_page": "capray.commands.support.live_page_process",

@@ -12,7 +12,8 @@ implementation in `policies/NAME/integration/real_server.py`. A trial passes thr
 5. `comparison.py` compares the record with simulated trials by the rule in `agreement.py`, and
    `stored_records.py` keeps the record in a results directory.
 
-The simulated engines never import this package's Ray actors or client libraries.
+`installation.py` installs missing servers. The simulated engines never import this package's
+Ray actors or client libraries.
 """
 
 from capray.real.database import (

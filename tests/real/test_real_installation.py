@@ -6,11 +6,11 @@ import subprocess
 import pytest
 import typer
 
-from capray.commands.support.server_installation import look_for_server
-from capray.commands.support.servers_command import servers
+from capray.commands.servers import servers
 from capray.errors import InputError, InputWarning
 from capray.real import requirements
 from capray.real.database_lookup import find_database
+from capray.real.installation import look_for_server
 
 CONDA = """echo "$@" >> "$0.calls"; /bin/mkdir "$4" "$4/bin" || exit 1
 for name in etcd mysqld; do

@@ -15,8 +15,8 @@ from capray.commands.terminal.wrap_and_progress import show_progress_line
 from capray.errors import invalid_value, unknown_name
 
 if TYPE_CHECKING:
-    from capray.commands.support.server_installation import FoundServer
     from capray.real.database import Database
+    from capray.real.installation import FoundServer
 
 
 def servers(
@@ -52,7 +52,7 @@ def list_or_install(
     chosen: Mapping[str, type[Database]], server_path: Sequence[str], install: bool, as_json: bool
 ) -> None:
     """Print the servers of the chosen policies, after installing the missing ones if `install`."""
-    from capray.commands.support.server_installation import look_for_server  # It needs fcntl.
+    from capray.real.installation import look_for_server  # It needs fcntl.
 
     found = {name: look_for_server(database, server_path) for name, database in chosen.items()}
     if install:
@@ -66,8 +66,7 @@ def list_or_install(
 
 def _install(database: type[Database], server_path: Sequence[str], count: str) -> FoundServer:
     """Install one server with a display of progress, and return what a trial would now find."""
-    from capray.commands.support import server_installation as installation
-    from capray.real import requirements
+    from capray.real import installation, requirements
 
     directory = requirements.installation_directory(database)
     print(f"Installing {database.name} ({count}) into {directory}", file=sys.stderr, flush=True)
@@ -87,7 +86,7 @@ def _print_servers(
     after_installing: bool,
 ) -> None:
     """Print the table of servers, and then a line on standard error for whatever is lacking."""
-    from capray.commands.support.server_installation import find_other_problems
+    from capray.real.installation import find_other_problems
 
     rows = [("Policy", "Server", "Version", "Directory")]
     for name, server in found.items():
