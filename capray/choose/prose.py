@@ -211,6 +211,9 @@ class RecommendationText:
         )
         for name, candidate in zip(names, self.advised):
             losses, rows = findings.losses(candidate), findings.trials.rows[candidate].values()
+            if unsettled := [row["unsettled"] for row in rows if row.get("unsettled")]:
+                trials = f"{len(unsettled)} of {format_count(len(rows), 'trial')}"
+                yield f"{name} had not recovered at the end of {trials}, because {unsettled[0]}."
             if lossy := [count for count in losses if count]:
                 trials = f"{len(lossy)} of {format_count(len(losses), 'trial')}"
                 yield f"{name} lost acknowledged writes in {trials} (up to {max(lossy):,} in one)."

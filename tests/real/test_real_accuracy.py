@@ -5,7 +5,7 @@ import pytest
 from support.validation_tables import ACCURACY
 
 from capray.measures.measure import measure
-from capray.real.comparison import scenario_as_real_trial_began, with_real_variation
+from capray.real.comparison import scenario_as_real_trial_began, with_fixed_length
 from capray.real.stored_records import load_record, read_disturbed_attempts
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
@@ -98,7 +98,7 @@ def test_the_stored_figures_come_from_the_present_model_in_every_scenario(policy
     for row in own:
         line, real = lines[row["record"]], load_record(ACCURACY, row["record"])
         scenario = scenario_as_real_trial_began(scenario_of_row(results.manifest(), row), real)
-        scenario = with_real_variation(scenario, line["first_seed"])
+        scenario = with_fixed_length(scenario)
         trial = measure_trial(scenario, simulate(scenario, line["first_seed"]))
         assert trial["digest"] == line["first_digest"], ANEW
         metrics = measure(real)

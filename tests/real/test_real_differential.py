@@ -5,6 +5,7 @@ from pathlib import Path
 
 import msgspec
 import pytest
+from msgspec.structs import replace
 from support.command_line import run_cli
 from support.mock_sandbox import mock_real_record, replace_sandbox
 
@@ -15,7 +16,6 @@ from capray.measures.measure import measure
 from capray.real.comparison import (
     measure_like_real_trial,
     scenario_as_real_trial_began,
-    with_real_variation,
 )
 from capray.real.plan import require_supported, simulate_first_leader
 from capray.scenario.scenario import from_dict
@@ -130,22 +130,19 @@ def test_a_changed_model_loses_its_evidence_and_a_wrong_timeout_is_rejected(
     right, doubled, halved = map(float, out.split("each model's write outage (s)")[1].split()[8:11])
     assert 2 * right < halved < doubled
     assert "<svg" in Path("random/plot.svg").read_text()
-    monkeypatch.setattr(judge, "with_real_variation", lambda it, _: with_scaled_timeout(it, 1.01))
+    monkeypatch.setattr(judge, "with_fixed_length", lambda it: with_scaled_timeout(it, 1.01))
     for _ in range(2):  # Judging the trial again must not renew its seal.
         out = run_cli(monkeypatch, capsys, *COMMAND, "--stored")[1]
         assert out.startswith("No fresh real trial") and "are left out" in " ".join(out.split())
 
 
-def test_a_comparison_varies_the_start_time_and_keeps_the_phases_of_a_crash():
+def test_a_comparison_keeps_the_phases_of_a_crash():
     fault = {"kind": "crash-process", "nodes": [1], "at": "1s", "for": "1s"}
     scenario = from_dict({"policy": "mongodb", "nodes": 3, "faults": [fault], "duration": "8s"})
-    timed = [with_real_variation(scenario, seed) for seed in range(16)]
-    assert len({it.start_time_us for it in timed}) > 3 and scenario.start_time_us is None
-    assert with_real_variation(timed[0], 1) is timed[0]
-    record = simulate(timed[0], 0)
+    record = simulate(scenario, 0)
     during = [op for op in record.history if 1_000_000 <= op.intended < 2_000_000]
-    assert record.faults[0].until == 2_000_000 + timed[0].start_time_us
-    assert measure_like_real_trial(timed[0], record)["availability_during"] == pytest.approx(
+    assert record.faults[0].until == 2_000_000 + scenario.policy_class.start_times_us[0]
+    assert measure_like_real_trial(scenario, record)["availability_during"] == pytest.approx(
         sum(op.type == "ok" for op in during) / len(during), abs=1e-3
     )
 
@@ -171,7 +168,7 @@ def test_kafka_is_simulated_with_the_active_controller_of_the_real_trial():
     assert scenario_as_real_trial_began(scenario, record).policy_settings.first_controller(3) == 1
 
 
-def test_a_comparison_lets_a_sentinel_miss_its_first_ping_at_any_point_of_a_second():
+def test_a_sentinel_misses_its_first_ping_at_any_point_of_a_second():
     fault = {"kind": "pause", "nodes": [0], "at": "1s"}
     fields = {"nodes": 3, "faults": [fault], "duration": "5s", "workload": {"rate": 0}}
     scenario = from_dict({"policy": "redis", "settings": {"down_after": "2s"}, **fields})
@@ -181,6 +178,6 @@ def test_a_comparison_lets_a_sentinel_miss_its_first_ping_at_any_point_of_a_seco
         times = [own[0] for own in promoted if own]
         return max(times) - min(times)
 
-    fixed = [simulate(scenario, seed) for seed in range(12)]
-    varied = [simulate(with_real_variation(scenario, seed), seed) for seed in range(12)]
+    fixed = [simulate(replace(scenario, scripted=True), seed) for seed in range(12)]
+    varied = [simulate(scenario, seed) for seed in range(12)]
     assert spread_us(fixed) < 400_000 and spread_us(varied) > 700_000

@@ -54,7 +54,7 @@ def test_a_program_that_advances_to_the_planned_end_gets_the_whole_record():
 
 
 def test_trials_with_a_shared_prefix_are_extended_separately():
-    cuts = [{"shape": "leader|rest", "for": length} for length in ("1s", "30s", "60s")]
+    cuts = [{"shape": "leader|rest", "for": length} for length in ("1s", "40s", "45s")]
     jobs = [Job(key, scenario_of("zookeeper", cut), 1) for key, cut in enumerate(cuts)]
     shared = {it[0]: it[1] for it, _ in run_jobs_with_shared_prefix(jobs, None, False)}
     assert shared[0].extension_us == 0

@@ -1,7 +1,7 @@
 from typing import ClassVar
 
 from capray.replica.partition_facts import always
-from capray.replica.profile import DatabaseProfile, PartitionTimeout
+from capray.replica.profile import DatabaseProfile, Reaction
 from capray.replica.setting_safety import safest_last
 
 
@@ -15,6 +15,7 @@ class Profile(DatabaseProfile):
     def describe_settings(self, settings, nodes):
         return "with local reads" if settings.get("reads") == "local" else ""
 
-    def partition_timeout(self, settings):
-        is_local = settings.reads == "local"
-        return PartitionTimeout("max-lag", settings.max_lag_us) if is_local else None
+    def reactions(self, settings):
+        if settings.reads != "local":
+            return ()
+        return (Reaction("max-lag", ("max_lag_us",), settings.max_lag_us, settings.max_lag_us),)
