@@ -77,7 +77,10 @@ VALUES: dict[str, dict[str, object]] = {
         "MORE": "{page}  All: --all",
         "NO_BREAK": "\xa0",
     },
-    "capray.commands.terminal.compare_output": {"WIDTH": 78},
+    "capray.commands.terminal.compare_output": {"WIDTH": 78, "SURE": "95% CI"},
+    "capray.report.pages.comparison_page": {
+        "ANSWER": "\n<section id=answer><p class=lead>{said}</p>{apart}</section>"
+    },
     "capray.engines.actors.channels": {"TAKEN_AT_ONCE": 65_536},
     "capray.engines.mixed_cross_check": {"LONGEST_US": 33_000_000},
     "capray.engines.actors.network_actor": {
@@ -142,6 +145,8 @@ VALUES: dict[str, dict[str, object]] = {
     "capray.policies.postgres.replica": _POSTGRES,
     "capray.policies.postgres.settings": _POSTGRES,
     "capray.policies.redis.node_connections": {"NEVER": -(1 << 62), "ABORT_US": 900_000},
+    "capray.policies.redis.shutdown": {"SHUTDOWN_TIMEOUT_US": 10_000_000},
+    "capray.policies.redis.integration.advice": {"NO_FAILOVER_US": 86_400_000_000},
     "capray.policies.redis.settings": {
         "TIMES": (
             "down_after_us",

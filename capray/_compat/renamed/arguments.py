@@ -13,6 +13,7 @@ if TYPE_CHECKING:
     from types import ModuleType
     from typing import Any
 
+_TOLD = {"told": "narration"}
 _FILM = {"film": "animation"}
 _CAST = {"cast": "value_colours"}
 _STAGE = {"stage": "session"}
@@ -20,6 +21,11 @@ _SETUP = {"setup": "overrides"}
 _MOMENT = {"moment": "event"}
 _MOMENTS = {"moments": "events"}
 RENAMED_ARGUMENTS: dict[str, dict[str, dict[str, str]]] = {
+    "capray.commands.terminal.compare_output": {"print_versus": _TOLD},
+    "capray.report.pages.comparison_page": {"comparison_section": _TOLD, "write_comparison": _TOLD},
+    "capray.report.prose.comparison": {
+        "NarratedComparison.__new__": {"cut": "partition", "ran": "scope", "said": "headline"}
+    },
     "capray.browser.runtime.worker": {"Worker.ask": {"cast": "spec"}},
     "capray.play.animation.bank_accounts": {
         "accounts_snapshot_time_us": _FILM,

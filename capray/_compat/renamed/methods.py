@@ -99,6 +99,9 @@ RENAMED_MEMBERS: dict[str, dict[str, dict[str, str]]] = {
     "capray.report.figures.static.headline_dots": {
         "DotsDrawing": {"stores": "draw_configurations"}
     },
+    "capray.report.prose.comparison": {
+        "NarratedComparison": {"cut": "partition", "ran": "scope", "said": "headline"}
+    },
     "capray.simulation.batched_random": {
         "BatchSampler": {
             "draw": "sample_blocks",

@@ -186,6 +186,7 @@ RENAMED: dict[str, dict[str, str]] = {
         "within": "clamp_interval",
     },
     "capray.report.prose.comparison": {
+        "TOLD": "SUMMARY_METRICS",
         "Versus": "NarratedComparison",
         "names_of": "name_compared_results",
         "tell": "narrate_comparison",
