@@ -8,7 +8,8 @@ coordinates of each trial. capray.sweep.run runs the trials.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import partial
 from itertools import product
 from typing import Any
 
@@ -44,6 +45,8 @@ from capray.sweep.study_registry import load_study
 from capray.sweep.user_measures import load_user_measure
 from capray.version import VERSION
 
+DEFAULT_AFTER_US = 20_000_000
+_NOT_GIVEN = -1
 # The scenario fields that are ignored in `base`, each with a hint on where a sweep sets that field.
 IGNORED_BASE_FIELDS = {
     "policy": "the policy is set in [[variants]]",
@@ -125,12 +128,27 @@ class Grid(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
         (3, 5)
     """
 
-    nodes: tuple[int, ...]
-    durations: tuple[str, ...]
-    labels: tuple[str, ...] = ()
+    nodes: Sequence[int]
+    durations: Sequence[str]
+    labels: Sequence[str] = ()
     base: dict[str, Any] = {}
-    over: dict[str, tuple[Any, ...]] = {}
+    over: Mapping[str, Sequence[Any]] = {}
     max_seeds: int = 0
+
+    def __post_init__(self) -> None:
+        assign = partial(msgspec.structs.force_setattr, self)
+        for name in ("nodes", "durations", "labels"):
+            assign(name, _as_tuple(getattr(self, name)))
+        assign("over", {name: _as_tuple(values) for name, values in self.over.items()})
+
+
+def _as_tuple(values: Any) -> Any:
+    """Convert a list, a range or an array to a tuple, and leave anything else for validation."""
+    if hasattr(values, "tolist"):  # The numbers of a NumPy array cannot be stored as JSON.
+        values = values.tolist()
+    if isinstance(values, Iterable) and not isinstance(values, str):
+        return tuple(values)
+    return values
 
 
 class Sweep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
@@ -145,6 +163,7 @@ class Sweep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
             up from `first_seed`.
         at_us: The time at which the partition starts, in microseconds.
         after_us: How long clients keep sending requests after the partition heals, in microseconds.
+            By default they continue for 20 s, and then until the cluster has settled.
         base: Scenario fields for all trials, such as the workload or the link.
         until: An optional rule that runs more seeds at a grid point until a confidence interval is
             narrow enough.
@@ -154,6 +173,8 @@ class Sweep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
         at: The value of `at_us` as a duration with a unit, such as `"5s"`, as in a TOML file.
         after: The value of `after_us` as a duration with a unit. The constructor converts `at` and
             `after`, so read the fields `at_us` and `after_us`.
+        until_settled: Whether the trials run until the cluster has settled. The constructor sets
+            this field, which is true if neither `after` nor `after_us` is given.
 
     Example:
         >>> variants = (Variant(label="etcd", policy="etcd"), Variant(label="Redis", policy="redis"))
@@ -163,26 +184,35 @@ class Sweep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
     """
 
     name: str
-    variants: tuple[Variant, ...]
-    grids: tuple[Grid, ...]
+    variants: Sequence[Variant]
+    grids: Sequence[Grid]
     seeds: int = 8
     first_seed: int = 0
     at_us: int = 5_000_000
-    after_us: int = 20_000_000
+    after_us: int = _NOT_GIVEN
     base: dict[str, Any] = {}
     until: SeedStoppingRule | None = None
     study: str = ""
-    measures: tuple[str, ...] = ()
+    measures: Sequence[str] = ()
     at: str | msgspec.UnsetType = msgspec.UNSET
     after: str | msgspec.UnsetType = msgspec.UNSET
+    until_settled: bool = False
 
     def __post_init__(self) -> None:
+        assign = partial(msgspec.structs.force_setattr, self)
+        for name in ("variants", "grids", "measures"):
+            assign(name, _as_tuple(getattr(self, name)))
+        if self.after is not msgspec.UNSET or self.after_us not in (_NOT_GIVEN, DEFAULT_AFTER_US):
+            assign("until_settled", False)
+        elif self.after_us == _NOT_GIVEN:
+            assign("until_settled", True)
+            assign("after_us", DEFAULT_AFTER_US)
         for name in ("at", "after"):
             if (value := getattr(self, name)) is not msgspec.UNSET:
                 if isinstance(value, int):
                     warn_unitless_duration(name, value)
-                msgspec.structs.force_setattr(self, f"{name}_us", duration_us(value, name))
-                msgspec.structs.force_setattr(self, name, msgspec.UNSET)
+                assign(f"{name}_us", duration_us(value, name))
+                assign(name, msgspec.UNSET)
 
     def validate(self) -> None:
         """Check the specification without running any trial.
@@ -215,26 +245,34 @@ class Sweep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
         if len(set(labels)) != len(labels):
             raise invalid_value("label", labels, "a different label for each variant")
         for grid in self.grids:
-            if not grid.nodes or not grid.durations:
-                accepts = "at least one value in `nodes` and one in `durations` for each grid"
-                raise invalid_value("grids", self.name, accepts)
-            if not 0 <= grid.max_seeds <= 1_000_000:
-                accepts = "a whole number from 1 to 1000000, or 0 for no limit"
-                raise invalid_value("grids.max_seeds", grid.max_seeds, accepts)
-            for label in grid.labels:
-                if label not in labels:
-                    raise invalid_value(
-                        "labels", label, "the labels of variants: " + ", ".join(labels)
-                    )
-            for duration in grid.durations:
-                if duration not in FIELD_DURATIONS:
-                    duration_us(duration, "duration")
-            for name, values in grid.over.items():
-                validate_axis(name, values, [variant.policy for variant in self.variants])
-            for variant in self.variants:
-                is_in_grid = not grid.labels or variant.label in grid.labels
-                if is_in_grid and varies_minority(grid.over, variant.policy):
-                    validate_minority_axis(grid.over[MINORITY], variant.shape, min(grid.nodes))
+            self._validate_grid(grid, labels)
+
+    def _validate_grid(self, grid: Grid, labels: Sequence[str]) -> None:
+        for name in ("nodes", "durations"):
+            if not isinstance(getattr(grid, name), tuple):
+                raise invalid_value(
+                    name, getattr(grid, name), "a sequence of values, such as a list"
+                )
+        if not grid.nodes or not grid.durations:
+            accepts = "at least one value in `nodes` and one in `durations` for each grid"
+            raise invalid_value("grids", self.name, accepts)
+        if not 0 <= grid.max_seeds <= 1_000_000:
+            accepts = "a whole number from 1 to 1000000, or 0 for no limit"
+            raise invalid_value("grids.max_seeds", grid.max_seeds, accepts)
+        for label in grid.labels:
+            if label not in labels:
+                raise invalid_value("labels", label, "the labels of variants: " + ", ".join(labels))
+        for duration in grid.durations:
+            if duration not in FIELD_DURATIONS:
+                duration_us(duration, "duration")
+            if isinstance(duration, int):
+                warn_unitless_duration("duration", duration)
+        for name, values in grid.over.items():
+            validate_axis(name, values, [variant.policy for variant in self.variants])
+        for variant in self.variants:
+            is_in_grid = not grid.labels or variant.label in grid.labels
+            if is_in_grid and varies_minority(grid.over, variant.policy):
+                validate_minority_axis(grid.over[MINORITY], variant.shape, min(grid.nodes))
 
 
 class Point(msgspec.Struct, frozen=True):
@@ -262,15 +300,12 @@ def inline_sweep_sample_files(sweep: Sweep) -> Sweep:
 
     The results can then be reproduced without those files. Raises InputError for an invalid file.
     """
-
     replace = msgspec.structs.replace
-
-    def read(parts: tuple[Any, ...]) -> tuple[Any, ...]:
-        return tuple(replace(part, base=inline_sample_files(part.base)) for part in parts)
-
-    return replace(  # type: ignore[no-any-return]
-        *read((sweep,)), variants=read(sweep.variants), grids=read(sweep.grids)
-    )
+    variants = [
+        replace(variant, base=inline_sample_files(variant.base)) for variant in sweep.variants
+    ]
+    grids = [replace(grid, base=inline_sample_files(grid.base)) for grid in sweep.grids]
+    return replace(sweep, base=inline_sample_files(sweep.base), variants=variants, grids=grids)
 
 
 def points(sweep: Sweep) -> list[Point]:
@@ -333,9 +368,16 @@ def build_scenario_dict(sweep: Sweep, point: Point, us: int) -> dict[str, Any]:
     }
     apply_axis_values(raw, point.over)
     raw["duration_us"] = sweep.at_us + us + sweep.after_us
+    if sweep.until_settled:
+        raw["until_settled"] = True
     if us and variant.shape != "none":
-        cut = {"kind": "partition", "shape": variant.shape, "at_us": sweep.at_us, "for_us": us}
-        raw["faults"] = [*raw.get("faults", []), cut]
+        partition = {
+            "kind": "partition",
+            "shape": variant.shape,
+            "at_us": sweep.at_us,
+            "for_us": us,
+        }
+        raw["faults"] = [*raw.get("faults", []), partition]
     return raw
 
 
@@ -401,6 +443,8 @@ def add_metrics_and_axes_to_sweep(
 def sweep_to_dict(sweep: Sweep) -> dict[str, Any]:
     """Convert a sweep to plain data for its manifest, omitting unused newer fields."""
     plain: dict[str, Any] = msgspec.to_builtins(sweep)
+    if not sweep.until_settled:
+        del plain["until_settled"]
     for variant in plain["variants"]:
         for name in ("about", "seed_offset"):
             if not variant[name]:
@@ -418,6 +462,7 @@ def spec_without_display_names_and_unused_fields(sweep: Sweep) -> dict[str, Any]
     found.
     """
     plain = sweep_to_dict(sweep)
+    plain.pop("until_settled", None)
     if not plain["measures"]:
         del plain["measures"]
     for variant in plain["variants"]:
@@ -454,11 +499,14 @@ def sweep_from_dict(raw: dict[str, Any], name: str) -> Sweep:
             for part, struct in (("", Sweep), ("grids", Grid), ("variants", Variant))
         }
         raise translate_msgspec_error("sweep", plain, str(error), known) from None
+    if raw.get("until_settled", sweep.until_settled) != sweep.until_settled:
+        accepts = "no value, because trials run until they have settled unless `after` is set"
+        raise invalid_value("until_settled", raw["until_settled"], accepts)
     sweep.validate()
     return sweep
 
 
-def sweep_from_manifest(manifest: dict[str, Any]) -> Sweep:
+def sweep_from_manifest(manifest: Mapping[str, Any]) -> Sweep:
     """Return the sweep stored in a manifest. Raises InputError if this version cannot read it."""
     try:
         return msgspec.convert(manifest["spec"], Sweep)
@@ -468,7 +516,7 @@ def sweep_from_manifest(manifest: dict[str, Any]) -> Sweep:
         raise InputError(f"manifest: {problem}; it was written by {writer}") from None
 
 
-def variant_display_names(manifest: dict[str, Any], nodes: int) -> dict[str, str]:
+def variant_display_names(manifest: Mapping[str, Any], nodes: int) -> dict[str, str]:
     """Map each label of a results directory to its display name at a given cluster size.
 
     The mapping is empty if the directory does not hold a sweep.

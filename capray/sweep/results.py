@@ -82,6 +82,7 @@ __all__ = [
     "SOURCES",
     "LazyRows",
     "Results",
+    "ResultsWriter",
     "Row",
     "describe_first_difference",
     "digest",
@@ -469,3 +470,7 @@ class Results:
         manifest = {**manifest, "digest": digest(ordered), "trials": len(ordered)}
         self.write_manifest(manifest)
         return str(manifest["digest"])
+
+
+class ResultsWriter(Results):
+    """A results directory that a sweep, a single trial or an import writes."""

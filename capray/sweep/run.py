@@ -183,6 +183,8 @@ def run_sweep(
     parts |= {"fleets": fleets, "placement": placement, "engine": engine}
     where = make_engine_config(where, **parts)
     where.validate()
+    if where.engine == REAL:  # Real servers cannot report that they have settled.
+        sweep = msgspec.structs.replace(sweep, until_settled=False)
     planned = points(sweep)
     stage = Stage(sweep, planned, sweep.first_seed, sweep.seeds)
     results = Results(directory)

@@ -27,9 +27,10 @@ FAILOVERS = {
     "kafka": ("kafka", {}, "broker_session_timeout", 9_000),
     "mongodb": ("mongodb", {}, "election_timeout", 10_000),
     "mysql": ("mysql", {"replication": "semisync"}, "promote_after", 15_000),
-    "group": ("mysql", {"replication": "group"}, "group_replication_member_expel_timeout", 5_000),
+    # A group examines its suspicions every 15 s, so its default of 5 s acts exactly like 10 s.
+    "group": ("mysql", {"replication": "group"}, "group_replication_member_expel_timeout", 10_000),
     "patroni": ("patroni", {}, "ttl", 30_000),
-    "repmgr": ("postgres", {"promotion": "automatic"}, "reconnect_interval", 10_000),
+    "repmgr": ("postgres", {"promotion": "automatic", "standby": 1}, "reconnect_interval", 10_000),
     "cloudnativepg": ("cloudnativepg", {}, "node_monitor_grace_period", 50_000),
 }
 PARTITIONS = {"etcd": "20s", "omnipaxos": "20s", "repmgr": "160s", "cloudnativepg": "160s"}
