@@ -1,14 +1,15 @@
 """ZooKeeper 3.8, with its protocol Zab and its client sessions.
 
 Start reading at `replica.py`, which dispatches events to the parts below. As in ZooKeeper's source,
-a follower is also called a learner, and the code calls its own server `peer`.
+followers and observers are learners, and the code calls its own server `peer`.
 
     zab_messages.py             the packets between servers
     zab_log.py                  the transaction log, the data tree, and how a follower catches up
     zab_election.py             fast leader election
     zab_leader.py               the leader's side of Zab, and session expiry
     zab_learner.py              the follower's side of Zab
+    zab_observer.py             servers that serve clients without voting
     client_sessions.py          client sessions and locks
     dynamic_reconfiguration.py  servers that join and leave
-    jvm_process.py              the clean stop, and the start that follows it
+    jvm_process.py              the start and the clean stop of the process
 """

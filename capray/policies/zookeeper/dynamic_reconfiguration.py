@@ -18,14 +18,26 @@ ZooKeeper accepts a server that returns with an empty disk under its old name. T
 like a new one, and votes with an empty history.
 
 The simulated operator submits one transaction at a time, retries a rejected change every second for
-10 s, and stops a removed server.
+10 s, and stops a removed server. Its plan survives a server's crash, because a server starts with
+the newest file on its disk. A server that was down or unreachable when the file was distributed
+gets the file once it exchanges votes with a server that has it.
 """
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
-from capray.policies.zookeeper.zab_messages import Answer, Configure, Proposal, Reconfig
+from msgspec.structs import astuple
+
+from capray.policies.zookeeper.zab_messages import (
+    CONFIGURATION,
+    REQUESTED,
+    Answer,
+    Configure,
+    Notification,
+    Proposal,
+    Reconfig,
+)
 from capray.replica import Change
 
 if TYPE_CHECKING:
@@ -54,22 +66,63 @@ class Members:
 
     def __init__(self, peer: ZooKeeper) -> None:
         self.peer = peer
-        self.asked: dict[int, Change] = {}  # the fault's number -> the requested change
+        self.requested: dict[int, Change] = {}  # the fault's number -> the requested change
         self.tries = 0
         self.refusal = NO_LEADER
         self.planned = 0  # the ensemble in the configuration file for the next restart
         self.revision = -1  # the number of the fault that produced that file
         self.is_new = False  # whether this server was added and has no file that lists it yet
 
+    def recover(self, stored: dict[str, Any]) -> None:
+        """Continue the operator's unfinished changes with the values that are `stored` on disk."""
+        peer = self.peer
+        if CONFIGURATION in stored:
+            self.planned, self.revision = stored[CONFIGURATION]
+            if not self.planned >> peer.node & 1:
+                peer.exit(STOPPED, removed=True)
+                return
+            peer.adopt(self.planned)
+        self.is_new = not peer.ensemble >> peer.node & 1
+        changes = [Change(*fields) for fields in stored.get(REQUESTED, ())]
+        self.requested = {change.fault: change for change in changes}
+        self.ask_anew()
+
+    def awaits_restart(self) -> bool:
+        """Return whether this server's configuration file lists other servers than it uses."""
+        return self.planned not in (0, self.peer.ensemble)
+
+    def _store(self, name: str, value: object) -> None:
+        """Write a part of the operator's plan to disk. A full disk does not stop the server."""
+        if not self.peer.is_disk_full:
+            self.peer.persist((name, value), sync=False)
+
+    def _plan(self, ensemble: int, revision: int) -> None:
+        """Put the bit mask `ensemble` into the configuration file for this server's next start."""
+        if (ensemble, revision) != (self.planned or self.peer.ensemble, self.revision):
+            self._store(CONFIGURATION, (ensemble, revision))
+        self.planned = ensemble
+        self.revision = revision
+
     def on_change(self, change: Change) -> None:
         """Start an operator's membership change, as a transaction or as a rolling restart."""
         if not self.peer.settings.reconfig_enabled:
             self.restart_all(change)
             return
-        self.asked[change.fault] = change
+        self.requested[change.fault] = change
+        self._store_requested()
         self.ask_anew()
 
     # ---- Reconfiguration by a transaction --------------------------------------------------------
+    def _store_requested(self) -> None:
+        self._store(REQUESTED, [astuple(change) for change in self.requested.values()])
+
+    def _finish(self, fault: int, refusal: str = "") -> None:
+        """Report the outcome of the change numbered `fault`, and go on to the next change."""
+        self.peer.changed(self.requested.pop(fault), refusal)
+        self._store_requested()
+        self.peer.never(self.ask)
+        self.ask_anew()
+
     def ask_anew(self) -> None:
         """Begin to ask for the oldest requested change, with a full number of tries."""
         self.tries, self.refusal = 0, NO_LEADER
@@ -79,12 +132,11 @@ class Members:
         """Send the oldest requested change to the leader, and schedule a retry until TRIES is
         reached.
         """
-        if not self.asked:
+        if not self.requested:
             return
-        fault, change = next(iter(self.asked.items()))
+        fault, change = next(iter(self.requested.items()))
         if self.tries == TRIES:
-            self.peer.changed(self.asked.pop(fault), self.refusal)
-            self.ask_anew()
+            self._finish(fault, self.refusal)
             return
         self.tries += 1
         self.peer.later(TRY_US, self.ask)
@@ -117,12 +169,11 @@ class Members:
         peer = self.peer
         is_removed = (peer.ensemble & ~txn.value) >> peer.node & 1
         peer.adopt(txn.value)
-        if txn.node == peer.node and txn.id in self.asked:
-            peer.changed(self.asked.pop(txn.id))
-            peer.never(self.ask)
-            self.ask_anew()
+        if txn.node == peer.node and txn.id in self.requested:
+            self._finish(txn.id)
         if is_removed:
             self.planned = peer.ensemble
+            self._store(CONFIGURATION, (self.planned, self.revision))
             peer.later(STOP_US, self.restart)
 
     # ---- Reconfiguration by a rolling restart ----------------------------------------------------
@@ -131,9 +182,9 @@ class Members:
         peer = self.peer
         joining, leaving = self.wanted(change)
         # The restarts of an unfinished change close the default connections, which loses messages.
-        connection = OPERATOR if self.planned not in (0, peer.ensemble) else ""
+        connection = OPERATOR if self.awaits_restart() else ""
         involved = (self.planned or peer.ensemble) | joining
-        self.planned, self.revision = involved & ~leaving, change.fault
+        self._plan(involved & ~leaving, change.fault)
         leader = peer.clients.leader
         everyone = sorted(mask_to_members(involved), key=lambda server: server == leader)
         pause = peer.settings.restart_pause_us
@@ -165,11 +216,30 @@ class Members:
         is_listed = message.ensemble >> peer.node & 1
         if message.revision < self.revision or (self.is_new and not is_listed):
             return
-        self.planned, self.revision, self.is_new = message.ensemble, message.revision, False
+        self._plan(message.ensemble, message.revision)
+        self.is_new = False
         if message.ensemble == peer.ensemble:
             peer.never(self.restart)
         else:
             peer.later(message.wait_us, self.restart)
+
+    def on_missed_configuration(self, src: int, vote: Notification) -> None:
+        """Take over the newer configuration file of the server that has sent `vote`.
+
+        A server that serves clients waits for its turn to restart, so that the quorum remains.
+        """
+        peer = self.peer
+        wait_us = 0
+        if peer.serving:
+            earlier_servers = vote.ensemble & ((1 << peer.node) - 1)
+            wait_us = (earlier_servers.bit_count() + 1) * peer.settings.restart_pause_us
+        # The operator's own message may still be in flight, and then decides the time of the restart.
+        configure = Configure(vote.ensemble, wait_us, vote.revision)
+        peer.later(TRY_US, self._configure_if_missed, src, configure)
+
+    def _configure_if_missed(self, src: int, message: Configure) -> None:
+        if message.revision > self.revision:
+            self.on_configure(src, message)
 
     def restart(self) -> None:
         """Restart this server with the planned ensemble, or stop it if it is no longer a member."""

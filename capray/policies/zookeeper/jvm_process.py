@@ -21,9 +21,8 @@ if TYPE_CHECKING:
 
 # The JVM waits 31 times for 10 ms. Real 3.8.0 servers exited 0.34 to 0.37 s after SIGTERM.
 EXIT_US = 310_000
-# Real 3.8.0 servers opened their port 0.41 to 1.55 s after the start command, and served clients 0.48
-# to 4.16 s after that (eight restarts). Both constants are the medians.
-PORT_US = 520_000
+# Real 3.8.0 servers served clients 0.48 to 4.16 s after they had opened their port. This is the
+# median of eight restarts.
 LOAD_US = 730_000
 # A real server writes no such record. It tells the next process that its start takes time, which the
 # start after a crash does only with the setting `load_after_crash`.
@@ -49,7 +48,10 @@ class JvmProcess:
 
     def start(self, journal: list[Any]) -> None:
         """Join the election, which has to wait if the server first loads its data."""
-        if journal[-1:] == [STOPPED] or self.peer.settings.load_after_crash:
+        loads_after_crash = self.peer.settings.load_after_crash
+        if loads_after_crash is None:
+            loads_after_crash = not self.peer.is_scripted
+        if loads_after_crash or journal[-1:] == [STOPPED]:
             self.peer.is_inactive = True
             self.peer.later(LOAD_US, self._finish_loading)
         else:

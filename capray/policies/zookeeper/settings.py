@@ -6,6 +6,7 @@ from constants in the source code.
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import Annotated, ClassVar, Literal
 
 from msgspec import Meta
@@ -21,6 +22,10 @@ Pause = Annotated[int, Meta(ge=0)]  # microseconds, and 0 is allowed
 class ZooKeeperSettings(Settings, frozen=True):
     """The settings of ZooKeeper 3.8 and of its clients.
 
+    voters: The number of nodes, counted from node 0, that vote in elections and acknowledge writes.
+        The other nodes are observers, which serve clients but count towards no quorum. In zoo.cfg,
+        an observer's line `server.N` ends in `:observer`. The default of 0 means that all nodes
+        vote, as in ZooKeeper.
     tick_time: The length of one tick, which is the unit of init_limit and sync_limit. The leader
         pings its followers twice per tick. ZooKeeper calls it tickTime. The default is 2 s, as in
         zoo_sample.cfg of version 3.8.
@@ -29,9 +34,8 @@ class ZooKeeperSettings(Settings, frozen=True):
         for a long time.
     tick_phase_width: The width of a random range that is added to tick_phase in each trial, if
         tick_phase is set. The default of 0 is chosen for capray.
-    load_after_crash: Whether a server needs 0.7 s to load its data after a crash, as it does after
-        a clean stop. The default of false is chosen for capray, in which a crashed server also
-        starts at once unless the scenario sets `start_time`.
+    load_after_crash: Whether a server needs 0.7 s to load its data after a crash. By default it does,
+        like a real server, except in stories and `Cluster`, which script their own timing.
     init_limit: The number of ticks within which a follower must connect to its leader and catch up.
         ZooKeeper calls it initLimit. The default is 10, as in zoo_sample.cfg of version 3.8.
     sync_limit: The number of ticks without a message after which a leader and a follower
@@ -102,7 +106,19 @@ class ZooKeeperSettings(Settings, frozen=True):
     client_retry_max_us: Time = 300_000
     reconfig_enabled: bool = False
     restart_pause_us: Pause = 10_000_000
-    load_after_crash: bool = False
+    load_after_crash: bool | None = None
+    voters: Annotated[int, Meta(ge=0)] = 0
+
+    def voting_nodes(self, nodes: int) -> range:
+        """Return the nodes that are not observers.
+
+        Nodes are assigned to zones in turn, so the first nodes are spread evenly over the zones.
+        """
+        return range(min(self.voters or nodes, nodes))
+
+    def cluster_notes(self, nodes: int) -> Iterator[str]:
+        if self.voters > nodes:
+            yield f"voters {self.voters} exceeds the number of nodes ({nodes}), so all nodes vote"
 
     def problems(self, nodes: int) -> list[str]:
         tick, phase, width = self.tick_time_us, self.tick_phase_us, self.tick_phase_width_us

@@ -11,6 +11,10 @@ said to be looking.
   if a quorum names one leader and that leader confirms it.
 - A looking server repeats its vote after a pause that doubles from 200 ms to 60 s. Each received
   vote restarts the pause.
+- An observer is no candidate, and its vote is not counted. A voter responds to it with the result of
+  the last finished election, even while it is looking (WorkerReceiver, QuorumPeer.getCurrentVote).
+  An observer that asks during an election can therefore choose the former leader. If that server is
+  unreachable, the observer tries to connect for initLimit ticks (Learner.connectToLeader).
 
 Votes use a connection of their own, which stays open during a network partition. Votes sent during
 the partition arrive only at TCP's next retransmission. The time that servers need to rejoin after
@@ -29,6 +33,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from msgspec.structs import replace
+
+from capray.policies.zookeeper.dynamic_reconfiguration import mask_to_members
 from capray.policies.zookeeper.zab_messages import FOLLOWING, LEADING, LOOKING, Notification
 
 if TYPE_CHECKING:
@@ -66,6 +73,11 @@ class Channels:
         """Send a vote to the peer `to`. Without a connection, connect first and send the latest
         vote.
         """
+        members = self.peer.members
+        if members.revision >= 0:
+            notification = replace(
+                notification, ensemble=members.planned, revision=members.revision
+            )
         self.last[to] = notification
         if self.up[to]:
             self.peer.send_named(to, VOTES, notification)
@@ -109,6 +121,8 @@ class Election:
         self.round = 0  # logicalclock
         # This server's current vote during an election, and the result after it.
         self.vote = Notification(peer.node, 0, 0, 0, LOOKING)
+        self.last_result: Notification | None = None  # the result of the previous election
+        self.is_delayed = False  # whether an observer is waiting before its next election
         self.received: dict[int, Notification] = {}  # the votes of this round (recvset)
         # votes of servers that have a leader (outofelection)
         self.outside: dict[int, Notification] = {}
@@ -117,6 +131,9 @@ class Election:
 
     def start(self) -> None:
         """Start a new election round by voting for this server itself."""
+        if self.vote.state != LOOKING:
+            self.last_result = self.vote
+        self.is_delayed = False
         self.round += 1
         self.received.clear()
         self.outside.clear()
@@ -125,6 +142,12 @@ class Election:
         self._propose(self._own())
         if not self.finalizing:
             self.peer.later(self.pause_us, self.on_timer)
+
+    def start_after(self, delay_us: int) -> None:
+        """Start a new election round after a delay, and ignore all votes until then."""
+        self.is_delayed = True
+        self.peer.never(self.on_timer)
+        self.peer.later(delay_us, self.start)
 
     def update_epoch(self, epoch: int) -> None:
         """Put the established epoch into the vote that looking servers receive
@@ -154,6 +177,11 @@ class Election:
         A looking sender gets this server's vote in return if the sender is in an older round or is
         not a voter, or if this server already has a leader.
         """
+        if self.is_delayed:
+            return
+        if self.peer.is_observer(src):
+            self._respond_to_observer(src)
+            return
         if not self.peer.ensemble >> src & 1:
             if n.state == LOOKING:
                 self.channels.tell(src, self.vote)
@@ -175,6 +203,13 @@ class Election:
         if not self.finalizing:
             self.peer.later(self.pause_us, self.on_timer)
 
+    def _respond_to_observer(self, observer: int) -> None:
+        """Send an observer the last election's result, with this server's round and state."""
+        vote = self.vote
+        if self.peer.state == LOOKING:
+            vote = replace(self.last_result or self._own(), round=self.round, state=LOOKING)
+        self.channels.tell(observer, vote)
+
     def better(self, a: Notification, b: Notification) -> bool:
         """Return whether vote `a` beats vote `b` by epoch, zxid and server id
         (totalOrderPredicate).
@@ -190,6 +225,8 @@ class Election:
     # ---- Counting votes --------------------------------------------------------------------------
     def _own(self) -> Notification:
         peer = self.peer
+        if peer.is_observer(peer.node):  # Every voter's vote beats this one (getInitId).
+            return Notification(-1, -1, -1, self.round, LOOKING)
         return Notification(peer.node, peer.db.last_zxid(), peer.current, self.round, LOOKING)
 
     def _propose(self, vote: Notification) -> None:
@@ -198,8 +235,8 @@ class Election:
         self._announce()
 
     def _announce(self) -> None:
-        for other in range(self.peer.nodes):
-            if other != self.peer.node and self.peer.ensemble >> other & 1:
+        for other in mask_to_members(self.peer.voter_mask):
+            if other != self.peer.node:
                 self.channels.tell(other, self.vote)
         self._record(self.peer.node, self.vote)
 

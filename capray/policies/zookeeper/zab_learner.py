@@ -170,6 +170,7 @@ class Learner:
         # Accepting an epoch is a promise to follow no older leader. The newer leader may already
         # count on that promise.
         if message.epoch < peer.accepted:
+            peer.recovery.note_outdated_leader(message.epoch)
             peer.look()
             return
         self.stage = ACCEPTED

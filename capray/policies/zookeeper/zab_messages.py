@@ -50,6 +50,8 @@ class Notification(Message, frozen=True):
     """A server's vote for `leader`, with that candidate's last zxid and epoch.
 
     `round` is the election's number (electionEpoch), and `state` is the sender's state.
+    `ensemble` and `revision` describe the sender's configuration file, as in `Configure`, if the
+    operator has changed that file.
     """
 
     kind = CONTROL
@@ -58,6 +60,8 @@ class Notification(Message, frozen=True):
     epoch: int
     round: int
     state: int
+    ensemble: int = 0
+    revision: int = -1
 
 
 # ---- transactions --------------------------------------------------------------------------------
@@ -99,6 +103,14 @@ class Commit(Message, frozen=True):
     kind = RESPONSE
     size = 60
     zxid: int
+
+
+class Inform(Message, frozen=True):
+    """A committed transaction, which the leader sends to each observer (INFORM)."""
+
+    kind = WRITE
+    size = Proposal.size
+    txn: Proposal
 
 
 class Forward(Message, frozen=True):
@@ -209,7 +221,7 @@ class Snap(Message, frozen=True):
 class NewLeader(Message, frozen=True):
     """The leader's request that a follower persist the history it received (NEWLEADER).
 
-    `ensemble` is the bit mask of the voting servers.
+    `ensemble` is the bit mask of all servers, including the observers.
     """
 
     epoch: int
@@ -238,9 +250,9 @@ class Answer(Message, frozen=True):
 
 
 class Configure(Message, frozen=True):
-    """An operator's order to restart the server after `wait_us` with a new list of voters.
+    """An operator's order to restart the server after `wait_us` with a new list of servers.
 
-    `ensemble` is the bit mask of the voters. The value 0 instead asks for the receiver's voters.
+    `ensemble` is the bit mask of the servers. The value 0 instead asks for the receiver's list.
     `revision` orders the versions of the operator's configuration file.
     """
 
@@ -281,5 +293,10 @@ class Revalidated(Message, frozen=True):
 MESSAGES = messages_in(__name__)
 
 
-# ---- Other disk records, each stored as (name, number) -------------------------------------------
-ACCEPTED, CURRENT, TRUNCATED, ENSEMBLE = "accepted", "current", "truncated", "ensemble"
+# ---- Other disk records, each stored as (name, value) --------------------------------------------
+ACCEPTED = "accepted"  # the file acceptedEpoch
+CURRENT = "current"  # the file currentEpoch
+TRUNCATED = "truncated"  # the zxid after which the log was cut off
+ENSEMBLE = "ensemble"  # the bit mask of the servers in the active configuration
+CONFIGURATION = "configuration"  # the ensemble and the revision in the operator's newest zoo.cfg
+REQUESTED = "requested"  # the changes that the operator has yet to submit through this server

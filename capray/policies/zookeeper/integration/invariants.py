@@ -17,6 +17,7 @@ from capray.policies.zookeeper.replica import ZooKeeper
 from capray.policies.zookeeper.zab_leader import BROADCAST
 from capray.policies.zookeeper.zab_log import Database
 from capray.policies.zookeeper.zab_messages import ACCEPTED, SET, Proposal, Snap, epoch_of
+from capray.replica import majority
 from capray.replica.invariant import Invariant
 
 ZXID = attrgetter("zxid")
@@ -35,6 +36,12 @@ def _led_epoch(replica: ZooKeeper) -> int | None:
     """Return the epoch in which a server is the established leader, or None."""
     leader = replica.leader
     return leader.epoch if leader is not None and leader.phase == BROADCAST else None
+
+
+def _first_voters(scenario: Any) -> tuple[int, ...]:
+    """Return the initial members that are not observers."""
+    voters = scenario.policy_settings.voting_nodes(scenario.nodes)
+    return tuple(node for node in scenario.first_members if node in voters)
 
 
 class ZabHistory(Invariant):
@@ -153,9 +160,23 @@ class KeepsPromises(Epochs, storage.KeepsPromises):
 class ElectedByMajority(Epochs, storage.ElectedByMajority):
     """Phase 1: a leader is established only after a quorum has accepted its epoch."""
 
+    def __init__(self, scenario: Any) -> None:
+        super().__init__(scenario)
+        self.voters = _first_voters(scenario)
+
 
 class DurableWhenAcknowledged(storage.DurableWhenAcknowledged):
     """Phase 3: a transaction is committed only after a quorum has logged it."""
+
+    def __init__(self, scenario: Any) -> None:
+        super().__init__(scenario)
+        self.voters = _first_voters(scenario)
+
+    def copies(self) -> int:
+        return majority(len(self.voters))
+
+    def check_synced(self, node: int, record: Any) -> str:
+        return super().check_synced(node, record) if node in self.voters else ""
 
     def writes_in(self, record: Any) -> Iterable[tuple[str, Any]]:
         if isinstance(record, Snap):
