@@ -19,6 +19,10 @@ system_distributed. For a dead node, the new replicas fetch the ranges from the 
 (removeNode, restoreReplicaCount). The operator waits with that removal until the node is marked
 down.
 
+The simulated operator works through one member, which forwards an order to the node concerned. Both
+keep the order on disk until it has taken effect, because a real operator and the JVM option
+replace_address survive a crash. After a restart, the operator repeats an interrupted command.
+
 A node with an empty disk refuses to start under its old name (Gossiper.isSafeForStartup).
 `replica.py` lists the simplifications.
 """
@@ -28,14 +32,24 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from capray.policies.cassandra.messages import Order, RangeDone, RangeRequest, RangeRows
-from capray.policies.cassandra.shared_node_state import Server
+from msgspec.structs import astuple
+
+from capray.policies.cassandra.messages import (
+    Order,
+    OrderRefused,
+    RangeDone,
+    RangeRequest,
+    RangeRows,
+    RestoreReplicas,
+)
+from capray.policies.cassandra.shared_node_state import SETTLE_US, Server
 from capray.policies.cassandra.topology import JOINING, LEAVING, LEFT, NORMAL, Status, Topology
-from capray.replica import Change
+from capray.replica import Change, PendingWork
 
 BROADCAST_INTERVAL_US = 60_000_000  # LoadBroadcaster
 FAILED_BOOTSTRAP_US = 300_000_000  # Gossiper: cassandra.failed_bootstrap_timeout_ms
 SCHEMA_US = 2_000_000  # StorageService.waitForSchema polls every second after gossip has settled.
+REPEAT_REMOVAL_US = 60_000_000  # the simulated operator's patience with `nodetool removenode`
 SYSTEM_REPLICAS = 3  # the replication factor of the keyspace system_distributed
 
 
@@ -45,7 +59,9 @@ class Membership:
     def __init__(self, host: Server) -> None:
         self.host = host
         self.delay_us = host.settings.ring_delay_us
-        self.change: Change | None = None  # the operator's change that this node carries out
+        # The operator's orders that have not yet taken effect, by the node that joins or leaves.
+        self.orders: dict[int, Change] = {}
+        self.failure: PendingWork | None = None  # why this process gave up joining
         self.joined = True
         self.leaves = False
         self.replaces = -1
@@ -54,20 +70,97 @@ class Membership:
         self.heirs: set[int] = set()  # the nodes that are still fetching a removed node's ranges
 
     def start(self, journal: Sequence[Any] = ()) -> bool:
-        """Rebuild the ring from the initial members and the disk. Return whether this node has
-        joined.
-        """
+        """Restore the ring and the operator's orders, and return whether this node has joined."""
         host = self.host
         host.topology = Topology(host.settings, host.nodes, host.first_members)
         if len(host.first_members) < host.nodes:
             host.gossiper.know(host.first_members)
+        departed: set[int] = set()
         for record in journal:
             if record[0] == "ring":
+                node = record[1]
                 status = tuple(record[2])
-                host.topology.learn(record[1], status)
-                host.gossiper.moves[record[1]] = status
-        own = host.gossiper.moves.get(host.node)
-        return host.node in host.first_members or own is not None and own[0] == NORMAL
+                departed.discard(node)
+                departed.add(host.topology.learn(node, status))
+                host.gossiper.moves[node] = status
+            elif record[0] == "orders":
+                self.orders = {node: Change(*fields) for node, fields in record[1]}
+        for node in sorted(departed - {-1, host.node}):
+            host.gossiper.forget(node)
+        self._resume_changes()
+        if host.node in self.orders:
+            return False
+        own_status = host.gossiper.moves.get(host.node)
+        if own_status is None:
+            return host.node in host.first_members
+        return own_status[0] != JOINING
+
+    def _resume_changes(self) -> None:
+        """Continue the membership changes that a restart of this node has interrupted."""
+        host = self.host
+        for node, change in self.orders.items():
+            if node == host.node:
+                self._read_startup_options(change)
+            else:
+                self._forward(node, change)
+                # A restarted node regards all peers as down until their heartbeats arrive.
+                host.later(self.delay_us + SETTLE_US, self._remove_if_down, node)
+        for node, (state, _, coordinator) in host.gossiper.moves.items():
+            if node == host.node and state == LEFT:
+                host.exit("decommissioned", removed=True)
+            elif node == host.node and state == LEAVING:
+                self.leaves = True
+                host.later(self.delay_us, self.give)
+            elif state == LEAVING and coordinator == host.node:
+                self._await_heirs()
+                self.heirs.add(host.node)  # Its own streams have ended with the process.
+
+    # ---- The operator's orders -------------------------------------------------------------------
+    def _keep_order(self, node: int, change: Change) -> None:
+        self.orders[node] = change
+        self._store_orders()
+
+    def drop_order(self, node: int) -> None:
+        """Forget the order for `node`, because it has taken effect or was refused."""
+        if self.orders.pop(node, None) is not None:
+            self._store_orders()
+
+    def _store_orders(self) -> None:
+        if not self.host.is_disk_full:
+            orders = [(node, astuple(change)) for node, change in self.orders.items()]
+            self.host.persist(("orders", orders), sync=False)
+
+    def _forward(self, node: int, change: Change) -> None:
+        """Connect to `node`, and send it an order as soon as the connection is open."""
+        self.host.gossiper.meet(node)
+        self.host.send(node, Order(change))
+
+    def on_disconnected(self, peer: int) -> None:
+        """Send an unfinished order again on the next connection, because `peer` may have lost it."""
+        change = self.orders.get(peer)
+        if change is None:
+            return
+        waiting = [message for _, message in self.host.held[peer] or ()]
+        if Order(change) not in waiting:
+            self.host.send(peer, Order(change))
+
+    def pending_work(self) -> PendingWork | None:
+        """Return the membership change in which this node takes part, or why its join has failed."""
+        topology = self.host.topology
+        if self.failure is not None:
+            return self.failure
+        if not self.joined:
+            return PendingWork("was still joining the ring")
+        if self.leaves:
+            return PendingWork("was still leaving the ring")
+        removals = {node for node, change in self.orders.items() if change.what == "remove"}
+        if leaving := removals | topology.leaving:
+            return PendingWork(f"was still waiting for node {min(leaving)} to leave the ring")
+        if topology.joining:
+            return PendingWork(
+                f"was still waiting for node {min(topology.joining)} to join the ring"
+            )
+        return None
 
     def peers(self) -> tuple[tuple[int, int], ...]:
         """Return (node, data centre) for this node and all ring members (system.local,
@@ -87,9 +180,18 @@ class Membership:
             host.gossiper.meet(peer)
         host.later(SCHEMA_US, self.announce)
 
+    def _read_startup_options(self, change: Change) -> None:
+        """Prepare to take over another node's tokens if `change` is a replacement."""
+        if change.what == "replace":
+            self.replaces = change.node
+            self.not_before = self.host.elapsed + BROADCAST_INTERVAL_US
+
     def announce(self) -> None:
         """Gossip that this node is joining, or give up if another node is joining or leaving."""
         host, topology = self.host, self.host.topology
+        if host.node not in self.orders:  # The node does not know yet whether it is a replacement.
+            host.later(SCHEMA_US, self.announce)
+            return
         if host.elapsed < self.not_before:
             host.later(self.not_before - host.elapsed, self.announce)
             return
@@ -100,21 +202,33 @@ class Membership:
                 "cassandra.consistent.rangemovement is true"
             )
             return
-        place = topology.place_for(host.node)
+        slot = topology.slot_for(host.node)
         if self.replaces >= 0:
             window = host.gossiper.windows[self.replaces]
             if window is not None and host.elapsed - window.last < self.delay_us:
                 self._give_up("Cannot replace a live node...")
                 return
-            place = topology.place_of(self.replaces)
-        host.gossiper.move(host.node, (JOINING, place, -1))
+            slot = topology.slot_of(self.replaces)
+        host.gossiper.move(host.node, (JOINING, slot, -1))
         host.later(self.delay_us, self.fetch)
 
     def _give_up(self, why: str) -> None:
         """Report that the bootstrap has failed for the reason `why`, and exit the process."""
-        if self.change is not None:
-            self.host.changed(self.change, why)
-        self.host.exit(why)
+        self.host.changed(self.orders[self.host.node], why)
+        self._exit(why, f"could not join the ring ({why})", "remove the cause and start it again")
+
+    def refuse_empty_disk(self) -> None:
+        """Exit, because this member has lost its disk and its address is still on the ring."""
+        self._exit(
+            "A node with this address already exists, cancelling join. Use "
+            "cassandra.replace_address if you want to replace this node.",
+            "refused to start, because its disk was empty and its address was still on the ring",
+            "replace it with the option cassandra.replace_address_first_boot",
+        )
+
+    def _exit(self, error: str, what: str, remedy: str) -> None:
+        self.failure = PendingWork(what, remedy, can_lose_writes=False, can_cause_outage=False)
+        self.host.exit(error)
 
     def fetch(self) -> None:
         """Request each token range that this node is about to gain from one source replica.
@@ -183,9 +297,8 @@ class Membership:
         if not self.joined and status is not None:
             self.joined = True
             host.settle()
-            if self.change is not None:
-                host.changed(self.change)
-            self.change = None
+            host.changed(self.orders[host.node])
+            self.drop_order(host.node)
             host.gossiper.move(host.node, (NORMAL, status[1], -1))
         elif status is not None and status[0] == LEAVING:
             host.never(self.give)
@@ -199,29 +312,31 @@ class Membership:
         """Carry out an operator's membership change, or forward it to the node that it concerns."""
         host = self.host
         if change.newcomer >= 0:
-            host.gossiper.meet(change.newcomer)
-            host.send(change.newcomer, Order(change))
+            if change.newcomer != host.node:
+                self._keep_order(change.newcomer, change)
+            self._forward(change.newcomer, change)
         elif change.node == host.node:
             self._decommission(change)
+        elif host.gossiper.alive[change.node]:
+            self._keep_order(change.node, change)
+            host.send(change.node, Order(change))
         else:
-            self.change = change
-            if host.gossiper.alive[change.node]:
-                host.send(change.node, Order(change))
-            else:
-                self._remove(change)
+            self._remove(change)
 
     def on_order(self, src: int, message: Order) -> None:
-        """Carry out a membership change of this node that another node has forwarded."""
+        """Carry out an order that another node has forwarded, unless it is a duplicate."""
         change = message.change
         if change.what == "remove":
-            self._decommission(change)
-            return
-        self.change = change
-        if change.what == "replace":
-            self.replaces = change.node
-            self.not_before = self.host.elapsed + BROADCAST_INTERVAL_US
+            if not self.leaves:
+                self._decommission(change)
+            if not self.leaves:
+                self.host.send(src, OrderRefused())
+        elif not self.joined and self.orders.get(self.host.node) != change:
+            self._keep_order(self.host.node, change)
+            self._read_startup_options(change)
 
     def _decommission(self, change: Change) -> None:
+        """Begin to leave the ring, or report why this node cannot leave."""
         host, topology = self.host, self.host.topology
         members = len(topology.normal)
         least = max(SYSTEM_REPLICAS, topology.settings.factors(host.nodes)[0])
@@ -237,7 +352,7 @@ class Membership:
             return
         host.changed(change)
         self.leaves = True
-        host.gossiper.move(host.node, (LEAVING, topology.place_of(host.node), -1))
+        host.gossiper.move(host.node, (LEAVING, topology.slot_of(host.node), -1))
         host.later(self.delay_us, self.give)
 
     def give(self) -> None:
@@ -271,16 +386,21 @@ class Membership:
         """Start a waiting removal of `peer`, or clean up its bootstrap, now that it is marked
         down.
         """
-        change = self.change
+        self._remove_if_down(peer)
+        self.on_disconnected(peer)
+        if peer in self.host.topology.joining:
+            self._forget_newcomer(peer)
+
+    def _remove_if_down(self, node: int) -> None:
+        """Remove `node` if the operator wants that and the node cannot decommission itself."""
+        change = self.orders.get(node)
         if (
             self.joined
             and change
-            and change.node == peer
-            and peer not in self.host.topology.leaving
+            and change.what == "remove"
+            and not self.host.gossiper.alive[node]
         ):
             self._remove(change)
-        elif peer in self.host.topology.joining:
-            self._forget_newcomer(peer)
 
     def _forget_newcomer(self, peer: int) -> None:
         """Remove a node that died during its bootstrap, once it has been silent for 5 minutes.
@@ -299,14 +419,36 @@ class Membership:
 
     def _remove(self, change: Change) -> None:
         host, node = self.host, change.node
-        self.change = None
         host.changed(change)
         self.heirs = {node}  # This placeholder keeps the removal open until the heirs are known.
-        host.gossiper.move(node, (LEAVING, self.host.topology.place_of(node), host.node))
-        places = range(self.host.topology.places)
-        self.heirs = {heir for place in places for heir in self.host.topology.heirs(place)}
-        self.heirs.discard(host.node)
+        host.gossiper.move(node, (LEAVING, self.host.topology.slot_of(node), host.node))
+        self._await_heirs()
         self._if_complete()
+
+    def _await_heirs(self) -> None:
+        """Begin to wait for the other nodes that take over the ranges of a removed node."""
+        topology = self.host.topology
+        self.heirs = {heir for place in range(topology.places) for heir in topology.heirs(place)}
+        self.heirs.discard(self.host.node)
+        self.host.later(REPEAT_REMOVAL_US, self._repeat_removal)
+
+    def _repeat_removal(self) -> None:
+        """Repeat the removal's streams at the nodes that have not confirmed them."""
+        host = self.host
+        if not (self.heirs and host.topology.leaving):
+            return
+        host.later(REPEAT_REMOVAL_US, self._repeat_removal)
+        for heir in sorted(self.heirs):
+            if heir == host.node:
+                self.heirs.discard(heir)
+                self.on_restore_replicas()
+            elif host.gossiper.alive[heir]:
+                host.send(heir, RestoreReplicas())
+
+    def on_restore_replicas(self) -> None:
+        """Fetch the ranges that this node takes over from a removed node once more."""
+        if self.joined and not self.leaves:
+            self.fetch()
 
     def _tell_coordinators(self) -> None:
         """Tell the coordinator of each node removal that this node has fetched its token ranges.
@@ -328,11 +470,13 @@ class Membership:
         change.
         """
         host, topology = self.host, self.host.topology
-        replaced = topology.normal.get(status[1], node) if status[0] == NORMAL else node
-        topology.learn(node, status)
+        gone = topology.learn(node, status)
+        if node != host.node and node in self.orders:
+            is_leaving = status[0] in (LEAVING, LEFT)
+            if is_leaving == (self.orders[node].what == "remove"):
+                self.drop_order(node)
         host.placed.clear()
         host.persist(("ring", node, status), sync=True)
-        gone = node if status[0] == LEFT else replaced if replaced != node else -1
         if gone == host.node and not self.leaves:
             host.exit("no member any more", removed=True)
             return

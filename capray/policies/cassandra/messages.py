@@ -244,7 +244,7 @@ class Committed(Done, frozen=True):
 
 # ---- anti-entropy repair, and ranges that move ---------------------------------------------------
 class ValidationRequest(Message, frozen=True):
-    """A repair's request for the Merkle tree of the range that `owner` owns (VALIDATION_REQ)."""
+    """A repair's request for the Merkle tree of the range numbered `owner` (VALIDATION_REQ)."""
 
     session: int
     owner: int
@@ -319,6 +319,18 @@ class Order(Message, frozen=True):
 
     size = 60
     change: Change
+
+
+class OrderRefused(Message, frozen=True):
+    """A node's refusal to be decommissioned, after which the operator gives up the removal."""
+
+    size = 60
+
+
+class RestoreReplicas(Message, frozen=True):
+    """The operator's repeated order to fetch the token ranges of a removed node."""
+
+    size = 60
 
 
 MESSAGES = messages_in(__name__)

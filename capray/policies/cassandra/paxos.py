@@ -41,7 +41,7 @@ from capray.policies.cassandra.messages import (
     Register,
 )
 from capray.policies.cassandra.reads import Reads
-from capray.policies.cassandra.shared_node_state import Server, count_answer
+from capray.policies.cassandra.shared_node_state import IDS_PER_PROCESS, Server, count_answer
 from capray.policies.cassandra.writes import Writes
 from capray.policies.common.expiring_keys import unexpired_value
 from capray.policies.common.lww_cells import ABSENT, Cell
@@ -227,7 +227,7 @@ class Paxos:
         t.ballot = (
             self._ballot_time(t.least),
             # The node's number keeps the ballots of two coordinators distinct at equal times.
-            self.host.new_id() * self.host.nodes + self.host.node,
+            self.host.new_id() % IDS_PER_PROCESS * self.host.nodes + self.host.node,
         )
         for node in t.replicas:
             self.host.send(node, Prepare(t.id, t.key, t.ballot, self.host.now))

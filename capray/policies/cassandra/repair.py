@@ -24,7 +24,7 @@ DEPTH = 8
 
 
 class Repair:
-    """One node's repair service, which coordinates repairs of its own range and joins others."""
+    """One node's repair service, which coordinates repairs of its own ranges and joins others."""
 
     def __init__(self, host: Server, interval_us: int) -> None:
         self.host = host
@@ -32,6 +32,8 @@ class Repair:
         self.session = 0
         self.trees: dict[int, tuple[int, ...]] = {}
         self.participants: tuple[int, ...] = ()
+        self.place = -1  # the range of the current session
+        self.remaining: list[int] = []  # the ranges that follow in this repair
 
     def start(self) -> None:
         """Schedule this node's first repair at a random offset, if repairs are enabled."""
@@ -39,18 +41,26 @@ class Repair:
             self.host.later(1 + self.host.stream.below(self.interval_us), self.begin)
 
     def begin(self) -> None:
-        """Ask every replica of this node's range for its Merkle tree, unless a replica is down."""
+        """Begin to repair this node's token ranges one by one, and schedule the next repair."""
         host = self.host
         host.later(self.interval_us, self.begin)
-        if host.node >= host.settings.ring_nodes(host.nodes):
-            return
-        self.participants = host.topology.natural(host.node)
-        if not all(host.gossiper.alive[n] for n in self.participants):
-            return
-        self.session += 1
-        self.trees = {}
-        for node in self.participants:
-            host.send(node, ValidationRequest(self.session, host.node))
+        self.remaining = host.topology.ring.ranges_of(host.node)
+        self._begin_next_session()
+
+    def _begin_next_session(self) -> None:
+        """Request the Merkle trees of the next range whose replicas are all marked as up."""
+        host = self.host
+        while self.remaining:
+            place = self.remaining.pop()
+            replicas = host.topology.natural(place)
+            if all(host.gossiper.alive[node] for node in replicas):
+                self.place = place
+                self.participants = replicas
+                self.session += 1
+                self.trees = {}
+                for node in replicas:
+                    host.send(node, ValidationRequest(self.session, place))
+                return
 
     def on_validation(self, src: int, message: ValidationRequest) -> None:
         """Respond with the Merkle tree of this node's rows in the requested range."""
@@ -73,7 +83,8 @@ class Repair:
             for second in self.participants[index + 1 :]:
                 leaves = merkle.difference(self.trees[first], self.trees[second])
                 if leaves:
-                    self.host.send(first, SyncRequest(self.host.node, leaves, second))
+                    self.host.send(first, SyncRequest(self.place, leaves, second))
+        self._begin_next_session()
 
     def on_sync(self, src: int, message: SyncRequest) -> None:
         """Stream the rows of the differing leaves to the peer, and ask for the peer's rows."""

@@ -16,7 +16,8 @@ as UNAVAILABLE.
 Simplifications:
 
 - There is one table with one text column.
-- Each node has one token, and the tokens are evenly spaced.
+- Single tokens are evenly spaced, and virtual nodes have random tokens. The algorithm behind
+  allocate_tokens_for_local_replication_factor, which evens out the nodes' shares, is not modelled.
 - Only the commit log and the hints are on disk. Memtables are never flushed.
 - A write to another data centre goes to each replica directly instead of through one forwarder.
 - Two nodes share one connection, whereas Cassandra has three connections in each direction. A large
@@ -47,14 +48,15 @@ from capray.policies.cassandra.drain import Drain
 from capray.policies.cassandra.messages import PEERS, REFUSED, SHUTTING_DOWN
 from capray.policies.cassandra.paxos import Paxos
 from capray.policies.cassandra.reads import Reads
+from capray.policies.cassandra.recovery import find_pending_work
 from capray.policies.cassandra.repair import Repair
 from capray.policies.cassandra.settings import SERIAL_LEVELS, CassandraSettings, ReadLevel
-from capray.policies.cassandra.shared_node_state import Server
+from capray.policies.cassandra.shared_node_state import IDS_PER_PROCESS, Server
 from capray.policies.cassandra.writes import Writes
 from capray.policies.common import lww_cells, ring
 from capray.policies.common.expiring_keys import written_value
 from capray.policies.common.lww_cells import ABSENT
-from capray.replica import Change, Doing, Message, Request, Stream
+from capray.replica import Change, Doing, Message, PendingWork, Request, Stream
 from capray.replica.recovery import median_us
 from capray.replica.status_text import node_placeholder
 
@@ -163,10 +165,7 @@ class Cassandra(Server):
     def on_join(self, wiped: bool) -> None:
         self._boot([], self.now // 1_000_000)  # A node's first generation is the time in seconds.
         if wiped:
-            self.exit(
-                "A node with this address already exists, cancelling join. Use "
-                "cassandra.replace_address if you want to replace this node."
-            )
+            self.membership.refuse_empty_disk()
         else:
             self.membership.start()
             self.membership.join()
@@ -187,6 +186,9 @@ class Cassandra(Server):
                 self.paxos.recover(record)
             elif record[0] == "generation":
                 generation = max(generation, record[1])
+        # A late response to the previous process must not match a new request or page of hints.
+        self.next_id = generation * IDS_PER_PROCESS
+        self.hints.next_page = self.next_id
         self.hints.recover(journal)
         self.applied("", None, (0,))  # The record learns that only the following cells survived.
         for key, cell in self.cells.items():
@@ -209,7 +211,10 @@ class Cassandra(Server):
 
         The hints that other nodes hold for this node may arrive later.
         """
-        return all(self.gossiper.alive[peer] for peer in self.gossiper.peers)
+        return all(self.gossiper.alive[member] for member in self.topology.normal.values())
+
+    def pending_work(self) -> PendingWork | None:
+        return find_pending_work(self)
 
     def on_stop(self) -> None:
         self.drain.stop()
@@ -308,6 +313,7 @@ class Cassandra(Server):
         down.
         """
         self.gossiper.disconnected(peer)
+        self.membership.on_disconnected(peer)
 
     # ---- Requests from coordinators --------------------------------------------------------------
     def _on_mutation(self, src: int, m: verb.Mutation) -> None:
@@ -367,6 +373,8 @@ Cassandra.HANDLERS = {
     verb.SyncRequest: lambda self, src, m: self.repair.on_sync(src, m),
     verb.StreamedRows: lambda self, src, m: self.repair.on_rows(src, m),
     verb.Order: lambda self, src, m: self.membership.on_order(src, m),
+    verb.OrderRefused: lambda self, src, m: self.membership.drop_order(src),
+    verb.RestoreReplicas: lambda self, src, m: self.membership.on_restore_replicas(),
     verb.RangeRequest: lambda self, src, m: self.membership.on_range_request(src, m),
     verb.RangeRows: lambda self, src, m: self.membership.on_range_rows(src, m),
     verb.RangeDone: lambda self, src, m: self.membership.on_range_done(src, m),

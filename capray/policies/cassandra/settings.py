@@ -11,7 +11,8 @@ from typing import Annotated, ClassVar, Literal
 from msgspec import Meta
 from msgspec.structs import replace
 
-from capray.policies.common.ring import EVERY, block_for, datacenter, requirements
+from capray.errors import invalid_value
+from capray.policies.common.ring import EVERY, block_for, requirements
 from capray.replica import Settings
 
 # fmt: off
@@ -53,7 +54,11 @@ class CassandraSettings(Settings, frozen=True):
         strategy network_topology distinguishes data centres. The default of 0 means one data centre
         for each region of the link, as with Ec2Snitch.
     racks: The number of racks in each data centre, to which the nodes are assigned in turn. The
-        default is 1, as in cassandra-rackdc.properties.
+        default is 1, as in cassandra-rackdc.properties. With network_topology, a scenario's zones
+        are the racks.
+    num_tokens: The number of tokens (virtual nodes) of each node. Several tokens are random, and
+        the same for all seeds. The default of 1 gives evenly spaced tokens, as in the runs measured
+        on real servers, whereas cassandra.yaml has 16.
     coordinator_only: The number of nodes, counted from the last node, that store no data and only
         coordinate requests (join_ring=false). The default is 0.
     partitioner: How keys are placed on the ring. The default is murmur3 (Murmur3Partitioner). With
@@ -102,7 +107,8 @@ class CassandraSettings(Settings, frozen=True):
 
     endpoint_snitch: The static order of replicas that the dynamic snitch starts from. The default,
         simple (SimpleSnitch), is the ring's order. With gossiping_property_file, a coordinator
-        prefers itself, then its rack, and then its data centre.
+        prefers itself, then its rack, and then its data centre. That snitch is also used if zones
+        are racks, because SimpleSnitch knows no racks.
     dynamic_snitch: Whether a coordinator orders the replicas by their measured latency. The default
         is true, as in Cassandra.
     dynamic_snitch_update_interval: How often the dynamic snitch recomputes its scores. The default
@@ -164,7 +170,7 @@ class CassandraSettings(Settings, frozen=True):
         syncs first.
     commitlog_sync_period: How often a periodic commit log is synced. The default is 10 s, as in
         cassandra.yaml.
-    anti_entropy_interval: How often each node repairs its own token range, as `nodetool repair -pr`
+    anti_entropy_interval: How often each node repairs its token ranges, as `nodetool repair -pr`
         does. The default of 0 means never, because Cassandra does not repair by itself.
     """
 
@@ -236,6 +242,7 @@ class CassandraSettings(Settings, frozen=True):
     commitlog_sync: Literal["periodic", "batch"] = "periodic"
     commitlog_sync_period_us: Time = 10_000_000
     anti_entropy_interval_us: Count = 0
+    num_tokens: Annotated[int, Meta(ge=1, le=1536)] = 1  # DatabaseDescriptor.MAX_NUM_TOKENS
 
     def in_regions(self, regions: int) -> CassandraSettings:
         """Return these settings with the number of data centres filled in, unless it is already
@@ -247,6 +254,20 @@ class CassandraSettings(Settings, frozen=True):
         if self.datacenters:
             return self
         return replace(self, datacenters=regions if regions and self.strategy != "simple" else 1)
+
+    def in_zones(self, zones: int) -> CassandraSettings:
+        """Return these settings with the zones as the racks of one data centre, as with Ec2Snitch.
+
+        SimpleStrategy ignores racks, so its settings stay as they are.
+        """
+        if self.datacenters > 1:
+            accepts = "1 if the scenario has zones, which are the racks of one data centre"
+            raise invalid_value("datacenters", self.datacenters, accepts)
+        if self.racks not in (1, zones):
+            raise invalid_value("racks", self.racks, f"{zones}, which is the number of zones")
+        if self.strategy == "simple":
+            return self
+        return replace(self, racks=zones, endpoint_snitch="gossiping_property_file")
 
     @property
     def centres(self) -> int:
@@ -264,10 +285,7 @@ class CassandraSettings(Settings, frozen=True):
         ring = self.ring_nodes(nodes)
         if self.strategy == "simple":
             return (ring,)
-        return tuple(
-            sum(datacenter(n, self.centres) == dc for n in range(ring))
-            for dc in range(self.centres)
-        )
+        return tuple(len(range(dc, ring, self.centres)) for dc in range(self.centres))
 
     def factors(self, nodes: int) -> tuple[int, ...]:
         """Return the replication factor of each data centre. SimpleStrategy sees one data

@@ -38,6 +38,7 @@ from capray.replica import (
 
 # Gossiper.waitToSettle waits 5 s and then checks three times, one second apart.
 SETTLE_US = 8_000_000
+IDS_PER_PROCESS = 1 << 32  # Each start of a node begins a new block of request numbers.
 
 
 def count_answer(missing: list[list[int]], dc: int) -> bool:
@@ -190,7 +191,7 @@ class Server(Replica):
         return True
 
     def new_id(self) -> int:
-        """Return a request number that is unique since this process started."""
+        """Return a request number that is unique on this node, also across restarts."""
         self.next_id += 1
         return self.next_id
 

@@ -1,84 +1,101 @@
 """One Cassandra node's view of the token ring while nodes join and leave (5.0, TokenMetadata).
 
-The ring has evenly spaced positions, which the code calls places. Node i takes place i unless
-another node already has that place.
+A slot is the set of tokens of one node. Node i takes slot i unless another node already has that
+slot. A place is the number of a token on the ring, and identifies the range that ends at the token.
 
 - A joining node is not a replica until it has joined. Until then it is a pending replica of its
   future ranges (TokenMetadata.calculatePendingRanges).
 - A leaving node stays a replica until it has left, and the nodes that take over its ranges are
   pending replicas.
-- A node that replaces another node takes that node's place.
+- A node that replaces another node takes that node's slot.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from itertools import islice
-from typing import Any
+from collections.abc import Iterable, Iterator
+from itertools import chain, islice
 
+from capray.policies.cassandra.settings import CassandraSettings
 from capray.policies.common import ring
 
 NORMAL, JOINING, LEAVING, LEFT = range(4)
-# A node's status: (state, place on the ring, the node that removes it or -1 if it leaves by
-# itself).
+# A node's status: (state, slot, the node that removes it or -1 if it leaves by itself).
 Status = tuple[int, int, int]
 
 
 class Topology:
     """One node's view of which node owns each place on the token ring."""
 
-    def __init__(self, settings: Any, nodes: int, members: Iterable[int]) -> None:
+    def __init__(self, settings: CassandraSettings, nodes: int, members: Iterable[int]) -> None:
         self.settings = settings
         self.nodes = nodes
-        self.places = settings.ring_nodes(nodes)
-        self.normal = {node: node for node in members if node < self.places}  # place -> node
-        self.joining: dict[int, int] = {}  # node -> place
+        self.factor = settings.factors(nodes)[0]
+        self.slots = settings.ring_nodes(nodes)
+        self.ring = ring.build_token_ring(self.slots, settings.num_tokens)
+        self.places = len(self.ring.tokens)
+        self.normal = {node: node for node in members if node < self.slots}  # slot -> node
+        self.joining: dict[int, int] = {}  # node -> slot
         self.leaving: set[int] = set()
 
     def place(self, key: str) -> int:
         """Return the place on the ring at which the token range of `key` ends."""
-        return ring.owner(key, self.places, self.settings.partitioner)
+        return self.ring.range_of(key, self.settings.partitioner)
 
-    def place_of(self, node: int) -> int:
-        """Return a node's place on the ring, or -1 if the node is not a member."""
-        return next((place for place, owner in self.normal.items() if owner == node), -1)
+    def slot_of(self, node: int) -> int:
+        """Return a node's slot, or -1 if the node is not a member."""
+        return next((slot for slot, owner in self.normal.items() if owner == node), -1)
 
-    def place_for(self, newcomer: int) -> int:
-        """Return the place for a joining node, which is its own place or else the first free
-        place.
-        """
-        free = [place for place in range(self.places) if place not in self.normal]
+    def slot_for(self, newcomer: int) -> int:
+        """Return the slot for a joining node, which is its own slot or else the first free slot."""
+        free = [slot for slot in range(self.slots) if slot not in self.normal]
         return newcomer if newcomer in free or not free else free[0]
 
-    def learn(self, node: int, status: Status) -> None:
-        """Update the ring with a node's new status from gossip."""
-        what, place, _ = status
+    def learn(self, node: int, status: Status) -> int:
+        """Update the ring with a node's new status from gossip.
+
+        Returns:
+            The node that has left the ring or has been replaced, or -1 if there is none.
+        """
+        state, slot, _ = status
         self.joining.pop(node, None)
         self.leaving.discard(node)
-        if what == JOINING:
-            self.joining[node] = place
-        elif what == LEAVING:
+        if state == JOINING:
+            self.joining[node] = slot
+        elif state == LEAVING:
             self.leaving.add(node)
-        elif what == NORMAL:
-            self.normal[place] = node
+        elif state == NORMAL:
+            previous_owner = self.normal.get(slot, node)
+            self.normal[slot] = node
+            if previous_owner != node:
+                return previous_owner
         else:
             self.normal = {at: owner for at, owner in self.normal.items() if owner != node}
+            return node
+        return -1
 
     def natural(self, place: int, owners: dict[int, int] | None = None) -> tuple[int, ...]:
-        """Return the replicas of the token range that ends at `place`, with the range's owner
-        first.
+        """Return the replicas of the range at `place`, beginning with the range's owner.
+
+        `owners` maps slots to nodes, and describes the current ring by default.
         """
-        owners = self.normal if owners is None else owners
-        settings, places = self.settings, self.places
-        clockwise = (
-            owners[at % places] for at in range(place, place + places) if at % places in owners
-        )
-        factor = settings.factors(self.nodes)[0]
+        settings = self.settings
+        clockwise = self._clockwise(place, self.normal if owners is None else owners)
         if settings.strategy == "simple":
-            return tuple(islice(clockwise, factor))
+            return tuple(islice(clockwise, self.factor))
         return ring.pick_replicas_across_racks(
-            list(clockwise), factor, settings.centres, settings.racks
+            clockwise, self.factor, settings.centres, settings.racks
         )
+
+    def _clockwise(self, place: int, owners: dict[int, int]) -> Iterator[int]:
+        """Yield each of the `owners` once, in the order of their first tokens from `place` on."""
+        visited: set[int] = set()
+        for at in chain(range(place, self.places), range(place)):
+            slot = self.ring.owners[at]
+            if slot in owners and slot not in visited:
+                visited.add(slot)
+                yield owners[slot]
+                if len(visited) == len(owners):
+                    return
 
     def _staying(self) -> dict[int, int]:
         return {at: owner for at, owner in self.normal.items() if owner not in self.leaving}

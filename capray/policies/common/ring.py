@@ -4,17 +4,20 @@ These pure functions follow Cassandra 5.0: dht.Murmur3Partitioner (the first hal
 128), calculateNaturalReplicas of locator.SimpleStrategy and locator.NetworkTopologyStrategy, and
 db.ConsistencyLevel.blockFor. The `dynamo` policy uses the same ring.
 
-Each node has one token instead of 16 random tokens, and the tokens are evenly spaced. This matches
-`num_tokens: 1` with `initial_token`, as in the runs measured on real servers.
+By default, each node has one token, and the tokens are evenly spaced. This matches `num_tokens: 1`
+with `initial_token`, as in the runs measured on real servers. Several tokens per node (virtual
+nodes) are random, as in dht.BootStrapper.getRandomTokens.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Sequence
+from collections.abc import Iterable
 from functools import lru_cache
+from itertools import tee
+from typing import NamedTuple
 
-from capray.replica import majority
+from capray.replica import Stream, majority
 
 MASK = 0xFFFFFFFFFFFFFFFF
 C1 = 0x87C37B91114253D5
@@ -90,16 +93,50 @@ def initial_tokens(nodes: int) -> tuple[int, ...]:
     return tuple((1 << 64) // nodes * i - TOP for i in range(nodes))
 
 
-def owner(key: str, nodes: int, partitioner: str = "murmur3") -> int:
-    """Return the node whose token range contains `key`.
+class TokenRing(NamedTuple):
+    """All tokens of a cluster in ascending order. Range i is the token range that ends at token i.
 
-    With the partitioner `key_number`, the number at the end of the key selects the node instead.
-    For example, k7 belongs to node 2 of 5. This imitates a test that picks one key for each range.
+    Attributes:
+        tokens: The sorted tokens.
+        owners: The node that each token was created for.
     """
-    if partitioner == "key_number":
-        digits = key[len(key.rstrip("0123456789")) :]
-        return int(digits or "0") % nodes
-    return bisect_left(initial_tokens(nodes), token(key)) % nodes
+
+    tokens: tuple[int, ...]
+    owners: tuple[int, ...]
+
+    def range_of(self, key: str, partitioner: str) -> int:
+        """Return the number of the token range that contains `key`.
+
+        With the partitioner `key_number`, the number at the end of the key selects the range. For
+        example, k7 is in range 2 of 5. This imitates a test that picks one key for each range.
+        """
+        if partitioner == "key_number":
+            digits = key[len(key.rstrip("0123456789")) :]
+            return int(digits or "0") % len(self.tokens)
+        return bisect_left(self.tokens, token(key)) % len(self.tokens)
+
+    def ranges_of(self, node: int) -> list[int]:
+        """Return the numbers of the token ranges that end at the tokens of `node`."""
+        return [number for number, holder in enumerate(self.owners) if holder == node]
+
+
+@lru_cache(maxsize=32)
+def build_token_ring(nodes: int, num_tokens: int) -> TokenRing:
+    """Return the ring on which each node has `num_tokens` tokens.
+
+    Random tokens are the same in every trial, because a key's replicas depend only on the settings.
+    """
+    if num_tokens == 1:
+        return TokenRing(initial_tokens(nodes), tuple(range(nodes)))
+    stream = Stream(0, "tokens")
+    owner_of = {stream.bits() - TOP: node for node in range(nodes) for _ in range(num_tokens)}
+    tokens = tuple(sorted(owner_of))
+    return TokenRing(tokens, tuple(owner_of[each] for each in tokens))
+
+
+def owner(key: str, nodes: int, partitioner: str = "murmur3") -> int:
+    """Return the node whose token range contains `key`, if each node has one token."""
+    return build_token_ring(nodes, 1).range_of(key, partitioner)
 
 
 def datacenter(node: int, datacenters: int) -> int:
@@ -127,22 +164,21 @@ def network_topology_strategy(
 
 
 def pick_replicas_across_racks(
-    order: Sequence[int], factor: int, datacenters: int, racks: int
+    order: Iterable[int], factor: int, datacenters: int, racks: int
 ) -> tuple[int, ...]:
     """Pick `factor` replicas in each data centre from the nodes in `order`, spread over the racks.
 
-    A rack gets a second replica only if its data centre has fewer racks than `factor`.
+    A rack gets a second replica only if its data centre has fewer racks than `factor`. `order`
+    is read only as far as necessary, so the cost does not grow with the cluster.
     """
     chosen: list[int] = []
     used: dict[int, set[int]] = {dc: set() for dc in range(datacenters)}
     count = [0] * datacenters
-    rack_counts = [
-        len({rack(n, datacenters, racks) for n in order if datacenter(n, datacenters) == dc})
-        for dc in range(datacenters)
-    ]
-    spare = [max(0, factor - count_of_racks) for count_of_racks in rack_counts]
-    for node in order:
-        dc, node_rack = datacenter(node, datacenters), rack(node, datacenters, racks)
+    candidates, members = tee(order)
+    spare = [factor - found for found in _count_racks(members, factor, datacenters, racks)]
+    for node in candidates:
+        dc = datacenter(node, datacenters)
+        node_rack = rack(node, datacenters, racks)
         if count[dc] == factor:
             continue
         if node_rack in used[dc]:
@@ -152,7 +188,20 @@ def pick_replicas_across_racks(
         used[dc].add(node_rack)
         count[dc] += 1
         chosen.append(node)
+        if len(chosen) == factor * datacenters:
+            break
     return tuple(chosen)
+
+
+def _count_racks(nodes: Iterable[int], limit: int, datacenters: int, racks: int) -> list[int]:
+    """Return how many racks of each data centre contain any of `nodes`, counting up to `limit`."""
+    limit = min(limit, racks)
+    found: list[set[int]] = [set() for _ in range(datacenters)]
+    for node in nodes:
+        found[datacenter(node, datacenters)].add(rack(node, datacenters, racks))
+        if min(map(len, found)) >= limit:
+            break
+    return [min(limit, len(dc_racks)) for dc_racks in found]
 
 
 quorum = majority  # A quorum is a majority of a key's replicas.

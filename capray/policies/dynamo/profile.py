@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
-from typing import ClassVar
+from typing import TYPE_CHECKING, ClassVar
 
+from capray.policies.common.ring_sampling import describe_single_token, describe_too_few_keys
 from capray.replica.partition_facts import BOTH_SIDES_WRITE
-from capray.replica.profile import DatabaseProfile
+from capray.replica.profile import DatabaseProfile, Reaction
 from capray.replica.setting_safety import safer_if_off
+
+if TYPE_CHECKING:
+    from capray.policies.dynamo.settings import DynamoSettings
 
 
 class Profile(DatabaseProfile):
@@ -16,3 +20,17 @@ class Profile(DatabaseProfile):
     conflict_winner = "newer"
     explanations = (BOTH_SIDES_WRITE,)
     safety: ClassVar = {"r": float, "w": float, "sloppy_quorum": safer_if_off}
+
+    def reactions(self, settings: DynamoSettings) -> tuple[Reaction, ...]:
+        timeout_us = settings.response_timeout_us
+        # A coordinator tries one silent node after another until its request expires.
+        latest_us = timeout_us + settings.request_timeout_us
+        return (Reaction("response timeout", ("response_timeout_us",), timeout_us, latest_us),)
+
+    def sampling_warning(self, settings: DynamoSettings, nodes: int, keys: int) -> str:
+        replicas = settings.replicas(nodes)
+        warnings = (
+            describe_too_few_keys(replicas, nodes, keys),
+            describe_single_token(replicas, nodes, "Use random-minority with several seeds."),
+        )
+        return " ".join(filter(None, warnings))

@@ -176,9 +176,9 @@ def test_pending_replicas_become_natural_replicas_when_the_range_movement_ends(
 
 def test_a_replaced_node_gets_a_free_ring_position_when_rejoining() -> None:
     ring = Topology(CassandraSettings(), 4, (0, 1, 2))
-    assert ring.place_for(3) == 3
+    assert ring.slot_for(3) == 3
     ring.learn(3, (NORMAL, 1, -1))  # it has replaced node 1
-    assert ring.place_for(1) == 3 and ring.place_of(3) == 1
+    assert ring.slot_for(1) == 3 and ring.slot_of(3) == 1
 
 
 def test_a_membership_change_is_identical_with_and_without_lookahead_windows() -> None:

@@ -1,0 +1,47 @@
+"""Describe why a Cassandra node has not yet recovered from a fault."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from capray.replica import PendingWork
+
+if TYPE_CHECKING:
+    from capray.policies.cassandra.replica import Cassandra
+
+# A healthy peer's heartbeat advances in most rounds of gossip, and the lowest threshold of the
+# failure detector allows 11.5 mean intervals of silence.
+SILENT_ROUNDS = 10
+FULL_DISK = PendingWork(
+    "stayed out of service, because its disk had been full (commit_failure_policy is stop)",
+    remedy="free disk space and restart it",
+    can_lose_writes=False,
+    can_cause_outage=False,
+)
+
+
+def find_pending_work(host: Cassandra) -> PendingWork | None:
+    """Return the most serious reason why a node has not settled, or None if it has settled."""
+    if host.drain.has_failed:
+        return FULL_DISK
+    if change := host.membership.pending_work():
+        return change
+    if what := _describe_wait(host):
+        return PendingWork(what, can_lose_writes=False, can_cause_outage=False)
+    return None
+
+
+def _describe_wait(host: Cassandra) -> str:
+    """Describe a wait after which the node serves more requests or its peers have newer data."""
+    gossiper = host.gossiper
+    if not (host.serves or host.drain.is_stopping):
+        return "was still waiting for gossip to settle"
+    for target in host.hints.targets():
+        if gossiper.alive[target]:
+            return f"still had hints to deliver to node {target}"
+    silent_since = host.elapsed - SILENT_ROUNDS * gossiper.interval_us
+    for peer in gossiper.peers:
+        window = gossiper.windows[peer]
+        if gossiper.alive[peer] and window is not None and window.last < silent_since:
+            return f"was still waiting for the failure detector to mark node {peer} as down"
+    return ""

@@ -1,0 +1,31 @@
+"""Warnings about results that depend on where a few keys or tokens happen to lie on a ring."""
+
+from __future__ import annotations
+
+# The share of the keys that one side can serve has a standard error of up to 0.5 / sqrt(keys),
+# which is 5 percentage points for this many keys.
+ENOUGH_KEYS = 100
+
+
+def describe_too_few_keys(replicas: int, nodes: int, keys: int) -> str:
+    """Return a warning if the placement of a few keys decides the availability, or else ""."""
+    if replicas >= nodes or keys >= ENOUGH_KEYS:
+        return ""
+    subject = "the only key happens" if keys == 1 else f"the {keys} keys happen"
+    return (
+        f"Each key is on {replicas} of {nodes} nodes, so the result depends on where {subject} to "
+        f"be stored. Use at least {ENOUGH_KEYS} keys."
+    )
+
+
+def describe_single_token(replicas: int, nodes: int, remedy: str) -> str:
+    """Return a warning if one token per node makes the nodes' numbers matter, or else "".
+
+    The numbers do not matter if every possible set of replicas consists of consecutive nodes.
+    """
+    if not 1 < replicas < nodes - 1:
+        return ""
+    return (
+        "With one token per node, consecutive nodes store the same keys, so the result depends on "
+        f"which nodes the fault affects. {remedy}"
+    )
