@@ -10,7 +10,8 @@ from typing import TYPE_CHECKING, Any, TypedDict, Unpack, overload
 from capray.atomic_write import write_file
 from capray.errors import InputError, invalid_value, require_writable
 from capray.plain_data import Row
-from capray.report.curve_axes import line_label
+from capray.report.curve_axes import line_label, select_trials
+from capray.report.curve_points import STATISTICS
 from capray.report.curves import (
     AVAILABILITY,
     TITLE,
@@ -29,7 +30,12 @@ from capray.report.figures.files import (
     write_pictures,
 )
 from capray.report.figures.interactive.curves_plot import plot_curves_figure
-from capray.report.figures.static.curves_svg import LEAST_WIDTH, WIDE, draw_curves_svg
+from capray.report.figures.static.curves_svg import (
+    LEAST_WIDTH,
+    WIDE,
+    draw_curves_svg,
+    fit_to_height,
+)
 from capray.report.metric_titles import join_titles
 from capray.report.pages.curves_html import curves_as_page
 from capray.report.pages.sweep_page import add_display_names, variants_of
@@ -57,6 +63,7 @@ class CurvesFigure:
         width: The width in points, or 0 for the width of a screen.
         font: The font family, or "" for the system's font.
         dark: Whether the figure is drawn for a dark background.
+        height: The height in points, or 0 for the height that suits the panels.
 
     Example:
         >>> figure = plot_curves("results/mine")
@@ -73,6 +80,7 @@ class CurvesFigure:
     width: float
     font: str
     dark: bool
+    height: float = 0
 
     def save(self, path: str | Path) -> Path:
         """Write the figure, and write its numbers beside it into a file that ends in `.csv`.
@@ -87,7 +95,7 @@ class CurvesFigure:
             InputError: An attribute is invalid, or the file cannot be written.
         """
         path = Path(path)
-        if _require_format(path, self.width, self.font) == "html":
+        if _require_format(path, self.width, self.font, self.height) == "html":
             write_file("path", path, curves_as_page(self._changed()))
         elif problem := write_pictures({path: self._draw()}, PictureFormat(self.width, self.font)):
             raise InputError(f"path: {problem}")
@@ -111,7 +119,12 @@ class CurvesFigure:
     def _draw(self) -> str:
         require_picture_options((), self.width)
         width = max(LEAST_WIDTH, round(self.width * POINT)) if self.width else WIDE
-        return draw_curves_svg(self._changed(), width, DARK if self.dark else LIGHT)
+        curves = self._changed()
+        _require_height(self.height)
+        if self.height:
+            pixels_per_pt = width / self.width if self.width else POINT
+            curves = fit_to_height(curves, width, self.height, pixels_per_pt)
+        return draw_curves_svg(curves, width, DARK if self.dark else LIGHT)
 
     def _changed(self) -> Curves:
         """Return the curves with the user's changes to the attributes."""
@@ -137,6 +150,9 @@ class _Options(TypedDict, total=False):
     overlay: bool | None
     x: str
     by: str
+    where: Mapping[str, object]
+    statistic: str
+    height: float
 
 
 @overload
@@ -157,12 +173,15 @@ def plot_curves(
     overlay: bool | None = None,
     x: str = "",
     by: str = "",
+    where: Mapping[str, object] = {},
+    statistic: str = "mean",
+    height: float = 0,
 ) -> Path | CurvesFigure:
     """Plot a sweep's metrics at every point of its grid.
 
-    A sweep with two axes gets a line for each value of the second, and further axes add panels. A
-    point is a mean with its 95% confidence interval, or a median with its range if the trials have
-    distinct outcomes. Trials that never recovered are counted in a band above the axis.
+    A sweep with two axes gets a line for each value of the second, and further axes add panels. If
+    the trials of a point have distinct outcomes, each is also drawn as a ring. Trials that never
+    recovered are counted in a band above the axis.
 
     Args:
         results: A results directory, a `Results` object, or what `run_sweep` returns.
@@ -181,6 +200,11 @@ def plot_curves(
             default they do if `metrics` is given and there are at most six configurations.
         x: The horizontal axis: `duration`, `nodes` or a name in `Grid.over`.
         by: The axis whose values become the lines, or `configuration`.
+        where: The points to plot, as a value or a list of values for some axes. An example is
+            `{"nodes": 5, "duration": ["10s", "20s"]}`.
+        statistic: What every point shows: the `mean` with its 95% confidence interval, or the
+            `median` with the range.
+        height: The height of a picture in points. The panels adapt, and the text keeps its size.
 
     Returns:
         The path of the figure. Without `path`, a `CurvesFigure` that a notebook shows, and that has
@@ -193,25 +217,43 @@ def plot_curves(
     'curves.svg'
     """
     require_picture_options((), width)
+    _require_height(height)
     if path is not None:
-        _require_format(Path(path), width, font)
+        _require_format(Path(path), width, font, height)
     curves = load_curves(
-        results, metrics, labels, "" if real is None else REAL_TITLE, overlay, x, by
+        results,
+        metrics,
+        labels,
+        "" if real is None else REAL_TITLE,
+        overlay,
+        x,
+        by,
+        where,
+        statistic,
     )
     if real is not None:
         curves = _with_real_trials(curves, real)
     names = {line.label: line.name for line in curves.printed_lines}
     title = title or ("" if width else curves.title)
-    figure = CurvesFigure(curves, title, curves.caption, not width, names, width, font, dark)
+    figure = CurvesFigure(
+        curves, title, curves.caption, not width, names, width, font, dark, height
+    )
     return figure if path is None else figure.save(path)
 
 
-def _require_format(path: Path, width: float, font: str) -> str:
+def _require_height(height: float) -> None:
+    if not (isinstance(height, int | float) and 0 <= height <= 5000):
+        raise invalid_value("height", height, "up to 5000 points (72 points are an inch)")
+
+
+def _require_format(path: Path, width: float, font: str, height: float) -> str:
     """Return the format of a figure's file, or raise InputError if it cannot be written so."""
     kind = resolve_file_format(path, "path", drawn_here=True)
     require_writable(path=path)
-    if kind == "html" and (width or font):
-        raise invalid_value("path", str(path), "a .svg, .pdf or .png file for `width` and `font`")
+    if kind == "html" and (width or font or height):
+        raise invalid_value(
+            "path", str(path), "a .svg, .pdf or .png file for `height`, `width` and `font`"
+        )
     return kind
 
 
@@ -232,18 +274,33 @@ def load_curves(
     overlay: bool | None = None,
     x: str = "",
     by: str = "",
+    where: Mapping[str, object] = {},
+    statistic: str = "mean",
 ) -> Curves:
     """Read the results and compute their curves. The arguments are those of `plot_curves`."""
+    if statistic not in STATISTICS:
+        raise invalid_value("statistic", statistic, " or ".join(STATISTICS))
     rows, manifest = _read(results)
-    rows = normalize_rows(add_display_names(sort_rows(rows, variants_of(manifest)), manifest))
+    order = variants_of(manifest) or list(dict.fromkeys(str(row.get("label")) for row in rows))
+    rows = normalize_rows(add_display_names(sort_rows(rows, order), manifest))
     labels, metrics = ([names] if isinstance(names, str) else names for names in (labels, metrics))
     known_labels = list(dict.fromkeys(map(line_label, rows)))
     for label in labels:
         if label not in known_labels:
             raise invalid_value("labels", label, "one of " + "; ".join(known_labels))
+    if where:
+        rows = select_trials(
+            [row for row in rows if not labels or line_label(row) in labels], where
+        )
     chosen = [require_metric(name, rows) for name in metrics]
+    for metric in chosen:
+        if statistic != "mean" and any(isinstance(row.get(metric.column), bool) for row in rows):
+            accepts = f"only mean for {metric.column}, which is true or false"
+            raise invalid_value("statistic", statistic, accepts)
     default_title = join_titles([metric.title for metric in chosen]) if chosen else TITLE
-    curves = build_curves(rows, manifest, chosen, title or default_title, labels, overlay, x, by)
+    curves = build_curves(
+        rows, manifest, chosen, title or default_title, labels, overlay, x, by, statistic
+    )
     if not curves.panels:
         columns = ", ".join(metrics) or AVAILABILITY.column
         raise invalid_value("metrics", columns, "metrics that the plotted trials have values for")

@@ -98,15 +98,14 @@ def _chosen(
 
 def distance_from_featured(
     nodes: int, length: str, duration_us: int, opened: tuple[int, str]
-) -> tuple[bool, int, int, int]:
+) -> tuple[bool, int, int]:
     """Return a sort key that ranks points by how well they represent a sweep.
 
-    The report's default point (`opened`) comes first. Other points rank by how close their
-    partition is to 20 s, then by longer partitions, and then by how close their size is to five
-    nodes.
+    The report's default point (`opened`) comes first. Other points rank by the length of their
+    partition, the longest first, and then by how close their size is to five nodes.
     """
     is_default = (nodes, length) == opened
-    return not is_default, abs(duration_us - 20_000_000), -duration_us, abs(nodes - 5)
+    return not is_default, -duration_us, abs(nodes - 5)
 
 
 def _traced(manifest: dict[str, Any], row: Row) -> Record:
@@ -378,18 +377,14 @@ def write_report(
         extract_fault_details(scenario, record)
         for scenario, (_, _, record) in zip(scenarios, shown)
     ]
-    notes = [
-        note if len(shown) == 1 else f"{title}: {note}"
-        for scenario, (_, title, record) in zip(scenarios, shown)
-        for note in fault_notes(scenario, record)
-    ]
+    notes = [fault_notes(scenario, record) for scenario, (_, record) in zip(scenarios, trials)]
     page = directory / "report.html"
     if manifest["kind"] == "run" and shown:
         [row], [(_, _, record)] = rows, shown
         name = database_name(row["policy"], asdict(scenarios[0].policy_settings), record.nodes)
         story = _told_story(manifest)
         why = _why_section(directory, row, record)
-        write_run(row, manifest, (name, record), page, notes, asked[0], story, why)
+        write_run(row, manifest, (name, record), page, notes[0], asked[0], story, why)
         return page
     if manifest["kind"] == "recorded":
         trials = list(iter_first_record_per_label(manifest, directory))
@@ -400,7 +395,7 @@ def write_report(
 
     custom_figures = load_custom_figures(directory)
     sweep_page.write_report(
-        rows, manifest, trials, page, custom_figures, notes, at_last, asked, x, by
+        rows, manifest, trials, page, custom_figures, (), at_last, asked, x, by, notes
     )
     return page
 

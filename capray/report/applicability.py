@@ -22,6 +22,16 @@ def stale_reads_apply(rows: Sequence[Row]) -> bool:
     return not is_log or any(row.get(column) for row in rows for column in columns)
 
 
+def has_lost_writes(row: Row) -> bool:
+    """Return whether a trial lost an acknowledged write.
+
+    If the replicas' final state is unknown, the history alone may still prove a loss.
+    """
+    if row.get("lost_writes") is not None:
+        return bool(row["lost_writes"])
+    return bool(row.get("lost_writes_during") or row.get("lost_writes_provable"))
+
+
 def is_loss_measurable(row: Row) -> bool:
     """Return False if a trial on real servers may have lost writes although none was seen.
 

@@ -8,7 +8,7 @@ configurations of one product share a colour where the palette is too small to s
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 
 from capray.policies.profiles import registered_profile
 from capray.report.figures.interactive.style import DASHES, MARKERS, LineStyle
@@ -27,6 +27,9 @@ CORE_LABELS = (  # the configurations of the built-in partition sweep that are s
 GREY, WINE, INDIGO = "#6e7781", "#b03a72", "#7060d0"
 COLOURS = {**LINES, "black": GREY, "wine": WINE, "indigo": INDIGO}
 PALETTE = tuple(COLOURS.values())
+# Each of these colours is too close to another to share a panel with it.
+SIMILAR_COLOURS = {COLOURS["teal"]: COLOURS["green"], COLOURS["purple"]: WINE}
+OVERLAY_DASHES = (*DASHES, "longdashdot")
 
 
 def preferred_styles(policy: str) -> dict[str, LineStyle]:
@@ -63,6 +66,29 @@ def _unused_style(used: list[LineStyle]) -> LineStyle:
     turn = len(used) % len(DASHES)
     candidates = [LineStyle(colour, marker, dash) for dash in (*DASHES[turn:], *DASHES[:turn])]
     return next((style for style in candidates if style not in used), candidates[0])
+
+
+def make_distinguishable(styles: Sequence[LineStyle]) -> list[LineStyle]:
+    """Change the styles of lines that share a panel, so that they also differ in greyscale.
+
+    A line keeps its colour, marker and dash unless an earlier line has the same.
+    """
+    colours = _replace_repeats([style.colour for style in styles], PALETTE, SIMILAR_COLOURS)
+    markers = _replace_repeats([style.marker for style in styles], MARKERS, {})
+    dashes = _replace_repeats([style.dash for style in styles], OVERLAY_DASHES, {})
+    return list(map(LineStyle, colours, markers, dashes))
+
+
+def _replace_repeats(
+    values: Sequence[str], choices: Sequence[str], similar: Mapping[str, str]
+) -> list[str]:
+    """Replace each repeated value with an unused choice, as long as there is one."""
+    looks = [similar.get(value, value) for value in values]
+    unused = (choice for choice in choices if choice not in looks and choice not in similar)
+    return [
+        next(unused, value) if looks[index] in looks[:index] else value
+        for index, value in enumerate(values)
+    ]
 
 
 def select_initial_labels(labels: Iterable[str]) -> list[str]:

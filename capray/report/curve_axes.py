@@ -10,10 +10,10 @@ the cluster size. Such a sweep gets one axis for each dimension instead.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import NamedTuple, TypeVar
 
-from capray.errors import invalid_value, unknown_name
+from capray.errors import InputError, duration_us, invalid_value, unknown_name
 from capray.plain_data import Row
 from capray.report.curve_dimensions import DURATION, NODES, Dimension, Tick, find_dimensions
 from capray.sweep.user_measures import AXIS_PREFIX
@@ -115,6 +115,44 @@ def arrange_trials(
     series = {} if lines is None else lines.phrases
     labels = {_series_label(tick): series[tick] for tick in sorted(series)}
     return Arrangement(split_into_axes(rows, ordered, lines), labels)
+
+
+def select_trials(rows: Sequence[Row], where: Mapping[str, object]) -> list[Row]:
+    """Return the trials that have the given value, or one of the given values, on each axis.
+
+    Raises InputError for an unknown axis or value, and if no trial remains.
+    """
+    if not isinstance(where, Mapping):
+        raise invalid_value("where", where, 'axes with their values, such as {"nodes": 5}')
+    dimensions = find_dimensions(rows)
+    for name, wanted in where.items():
+        dimension = _require_dimension("where", name, dimensions)
+        values = (
+            wanted if isinstance(wanted, Iterable) and not isinstance(wanted, str) else [wanted]
+        )
+        ticks = {_require_tick(dimension, value) for value in values}
+        rows = [row for row in rows if dimension.tick_of(row) in ticks]
+    if not rows:
+        raise invalid_value("where", dict(where), "values that some plotted trial has together")
+    return list(rows)
+
+
+def _require_tick(dimension: Dimension, value: object) -> Tick:
+    for known, tick in dimension.ticks.items():
+        if known == value or _is_same_duration(known, value):
+            return tick
+    accepts = "one of " + ", ".join(map(repr, dimension.ticks))
+    raise invalid_value(f"where.{dimension.name}", value, accepts)
+
+
+def _is_same_duration(first: object, second: object) -> bool:
+    """Return whether two values spell the same duration, as `60s` and `1min` do."""
+    if not (isinstance(first, str) and isinstance(second, str)):
+        return False
+    try:
+        return duration_us(first) == duration_us(second)
+    except InputError:
+        return False
 
 
 def _require_dimension(field: str, name: str, dimensions: Sequence[Dimension]) -> Dimension:

@@ -156,7 +156,7 @@ def _setting_dimension(rows: Sequence[Row], name: str) -> Dimension:
     if is_numeric:
         ticks = {value: Tick(number, f"{number:,.10g}") for value, number in numbers.items()}
     else:
-        ordered = sorted(examples, key=lambda it: (it not in numbers, numbers.get(it, 0), str(it)))
+        ordered = list(examples)  # The rows are in the order in which the sweep lists the values.
         texts = [str(value).lower() if type(value) is bool else str(value) for value in ordered]
         ticks, unit = {value: Tick(i + 1, texts[i]) for i, value in enumerate(ordered)}, ""
     title = noun[0].upper() + noun[1:] + (f" ({unit})" if unit else "")

@@ -1,8 +1,8 @@
 """Summarize the trials of one grid point, by the one rule that every plot of a sweep follows.
 
 - A point is the mean over all its seeds, with the 95% confidence interval of that mean.
-- If the trials fall into distinct outcomes, the mean describes none of them. The point is then their
-  median, and its interval is their range.
+  A user can choose the median with the range instead, which then holds for the whole figure.
+- If the trials fall into distinct outcomes, no centre describes them, so each trial is drawn too.
 - If the event that the metric times never happened in some trial, the point has no value, because
   the other trials alone would flatter it.
 - A metric that is true or false is the fraction of trials in which it is true, with its Wilson
@@ -23,7 +23,7 @@ from capray.report.outcomes import has_distinct_outcomes
 from capray.report.plot_series import Estimate, estimate, history_only_column, measure_value
 from capray.sweep.stats import is_censored, summarize
 
-MEDIAN = "median and range "  # The words before the numbers of a point that is a median.
+STATISTICS = ("mean", "median")
 
 
 class PointSummary(NamedTuple):
@@ -34,23 +34,19 @@ class PointSummary(NamedTuple):
             value.
         values: The value of each trial that has one, with that trial.
         censored: The number of trials in which the timed event never happened.
-        is_median: Whether the trials fall into distinct outcomes.
+        is_distinct: Whether the trials fall into distinct outcomes.
     """
 
     mean: Estimate | None
     values: Sequence[tuple[float, Row]]
     censored: int
-    is_median: bool
+    is_distinct: bool
 
     @property
     def spread(self) -> Estimate:
         """The median and the range of the values, of which there must be at least one."""
-        return _median_and_range([value for value, _ in self.values])
-
-    @property
-    def plotted(self) -> Estimate | None:
-        """The centre and the interval that a plot shows."""
-        return self.spread if self.is_median else self.mean
+        values = [value for value, _ in self.values]
+        return Estimate(median(values), min(values), max(values), len(values))
 
 
 def summarize_point(rows: Sequence[Row], column: str) -> PointSummary:
@@ -69,16 +65,5 @@ def summarize_point(rows: Sequence[Row], column: str) -> PointSummary:
         return PointSummary(Estimate(fraction or 0.0, low, high, trials), values, 0, False)
     definition = definition_of(column)
     is_fraction = definition is not None and definition.how == "share" and column[-3:] != "_us"
-    is_median = has_distinct_outcomes([value for value, _ in values], is_fraction)
-    return PointSummary(estimate(rows, column), values, 0, is_median)
-
-
-def summarize_fractions(mean: Estimate, values: Sequence[float]) -> tuple[Estimate, bool]:
-    """Apply the rule to fractions whose mean is known. Return the point, and whether it is a median."""
-    if has_distinct_outcomes(values, is_fraction=True):
-        return _median_and_range(values), True
-    return mean, False
-
-
-def _median_and_range(values: Sequence[float]) -> Estimate:
-    return Estimate(median(values), min(values), max(values), len(values))
+    is_distinct = has_distinct_outcomes([value for value, _ in values], is_fraction)
+    return PointSummary(estimate(rows, column), values, 0, is_distinct)

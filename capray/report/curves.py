@@ -16,8 +16,12 @@ from typing import Any, NamedTuple
 from capray.errors import invalid_value
 from capray.measures.measure import definition_of
 from capray.plain_data import Row
-from capray.report.applicability import is_loss_measurable
-from capray.report.configuration_styles import PALETTE, assign_configuration_styles
+from capray.report.applicability import is_loss_measurable, overwrites_conflicting_writes
+from capray.report.configuration_styles import (
+    PALETTE,
+    assign_configuration_styles,
+    make_distinguishable,
+)
 from capray.report.curve_axes import NODES, CurveAxis, Tick, arrange_trials, line_label, point_of
 from capray.report.curve_marks import find_axis_marks
 from capray.report.curve_points import PointSummary, summarize_point
@@ -25,6 +29,7 @@ from capray.report.figures.interactive.style import DASHES, MARKERS, LineStyle
 from capray.report.metric_titles import title_of
 from capray.report.plot_series import Estimate, merge_names_across_sizes
 from capray.report.prose.curves_caption import (
+    DISTINCT_OUTCOMES,
     describe_curves,
     describe_missing_values,
     describe_omitted_points,
@@ -34,6 +39,7 @@ from capray.report.summary_by_database import default_size_and_duration
 from capray.sweep.results import resolve_metric_column
 from capray.sweep.stats import is_censored
 from capray.text_files import format_csv
+from capray.theme import bracket_qualifier, join_names
 
 TITLE = "Availability and inconsistency during a network partition"
 CSV_HEADER = (
@@ -58,13 +64,27 @@ class Metric(NamedTuple):
     @property
     def divisor(self) -> float:
         """The factor between the stored unit and the unit of the axis."""
-        return 1.0 if self.how != "us" else 1e3 if self.unit == MILLISECONDS else 1e6
+        if self.how != "us":
+            return 1.0
+        return 1e3 if self.unit == MILLISECONDS else 1e6
+
+    @property
+    def is_loss(self) -> bool:
+        """Whether the metric measures lost writes, as a count or as the RPO."""
+        return self.column in (ALL_LOST_WRITES.column, LOST_WRITES.column, LOST_WRITE_TIME.column)
+
+    @property
+    def is_anomaly(self) -> bool:
+        """Whether the metric measures lost writes or stale reads."""
+        return self.is_loss or self.column == STALE_READS.column
 
 
 AVAILABILITY = Metric("availability_during", "Availability", "% of all requests", "share")
 STALE_READS = Metric("stale_share_ordered_during", "Stale reads", "% of successful reads", "share")
-LOST_WRITE_TIME = Metric("lost_write_time_us", "Lost writes", "seconds of writes lost", "us")
-LOST_WRITES = Metric("lost_writes_during", "Lost writes", "number of writes", "count")
+LOST_WRITE_TIME = Metric("lost_write_time_us", "RPO", "seconds of lost writes", "us")
+LOST_WRITES = Metric(
+    "lost_writes_during", "Lost writes during the partition", "number of writes", "count"
+)
 ALL_LOST_WRITES = Metric("lost_writes", "Lost writes", "number of writes", "count")
 MINORITY, MAJORITY, WORST_NODE = (
     AVAILABILITY._replace(column=column, title=f"Availability, {clients}")
@@ -74,10 +94,6 @@ MINORITY, MAJORITY, WORST_NODE = (
         ("availability_worst_node_during", "worst node"),
     )
 )
-NONE_SEEN = {
-    STALE_READS.title: "No plotted trial had a stale read.",
-    LOST_WRITES.title: "No plotted trial lost an acknowledged write.",
-}
 SHARE_UNITS = {"availability": AVAILABILITY.unit, "stale": STALE_READS.unit}  # by first word
 
 
@@ -116,7 +132,7 @@ class Panel(NamedTuple):
     # Single trials on real servers. If a panel has these, its lines are drawn without markers.
     real_points: Mapping[str, Sequence[CurvePoint]] = {}
     censored: Mapping[str, Sequence[CensoredPoint]] = {}
-    # The trials of points that have a median or no centre, each of which is drawn on its own.
+    # The trials of points with distinct outcomes or no centre, which are drawn one by one.
     singles: Mapping[str, Sequence[CurvePoint]] = {}
     # The same metric for each side of the partition. These panels are drawn instead of this one.
     sides: Sequence[Panel] = ()
@@ -129,6 +145,10 @@ class Panel(NamedTuple):
     def has(self, label: str) -> bool:
         """Return whether a line has anything to draw."""
         return label in self.points or label in self.censored
+
+    def is_zero(self, label: str) -> bool:
+        """Return whether the metric is zero in every trial of a line."""
+        return not any(value.mean or value.high for value in self.estimates([label]))
 
     def estimates(self, labels: Iterable[str]) -> list[Estimate]:
         """Return every value that is drawn for these lines."""
@@ -153,6 +173,8 @@ class Curves(NamedTuple):
     series: Sequence[CurveLine] = ()
     omitted: Sequence[Row] = ()  # The trials that only the CSV has.
     across: int = 0  # The most panels side by side in an overlay, or 0 for as many as fit.
+    statistic: str = "mean"
+    plot_height: float = 0  # The height of each panel in pixels, or 0 to let the layout choose.
 
     @property
     def varies(self) -> bool:
@@ -182,7 +204,7 @@ class Curves(NamedTuple):
 
 def metric_for(column: str) -> Metric:
     """Return the title and the unit for any numeric column of the results."""
-    for metric in (AVAILABILITY, STALE_READS, LOST_WRITE_TIME, LOST_WRITES):
+    for metric in (AVAILABILITY, STALE_READS, LOST_WRITE_TIME, LOST_WRITES, ALL_LOST_WRITES):
         if metric.column == column:
             return metric
     definition = definition_of(column)
@@ -214,13 +236,15 @@ def build_curves(
     overlay: bool | None = None,
     x: str = "",
     by: str = "",
+    statistic: str = "mean",
 ) -> Curves:
     """Compute the figure from normalized rows. A metric that no trial has gets no column.
 
     If `labels` is not empty, the figure has only these configurations. Without `metrics`, it shows
     the availability of each side, stale reads and lost writes. By default, the configurations are
     overlaid if there are `metrics` and at most `MOST_OVERLAID` configurations. `x` and `by` name the
-    dimensions that become the horizontal axis and the lines.
+    dimensions that become the horizontal axis and the lines. `statistic` is the centre of every
+    point: `mean` or `median`.
     """
     lines = [line for line in build_lines(rows) if not labels or line.label in labels]
     rows = [row for row in rows if not labels or line_label(row) in labels]
@@ -232,17 +256,24 @@ def build_curves(
     drawn = [row for axis in axes for row in axis.rows]
     shown, drawn_points = set(map(line_label, drawn)), set(map(point_of, drawn))
     omitted = [row for row in rows if point_of(row) not in drawn_points]
-    columns = [[build_panel(axis, metric) for axis in axes] for metric in metrics]
-    columns = columns or _build_default_columns(axes)
+    columns = [[build_panel(axis, metric, statistic) for axis in axes] for metric in metrics]
+    columns = columns or _build_default_columns(axes, statistic)
     columns = [in_fitting_unit(own) for own in columns if any(map(_has_trials, own))]
     notes = describe_omitted_points(omitted, shown)
     if not metrics:
-        notes += [NONE_SEEN[own[0].metric.title] for own in columns if _is_harmless(own)]
+        notes += [_describe_absence(own[0].metric) for own in columns if _is_harmless(own)]
         columns = [own for own in columns if not _is_harmless(own)]
+    if any(side.singles for panel in chain(*columns) for side in panel.drawn):
+        notes.insert(0, DISTINCT_OUTCOMES)
+    if not metrics or any(metric.is_loss for metric in metrics):
+        notes += _describe_overwriting(lines, drawn)
     plotted = [own[0].metric.column for own in columns]
     caption = describe_curves(axes, manifest, plotted, has_medians(chain(*columns)))
     if overlay is None:
         overlay = bool(metrics or by) and len(shown) <= MOST_OVERLAID
+    if overlay and not series:
+        styles = make_distinguishable([line.style for line in lines])
+        lines = [line._replace(style=style) for line, style in zip(lines, styles)]
     # A mark belongs to a line's settings, which differ between the axes of one dimension.
     has_marks = not series and len({axis.name for axis in axes}) == len(axes)
     return Curves(
@@ -254,7 +285,23 @@ def build_curves(
         overlay or bool(series),
         [CurveLine(*named, _series_style(number)) for number, named in enumerate(series.items())],
         omitted,
+        statistic=statistic,
     )
+
+
+def _describe_absence(anomaly: Metric) -> str:
+    if anomaly.is_loss:
+        return "No plotted trial lost an acknowledged write."
+    return "No plotted trial had a stale read."
+
+
+def _describe_overwriting(lines: Sequence[CurveLine], rows: Sequence[Row]) -> list[str]:
+    """Name the configurations that discarded writes which do not count as lost."""
+    labels = {line_label(row) for row in rows if overwrites_conflicting_writes(row)}
+    names = [bracket_qualifier(line.name) for line in lines if line.label in labels]
+    if not names:
+        return []
+    return [f"{join_names(names)} overwrote conflicting writes, which do not count as lost."]
 
 
 def _without_lone_points(lines: Sequence[CurveLine], axes: Sequence[CurveAxis]) -> list[CurveAxis]:
@@ -278,20 +325,23 @@ def _series_style(number: int) -> LineStyle:
 
 
 def has_medians(panels: Iterable[Panel]) -> bool:
-    """Return whether any drawn point is the median of trials with distinct outcomes."""
+    """Return whether the drawn points are medians."""
     lines = (points for panel in panels for side in panel.drawn for points in side.points.values())
     return any(point.is_median for points in lines for point in points)
 
 
-def _build_default_columns(axes: Sequence[CurveAxis]) -> list[list[Panel]]:
+def _build_default_columns(axes: Sequence[CurveAxis], statistic: str) -> list[list[Panel]]:
     """Return the main figure's columns for availability, stale reads and lost writes.
 
     Each metric gets one panel for each x axis, such as the partition duration and the cluster size.
     """
     lost = _lost_write_metric(axes[0])
     return [
-        [_build_panel_by_side(axis) for axis in axes],
-        *([build_panel(axis, metric) for axis in axes] for metric in (STALE_READS, lost)),
+        [_build_panel_by_side(axis, statistic) for axis in axes],
+        *(
+            [build_panel(axis, metric, statistic) for axis in axes]
+            for metric in (STALE_READS, lost)
+        ),
     ]
 
 
@@ -313,12 +363,13 @@ def _lost_write_metric(axis: CurveAxis) -> Metric:
     return next(known, LOST_WRITES)
 
 
-def _build_panel_by_side(axis: CurveAxis) -> Panel:
+def _build_panel_by_side(axis: CurveAxis, statistic: str = "mean") -> Panel:
     """Return the availability of the minority and the majority, because no client sees their mean.
 
     A line whose partition has no minority shows all clients and the worst node instead.
     """
-    whole, minority = build_panel(axis, AVAILABILITY), build_panel(axis, MINORITY).points
+    whole = build_panel(axis, AVAILABILITY, statistic)
+    minority = build_panel(axis, MINORITY).points
     split = [
         label
         for label, points in whole.points.items()
@@ -328,7 +379,7 @@ def _build_panel_by_side(axis: CurveAxis) -> Panel:
     ]
     others = [label for label in axis.trials if label not in split]
     sides = [
-        build_panel(axis.restricted_to(own), metric)._replace(axis=axis)
+        build_panel(axis.restricted_to(own), metric, statistic)._replace(axis=axis)
         for own, metrics in ((split, (MINORITY, MAJORITY)), (others, (WORST_NODE, AVAILABILITY)))
         for metric in metrics
     ]
@@ -345,8 +396,8 @@ def _has_trials(panel: Panel) -> bool:
 
 def _is_harmless(panels: Sequence[Panel]) -> bool:
     """Return whether the panels show a kind of anomaly that no trial had."""
-    values = (value.mean for panel in panels for value in panel.estimates(panel.axis.trials))
-    return panels[0].metric.title in NONE_SEEN and not any(values)
+    is_zero = all(panel.is_zero(label) for panel in panels for label in panel.axis.trials)
+    return panels[0].metric.is_anomaly and is_zero
 
 
 def in_fitting_unit(panels: Sequence[Panel]) -> list[Panel]:
@@ -376,7 +427,7 @@ def build_lines(rows: Sequence[Row]) -> list[CurveLine]:
     ]
 
 
-def build_panel(axis: CurveAxis, metric: Metric) -> Panel:
+def build_panel(axis: CurveAxis, metric: Metric, statistic: str = "mean") -> Panel:
     """Summarize the metric at every tick of every line, by the rule of `curve_points.py`."""
     points: dict[str, list[CurvePoint]] = {}
     singles: dict[str, list[CurvePoint]] = {}
@@ -386,10 +437,12 @@ def build_panel(axis: CurveAxis, metric: Metric) -> Panel:
             summary = summarize_point(trials, metric.column)
             if summary.censored:
                 censored.setdefault(label, []).append(CensoredPoint(tick, summary.censored, trials))
-            if centre := summary.plotted:
-                point = CurvePoint(tick, centre, trials, summary.is_median)
+            if summary.mean:
+                is_median = statistic == "median"
+                centre = summary.spread if is_median else summary.mean
+                point = CurvePoint(tick, centre, trials, is_median)
                 points.setdefault(label, []).append(point)
-            if summary.censored or summary.is_median:
+            if summary.censored or summary.is_distinct:
                 singles.setdefault(label, []).extend(_single_points(tick, summary))
     return Panel(axis, metric, points, censored=censored, singles=singles)
 
@@ -411,14 +464,14 @@ def add_real_trials(curves: Curves, rows: Sequence[Row]) -> Curves:
         for label in filter(panel.has, panel.axis.trials):
             for tick, simulated in sorted(panel.axis.trials[label].items()):
                 real = [row for row in rows if point_of(row) == point_of(simulated[0])]
-                if panel.metric.title == LOST_WRITES.title:
+                if panel.metric.is_loss:
                     real = list(filter(is_loss_measurable, real))
                 summary = summarize_point(real, panel.metric.column)
                 points.setdefault(label, []).extend(_single_points(tick, summary))
         return panel._replace(real_points=points, sides=list(map(with_real_points, panel.sides)))
 
     of_lines = curves.caption.replace("The trials are simulated", "The lines are simulated")
-    of_lines = of_lines.replace("Points are means", "The lines join means")
+    of_lines = of_lines.replace("Points are", "The lines join")
     caption = f"{of_lines} Each filled marker is one real trial. {describe_real_servers(rows)}"
     columns = (panel.metric.column for panel in curves.panels[0])
     caption = " ".join([caption, *describe_missing_values(rows, columns, "on real servers")])
@@ -528,7 +581,7 @@ def curves_as_csv(curves: Curves) -> str:
         label = line_label(trials[0])
         name = curves.name_of(label) or trials[0].get("name") or label
         for column in metrics:
-            numbers = _csv_numbers(trials, column, False)
+            numbers = _csv_numbers(trials, column, None)
             table.append(("", "", "", name, label, column, *numbers, "", *place))
     return format_csv(table)
 
@@ -539,7 +592,7 @@ def _csv_lines(
     axis, column = panel.axis, panel.metric.column
     label = axis.configuration or line.label
     entries = [
-        (tick, "", trials[0], _csv_numbers(trials, column, is_drawn))
+        (tick, "", trials[0], _csv_numbers(trials, column, curves.statistic if is_drawn else None))
         for tick, trials in sorted(axis.trials[line.label].items())
     ]
     for group in (panel.singles, panel.real_points):
@@ -552,12 +605,11 @@ def _csv_lines(
         yield *place, label, column, *numbers, line.name, *point_of(trial)
 
 
-def _csv_numbers(trials: Sequence[Row], column: str, is_drawn: bool) -> tuple[Any, ...]:
-    """Return the cells from `mean` to `plotted` for the trials of one point."""
+def _csv_numbers(trials: Sequence[Row], column: str, statistic: str | None) -> tuple[Any, ...]:
+    """Return the cells from `mean` to `plotted` for a point. No `statistic` means not drawn."""
     summary = summarize_point(trials, column)
     counts = summary.censored, len(trials) - summary.censored - len(summary.values)
     if summary.mean is None:
-        plotted = "never" if is_drawn and summary.censored else "nothing"
+        plotted = "never" if statistic and summary.censored else "nothing"
         return None, None, None, 0, *counts, None, None, None, plotted
-    plotted = "nothing" if not is_drawn else "median" if summary.is_median else "mean"
-    return *summary.mean, *counts, *summary.spread[:3], plotted
+    return *summary.mean, *counts, *summary.spread[:3], statistic or "nothing"

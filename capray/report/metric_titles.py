@@ -29,6 +29,7 @@ TITLES = {  # by column without its phase, side, kind and unit
     "convergence": "time to converge",
     "allowed_availability": "highest possible availability",
     "lost_writes": "acknowledged writes lost",
+    "lost_write_time": "RPO",
 }
 QUALIFIERS = {  # in the order in which they follow the title
     "read": " for reads",
@@ -68,7 +69,7 @@ def join_titles(titles: Sequence[str]) -> str:
     'Time to converge and stale reads'
     """
     first, *others = titles
-    return join_names([first, *(title[0].lower() + title[1:] for title in others)])
+    return join_names([first, *map(_uncapitalize, others)])
 
 
 def _label_of(definition: Definition, stem: str) -> str:
@@ -81,3 +82,7 @@ def _label_of(definition: Definition, stem: str) -> str:
 
 def _capitalize(text: str) -> str:
     return text if text[1:2].isdigit() else text[:1].upper() + text[1:]
+
+
+def _uncapitalize(text: str) -> str:
+    return text if text[:2].isupper() else text[:1].lower() + text[1:]

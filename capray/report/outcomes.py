@@ -1,14 +1,14 @@
-"""Choose the single number with which a summary stands for the trials of one configuration.
+"""Detect whether the trials of one configuration fall into distinct outcomes.
 
-That number is normally the mean. If nine trials fail over and one does not, however, the mean
-describes none of them, so trials that fall into distinct outcomes are summarized by their median.
+Summaries and figures show means. If nine trials fail over and one does not, the mean describes none
+of them, so such trials are also shown one by one.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from itertools import pairwise
-from statistics import fmean, median
+from statistics import fmean
 
 # Two groups of trials are distinct if the gap between them is wider than either group, and at least
 # `LEAST_GAP`. Fewer than `ENOUGH_TRIALS` trials often have such a gap by chance, so they need more.
@@ -40,9 +40,5 @@ def has_distinct_outcomes(values: Sequence[float], is_fraction: bool) -> bool:
 
 
 def typical_value(values: Sequence[float], is_fraction: bool) -> float:
-    """Return the median of trials with distinct outcomes, and otherwise their mean.
-
-    >>> typical_value([0, 300, 310, 320], False), typical_value([0.5, 0.5, 0.53], True)
-    (305.0, 0.51)
-    """
-    return float(median(values)) if has_distinct_outcomes(values, is_fraction) else fmean(values)
+    """Return the mean of the trials."""
+    return fmean(values)

@@ -23,8 +23,6 @@ from capray.sweep.user_measures import AXIS_PREFIX, is_user_measure_column
 OF_RESULT = "of result"  # the column that names a row's result in a comparison
 WORKLOAD = "workload in words"  # The column that describes a point's workload for captions.
 BROKE = "what broke"  # the column that describes a point's faults other than the partition
-MINUTE_US = 60_000_000  # the default partition duration, which is long enough for failover
-SHOWN_US = 20_000_000  # Without a 60 s partition, the duration nearest to this is shown.
 DEFAULT_DEADLINE_US = 1_000_000  # capray.scenario.workload.Workload.deadline_us
 FOR_ALL_SIZES = {  # replacements for the node count in a name that covers several sizes
     "all {}": "all",
@@ -176,19 +174,14 @@ def pick_size_and_duration(places: Iterable[tuple[int, str, float]]) -> tuple[in
 
     Each of `places` is a node count, a duration as text and that duration in microseconds. The size
     with the most durations wins, and a tie goes to the size nearest to five nodes. The duration is
-    60 s if it exists, and otherwise the duration nearest to 20 s, where a tie goes to the longer
-    duration. The duration zero is chosen only if that size has no other duration.
+    the longest of that size.
     """
     lengths: dict[int, dict[str, float]] = {}
     for nodes, text, us in places:
         lengths.setdefault(nodes, {})[text] = us
     nodes = min(lengths, key=lambda n: (-len(lengths[n]), abs(n - 5), n))
     durations = lengths[nodes]
-    wanted = MINUTE_US if MINUTE_US in durations.values() else SHOWN_US
-    return nodes, min(
-        durations,
-        key=lambda text: (not durations[text], abs(durations[text] - wanted), -durations[text]),
-    )
+    return nodes, max(durations, key=durations.__getitem__)
 
 
 def build_series(rows: Iterable[Row], label: str, nodes: int) -> list[Point]:

@@ -16,11 +16,11 @@ from typing import Any, NamedTuple
 from capray.errors import duration_us
 from capray.plain_data import Row
 from capray.report.applicability import (
+    has_lost_writes,
     is_loss_measurable,
     overwrites_conflicting_writes,
     stale_reads_apply,
 )
-from capray.report.outcomes import typical_value
 from capray.report.plot_series import (
     BROKE,
     WORKLOAD,
@@ -31,7 +31,9 @@ from capray.report.plot_series import (
     pick_size_and_duration,
 )
 from capray.report.prose.policy_explanations import PartitionFacts, explain_behaviour
+from capray.report.prose.unsettled_trials import describe_unsettled_trials
 from capray.sweep.partition_side_sizes import puts_leader_in_minority, side_sizes
+from capray.sweep.user_measures import AXIS_PREFIX
 
 ALL = 0.95  # A side counts as available if at least this fraction of its requests succeeded.
 SEEN = 0.01  # A smaller fraction of stale reads, or difference between two, is negligible.
@@ -118,6 +120,7 @@ class DatabaseSummary(NamedTuple):
     overwrites: bool = False  # Whether last-write-wins discarded acknowledged writes.
     discarded_counts: tuple[float, ...] = ()  # The number of such writes in each trial.
     availabilities: tuple[float, ...] = ()  # The availability of all clients in each trial.
+    lost_during: float | None = None  # The part of `lost_writes` from during the partition.
 
     @property
     def stale(self) -> float:
@@ -157,6 +160,9 @@ class PartitionSummary(NamedTuple):
     other_sizes: tuple[int, ...] = ()  # The other cluster sizes that the sweep has.
     is_real: bool = False  # Whether the trials ran on real servers, with `--engine real`.
     has_other_durations: bool = False  # Whether this size has partitions of further durations.
+    # The names of the configurations that lost writes in the sweep, although `stores` shows none.
+    other_losses: tuple[str, ...] = ()
+    unsettled: str = ""  # A warning about the trials of the whole sweep that ended unsettled.
 
     @property
     def workload(self) -> str:
@@ -214,7 +220,7 @@ def summarize_partition(
     point_rows = rows_of_point(rows, nodes, length)
     lasted = max(float(row["duration_us"]) for row in point_rows)
     partitioned = [row for row in rows if row["nodes"] == nodes and row["duration_us"]]
-    lossy = (row for row in partitioned if row.get("lost_writes") or row.get("lost_writes_during"))
+    lossy = filter(has_lost_writes, partitioned)
     first_losses = {
         row["label"]: row["duration_us"]
         for row in sorted(lossy, key=lambda row: -row["duration_us"])
@@ -225,23 +231,31 @@ def summarize_partition(
         )._replace(first_loss_us=first_losses.get(label))
         for label, name in names_by_label(point_rows).items()
     ]
+    if any(row.get(f"{AXIS_PREFIX}label") for row in point_rows):
+        stores.sort(key=lambda store: GROUPS.index(store.group))  # Swept values keep their order.
+    else:
+        stores.sort(key=worst_first)
+    shown_losses = {store.label for store in stores if store.group == LOST}
+    other_losses = (
+        row for row in filter(has_lost_writes, rows) if row["label"] not in shown_losses
+    )
     return PartitionSummary(
         nodes,
         length if lasted else "",
         lasted > deadline_us,
-        tuple(sorted(stores, key=_display_order)),
+        tuple(stores),
         tuple(sorted({row["nodes"] for row in rows} - {nodes})),
         any(row.get("real_server") for row in point_rows),
         any(row["duration"] != length for row in partitioned),
+        tuple(names_by_label(other_losses).values()),
+        describe_unsettled_trials(rows),
     )
 
 
-def _display_order(store: DatabaseSummary) -> tuple[int, float, float, float, str]:
-    """Order by group, then by lost writes or stale reads, and then by availability."""
+def worst_first(store: DatabaseSummary) -> tuple[int, float, float, str]:
+    """Return a key that sorts by group, then by lost writes or stale reads, then by availability."""
     anomalies = store.lost_writes or store.stale
-    values = store.lost_counts if store.lost_writes else store.stale_shares
-    shown = typical_value(values, is_fraction=not store.lost_writes) if values else 0.0
-    return GROUPS.index(store.group), -shown, -anomalies, -store.answered, store.label
+    return GROUPS.index(store.group), -anomalies, -store.answered, store.label
 
 
 def summarize_each_size(
@@ -270,10 +284,15 @@ def durations_by_size(rows: Iterable[Row]) -> dict[int, list[str]]:
 def default_size_and_duration(manifest: Mapping[str, Any], rows: Iterable[Row]) -> tuple[int, str]:
     """Return the cluster size and the partition duration that a sweep's report opens with.
 
-    The planned grid is preferred to the finished rows, so that the choice is stable while the sweep
-    runs.
+    The point has the sweep's worst outcome, which is a lost write or else any inconsistency. Among
+    such points, `pick_size_and_duration` decides. It is first applied to the planned grid, so that
+    the choice is stable while the sweep runs.
     """
-    finished = {(row["nodes"], row["duration"]): float(row.get("duration_us") or 0) for row in rows}
+    by_severity: dict[tuple[bool, bool], dict[tuple[int, str], float]] = {}
+    for row in rows:
+        places = by_severity.setdefault(_severity(row), {})
+        places[row["nodes"], row["duration"]] = float(row.get("duration_us") or 0)
+    worst = by_severity[max(by_severity)] if by_severity else {}
     grids = (manifest.get("spec") or {}).get("grids") or ()
     planned = [
         (nodes, length, float(duration_us(length)))
@@ -283,9 +302,16 @@ def default_size_and_duration(manifest: Mapping[str, Any], rows: Iterable[Row]) 
         if length[:1].isdigit()  # A named distribution gives each seed another duration.
     ]
     default = pick_size_and_duration(planned) if planned else (0, "")
-    if default in finished or not finished:
+    if default in worst or not worst:
         return default
-    return pick_size_and_duration([(nodes, length, us) for (nodes, length), us in finished.items()])
+    return pick_size_and_duration([(nodes, length, us) for (nodes, length), us in worst.items()])
+
+
+def _severity(row: Row) -> tuple[bool, bool]:
+    """Return whether a trial lost a write, and whether it was inconsistent in any way."""
+    is_lossy = has_lost_writes(row)
+    is_stale = bool(row.get("stale_share_ordered_during") or row.get("stale_share_during"))
+    return is_lossy, is_lossy or is_stale or row.get("linearizable") == "invalid"
 
 
 # ---- one configuration ---------------------------------------------------------------------------
@@ -322,6 +348,7 @@ def _summarize_configuration(rows: Sequence[Row], name: str) -> DatabaseSummary:
         why=_explain(rows, sides, truth, lost) if len(sides) > 1 else "",
         broke=str(rows[0].get(BROKE, "")),
         lost_writes=lost_writes,
+        lost_during=_mean(rows, "lost_writes_during"),
         lost_time_us=_mean(rows, "lost_write_time_us"),
         trials=len(rows),
         checked=verdicts.count("valid") + verdicts.count("invalid"),
@@ -345,7 +372,7 @@ def _describe_omitted_trials(store: DatabaseSummary) -> tuple[tuple[str, str], .
         "availability": min((side.values for side in store.sides), key=len),
         "stale reads": store.stale_shares,
         "lost writes": store.lost_counts,
-        "time of lost writes": store.lost_times_us,
+        "RPO": store.lost_times_us,
     }
     trials = store.trials
     return tuple(

@@ -38,6 +38,7 @@ from capray.report.curves import add_real_trials, build_curves
 from capray.report.figures.files import write_pictures
 from capray.report.figures.static.curves_svg import draw_curves_svg
 from capray.report.metric_titles import title_of
+from capray.report.pages.stored_answer import ANSWER, PLOT, digest_stamp, first_sentence
 from capray.report.pages.sweep_page import add_display_names, summarize_default_and_sizes
 from capray.report.plot_series import normalize_rows
 from capray.report.prose.headline import THEOREM, headline
@@ -50,8 +51,6 @@ from capray.sweep.study_registry import STUDIES, import_study_module
 from capray.sweep.trial_replay import scenario_of_row
 
 COMMAND = "python -m capray.commands.maintenance.results_index"
-PLOT = "plot.svg"
-ANSWER = "answer.txt"
 BUILT_IN = "main-experiment"  # This result of `capray sweep` shows the partition duration.
 # These real trials are shown beside simulated ones, so they have no section of their own.
 FOR_VALIDATION = ("main-experiment-real", "accuracy", "differential", "planned-restarts-real")
@@ -151,7 +150,7 @@ class StoredResult(NamedTuple):
     @property
     def stamp(self) -> str:
         """The comment at the end of the plot that says which results the plot shows."""
-        return f"<!-- digest {self.manifest.get('digest')} -->\n"
+        return digest_stamp(self.manifest)
 
     @property
     def has_current_plot(self) -> bool:
@@ -189,7 +188,7 @@ def render_index(folder: Path) -> str:
 def _table_row(result: StoredResult) -> str:
     """Return a result's question with the first sentence of its answer, as a row of a table."""
     question = _question(result, result.path.parents[1] / "experiments")
-    sentence = re.split(r"(?<!et al\.)(?<=\.) (?=[A-Z])", _stored_answer(result))[0]
+    sentence = first_sentence(_stored_answer(result))
     cells = (f"[{question}]({result.path.name})", sentence)
     return "| " + " | ".join(cell.replace("|", "\\|") for cell in cells) + " |\n"
 
@@ -284,8 +283,9 @@ def compute_answer(result: StoredResult) -> str:
 def _describe_sweep(results: Results) -> str:
     """Return a sweep's headline. If the CAP theorem applies, that short finding comes first."""
     finding, proof = headline(*summarize_default_and_sizes(results.ordered(), results.manifest()))
-    opening = "No configuration stays both available and linearizable. " * (proof == THEOREM)
-    return opening + finding
+    if THEOREM in proof.splitlines():
+        return f"No configuration stays both available and linearizable. {finding}"
+    return finding
 
 
 @cache

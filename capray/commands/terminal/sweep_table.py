@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from statistics import fmean
 from typing import NamedTuple
 
 from rich.console import Console
@@ -15,7 +16,6 @@ from rich.text import Text
 
 from capray.commands.terminal.wrap_and_progress import columns, wrap_line
 from capray.display_table import DisplayTable, TableCell
-from capray.report.outcomes import typical_value
 from capray.report.prose.headline import (
     describe_cluster_and_workload,
     describe_other_sizes,
@@ -133,10 +133,7 @@ def _consistency_columns(cut: PartitionSummary) -> list[SweepColumn]:
         show: Callable[[float], str],
     ) -> SweepColumn:
         by_label = {store.label: values(store) for store in stores}
-        cells = {
-            label: show(typical_value(own, show is percent)) if own else UNKNOWN
-            for label, own in by_label.items()
-        }
+        cells = {label: show(fmean(own)) if own else UNKNOWN for label, own in by_label.items()}
         ranges = {
             label: format_share_range(own) if show is percent else format_range(own, show)
             for label, own in by_label.items()
@@ -159,7 +156,7 @@ def _consistency_columns(cut: PartitionSummary) -> list[SweepColumn]:
 
 
 def _format_share(shares: Sequence[float]) -> str:
-    return percent(typical_value(shares, True)) if shares else UNKNOWN
+    return percent(fmean(shares)) if shares else UNKNOWN
 
 
 def _format_lost_time(time_us: float) -> str:
@@ -231,9 +228,11 @@ def _footnotes(cut: PartitionSummary, table: Sequence[SweepColumn]) -> Iterator[
     trials = format_count(most, "trial") if fewest == most else f"{fewest} to {most} trials"
     sentences = [f"{'Means' if most > 1 else 'Results'} of {trials}"]
     if any(text for column in table for text in column.ranges.values()):
-        sentences[0] += " (medians if the outcomes are distinct), with their range below"
+        sentences[0] += ", with their range below"
     if cut.length:
         sentences.append("Availability and stale reads are measured during the partition")
+        if any(store.lost_writes for store in cut.stores):
+            sentences[-1] += ", and lost writes over the whole trial"
     if any(store.lost_time_us for store in cut.stores):
         sentences.append("The RPO is the time that the lost writes span")
     if not all(store.checked for store in cut.stores):
@@ -242,7 +241,7 @@ def _footnotes(cut: PartitionSummary, table: Sequence[SweepColumn]) -> Iterator[
     for store in _listed(cut):
         if store.overwrites:
             counts = store.discarded_counts
-            count = format_mean_count(typical_value(counts, False)) if counts else "some"
+            count = format_mean_count(fmean(counts)) if counts else "some"
             yield f"* {store.name}: last-write-wins also discarded {count} acknowledged writes."
     for store in _listed(cut):
         if 0 < store.checked < store.trials:

@@ -145,7 +145,7 @@ def as_csv(rows: Sequence[Row], columns: Sequence[str]) -> str:
 
     Each line has the mean over seeds, its 95% confidence interval and the number of trials in the
     mean. It also counts the trials whose timed event never happened, and the others without a
-    value. Figures show the median instead of the mean if the trials have distinct outcomes.
+    value. The last column is the median.
     """
     table: list[Sequence[object]] = [HEAD]
     for nodes in sizes(rows):

@@ -136,6 +136,8 @@ def build_sweep_overview(rows: Sequence[Row], manifest: Mapping[str, Any]) -> Sw
     """
     shown = default_size_and_duration(manifest, rows)
     sizes, deadline_us = durations_by_size(rows), deadline_of(manifest)
+    if shown[1] not in sizes[shown[0]]:  # The worst outcome occurred without a partition.
+        sizes[shown[0]].insert(0, shown[1])
     cuts: dict[tuple[int, str], PartitionSummary] = {}
     pieces: dict[tuple[int, str], dict[str, str]] = {}
     for nodes, lengths in sizes.items():

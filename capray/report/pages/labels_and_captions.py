@@ -39,7 +39,7 @@ SUMMARY = tuple(
         ("maximum staleness", "staleness_max_ordered_us", "us"),
         ("maximum staleness (lower bound)", "staleness_max_us", "us"),
         ("lost writes", "lost_writes", "count"),
-        ("seconds of writes lost", "lost_write_time_us", "us"),
+        ("RPO", "lost_write_time_us", "us"),
         ("writes never visible", "never_visible_writes", "count"),
         ("conflicts", "conflicts", "count"),
         ("time to converge", "convergence_us", "us"),
@@ -93,10 +93,7 @@ class Caption(NamedTuple):
 
 
 OUTAGES = ("read_outage_us", "write_outage_us")
-POINT_RULE = (
-    "Each point is a mean over seeds with its 95% confidence interval, or a median with its range if "
-    "the trials fall into distinct outcomes."
-)
+POINT_RULE = "Each point is a mean over seeds with its 95% confidence interval."
 MENU_CAPTION = (
     f"The menu chooses the metric, and the legend shows further configurations. {POINT_RULE} Hollow "
     "markers are single trials. A marker lies at “never” if the timed event did not happen in some "

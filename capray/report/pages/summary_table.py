@@ -12,14 +12,20 @@ from html import escape
 
 from capray.display_table import DisplayTable, TableCell
 from capray.plain_data import Row
+from capray.report.applicability import is_loss_measurable, stale_reads_apply
 from capray.report.figures.interactive.style import format_estimate_briefly, format_trial_coverage
+from capray.report.figures.static.headline_bars import (
+    NOT_MEASURED,
+    format_lost_writes,
+    format_stale_reads,
+)
 from capray.report.pages.labels_and_captions import (
     MeasureColumn,
     definition_of,
     select_measure_columns,
 )
 from capray.report.plot_series import best_estimate, count_missing
-from capray.report.prose.headline import describe_conditions
+from capray.report.prose.headline import describe_conditions, format_mean_count
 from capray.report.summary_by_database import DatabaseSummary, PartitionSummary
 
 SEEN = (  # the main metrics, which are shown if they were measured
@@ -64,7 +70,7 @@ def _table(
     for store in cut.stores:
         trials = [row for row in rows if row["label"] == store.label]
         cells = [_truth(store, cut, trials)] if truth else []
-        cells += [_estimated(column, trials) for column in columns]
+        cells += [_cell(store, column, trials) for column in columns]
         exact = f"<small>{escape(store.label)}</small>" if store.label != store.name else ""
         name = TableCell(html=escape(store.name) + exact, attributes={"class": "w"})
         lines.append([name, *(TableCell(html=cell) for cell in cells)])
@@ -94,6 +100,17 @@ def _truth(store: DatabaseSummary, cut: PartitionSummary, trials: Sequence[Row])
     return f"<a href='#trials' data-rows='{escape(json.dumps(wanted))}'>{text}</a>"
 
 
+def _cell(store: DatabaseSummary, column: MeasureColumn, rows: Sequence[Row]) -> str:
+    """Return a cell's content. It repeats the bar figure's words where a zero would mislead."""
+    if column.column.startswith("stale_share") and not stale_reads_apply(rows):
+        return escape(format_stale_reads(store))
+    if column.column == "lost_writes" and store.overwrites and not store.lost_writes:
+        return escape(format_lost_writes(store))
+    if column.column.startswith("lost_write") and not any(map(is_loss_measurable, rows)):
+        return NOT_MEASURED
+    return _estimated(column, rows)
+
+
 def _estimated(column: MeasureColumn, rows: Sequence[Row]) -> str:
     """Return the content of a table cell: a mean, and below the mean its interval if seeds differ.
 
@@ -106,6 +123,8 @@ def _estimated(column: MeasureColumn, rows: Sequence[Row]) -> str:
     if estimate is None:
         return "\N{EN DASH}"
     mean, _, interval = format_estimate_briefly(estimate, column.how).partition(" [")
+    if column.column == "lost_writes":
+        mean = format_mean_count(estimate.mean)
     below = [f"[{interval}"] if interval else []
     below += [f"in {format_trial_coverage(estimate, rows)}"] if missing.omitted else []
     return escape(mean) + "".join(f"<br><span class=ci>{escape(text)}</span>" for text in below)

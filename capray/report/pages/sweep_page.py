@@ -48,6 +48,7 @@ from capray.report.pages.sections import (
     run_section,
     summarize_engines,
 )
+from capray.report.pages.stored_answer import StoredAnswer, load_stored_answer
 from capray.report.pages.theory_section import theorem_section
 from capray.report.pages.trial_section import trial_section
 from capray.report.pages.trial_table import (
@@ -68,6 +69,7 @@ from capray.report.plot_series import (
 )
 from capray.report.prose.sweep_faults import describe_sweep_faults
 from capray.report.prose.trial_faults import FaultDetails
+from capray.report.prose.unsettled_trials import UNSETTLED_COLUMNS
 from capray.report.prose.workload import describe_sweep_workloads
 from capray.report.summary_by_database import (
     PartitionSummary,
@@ -79,7 +81,8 @@ from capray.theme import database_name
 
 DRAWN_FROM = (  # the columns that the report needs, besides the per-side columns
     *("key", "policy", "record", "duration_us", "fault_touched_nothing", "linearizable"),
-    *("real_server", "machine_busy"),
+    *("real_server", "machine_busy", "lost_writes_provable"),
+    *UNSETTLED_COLUMNS,
     *COORDINATES,
     *FIRST,
     *LARGEST,
@@ -103,6 +106,7 @@ def write_report(
     asked: Sequence[FaultDetails] = (),
     x: str = "",
     by: str = "",
+    trial_notes: Sequence[Sequence[str]] = (),
 ) -> None:
     """Write the HTML report of a finished sweep.
 
@@ -120,6 +124,7 @@ def write_report(
         asked: The fault details from the scenario of each of `trials`.
         x: The dimension on the horizontal axis of the curves, or "" for the default.
         by: The dimension whose values become the lines, or "" for the default.
+        trial_notes: The warnings about each of `trials`.
     """
     deadline_us, names = deadline_of(manifest), variants_of(manifest)
     if len(rows) > MOST_ROWS:
@@ -143,6 +148,7 @@ def write_report(
         "single": trial_section(
             _with_display_names(trials, manifest),
             notes=notes,
+            trial_notes=trial_notes,
             asked=asked,
             among=_count_trials_by_digest(rows),
         ),
@@ -156,7 +162,8 @@ def write_report(
     }
     manifest = manifest if at_last is None else at_last()
     sections["run"] = run_section(rows, manifest)
-    _write(path, overview, sections, rows, manifest, own)
+    answer = load_stored_answer(path.parent, manifest)
+    _write(path, overview, sections, rows, manifest, own, answer=answer)
 
 
 def write_early_report(
@@ -237,14 +244,23 @@ def _write(
     manifest: Mapping[str, Any],
     own: Sequence[tuple[str, str]],
     status: Status | None = None,
+    answer: StoredAnswer | None = None,
 ) -> None:
     """Assemble the sections and write the report.
 
-    A script's custom figures (`own`) come first, and the first figure's title becomes the heading.
+    An experiment's stored `answer` and a script's custom figures (`own`) come first, and give the
+    page its heading.
     """
     drawn = [figure_as_html(f"own-{i}", text) for i, (_, text) in enumerate(own)]
     heading = drawn[0][0] if drawn else ""
     figures = "".join(figure for _, figure in drawn)
+    # The main experiment's answer is the usual headline, and its plot is the usual curves.
+    if (
+        answer
+        and html.escape(overview.sentence) not in html.escape(answer.heading) + answer.section
+    ):
+        heading = answer.heading
+        figures = answer.section + figures
     lesson = NEW if (path.parent / LESSON).exists() else ""
     first = overview.first(lesson, not heading, sections["curves"])
     write_page(
@@ -253,7 +269,7 @@ def _write(
         _kicker(rows, manifest),
         [],
         [
-            *([f"<section id=own>{figures}</section>"] if drawn else []),
+            *([f"<section id=own>{figures}</section>"] if figures else []),
             first,
             *(text for name, text in sections.items() if text and name != "curves"),
         ],

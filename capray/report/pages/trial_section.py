@@ -33,6 +33,7 @@ KEPT = 32  # the number of cached trials, because a running sweep's report is re
 SECTION = """
 <section id=single><h2>{heading}</h2>{notes}
 <div class=controls{hidden}><label>Show <select id=trial-pick>{options}</select></label></div>
+<div id=trial-notes>{trial_notes}</div>
 <div class=desk id=strips>{wide}</div><div class=phone id=strips-narrow>{narrow}</div>
 {closer}{note}{data}</section>"""
 CLOSER = """
@@ -46,7 +47,7 @@ end marks a message that was dropped or delayed.</p>{boxes}
 BOX = """
 <div class=scroll><p class=caption></p><div class='plot two' id={kind}
 style='--high:{high}px;--high-narrow:{low}px'></div></div>"""
-NOTE = "<p class='check bad'>{note}.</p>"
+NOTE = "<p class='check bad'>{note}</p>"
 EVIDENCE = {"evidence": True, "evidence-narrow": False}  # element id -> is it the wide one?
 LEFT = "<p class=faint>These trials are left out to keep the page small: {titles}.</p>"
 WHY = """
@@ -68,6 +69,7 @@ class DisplayedTrial:
     asked: FaultDetails = UNASKED
     alone: bool = False
     among: int = field(default=1, compare=False)
+    notes: Sequence[str] = field(default=(), compare=False)
 
 
 def trial_section(
@@ -77,6 +79,7 @@ def trial_section(
     asked: Sequence[FaultDetails] = (),
     alone: bool = False,
     among: Mapping[str, int] = {},
+    trial_notes: Sequence[Sequence[str]] = (),
 ) -> str:
     """Return the HTML section that shows single trials, or "" if there are none.
 
@@ -87,14 +90,17 @@ def trial_section(
         asked: The fault details from the scenario of each trial.
         alone: Whether the page is about this one trial and describes it in its heading.
         among: The number of trials at each trial's grid point, keyed by the record's digest.
+        trial_notes: The warnings about each trial, which are visible only together with that trial.
     """
     if not trials:
         return ""
     shown = [
         DisplayedTrial(
-            title, digest := record.digest(), record, details, alone, among.get(digest, 1)
+            title, digest := record.digest(), record, details, alone, among.get(digest, 1), warnings
         )
-        for (title, record), details in zip(trials, chain(asked, repeat(UNASKED)))
+        for (title, record), details, warnings in zip(
+            trials, chain(asked, repeat(UNASKED)), chain(trial_notes, repeat(()))
+        )
     ]
     first = max(range(len(shown)), key=lambda i: (outcome_entropy(_cached_summary(shown[i])), -i))
     if light:
@@ -103,6 +109,9 @@ def trial_section(
     strips = pages[first].strips
     words = "".join(pages[i].words for i in sorted(pages))
     omitted = [trial.title for i, trial in enumerate(shown) if i not in pages]
+    for i, trial in enumerate(shown):
+        if i not in pages:  # A trial's warnings remain even if the trial is left out.
+            notes = [*notes, *(f"{trial.title}: {note}" for note in trial.notes)]
     return SECTION.format(
         heading="Request by request" if alone else "One trial, request by request",
         options="".join(
@@ -111,13 +120,20 @@ def trial_section(
             for i in sorted(pages)
         ),
         hidden=" hidden" if len(pages) == 1 else "",
-        notes="".join(NOTE.format(note=escape(note)) for note in notes),
+        notes=_format_notes(notes),
+        trial_notes=strips["trial-notes"],
         wide=strips["strips"],
         narrow=strips["strips-narrow"],
         closer="" if light else _details_section(pages[first], words),
         note=LEFT.format(titles=escape("; ".join(omitted))) if omitted else "",
         data="".join(page.data for page in pages.values()),
     )
+
+
+def _format_notes(notes: Sequence[str]) -> str:
+    """Return a paragraph for each different warning."""
+    sentences = dict.fromkeys(f"{note.removesuffix('.')}." for note in notes)
+    return "".join(NOTE.format(note=escape(sentence)) for sentence in sentences)
 
 
 class TrialPage(NamedTuple):
@@ -140,7 +156,8 @@ def _pages(shown: Sequence[DisplayedTrial], first: int, light: bool) -> dict[int
     pages: dict[int, TrialPage] = {}
     spent, most = 0, TRIAL_BYTES // len(shown) // 110  # the most operations with tooltips
     for i in sorted(range(len(shown)), key=lambda i: i != first):
-        trial, strips = shown[i], draw_request_strips(shown[i])
+        trial = shown[i]
+        strips = {**draw_request_strips(trial), "trial-notes": _format_notes(trial.notes)}
         figures: dict[str, SerializedFigure] = {}
         evidence = ""
         if not light:

@@ -12,13 +12,11 @@ from capray.policies.profiles import registered_profile
 from capray.report.curve_axes import CurveAxis, line_label, point_of
 from capray.report.metric_titles import title_of
 from capray.report.plot_series import BROKE, WORKLOAD, describe_missing
+from capray.report.prose.unsettled_trials import describe_unsettled_trials
 from capray.sweep.partition_side_sizes import side_sizes
 from capray.theme import format_count, join_names
 
-MEDIANS = (
-    "If the trials of a point fall into distinct outcomes, the point is their median and its bar is "
-    "their range."
-)
+DISTINCT_OUTCOMES = "Rings show the single trials of a point if their outcomes are distinct."
 _RATE = re.compile(r"([\d.]+) (requests/s) per node(.*)")
 
 
@@ -37,9 +35,9 @@ def describe_curves(
         _describe_partition(rows),
         "The trials also contain other faults." if any(BROKE in row for row in rows) else "",
         _describe_workload(rows),
-        _describe_seeds([len({row["seed"] for row in point}) for point in points]),
-        MEDIANS if has_medians else "",
+        _describe_seeds([len({row["seed"] for row in point}) for point in points], has_medians),
         *describe_missing_values(rows, columns),
+        describe_unsettled_trials(rows, with_example=False),
     ]
     return " ".join(sentence for sentence in sentences if sentence)
 
@@ -185,9 +183,11 @@ def _total_workload(rows: Sequence[Row]) -> str:
     return totals.pop() if len(totals) == 1 else ""
 
 
-def _describe_seeds(counts: Sequence[int]) -> str:
+def _describe_seeds(counts: Sequence[int], has_medians: bool) -> str:
     fewest, most = min(counts), max(counts)
     if most == 1:
         return "Each point is a single trial and therefore has no confidence interval."
     seeds = str(most) if fewest == most else f"{fewest} to {most}"
+    if has_medians:
+        return f"Points are medians of {seeds} seeds, and bars show their range."
     return f"Points are means of {seeds} seeds with 95% confidence intervals."

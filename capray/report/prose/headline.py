@@ -7,9 +7,10 @@ words and the configurations to cite. The numbers come from capray.report.summar
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 
-from capray.report.outcomes import has_distinct_outcomes, typical_value
+from capray.report.outcomes import has_distinct_outcomes
+from capray.report.prose.spread import format_range
 from capray.report.prose.sweep_faults import describe_partition
 from capray.report.summary_by_database import (
     ALL,
@@ -20,6 +21,7 @@ from capray.report.summary_by_database import (
     TWO,
     DatabaseSummary,
     PartitionSummary,
+    worst_first,
 )
 from capray.theme import format_count, format_duration, join_names, percent, with_article
 
@@ -36,7 +38,8 @@ def headline(cut: PartitionSummary, sizes: Sequence[PartitionSummary] = ()) -> t
     further lines that the sentence needs.
 
     `sizes` holds the same partition at each cluster size. If the sweep has only one configuration,
-    the further lines give its result at the other sizes.
+    the further lines give its result at the other sizes. They also name every loss of writes that
+    the sentence does not cover, and say if trials ended unsettled.
     """
     bold, proof = _headline(cut)
     if len(cut.stores) == 1:
@@ -46,7 +49,18 @@ def headline(cut: PartitionSummary, sizes: Sequence[PartitionSummary] = ()) -> t
             for store in other.stores
             if other.nodes != cut.nodes and store.label == cut.stores[0].label
         )
+    proof = "\n".join(filter(None, (_describe_other_losses(cut), proof, cut.unsettled)))
     return _spell_out_bounds(bold), _spell_out_bounds(proof)
+
+
+def _describe_other_losses(cut: PartitionSummary) -> str:
+    """Name the configurations whose lost writes the summarized point does not show."""
+    if not cut.other_losses:
+        return ""
+    subject = join_names(cut.other_losses)
+    if len(cut.other_losses) > MOST_NAMED:
+        subject = f"{len(cut.other_losses)} configurations"
+    return f"In this sweep, {subject} lost acknowledged writes that are not counted below."
 
 
 def describe_conditions(cut: PartitionSummary) -> str:
@@ -95,11 +109,13 @@ def _headline(cut: PartitionSummary) -> tuple[str, str]:
         return _headline_without_partition(f"With {describe_conditions(cut)}, ", stores)
     during = _describe_partition_period(cut)
     did_both = [store for store in stores if store.group == BOTH]
-    if did_both:
-        return _headline_where_some_did_both(during, did_both, stores)
+    if len(did_both) == len(stores):
+        return _headline_where_all_did_both(during, stores)
     groups = [own for group in GROUPS if (own := [s for s in stores if s.group == group])]
     clauses = _contrast_groups(groups) if len(groups) > 1 else _contrast_members(stores)
     listed = f"{', '.join(clauses[:-1])}, and {clauses[-1]}" if len(clauses) > 1 else clauses[0]
+    if did_both:
+        return f"D{during[1:]}, {listed}.", _explain_doing_both(did_both)
     is_general = cut.shows_theorem and len({store.policy for store in stores}) > 1
     return f"D{during[1:]}, {listed}.", THEOREM if is_general else ""
 
@@ -132,22 +148,23 @@ def _contrast_groups(groups: Sequence[Sequence[DatabaseSummary]]) -> list[str]:
 
 
 def _contrast_members(stores: Sequence[DatabaseSummary]) -> list[str]:
-    """Return clauses about the two extremes of configurations that all gave up the same thing."""
+    """Return clauses that contrast configurations that all gave up the same thing."""
     subject = "both configurations" if len(stores) == 2 else f"all {len(stores)} configurations"
-    worst, best = stores[0], stores[-1]
+    worst = min(stores, key=worst_first)
+    best = max(stores, key=worst_first)
     if worst.group != ONE and _what_it_gave_up(worst) != _what_it_gave_up(best):
-        extremes = [f"{store.name} {_what_it_gave_up(store)}" for store in (worst, best)]
-        return (
-            extremes
-            if len(stores) == 2
-            else [f"{subject} {_shared(stores)}: {extremes[0]}", extremes[1]]
-        )
+        if len(stores) <= MOST_NAMED:
+            return [f"{store.name} {_what_it_gave_up(store)}" for store in stores]
+        return [
+            f"{subject} {_shared(stores)}: at worst, {worst.name} {_what_it_gave_up(worst)}",
+            f"at best, {best.name} {_what_it_gave_up(best)}",
+        ]
     is_consistent = worst.group == ONE
     shared = f"{subject} {_verdict(stores) if is_consistent else _what_it_gave_up(worst)}"
-    worst, best = (pick(stores, key=_availability) for pick in (min, max))
-    if percent(_availability(worst)) == percent(_availability(best)):
-        return [shared, f"{percent(_availability(best))} of their requests succeeded"]
-    lowest, highest = (f"{percent(_availability(each))} for {each.name}" for each in (worst, best))
+    worst, best = (pick(stores, key=lambda store: store.answered) for pick in (min, max))
+    if percent(worst.answered) == percent(best.answered):
+        return [shared, f"{percent(best.answered)} of their requests succeeded"]
+    lowest, highest = (f"{percent(each.answered)} for {each.name}" for each in (worst, best))
     return [f"{shared}, but their availability ranged from {lowest} to {highest}"]
 
 
@@ -158,6 +175,8 @@ def _shared(members: Sequence[DatabaseSummary]) -> str:
     if members[0].group == TWO:
         is_stale = all(store.stale for store in members)
         return "served stale reads" if is_stale else "served stale or inconsistent reads"
+    if members[0].group == BOTH:
+        return f"{_verdict(members)} and remained available"
     return f"{_verdict(members)} but gave up availability"
 
 
@@ -168,16 +187,11 @@ def _verdict(members: Sequence[DatabaseSummary]) -> str:
 def _what_it_gave_up(store: DatabaseSummary) -> str:
     """Return the worst result of one configuration with its number, as a predicate."""
     if store.lost_writes:
-        count = _describe_typical(store.lost_counts or (store.lost_writes,), format_mean_count)
-        if not count:
-            return f"lost acknowledged writes {_in_some_trials(store.lost_counts)}"
-        return (
-            f"lost {count} acknowledged {'write' if count.split()[-1] in ('1', '<1') else 'writes'}"
-        )
+        return f"lost {_count_lost_writes(store)}{_qualify_loss(store)}"
     if store.stale:
-        stale = _describe_typical(store.stale_shares or (store.stale,), percent)
-        rarely = f"served stale reads {_in_some_trials(store.stale_shares)}"
-        return f"served {stale} stale reads" if stale else rarely
+        return f"served {_describe_stale_reads(store, 'stale reads')}"
+    if store.group == BOTH:
+        return _shared([store])
     if store.truth is False:
         return "violated linearizability"
     side = min(store.sides, key=lambda side: side.answered or 0.0)
@@ -186,48 +200,52 @@ def _what_it_gave_up(store: DatabaseSummary) -> str:
         is_split = len(store.sides) == 2 and store.sides[0].machines < store.sides[1].machines
         name = "minority" if side is store.sides[0] else "majority"
         where = f" in the {name}" if is_split else " on one side"
-    typical = typical_value(side.values, True) if side.values else 0.0
-    share = f"only {percent(typical)} available" if typical else "unavailable"
-    if typical >= ALL:  # The median trial would hide why the configuration is in this group.
-        share = f"only {percent(min(side.values))} available"
-        where += " in its worst trial"
+    share = f"only {percent(side.answered)} available" if side.answered else "unavailable"
     return f"{_verdict([store])} but was {share}{where}"
 
 
-def _describe_typical(values: Sequence[float], show: Callable[[float], str]) -> str:
-    """Return the mean of an anomaly, or its median if the trials differ in kind, or "" for 0."""
-    is_fraction = show is percent
-    typical = typical_value(values, is_fraction)
-    median = (
-        "a median of " if len(values) > 2 and has_distinct_outcomes(values, is_fraction) else ""
+def _count_lost_writes(store: DatabaseSummary) -> str:
+    """Return a phrase such as `a mean of 280 acknowledged writes`."""
+    count = format_mean_count(store.lost_writes)
+    statistic = "a mean of " if len(set(store.lost_counts)) > 1 else ""
+    return f"{statistic}{count} acknowledged {'write' if count in ('1', '<1') else 'writes'}"
+
+
+def _qualify_loss(store: DatabaseSummary, with_rpo: bool = False) -> str:
+    """Return what the number of lost writes leaves open, in brackets after a space, or ""."""
+    details = []
+    if has_distinct_outcomes(store.lost_counts, is_fraction=False):
+        details.append(f"{format_range(store.lost_counts, format_mean_count, ' to ')} per trial")
+    if store.lost_during is not None and len(store.sides) > 1:
+        during = format_mean_count(store.lost_during)
+        if during != format_mean_count(store.lost_writes):
+            details.insert(0, f"{during} of them during the partition")
+    if with_rpo and store.lost_time_us:
+        details.append(f"RPO {format_duration(store.lost_time_us)}")
+    return f" ({'; '.join(details)})" if details else ""
+
+
+def _describe_stale_reads(store: DatabaseSummary, words: str) -> str:
+    """Return the percentage of stale reads before `words`, with the range of distinct outcomes."""
+    phrase = f"{percent(store.stale)} {words}"
+    if has_distinct_outcomes(store.stale_shares, is_fraction=True):
+        return f"a mean of {phrase} ({format_range(store.stale_shares, percent, ' to ')} per trial)"
+    return phrase
+
+
+def _headline_where_all_did_both(during: str, stores: Sequence[DatabaseSummary]) -> tuple[str, str]:
+    """Return the headline and its explanation if no configuration gave anything up."""
+    caveat = "" if all(store.truth for store in stores) else ", as far as could be checked"
+    sentence = f"Every configuration stayed both available and linearizable {during}{caveat}."
+    return sentence, _explain_doing_both(stores)
+
+
+def _explain_doing_both(stores: Sequence[DatabaseSummary]) -> str:
+    """Say why the CAP theorem allowed these configurations to stay available and linearizable."""
+    names = join_names([store.name for store in stores])
+    return (
+        f"{names}: the partition did not separate the clients from the replicas that they needed."
     )
-    return f"{median}{show(typical)}" if typical else ""
-
-
-def _in_some_trials(values: Sequence[float]) -> str:
-    return f"in {sum(map(bool, values))} of {len(values)} trials"
-
-
-def _availability(store: DatabaseSummary) -> float:
-    """Return the availability of the whole cluster in a typical trial."""
-    return typical_value(store.availabilities or (store.answered,), True)
-
-
-def _headline_where_some_did_both(
-    during: str, did_both: Sequence[DatabaseSummary], stores: Sequence[DatabaseSummary]
-) -> tuple[str, str]:
-    """Return the headline and its evidence for a sweep in which some configurations stayed both
-    available and linearizable.
-
-    The CAP theorem allows this only if every client could reach the replicas that it needed.
-    """
-    count = len(did_both)
-    many = f"{count} of {len(stores)} configurations"
-    many = "Every configuration" if count == len(stores) else many
-    names = join_names([store.name for store in did_both])
-    seen = "" if all(store.truth for store in did_both) else ", as far as could be checked"
-    why = "the partition did not separate the clients from the replicas that they needed"
-    return f"{many} stayed both available and linearizable {during}{seen}.", f"{names}: {why}."
 
 
 def _headline_without_partition(when: str, stores: Sequence[DatabaseSummary]) -> tuple[str, str]:
@@ -238,14 +256,18 @@ def _headline_without_partition(when: str, stores: Sequence[DatabaseSummary]) ->
     if not inconsistent:
         checked = " and linearizable" if all(store.truth for store in stores) else ""
         return f"{sentence}{checked}.", ""
-    first = inconsistent[0]
-    example = f"{first.name}: {_list_anomalies(first)[0]}."
-    return f"{sentence}.", f"Not every configuration was linearizable.\n{example}"
+    worst = min(inconsistent, key=worst_first)
+    alike = [store for store in stores if store.group == worst.group]
+    finding = f"{when}{len(alike)} of {len(stores)} configurations {_shared(alike)}."
+    return (
+        finding,
+        f"{worst.name}: {_list_anomalies(worst)[0]}.\nEvery configuration was {available}.",
+    )
 
 
 def _describe_outcome(store: DatabaseSummary) -> str:
     """Return a clause such as `93% of requests succeeded, but 46% of reads were stale`."""
-    succeeded = f"{percent(_availability(store))} of requests succeeded"
+    succeeded = f"{percent(store.answered)} of requests succeeded"
     if store.truth is False:
         if store.lost_writes:  # Data loss comes first, because it is the worst outcome.
             return f"{', '.join(_list_anomalies(store))}, and {succeeded}"
@@ -261,16 +283,11 @@ def _list_anomalies(store: DatabaseSummary) -> list[str]:
     """Return a clause for each kind of anomaly, the worst first."""
     clauses = []
     if store.lost_writes:
-        count = _describe_typical(store.lost_counts or (store.lost_writes,), format_mean_count)
-        writes = "write was" if count.split()[-1:] == ["1"] else "writes were"
-        time_us = typical_value(store.lost_times_us, False) if store.lost_times_us else 0
-        time = f" ({format_duration(time_us)} of writes)" if time_us else ""
-        rarely = f"acknowledged writes were lost {_in_some_trials(store.lost_counts)}"
-        clauses.append(f"{count} acknowledged {writes} lost{time}" if count else rarely)
+        verb = "was" if round(store.lost_writes) <= 1 else "were"
+        details = _qualify_loss(store, with_rpo=True)
+        clauses.append(f"{_count_lost_writes(store)} {verb} lost{details}")
     if store.stale:
-        stale = _describe_typical(store.stale_shares or (store.stale,), percent)
-        rarely = f"reads were stale {_in_some_trials(store.stale_shares)}"
-        clauses.append(f"{stale} of reads were stale" if stale else rarely)
+        clauses.append(_describe_stale_reads(store, "of reads were stale"))
     return clauses or ["some trials were not linearizable"]
 
 
@@ -283,13 +300,11 @@ def _describe_unavailability(store: DatabaseSummary) -> str:
         for name, side in zip(("the minority", "the majority"), store.sides):
             if side.answered is not None and side.answered <= NONE:
                 return f"{'one side' if equal else name} was unavailable"
-    if _availability(store) >= ALL > store.answered:
-        return f"only {percent(store.answered)} of the requests of all trials succeeded"
-    return f"only {percent(_availability(store))} of requests succeeded"
+    return f"only {percent(store.answered)} of requests succeeded"
 
 
 def _spell_out_bounds(text: str) -> str:
-    return re.sub(r">(?=\d+%)", "more than ", re.sub(r"<(?=\d+%|1 ack)", "less than ", text))
+    return re.sub(r">(?=\d+%)", "more than ", re.sub(r"<(?=\d+%|1 ack|1 of)", "less than ", text))
 
 
 def format_mean_count(mean: float) -> str:

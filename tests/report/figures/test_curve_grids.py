@@ -200,3 +200,63 @@ def test_the_report_takes_the_roles_and_the_api_takes_what_run_sweep_returns(
     assert status == 2 and "Did you mean rate" in error and not list(tmp_path.glob("*.html"))
     page = capray.write_report(returned, x="rate").read_text()
     assert ">minority size 2<" in page and ">request rate 8 requests/s per node<" not in page
+
+
+PAPER_METRICS = [METRIC, "stale_share_ordered_during", "lost_writes"]
+
+
+def paper_rows() -> Rows:
+    """Return three databases at four sizes and four durations."""
+    names = ("mysql", "zookeeper", "cassandra")
+    variants = tuple(capray.Variant(label=name, policy=name) for name in names)
+    grid = capray.Grid(nodes=(3, 5, 9, 15), durations=("5s", "10s", "20s", "60s"))
+    sweep = capray.Sweep(name="", variants=variants, grids=(grid,), seeds=1)
+    return [
+        row | {"stale_share_ordered_during": 0.2, "lost_writes": 10 * row["nodes"]}
+        for row in rows_of(sweep, random.Random(0))
+    ]
+
+
+def height_pt(figure: Any) -> float:
+    return float(ElementTree.fromstring(figure._repr_svg_()).attrib["height"].removesuffix("pt"))
+
+
+@pytest.mark.parametrize("by", ["", "configuration"])
+def test_three_axes_and_three_metrics_fit_half_a_page_with_each_title_once(by: str) -> None:
+    figure = capray.plot_curves(paper_rows(), metrics=PAPER_METRICS, by=by, width=504)
+    assert height_pt(figure) <= 842 / 2
+    text = text_of(load_curves(paper_rows(), PAPER_METRICS, by=by), 672)
+    for title in ("Stale reads", "Partition duration (s)", "9 nodes", "zookeeper"):
+        assert text.count(title) == 1, title
+
+
+@pytest.mark.parametrize(
+    "options", [{}, {"where": {"nodes": 5}}, {"where": {"nodes": 5}, "overlay": True}]
+)
+@pytest.mark.parametrize("width", [252, 504])
+def test_every_layout_gets_the_requested_height(width: int, options: dict[str, Any]) -> None:
+    figure = capray.plot_curves(paper_rows(), width=width, height=330, **options)
+    assert height_pt(figure) == pytest.approx(330, abs=0.1)
+
+
+def test_where_selects_points() -> None:
+    where = {"nodes": 9, "duration": ["5s", "1min"]}
+    curves = load_curves(paper_rows(), [METRIC], ["mysql"], where=where)
+    assert markers_of(curves, 830).keys() == {("mysql", "9", "5s"), ("mysql", "9", "60s")}
+
+
+def test_overlaid_lines_differ_in_colour_marker_and_dash() -> None:
+    lines = load_curves(paper_rows(), [METRIC], by="configuration").lines
+    assert [len(set(values)) for values in zip(*(line.style for line in lines))] == [3, 3, 3]
+
+
+def test_the_plotly_panels_of_a_metric_share_their_scale() -> None:
+    curves = load_curves(paper_rows(), ["lost_writes"], by="configuration")
+    layout = plot_curves_figure(curves)["layout"]
+    assert layout["yaxis"]["range"] == layout["yaxis4"]["range"]
+
+
+def test_values_that_are_not_numbers_keep_the_order_of_the_sweep() -> None:
+    curves = load_curves(grid_rows("arrivals", "pre_vote"), [METRIC])
+    assert [tick.text for tick in curves.panels[0][0].axis.ticks] == ["poisson", "even"]
+    assert [line.name for line in curves.series] == ["pre vote true", "pre vote false"]

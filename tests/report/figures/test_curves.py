@@ -37,7 +37,7 @@ def trials(label: str, nodes: int, seconds: int, **columns: Any) -> Rows:
     return [
         place
         | {"seed": seed, "availability_during": (seconds + seed - 1) / 100}
-        | {"stale_share_ordered_during": 0.02, "lost_writes_during": nodes * seconds}
+        | {"stale_share_ordered_during": 0.02, "lost_writes": nodes * seconds}
         | columns
         for seed in range(3)
     ]
@@ -106,7 +106,7 @@ def test_a_threshold_between_distant_durations_is_given_as_a_range() -> None:
 
 
 def test_an_anomaly_absent_from_all_trials_gets_a_caption_note_instead_of_a_column() -> None:
-    curves = load_curves([row | {"lost_writes_during": 0} for row in grid()])
+    curves = load_curves([row | {"lost_writes": 0} for row in grid()])
     assert "Lost writes" not in texts_of(curves) and "No plotted trial lost" in curves.caption
 
 
@@ -117,14 +117,36 @@ def test_a_point_averages_all_its_seeds_even_if_the_other_points_have_one() -> N
     assert not panel.singles
 
 
-def test_trials_with_distinct_outcomes_are_drawn_as_their_median_range_and_rings() -> None:
-    rows = [row | {"lost_writes": (0, 300, 320)[row["seed"]]} for row in grid()]
-    curves = load_curves(rows, metrics=["lost_writes"])
+@pytest.mark.parametrize(
+    ("statistic", "centres"), [("mean", [101, 210, 101]), ("median", [100, 300, 100])]
+)
+def test_one_statistic_holds_for_every_point_and_distinct_outcomes_get_rings(
+    statistic: str, centres: list[int]
+) -> None:
+    rows = grid()
+    for row in rows:
+        counts = (0, 300, 330) if row["duration"] == "8s" else (99, 100, 104)
+        row["lost_writes"] = counts[row["seed"]]
+    curves = load_curves(rows, metrics=["lost_writes"], statistic=statistic)
     [panel], _ = curves.panels
-    assert {point.estimate for point in panel.points["mine"]} == {(300, 0, 320, 3)}
-    assert "their median" in curves.caption and "Single trial" in texts_of(curves)
-    first = next(csv.DictReader(curves_as_csv(curves).splitlines()))
-    assert (first["plotted"], first["median"], first["mean"]) == ("median", "300.0", "206.666667")
+    assert [point.estimate.mean for point in panel.points["mine"]] == centres
+    assert [trial.estimate.mean for trial in panel.singles["mine"]] == [0, 300, 330]
+    assert f"Points are {statistic}s of 3 seeds" in curves.caption
+    assert "Single trial" in texts_of(curves)
+    table = csv.DictReader(curves_as_csv(curves).splitlines())
+    assert {line["plotted"] for line in table} == {statistic, "trial", "nothing"}
+
+
+def test_seconds_of_lost_writes_are_called_the_rpo() -> None:
+    rows = [
+        row
+        for nodes in (3, 5)
+        for seconds in (4, 8)
+        for row in trials("mine", nodes, seconds, lost_write_time_us=3_000_000)
+    ]
+    texts = texts_of(load_curves(rows))
+    assert "RPO" in texts
+    assert "Lost writes" not in texts
 
 
 def test_a_rare_loss_is_never_described_as_none_seen_although_its_median_is_zero() -> None:
@@ -246,7 +268,15 @@ def test_svg_csv_and_html_export_work_without_kaleido_and_escape_labels(
         ("a.svg", {"labels": ["other"]}, "labels: 'other'.*one of mine"),
         ("a.svg", {"width": 3}, "100 to 5000 points"),
         ("a.svg", {"width": "3in"}, "100 to 5000 points"),
-        ("a.html", {"font": "Serif"}, "for `width` and `font`"),
+        ("a.html", {"font": "Serif"}, "`width` and `font`"),
+        ("a.html", {"height": 200}, "for `height`"),
+        ("a.svg", {"height": 40}, r"height: 40.*at least \d+ points"),
+        ("a.svg", {"height": "3in"}, "up to 5000 points"),
+        ("a.svg", {"statistic": "max"}, "statistic: 'max'.*mean or median"),
+        ("a.svg", {"where": {"node": 3}}, "Did you mean nodes"),
+        ("a.svg", {"where": {"nodes": 4}}, "where.nodes: 4.*one of 3, 7, 11"),
+        ("a.svg", {"where": {"nodes": 3, "duration": "4s"}}, "some plotted trial has together"),
+        ("a.svg", {"where": "nodes=3"}, "axes with their values"),
         ("a.gif", {}, r"ends in \.html"),
         ("missing/a.svg", {}, "a directory that exists"),
     ],

@@ -87,8 +87,8 @@ CASSANDRA = {"policy": "cassandra"}
         ([CASSANDRA | {"real_server": "Cassandra 5"}], ("0%", "not measured", "yes")),
         ([CASSANDRA | {"discarded_writes": 40}], ("0%", "40 overwritten", "yes")),
         ([CASSANDRA | {"conflicts": 900}], ("0%", "some overwritten", "yes")),
-        ([{"lost_writes": count} for count in (0, 300, 320)], ("0%", "300", "yes")),
-        ([{"lost_writes": count} for count in (0, 0, 45)], ("0%", "up to 45", "yes")),
+        ([{"lost_writes": count} for count in (0, 300, 320)], ("0%", "207", "yes")),
+        ([{"lost_writes": count} for count in (0, 0, 45)], ("0%", "15", "yes")),
     ],
 )
 def test_a_cell_is_zero_only_if_zero_was_measured(
@@ -127,3 +127,12 @@ def test_every_side_of_a_partition_has_a_bar(
 ) -> None:
     svg = draw_headline_bars(summarize(trial))
     assert len(box_widths(svg, "answered")) == bars and f">{heading}<" in svg
+
+
+def test_distinct_outcomes_are_shown_as_single_trials_beside_their_mean() -> None:
+    trials = [{"availability_during_majority": share} for share in (0, 0.6, 0.6)]
+    svg = draw_headline_bars(summarize(*trials))
+    assert ">40%<" in svg
+    left, right = re.findall(r'd="M(\S+) \S+H([^"]+)"[^>]*class="trials"', svg)[-1]
+    assert (float(right) - float(left)) / WIDE.length == pytest.approx(0.6)
+    assert "Single trials" not in draw_headline_bars(summarize(*trials[1:]))

@@ -583,8 +583,7 @@ def test_a_metric_is_plotted_against_each_swept_setting() -> None:
     assert plot_measures_vs_settings([cp(20, 0)]) == {}
 
 
-def test_every_renderer_plots_the_median_of_distinct_outcomes() -> None:
-    """One of five trials fails, so the mean of 80% would describe none of them."""
+def test_every_renderer_plots_the_mean_also_of_distinct_outcomes() -> None:
     shares = ("availability_during", "availability_during_majority", "availability_during_read")
     rows = [
         cp(seconds, seed)
@@ -594,9 +593,9 @@ def test_every_renderer_plots_the_median_of_distinct_outcomes() -> None:
         for seed in range(5)
     ]
     menu = plots.plot_by_duration(rows)
-    assert menu is not None and menu["data"][0]["y"] == [1, 1]
+    assert menu is not None and menu["data"][0]["y"] == [0.8, 0.8]
     outages = plot_outage_vs_timeout(rows, S)
-    assert outages is not None and outages["data"][0]["x"] == [1]
+    assert outages is not None and outages["data"][0]["x"] == [4]
     cuts = [summarize_partition(rows, 5, length, S) for length in ("2s", "20s")]
     for [panel] in (draw_bound_panels(rows, ["2s", "20s"]), draw_duration_panels(cuts)):
-        assert "20 s: median and range 100% [0%, 100%]" in panel
+        assert "20 s: 80% [24%, 100%]" in panel

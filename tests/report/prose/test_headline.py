@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import random
 import re
 from typing import Any
 
 import pytest
 
 from capray.commands.terminal.sweep_table import format_sweep_table
+from capray.errors import duration_us
 from capray.policies.profiles import all_profiles
 from capray.report.figures.static.by_duration import draw_duration_panels
 from capray.report.figures.static.headline_dots import (
@@ -17,6 +19,7 @@ from capray.report.figures.static.headline_dots import (
     draw_headline_dots,
     draw_narrow,
 )
+from capray.report.pages.first_screen import build_sweep_overview
 from capray.report.pages.sweep_page import summarize_default_and_sizes
 from capray.report.plot_series import normalize_rows, pick_size_and_duration
 from capray.report.prose.headline import headline, spell_out_duration
@@ -31,7 +34,7 @@ from capray.report.summary_by_database import (
     durations_by_size,
     summarize_partition,
 )
-from capray.sweep.grid import Grid, Sweep, Variant
+from capray.sweep.grid import Grid, Sweep, Variant, points
 from capray.sweep.run import build_sweep_manifest
 from capray.theme import LIGHT
 
@@ -134,7 +137,8 @@ NOT_SEPARATED = "the partition did not separate the clients from the replicas th
         ),
         pytest.param(
             [MAGIC, SLOW, EAGER],
-            f"1 of 3 configurations {BOTH_DURING}.",
+            f"{DURING} eager served 47% stale reads, slow stayed linearizable but was only 50% "
+            "available in the minority, and magic stayed linearizable and remained available.",
             f"magic: {NOT_SEPARATED}",
             id="one did both",
         ),
@@ -153,7 +157,7 @@ NOT_SEPARATED = "the partition did not separate the clients from the replicas th
         pytest.param(
             [row("redis", 1.0, 0.4, 0.1, lost_writes=30, lost_write_time_us=12 * S)],
             "redis, with 2 of 5 nodes partitioned for 20 s: 30 acknowledged writes were lost "
-            "(12 s of writes), 10% of reads were stale, and 64% of requests succeeded.",
+            "(RPO 12 s), 10% of reads were stale, and 64% of requests succeeded.",
             "",
             id="writes were lost",
         ),
@@ -165,8 +169,8 @@ NOT_SEPARATED = "the partition did not separate the clients from the replicas th
         ),
         pytest.param(
             [uncut("a", 0.98, 0.02), uncut("b", 1.0)],
-            "With 5 nodes and no faults, every configuration was at least 98% available.",
-            "Not every configuration was linearizable.\na: 2% of reads were stale.",
+            "With 5 nodes and no faults, 1 of 2 configurations served stale reads.",
+            "a: 2% of reads were stale.\nEvery configuration was at least 98% available.",
             id="stale reads without a partition",
         ),
         pytest.param(
@@ -254,7 +258,7 @@ def test_partition_sides_are_listed_with_node_counts_and_the_largest_last(
     assert [side.machines for side in store.sides] == machines
 
 
-def test_the_default_view_uses_the_most_measured_size_and_prefers_60_or_20_seconds() -> None:
+def test_the_default_view_uses_the_most_measured_size_and_its_longest_partition() -> None:
     places = [
         (5, "0s", 0),
         (5, "10s", 10 * S),
@@ -263,7 +267,7 @@ def test_the_default_view_uses_the_most_measured_size_and_prefers_60_or_20_secon
         (3, "20s", 20 * S),
     ]
     assert pick_size_and_duration(places) == (5, "30s")
-    assert pick_size_and_duration([*places, (5, "60s", 60 * S), (5, "90s", 90 * S)]) == (5, "60s")
+    assert pick_size_and_duration([*places, (5, "60s", 60 * S), (5, "90s", 90 * S)]) == (5, "90s")
     assert pick_size_and_duration(places[:1]) == (5, "0s")
     rows = [{"nodes": n, "duration": text, "duration_us": us} for n, text, us in places]
     assert durations_by_size(rows) == {3: ["20s"], 5: ["10s", "30s"]}
@@ -428,7 +432,7 @@ def test_the_summary_states_the_workload_and_the_other_cluster_sizes() -> None:
 
 def test_the_headline_and_figure_treat_an_unknown_verdict_consistently() -> None:
     cut = cut_of(MAGIC | {"linearizable": "unknown"}, SLOW)
-    assert headline(cut)[0].endswith("partition, as far as could be checked.")
+    assert headline(cut)[0].endswith("magic showed no anomaly and remained available.")
     assert cut.stores[-1].group == BOTH and NONE_DID not in draw_headline_dots(cut)
 
 
@@ -452,16 +456,15 @@ def table_of(*rows: dict[str, Any]) -> str:
     return "\n".join(line.plain for line in format_sweep_table(cut, (), 200, " |"))
 
 
-def test_the_table_shows_ranges_and_describes_bimodal_outcomes() -> None:
+def test_the_table_shows_means_with_ranges_also_for_distinct_outcomes() -> None:
     shares = (0.81, 0.82, 0.66, 0.80, 0.65, 0.81)
     split = [row("split", 0.3, x, seed=i, lost_writes=i % 3) for i, x in enumerate(shares)]
     even = [row("even", 0.3, 0.6 + i / 25, seed=i, lost_writes=0) for i in range(6)]
     text = table_of(*split, *even)
-    assert re.search(r"split +30% +8[01]% +0% +1 +6 of 6\n +65-82% +0-2\n", text), "the median"
-    assert re.search(r"even +30% +70% ", text), "the mean"
-    assert "split lost a median of 1 acknowledged write," in text
-    assert "majority was 80 to 82% in 4 trials and 65 to 66% in 2. Writes were lost in 4 of" in text
-    assert "60-80%" in text and "even had distinct" not in text
+    assert re.search(r"split +30% +76% +0% +1 +6 of 6\n +65-82% +0-2\n", text)
+    assert re.search(r"even +30% +70% ", text)
+    assert "split lost a mean of 1 acknowledged write (0 to 2 per trial)," in text
+    assert "60-80%" in text
 
 
 def test_the_table_gives_the_shortest_partition_that_lost_a_write() -> None:
@@ -478,7 +481,8 @@ def test_the_table_gives_the_shortest_partition_that_lost_a_write() -> None:
 def test_a_rare_loss_is_reported_although_its_median_is_zero() -> None:
     rare = [row("rare", 0.3, 0.8, seed=i, lost_writes=300 * (i == 0)) for i in range(5)]
     text = table_of(*rare)
-    assert "acknowledged writes were lost in 1 of 5 trials" in text and "0-300" in text
+    assert "a mean of 60 acknowledged writes were lost (0 to 300 per trial)" in text
+    assert "0-300" in text
 
 
 def test_the_table_states_how_many_trials_a_mean_omits() -> None:
@@ -495,3 +499,78 @@ def test_a_panel_shows_lost_writes_and_notes_if_only_a_single_duration_was_measu
     )
     assert "only measured at 20 s" in loser and "25% of acknowledged writes" in loser
     assert "only measured" not in slow and "lost" not in slow
+
+
+def random_results(dice: random.Random) -> tuple[list[dict[str, Any]], dict[str, Any]]:
+    """Return the rows and the manifest of a random sweep in which no trial lost a write."""
+
+    def some(values: list[Any]) -> tuple[Any, ...]:
+        return tuple(dice.sample(values, dice.randint(1, len(values))))
+
+    labels = some(list("abcde"))
+    grids = tuple(
+        Grid(
+            nodes=some([3, 5, 9]),
+            durations=some(["0s", "2s", "20s", "90s"]),
+            labels=some([*labels]),
+        )
+        for _ in range(dice.randint(1, 2))
+    )
+    variants = tuple(Variant(label=label, policy="etcd") for label in labels)
+    sweep = Sweep(name="random", variants=variants, grids=grids, seeds=dice.randint(1, 3))
+    rows = []
+    for point in points(sweep):
+        place = {"label": point.variant.label, "nodes": point.nodes, "duration": point.duration}
+        place["duration_us"] = duration_us(point.duration)
+        outcome = dice.choice((MAGIC, EAGER, SERVER))
+        rows += [outcome | place | {"seed": seed, "lost_writes": 0} for seed in range(sweep.seeds)]
+    return rows, build_sweep_manifest(sweep, "local", "")
+
+
+@pytest.mark.parametrize("grid_count", [25, pytest.param(400, marks=pytest.mark.extended)])
+def test_a_summary_opens_with_a_loss_exactly_if_some_trial_lost_a_write(grid_count: int) -> None:
+    for seed in range(grid_count):
+        dice = random.Random(seed)
+        rows, manifest = random_results(dice)
+        lossy = dice.choices(rows, k=dice.choice((0, 1, 1, 3)))
+        for trial in lossy:
+            trial["lost_writes"] = dice.choice((1, 300))
+        cut, sizes = summarize_default_and_sizes(rows, manifest)
+        first_line = next(format_sweep_table(cut, sizes, 1000, " |")).plain
+        assert (" lost" in first_line) == bool(lossy), seed
+        named = {store.name for store in cut.stores if store.group == LOST} | {*cut.other_losses}
+        assert named == {trial["label"] for trial in lossy}, seed
+
+
+def test_a_report_opens_with_a_loss_that_occurred_without_a_partition() -> None:
+    rows = normalize_rows([SLOW, uncut("slow", 1.0) | {"lost_writes": 4}])
+    assert "4 acknowledged writes were lost" in build_sweep_overview(rows, {}).sentence
+
+
+@pytest.mark.parametrize("loss", [{"nodes": 9, "lost_writes": 2}, {"lost_writes_provable": 2}])
+def test_the_headline_names_a_loss_that_its_table_lacks(loss: dict[str, int]) -> None:
+    _, proof = headline(cut_of(LOSER, SLOW, SLOW | loss))
+    assert proof.startswith("In this sweep, slow lost acknowledged writes")
+
+
+def test_the_headline_separates_all_lost_writes_from_those_during_the_partition() -> None:
+    sentence, _ = headline(cut_of(LOSER | {"lost_writes": 29}, SLOW))
+    assert "lost 29 acknowledged writes (20 of them during the partition)" in sentence
+
+
+def test_swept_values_keep_their_order_in_the_table_and_are_all_named() -> None:
+    losses = {"redis 2s": 50, "redis 5s": 60, "redis 20s": 10}
+    cut = cut_of(
+        *(row(name, 1, 0, grid_label="redis", lost_writes=losses[name]) for name in losses)
+    )
+    assert [store.label for store in cut.stores] == list(losses)
+    assert re.findall(r"redis \d+s", headline(cut)[0]) == list(losses)
+
+
+def test_a_summary_counts_the_unsettled_trials_of_the_whole_sweep() -> None:
+    unsettled = {"nodes": 9, "unsettled": "node 0 was still starting", "unsettled_loss": True}
+    cut, _ = summarize_default_and_sizes([SLOW, SERVER, SLOW | unsettled], {})
+    assert headline(cut)[1] == (
+        "The cluster had not settled at the end of 1 of 3 trials, and slow could still have lost "
+        "further writes. In one trial of slow, node 0 was still starting."
+    )

@@ -55,7 +55,9 @@ def plot_curves_figure(curves: Curves, narrow: bool = False) -> dict[str, Any]:
         suffix = str(number + 1) if number else ""
         left, right = column * cell, min(1.0, (column + 1) * cell - gap)
         top = 1 - (row * row_height + ABOVE) / height
-        ticks = shared_value_ticks([panel], lines)
+        ticks = shared_value_ticks(
+            [other for other in panels if other.metric == panel.metric], lines
+        )
         layout[f"xaxis{suffix}"] = {
             **common,
             **horizontal_axis(panel.axis, (right - left) * (width - LEFT)),

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 
 from capray.plain_data import Row
 from capray.replica import SECOND as S
-from capray.report.curve_points import MEDIAN, summarize_point
+from capray.report.curve_points import summarize_point
 from capray.report.figures.interactive.style import (
     escape_for_plotly,
     format_estimate,
@@ -146,11 +146,11 @@ def _marks(
         for name in names
     )
     marks = [
-        (i, name, value, point.is_median)
+        (i, name, value)
         for i, (name, point) in enumerate(zip(names, points))
-        if (value := point.plotted)
+        if (value := point.mean)
     ]
-    values = [value for _, _, value, _ in marks]
+    values = [value for _, _, value in marks]
     return scatter(
         [value.mean / S for value in values],
         [i + series.aside for i, *_ in marks],
@@ -162,8 +162,8 @@ def _marks(
         name=series.name,
         marker={"symbol": series.marker, "size": 9, "color": series.colour},
         customdata=[
-            [name, nodes, length, MEDIAN * is_median + format_estimate(value, "us"), value.trials]
-            for _, name, value, is_median in marks
+            [name, nodes, length, format_estimate(value, "us"), value.trials]
+            for _, name, value in marks
         ],
         hovertemplate=f"<b>%{{customdata[0]}}</b><br>{series.name}: %{{customdata[3]}}<br>"
         "%{customdata[4]} trials<extra></extra>",

@@ -10,13 +10,13 @@ from __future__ import annotations
 
 import json
 import math
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from html import escape
 from typing import NamedTuple
 
 from capray.errors import duration_us
 from capray.plain_data import Row
-from capray.report.curve_points import MEDIAN, summarize_fractions, summarize_point
+from capray.report.curve_points import summarize_point
 from capray.report.figures.interactive.style import format_estimate_briefly
 from capray.report.figures.static.canvas import PAGE, Drawing, wrap_evenly
 from capray.report.plot_series import Estimate, names_by_label
@@ -34,7 +34,7 @@ BOUND = 'stroke-opacity=".25"'
 
 class PanelLine(NamedTuple):
     """A line in a panel. `said` is its tooltip text, and `points` is keyed by partition
-    duration. `medians` has the durations whose point is a median.
+    duration.
     """
 
     colour: str
@@ -42,7 +42,6 @@ class PanelLine(NamedTuple):
     said: str
     points: Mapping[str, Estimate]
     look: str = ""
-    medians: Collection[str] = ()
 
 
 class PanelSubject(NamedTuple):
@@ -73,19 +72,15 @@ def draw_duration_panels(
         lines = []
         for i, side in enumerate(sides):
             known = {
-                length: (availability, summary.sides[i].values)
+                length: availability
                 for length, summary in by_duration.items()
                 if i < len(summary.sides) and (availability := summary.sides[i].measured)
             }
             machines = f"availability on the {side.machines}-node side"
-            lines.append(_line("answered", 4 if i == len(sides) - 1 else 1.6, machines, known))
+            lines.append(PanelLine("answered", 4 if i == len(sides) - 1 else 1.6, machines, known))
         if any(summary.stale for summary in by_duration.values()):
-            stale = {
-                length: (summary.old, summary.stale_shares)
-                for length, summary in by_duration.items()
-                if summary.old
-            }
-            lines.append(_line("stale", 3, "of reads were stale", stale))
+            stale = {length: summary.old for length, summary in by_duration.items() if summary.old}
+            lines.append(PanelLine("stale", 3, "of reads were stale", stale))
         if any(summary.lost for summary in by_duration.values()):
             lost = {length: _lost(summary) for length, summary in by_duration.items()}
             said = "of acknowledged writes were lost in total"
@@ -102,16 +97,6 @@ def draw_duration_panels(
         place = PanelSubject(stores[label].name, label, cuts[0].nodes, lengths, omitted)
         panels.append(draw_panel(place, lines, colours))
     return panels
-
-
-def _line(
-    colour: str, width: float, said: str, known: Mapping[str, tuple[Estimate, Sequence[float]]]
-) -> PanelLine:
-    """Return a line of fractions. `known` has the mean and the trials' values at each duration."""
-    points = {length: summarize_fractions(*numbers) for length, numbers in known.items()}
-    medians = [length for length, (_, is_median) in points.items() if is_median]
-    centres = {length: centre for length, (centre, _) in points.items()}
-    return PanelLine(colour, width, said, centres, medians=medians)
 
 
 def _lost(store: DatabaseSummary) -> Estimate:
@@ -144,9 +129,8 @@ def draw_bound_panels(
                 (f"availability_during_{kind}", 2, f"of {kind}s succeeded", look),
             ):
                 summaries = {at: summarize_point(by_duration[at], column) for at in lengths}
-                points = {at: value for at, it in summaries.items() if (value := it.plotted)}
-                medians = [at for at, it in summaries.items() if it.is_median]
-                lines.append(PanelLine("answered", width, tooltip, points, more, medians))
+                points = {at: value for at, it in summaries.items() if (value := it.mean)}
+                lines.append(PanelLine("answered", width, tooltip, points, more))
         if any(line.points for line in lines if line.look == BOUND):
             omitted = max(
                 len(by_duration[length]) - value.trials
@@ -227,7 +211,7 @@ def _spot(x: float, length: str, estimate: Estimate, place: PanelSubject, line: 
     """Return an invisible circle that gives a point its tooltip and its link to the trials."""
     wanted = {"pick": {"label": place.label, "nodes": str(place.nodes), "duration": length}}
     trials = f"{estimate.trials} trial{'s' if estimate.trials != 1 else ''}"
-    value = MEDIAN * (length in line.medians) + format_estimate_briefly(estimate)
+    value = format_estimate_briefly(estimate)
     tooltip = f"{format_partition_duration(length)}: {value} {line.said}, {trials}"
     return (
         f'<circle cx="{x:.1f}" cy="{_height(estimate.mean):.1f}" r="7" fill="transparent" '

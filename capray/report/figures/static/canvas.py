@@ -48,9 +48,13 @@ class Drawing:
         place = f'x="{x:g}" y="{self.y + down:g}"'
         self.parts.append(f"<text {place} {look}>{escape(said)}</text>")
 
-    def go_on(self, said: str, colour: str) -> None:
-        """Append words in another colour to the text that was written last."""
-        more = f'<tspan fill="{self.colours[colour]}"> {escape(said)}</tspan></text>'
+    def go_on(self, said: str, colour: str, look: str = "") -> None:
+        """Append words in another colour to the text that was written last.
+
+        `look` holds further SVG attributes of the words.
+        """
+        attributes = f'fill="{self.colours[colour]}" {look}'.strip()
+        more = f"<tspan {attributes}> {escape(said)}</tspan></text>"
         self.parts[-1] = self.parts[-1].removesuffix("</text>") + more
 
     def path(self, way: str, colour: str, width: float, look: str = "") -> None:

@@ -19,10 +19,8 @@ from capray.report.applicability import overwrites_conflicting_writes, stale_rea
 from capray.report.curve_axes import DURATION, NODES, CurveAxis, Tick
 from capray.report.curves import (
     AVAILABILITY,
-    LOST_WRITES,
     MAJORITY,
     MINORITY,
-    NONE_SEEN,
     STALE_READS,
     WORST_NODE,
     CurveLine,
@@ -129,8 +127,8 @@ class RowsDrawing:
         if metric in (MINORITY, WORST_NODE):
             # The line is wider and the marker is open, so that the other side never hides them.
             return Pen(LineStyle(MINORITY_COLOUR, "square-open", "dash"), 2.4, radius - 0.1)
-        if metric.title in NONE_SEEN:
-            colour = LINES["red"] if metric.title == LOST_WRITES.title else colours["stale"]
+        if metric.is_anomaly:
+            colour = LINES["red"] if metric.is_loss else colours["stale"]
             return Pen(solid(colour), 1.8, radius, fills=True)
         return Pen(solid(colours["answered"]), 1.8, radius)
 
@@ -162,7 +160,8 @@ class RowsDrawing:
         weights = [1.0 if column.axis is columns[0].axis else 0.85 for column in columns]
         weights[0] = 1.2 if len(columns[0].panels) > 1 else 1.0
         unit = (figure.width - left - 4) / sum(weights)
-        height = max(54, min(130, 330 // len(lines))) if self.is_wide else 50
+        height: float = max(54, min(130, 330 // len(lines))) if self.is_wide else 50
+        height = self.curves.plot_height or height
         areas = [
             PlotArea(
                 round(left + unit * sum(weights[:index]) + SCALE_WIDTH),
@@ -179,11 +178,10 @@ class RowsDrawing:
                 (column.axis.name, line.label) in self.curves.marks for column in columns
             )
             figure.y += 21 if self.is_wide or is_marked else 9
-            has_labels = line is lines[-1] or not self.is_wide
             for index, (column, area) in enumerate(zip(columns, areas)):
-                frame = self.draw_panel(column, line, area, has_labels)
+                frame = self.draw_panel(column, line, area)
                 self.draw_mark(frame, line, not index or column.axis is not columns[0].axis)
-            figure.y += height + (16 if has_labels else 5)
+            figure.y += height + 16
         spans: dict[str, tuple[CurveAxis, float, float]] = {}
         for column, area in zip(columns, areas):
             start = spans[column.axis.name][1] if column.axis.name in spans else area.left
@@ -195,7 +193,7 @@ class RowsDrawing:
         figure = self.figure
         across = min(len(lines), max(1, min(4, int(figure.width // 165))))
         cell = (figure.width - 4) / across
-        height = round(max(50, min(180, 0.36 * cell)))
+        height = self.curves.plot_height or round(max(50, min(180, 0.36 * cell)))
         whole = PlotArea(SCALE_WIDTH, 0, figure.width - SCALE_WIDTH - MARGIN, 0)
         self.draw_headings([column], [whole])
         for start in range(0, len(lines), across):
@@ -208,7 +206,7 @@ class RowsDrawing:
                 for number, text in enumerate(name):
                     figure.text(left + 4, text, 12, weight=600, down=18 + 14 * number)
                 area = PlotArea(left + SCALE_WIDTH, top, round(cell - SCALE_WIDTH - GAP), height)
-                self.draw_mark(self.draw_panel(column, line, area, True), line, True)
+                self.draw_mark(self.draw_panel(column, line, area), line, True)
             figure.y += top + height + 16
         self.draw_axis_titles([(column.axis, whole.left, whole.left + whole.width)])
 
@@ -264,9 +262,7 @@ class RowsDrawing:
         return (title, rest.lstrip(", ")) if title and rest[:1] in ", " else (line.name, "")
 
     # ---- panels ----------------------------------------------------------------------------------
-    def draw_panel(
-        self, column: Column, line: CurveLine, area: PlotArea, has_labels: bool
-    ) -> PlotFrame:
+    def draw_panel(self, column: Column, line: CurveLine, area: PlotArea) -> PlotFrame:
         """Draw one configuration's lines of a column, and return their frame."""
         lanes = [line.label] if any(line.label in own.censored for own in column.panels) else []
         frame = PlotFrame(self.figure, area, column.axis, column.value_ticks, lanes)
@@ -277,14 +273,14 @@ class RowsDrawing:
             look = f'fill="{self.figure.colours["rule"]}" opacity=".6"'
             width = area.left + area.width - left
             self.figure.parts.append(f'<rect {place} width="{width:g}" {look}/>')
-        frame.draw_axes(10, has_labels)
+        frame.draw_axes(10)
         is_alone = len(column.panels) == 1
         for panel in column.panels:
-            is_anomaly = panel.metric.title in NONE_SEEN
-            is_zero = not any(estimate.mean for estimate in panel.estimates([line.label]))
+            is_anomaly = panel.metric.is_anomaly
+            is_zero = panel.is_zero(line.label)
             if is_anomaly and is_zero and not is_alone:
                 continue  # The line would hide a side that is unavailable.
-            if is_anomaly and is_zero and _describe_zero(panel, line.label) == DOES_NOT_APPLY:
+            if is_anomaly and is_zero and describe_zero(panel, [line.label]) == DOES_NOT_APPLY:
                 continue
             pen = self.pen(panel.metric)
             pen = pen._replace(fills=pen.fills and is_alone)
@@ -302,14 +298,12 @@ class RowsDrawing:
         right, above_zero = frame.area.left + frame.area.width, frame.floor - ABOVE_MARKERS
         if not panel.has(label):
             frame.write(right, above_zero, "no values", 10.5, "faint", "end")
-        elif panel.metric.title in NONE_SEEN:
+        elif panel.metric.is_anomaly:
             points = (*panel.points.get(label, ()), *panel.singles.get(label, ()))
             harmful = [point.tick for point in points if point.estimate.mean]
-            if not any(estimate.mean for estimate in panel.estimates([label])):
-                frame.write(right, above_zero, _describe_zero(panel, label), 10.5, "faint", "end")
-            elif (
-                harmful and panel.metric.title == LOST_WRITES.title and panel.axis.name == DURATION
-            ):
+            if panel.is_zero(label):
+                frame.write(right, above_zero, describe_zero(panel, [label]), 10.5, "faint", "end")
+            elif harmful and panel.metric.is_loss and panel.axis.name == DURATION:
                 text = _describe_first_loss(min(harmful), panel.axis.trials[label])
                 self.figure.text(
                     right, text, 11, "said", 700, "end", frame.area.top - ABOVE_MARKERS
@@ -335,10 +329,10 @@ class RowsDrawing:
             frame.write(centre, frame.top - ABOVE_MARKERS, mark.text, 10.5, "faint", "middle")
 
 
-def _describe_zero(panel: Panel, label: str) -> str:
-    """Say what it means that a line's trials show no stale read or no lost write."""
-    rows = panel.axis.restricted_to([label]).rows
-    if panel.metric.title == STALE_READS.title:
+def describe_zero(panel: Panel, labels: Sequence[str]) -> str:
+    """Say what it means that these lines' trials show no stale read or no lost write."""
+    rows = panel.axis.restricted_to(labels).rows
+    if not panel.metric.is_loss:
         return "none seen" if stale_reads_apply(rows) else DOES_NOT_APPLY
     return "overwritten" if any(map(overwrites_conflicting_writes, rows)) else "none seen"
 

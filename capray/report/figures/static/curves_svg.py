@@ -1,8 +1,9 @@
 """Draw the curves figure as an SVG that needs neither a browser nor a script.
 
 The report, the README and papers all use this drawing. This module writes the title and the caption,
-and draws the layout in which lines share their panels. `curve_rows.py` draws the layout with one
-row for each configuration. The comparison page uses `draw_curve_panel` for its small panels.
+and draws the layout in which lines share their panels. `curve_grid.py` arranges such panels in a
+grid, and `curve_rows.py` draws the layout with one row for each configuration. The comparison page
+uses `draw_curve_panel` for its small panels.
 """
 
 from __future__ import annotations
@@ -12,12 +13,15 @@ import textwrap
 from collections.abc import Mapping, Sequence
 from html import escape
 
+from capray.errors import invalid_value
 from capray.report.curve_axes import NODES, Tick
 from capray.report.curves import CurveLine, Curves, Metric, Panel, is_log_scale, value_ticks_for
 from capray.report.figures.interactive.style import LineStyle
 from capray.report.figures.static.canvas import Drawing, wrap_evenly
+from capray.report.figures.static.curve_grid import GridDrawing
 from capray.report.figures.static.curve_rows import draw_configuration_rows
 from capray.report.figures.static.plot_frame import (
+    LANE,
     LETTER,
     MARGIN,
     Pen,
@@ -27,13 +31,13 @@ from capray.report.figures.static.plot_frame import (
     trial_legend,
     wrap_axis_title,
 )
-from capray.report.prose.curves_caption import common_fixed_values
 from capray.theme import LIGHT, make_units_nonbreaking
 
 WIDE, NARROW = 900, 372  # pixels
 LEAST_WIDTH = 200  # A narrower picture is drawn at this width and scaled down.
 LEFT, RIGHT, BELOW = 56, 12, 42  # pixels around a plot area
 LEAST_CELL = 200  # The least width in pixels of a panel with its axes.
+LEAST_PLOT_HEIGHT = 36  # pixels
 
 
 def draw_curves_svg(
@@ -43,6 +47,34 @@ def draw_curves_svg(
 
     Without `titled`, the title and the caption are left out, because a paper has its own.
     """
+    figure = _lay_out(curves, width, colours, titled)
+    figure.parts.insert(0, f'<rect width="100%" height="100%" fill="{colours["paper"]}"/>')
+    # In a page, the description would appear as a tooltip over the whole figure.
+    return figure.svg(curves.title if figure.in_page else f"{curves.title}. {curves.caption}")
+
+
+def fit_to_height(curves: Curves, width: float, height_pt: float, pixels_per_pt: float) -> Curves:
+    """Resize the panels, so that the figure is `height_pt` points high at `width` pixels.
+
+    The text keeps its size. Raises InputError if that leaves too little room for the panels.
+    """
+    panels = (side for row in curves.printed_panels for panel in row for side in panel.drawn)
+    lanes = len({label for panel in panels for label in panel.censored})
+    least = LEAST_PLOT_HEIGHT + LANE * (lanes if curves.is_overlay else min(lanes, 1))
+    lowest = _lay_out(curves._replace(plot_height=least), width, LIGHT, True).y
+    row_count = _lay_out(curves._replace(plot_height=least + 1), width, LIGHT, True).y - lowest
+    spare = height_pt * pixels_per_pt - lowest
+    if spare < 0:
+        accepts = (
+            f"at least {math.ceil(lowest / pixels_per_pt)} points for these panels, of which "
+            "`metrics`, `labels` and `where` select fewer"
+        )
+        raise invalid_value("height", height_pt, accepts)
+    return curves._replace(plot_height=least + spare / row_count)
+
+
+def _lay_out(curves: Curves, width: float, colours: Mapping[str, str], titled: bool) -> Drawing:
+    """Draw the title, the panels and the caption from top to bottom."""
     figure = Drawing(width, dict(colours))
     figure.y = MARGIN / 2
     if titled and curves.title:
@@ -51,15 +83,13 @@ def draw_curves_svg(
     if titled and curves.caption:
         _write_paragraph(figure, curves.caption, 12, "faint")
     figure.y += MARGIN / 2
-    figure.parts.insert(0, f'<rect width="100%" height="100%" fill="{colours["paper"]}"/>')
-    # In a page, the description would appear as a tooltip over the whole figure.
-    return figure.svg(curves.title if figure.in_page else f"{curves.title}. {curves.caption}")
+    return figure
 
 
 def _draw_overlay(figure: Drawing, curves: Curves) -> None:
     """Draw the legend and a panel for each metric and axis. A metric has one scale throughout.
 
-    If the lines stand for swept values, each axis gets a heading and a legend of its own.
+    Several axes along the same dimension form a grid, and so does a single column of panels.
     """
     by_axis = [[side for panel in row for side in panel.drawn] for row in curves.printed_panels]
     panels = [panel for row in by_axis for panel in row]
@@ -68,23 +98,23 @@ def _draw_overlay(figure: Drawing, curves: Curves) -> None:
         metric: shared_value_ticks([panel for panel in panels if panel.metric == metric], lines)
         for metric in dict.fromkeys(panel.metric for panel in panels)
     }
-    if not curves.series:
-        _draw_line_legend(figure, curves.printed_lines, panels)
-        wanted = len(by_axis[0]) if len(by_axis[0]) > 1 else len(panels)
-        _draw_panels(figure, curves, panels, wanted, scales)
-        return
-    common = common_fixed_values([row[0].axis for row in by_axis])
-    if common:
-        _write_paragraph(figure, f"Held fixed: {', '.join(common)}", 12, "faint")
+    drawn = {line for panel in panels for line in curves.lines_on(panel.axis)}
+    _draw_line_legend(figure, [line for line in lines if line in drawn], panels)
+    by_dimension: dict[str, list[list[Panel]]] = {}
     for row in by_axis:
-        axis = row[0].axis
-        own = (value for value in axis.fixed if value not in common)
-        figure.y += 4
-        _write_paragraph(
-            figure, ", ".join([curves.name_of(axis.configuration), *own]), 14, "ink", 700
-        )
-        _draw_line_legend(figure, curves.lines_on(axis), row)
-        _draw_panels(figure, curves, row, max(map(len, by_axis)), scales)
+        by_dimension.setdefault(row[0].axis.name, []).append(row)
+    if not curves.series and len(by_dimension) == len(panels):  # One metric along each dimension
+        _draw_panels(figure, curves, panels, scales)
+        return
+    for rows in by_dimension.values():
+        if len(rows) > 1 or figure.width < 2 * LEAST_CELL:
+            GridDrawing(figure, curves, rows, scales).draw()
+            continue
+        axis = rows[0][0].axis
+        if axis.configuration:
+            heading = ", ".join([curves.name_of(axis.configuration), *axis.fixed])
+            _write_paragraph(figure, heading, 13, "ink", 700)
+        _draw_panels(figure, curves, rows[0], scales)
 
 
 def _draw_line_legend(figure: Drawing, lines: Sequence[CurveLine], panels: Sequence[Panel]) -> None:
@@ -97,14 +127,15 @@ def _draw_panels(
     figure: Drawing,
     curves: Curves,
     panels: Sequence[Panel],
-    wanted: int,
     scales: Mapping[Metric, Sequence[Tick]],
 ) -> None:
-    """Draw panels in rows of equal length, with `wanted` panels side by side if they fit."""
+    """Draw panels in rows of equal length, and title a common horizontal axis only once."""
+    wanted = len(panels)
+    has_one_axis = len({panel.axis.name for panel in panels}) == 1
     row_count = -(-wanted // max(1, min(curves.across or wanted, int(figure.width // LEAST_CELL))))
     across = -(-wanted // row_count)
     cell = figure.width / across
-    height = round(max(110, min(280, 0.62 * (cell - LEFT - RIGHT))))
+    height = curves.plot_height or round(max(110, min(280, 0.62 * (cell - LEFT - RIGHT))))
     breaks = {label: mark.position for (name, label), mark in curves.marks.items() if name == NODES}
     for start in range(0, len(panels), across):
         row = panels[start : start + across]
@@ -117,8 +148,15 @@ def _draw_panels(
                 figure.text(centre, text, 13, weight=600, anchor="middle", down=down)
             own_breaks = breaks if panel.axis.name == NODES else {}
             lines = curves.lines_on(panel.axis)
-            draw_curve_panel(figure, panel, lines, area, scales[panel.metric], own_breaks)
-        figure.y += top + height + max(room_below(panel, area) for panel in row)
+            ticks = scales[panel.metric]
+            draw_curve_panel(figure, panel, lines, area, ticks, own_breaks, not has_one_axis)
+        below = 18 if has_one_axis else max(room_below(panel, area) for panel in row)
+        figure.y += top + height + below
+    if has_one_axis:
+        for text in wrap_axis_title(panels[0].axis, figure.width - LEFT):
+            figure.y += 14
+            figure.text((figure.width + LEFT - RIGHT) / 2, text, 12, anchor="middle")
+        figure.y += 10
 
 
 def room_below(panel: Panel, area: PlotArea) -> int:
@@ -157,6 +195,7 @@ def draw_curve_panel(
     area: PlotArea,
     value_ticks: Sequence[Tick],
     breaks: Mapping[str, float] = {},
+    has_axis_title: bool = True,
 ) -> None:
     """Draw the axes and the lines of a panel. `area.top` counts from the drawing's current `y`.
 
@@ -165,7 +204,8 @@ def draw_curve_panel(
     lanes = [line.label for line in lines if line.label in panel.censored]
     frame = PlotFrame(figure, area, panel.axis, value_ticks, lanes)
     frame.draw_axes()
-    for number, text in enumerate(wrap_axis_title(panel.axis, area.width + 2 * RIGHT)):
+    axis_title = wrap_axis_title(panel.axis, area.width + 2 * RIGHT) if has_axis_title else []
+    for number, text in enumerate(axis_title):
         y = frame.bottom + 32 + 14 * number
         frame.write(area.left + area.width / 2, y, text, 12, "ink", "middle")
     unit = ", ".join(filter(None, (panel.metric.unit, "log scale" * is_log_scale(value_ticks))))

@@ -9,12 +9,13 @@ come from capray.report.summary_by_database.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from statistics import fmean
 from textwrap import wrap
 from typing import NamedTuple
 
 from capray.report.figures.static.canvas import Drawing
-from capray.report.outcomes import has_distinct_outcomes, typical_value
+from capray.report.outcomes import has_distinct_outcomes
 from capray.report.prose.headline import (
     describe_cluster_and_workload,
     format_mean_count,
@@ -40,6 +41,7 @@ from capray.theme import (
 TITLE = "Availability, stale reads and lost writes of each configuration"
 NOT_MEASURED, NOT_CHECKED = "not measured", "not checked"
 MARGIN, ROW, BAR_HEIGHT, GAP = 4, 21, 13, 5  # pixels; `GAP` lies beside the partition line
+BELOW_BAR = 19.5  # pixels from the top of a row to its single trials
 MOST_EXPLAINED = 8  # With more configurations, the rows have no line that explains their behaviour.
 # The columns of the wide layout: the right end of the stale reads and of the lost writes, the bar
 # of the lost writes, and the centre of the verdict.
@@ -108,7 +110,7 @@ class BarsDrawing(Drawing):
         self.cut, self.layout, self.is_wide = cut, layout, layout is WIDE
         self.real = {store.label: store for store in real.stores} if real else {}
         stores = (*cut.stores, *self.real.values())
-        self.most_lost = max(_typical(store.lost_counts, False) for store in stores)
+        self.most_lost = max(max(store.lost_counts, default=0) for store in stores)
 
     def draw_legend(self) -> None:
         """Explain every fill and marker that the figure has."""
@@ -118,6 +120,7 @@ class BarsDrawing(Drawing):
             ("stale", "Stale read", any(any(side.stale_parts) for side in sides)),
             ("lost", "Acknowledged, later lost", any(it.lost_writes for it in self.cut.stores)),
             ("missing", "Rejected or timed out", True),
+            ("trials", "Single trials", any(map(self._shows_trials, self.cut.stores))),
             ("real", "Real servers", bool(self.real)),
         )
         x = float(self.width)
@@ -127,6 +130,8 @@ class BarsDrawing(Drawing):
                 x, self.y = MARGIN, self.y + 18
             if kind == "real":
                 self._draw_marker(x + 8, self.y - 4)
+            elif kind == "trials":
+                self._draw_trials([x + 1, x + 10, x + 15], self.y - 4)
             else:
                 self._draw_box(kind, x, x + 16, self.y - 11)
             self.text(x + 21, name, 12)
@@ -185,7 +190,9 @@ class BarsDrawing(Drawing):
 
     def draw_caption(self) -> None:
         """State the conditions, and what the numbers and markers stand for."""
-        text = make_units_nonbreaking(" ".join(_describe_figure(self.cut, bool(self.real))))
+        has_trials = any(map(self._shows_trials, self.cut.stores))
+        sentences = _describe_figure(self.cut, bool(self.real), has_trials)
+        text = make_units_nonbreaking(" ".join(sentences))
         self.y += 6
         self._write_lines(wrap(text, int(self.width / 6.3)), 11.5, "faint", MARGIN)
         self.y += 6
@@ -223,10 +230,13 @@ class BarsDrawing(Drawing):
             return
         write(LOST_END, lost, bool(store.lost_writes), "end")
         scale = LOST_WIDTH / (self.most_lost or 1)
-        count = _typical(store.lost_counts, False)
+        count = _mean(store.lost_counts)
         self._draw_box("lost", LOST_LEFT, LOST_LEFT + scale * count, self.y + 4)
+        if has_distinct_outcomes(store.lost_counts, is_fraction=False):
+            places = [LOST_LEFT + scale * lost_count for lost_count in store.lost_counts]
+            self._draw_trials(places, self.y + BELOW_BAR)
         if (real := self.real.get(store.label)) and real.lost_counts and self.most_lost:
-            x = LOST_LEFT + scale * _typical(real.lost_counts, False)
+            x = LOST_LEFT + scale * _mean(real.lost_counts)
             self._draw_marker(x, self.y + ROW / 2)
 
     def _draw_sides(self, store: DatabaseSummary) -> None:
@@ -249,9 +259,9 @@ class BarsDrawing(Drawing):
         if not side.values:
             self.text(x(0), NOT_MEASURED, 11, "faint", anchor=anchor, down=15)
             return
-        succeeded = _typical(side.values, True)
-        kept = max(0.0, succeeded - _typical(side.lost_parts, False))
-        correct = max(0.0, kept - _typical(side.stale_parts, True))
+        succeeded = _mean(side.values)
+        kept = max(0.0, succeeded - _mean(side.lost_parts))
+        correct = max(0.0, kept - _mean(side.stale_parts))
         for kind, start, end in (
             ("missing", succeeded, 1),
             ("answered", 0, correct),
@@ -259,8 +269,10 @@ class BarsDrawing(Drawing):
             ("lost", kept, succeeded),
         ):
             self._draw_box(kind, x(start), x(end), self.y + 4)
+        if has_distinct_outcomes(side.values, is_fraction=True):
+            self._draw_trials([x(share) for share in side.values], self.y + BELOW_BAR)
         if real and real.values:
-            self._draw_marker(x(_typical(real.values, True)), self.y + ROW / 2)
+            self._draw_marker(x(_mean(real.values)), self.y + ROW / 2)
         self.text(x(1) + 9 * direction, percent(succeeded), 12, anchor=anchor, down=15)
 
     def _draw_box(self, kind: str, start: float, end: float, top: float) -> None:
@@ -277,6 +289,17 @@ class BarsDrawing(Drawing):
             stripes = (f"M{left + at:g} {top:g}v{BAR_HEIGHT}" for at in range(3, int(width), 4))
             self.path("".join(stripes), "paper", 1)
 
+    def _shows_trials(self, store: DatabaseSummary) -> bool:
+        """Return whether any bar of a configuration has its single trials below it."""
+        if self.is_wide and has_distinct_outcomes(store.lost_counts, is_fraction=False):
+            return True
+        return any(has_distinct_outcomes(side.values, is_fraction=True) for side in store.sides)
+
+    def _draw_trials(self, places: Sequence[float], y: float) -> None:
+        """Draw a dot for each trial, on a line that spans their range."""
+        self.path(f"M{min(places):.1f} {y:g}H{max(places):.1f}", "ink", 0.6, 'class="trials"')
+        self.marks("ink", [(x, y) for x in places], 2.8)
+
     def _draw_marker(self, x: float, y: float) -> None:
         paint = f'fill="{self.colours["ink"]}" stroke="{self.colours["paper"]}"'
         self.parts.append(
@@ -284,20 +307,14 @@ class BarsDrawing(Drawing):
         )
 
 
-def _typical(values: Sequence[float], is_fraction: bool) -> float:
-    return typical_value(values, is_fraction) if values else 0.0
-
-
-def _format_anomaly(values: Sequence[float], show: Callable[[float], str]) -> str:
-    """Format the typical value, or the worst value if a median of zero would hide an anomaly."""
-    typical = typical_value(values, is_fraction=show is percent)
-    return f"up to {show(max(values))}" if any(values) and not typical else show(typical)
+def _mean(values: Sequence[float]) -> float:
+    return fmean(values) if values else 0.0
 
 
 def format_stale_reads(store: DatabaseSummary) -> str:
     """Return the percentage of stale reads, or the consumer lag if the database is a log."""
     if store.stale_shares:
-        return _format_anomaly(store.stale_shares, percent)
+        return percent(fmean(store.stale_shares))
     return f"{format_duration(store.consumer_lag_us)} lag" if store.consumer_lag_us else "n/a"
 
 
@@ -305,10 +322,10 @@ def format_lost_writes(store: DatabaseSummary) -> str:
     """Return the number of lost writes, or else of the writes that last-write-wins overwrote."""
     if store.overwrites and not store.lost_writes:
         counts = store.discarded_counts
-        return f"{_format_anomaly(counts, format_mean_count) if counts else 'some'} overwritten"
+        return f"{format_mean_count(fmean(counts)) if counts else 'some'} overwritten"
     if not store.lost_counts:
         return NOT_MEASURED
-    return _format_anomaly(store.lost_counts, format_mean_count)
+    return format_mean_count(fmean(store.lost_counts))
 
 
 def format_verdict(store: DatabaseSummary) -> str:
@@ -339,15 +356,16 @@ def _list_results(store: DatabaseSummary) -> str:
     return ", ".join(filter(None, parts))
 
 
-def _describe_figure(cut: PartitionSummary, has_real: bool) -> Iterator[str]:
+def _describe_figure(cut: PartitionSummary, has_real: bool, has_trials: bool) -> Iterator[str]:
     """Yield the sentences of the caption."""
     stores = cut.stores
     yield describe_cluster_and_workload(cut)
     fewest, most = (pick(store.trials for store in stores) for pick in (min, max))
     if most > 1:
         trials = f"{most}" if fewest == most else f"{fewest} to {most}"
-        medians = ", or medians if their outcomes are distinct" * any(map(_has_median, stores))
-        yield f"Values are means of {trials} trials{medians}."
+        yield f"Values are means of {trials} trials."
+    if has_trials:
+        yield "Dots show the single trials if their outcomes are distinct."
     if has_real:
         yield "Each diamond is one trial on real servers."
     if any(store.consumer_lag_us and not store.stale_shares for store in stores):
@@ -362,11 +380,3 @@ def _describe_figure(cut: PartitionSummary, has_real: bool) -> Iterator[str]:
         yield f"Before the partition, availability was as low as {percent(least)}."
     if cut.length and stalest >= SEEN:
         yield f"Before the partition, up to {percent(stalest)} of reads were stale."
-
-
-def _has_median(store: DatabaseSummary) -> bool:
-    fractions = (store.stale_shares, *(side.values for side in store.sides))
-    return any(has_distinct_outcomes(values, True) for values in fractions) or any(
-        has_distinct_outcomes(counts, False)
-        for counts in (store.lost_counts, store.discarded_counts)
-    )

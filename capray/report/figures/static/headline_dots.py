@@ -405,7 +405,7 @@ def _describe_anomaly(store: DatabaseSummary) -> tuple[str, str]:
     if store.lost_writes:
         count = format_mean_count(store.lost_writes)
         time_us = store.lost_time_us
-        detail = f"{theme.format_duration(time_us)} of writes" if time_us else ""
+        detail = f"RPO {theme.format_duration(time_us)}" if time_us else ""
         return f"{count} {'write' if count == '1' else 'writes'} lost", detail
     if store.stale:
         return f"{percent(store.stale)} stale reads", ""

@@ -32,7 +32,13 @@ from capray.report.plot_series import describe_missing
 MARGIN = 12  # pixels around a figure
 LETTER = 0.58  # the average width of a letter in the widest of the fonts, relative to its size
 LANE = 13  # the height in pixels that one line takes in the band of censored trials
-DASH_ARRAYS = {"dash": "7 5", "dot": "2 3", "dashdot": "8 3 2 3", "longdash": "13 5"}
+DASH_ARRAYS = {
+    "dash": "7 5",
+    "dot": "2 3",
+    "dashdot": "8 3 2 3",
+    "longdash": "13 5",
+    "longdashdot": "14 3 2 3 2 3",
+}
 
 
 def _star(corners: int, inner: float) -> list[tuple[float, float]]:
@@ -182,17 +188,23 @@ class PlotFrame:
         down = round(y - self.figure.y, 1)
         self.figure.text(round(x, 1), text, size, colour, anchor=anchor, down=down)
 
-    def draw_axes(self, size: float = 11, has_labels: bool = True) -> None:
-        """Draw the grid and both scales. `has_labels` writes the ticks of the horizontal axis."""
+    def draw_axes(self, size: float = 11, has_labels: bool = True, has_values: bool = True) -> None:
+        """Draw the grid and both scales.
+
+        `has_labels` writes the ticks of the horizontal axis, and `has_values` those of the vertical.
+        """
         left, _, width, _ = self.area
         if self.lanes:
             place = f'x="{left:g}" y="{self.top:g}" width="{width:g}" height="{self.band:g}"'
             fill = self.figure.colours["rule"]
             self.figure.parts.append(f'<rect {place} fill="{fill}" opacity=".4"/>')
+        if self.lanes and has_values:
             self.write(left - 4, self.top + self.band / 2 + 4, "never", size, "faint", "end")
         grid = "".join(f"M{left:g} {self.y(t.position):g}h{width:g}" for t in self.value_ticks)
         self.figure.path(grid, "rule", 0.6)
-        for tick in self.value_ticks:
+        is_crowded = self.floor - self.ceiling < size * (len(self.value_ticks) - 1)
+        labelled = self.value_ticks[::2] if is_crowded else self.value_ticks
+        for tick in labelled if has_values else ():
             self.write(
                 left - 4, self.y(tick.position) + 0.35 * size, tick.text, size, "faint", "end"
             )
@@ -244,7 +256,8 @@ class PlotFrame:
         places = {point.tick: self._place(panel, point) for point in panel.points.get(label, ())}
         drawn = ""
         for (has_value, _), ticks in groupby(
-            sorted(self.axis.trials[label]), lambda tick: (tick in places, tick.position < break_at)
+            sorted(panel.axis.trials[label]),
+            lambda tick: (tick in places, tick.position < break_at),
         ):
             if has_value:
                 run = [places[tick] for tick in ticks]
