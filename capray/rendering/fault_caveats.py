@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from capray.errors import show_us
 from capray.policies.profiles import profile_of
 from capray.record.record import FaultWindow, Record
+from capray.rendering.placements import describe_sampling
 from capray.report.prose.trial_faults import FaultDetails
 from capray.report.prose.trial_headline import name_fault
 from capray.scenario.fault_kinds import kind_named
@@ -109,7 +110,8 @@ def describe_disk_stalls(scenario: Scenario | None) -> str:
 
 def fault_notes(scenario: Scenario, record: Record) -> list[str]:
     """Return a message for each fault of a trial that has a note or that never started, and for
-    each known difference from real servers that these faults may cause.
+    each known difference from real servers that these faults may cause. A last message warns
+    if the trial has too few keys or tokens.
     """
     noted = [
         f"{name_fault(window).capitalize()} at {show_us(window.at)}: {note}"
@@ -118,4 +120,5 @@ def fault_notes(scenario: Scenario, record: Record) -> list[str]:
     ]
     profile = profile_of(scenario.policy_class)
     differences = profile.describe_known_differences(scenario.policy_settings, record)
-    return [*noted, *describe_untriggered_faults(scenario, record), *differences]
+    sampling = filter(None, [describe_sampling(scenario)])
+    return [*noted, *describe_untriggered_faults(scenario, record), *differences, *sampling]

@@ -22,6 +22,7 @@ from capray.plain_data import Row
 from capray.real.stored_records import is_real, load_record
 from capray.record.record import Record
 from capray.rendering.fault_caveats import extract_fault_details, fault_notes
+from capray.rendering.placements import placement_notes
 from capray.report.curve_axes import arrange_trials
 from capray.report.pages.html import LESSON
 from capray.report.pages.run_page import StorySection, write_run
@@ -377,7 +378,10 @@ def write_report(
         extract_fault_details(scenario, record)
         for scenario, (_, _, record) in zip(scenarios, shown)
     ]
-    notes = [fault_notes(scenario, record) for scenario, (_, record) in zip(scenarios, trials)]
+    notes = [
+        [*fault_notes(scenario, record), *placement_notes(scenario, record)]
+        for scenario, (_, record) in zip(scenarios, trials)
+    ]
     page = directory / "report.html"
     if manifest["kind"] == "run" and shown:
         [row], [(_, _, record)] = rows, shown
