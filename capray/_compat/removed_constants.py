@@ -237,6 +237,7 @@ VALUES: dict[str, dict[str, object]] = {
         "NOT_ONE_TRUTH": ", and why no single copy could have answered so",
     },
     "capray.report.prose.policy_explanations": {"MINUTE_US": 60000000},
+    "capray.report.plot_series": {"MINUTE_US": 60_000_000, "SHOWN_US": 20_000_000},
     "capray.report.study": {"SHORT_LEGEND": 1000},
     "capray.report.pages.theory_section": {
         "HEADING": "What theory expects, and what was measured",
