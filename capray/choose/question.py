@@ -166,7 +166,9 @@ def _scenario(asked: TuningQuestion, policy: str, settings: Mapping[str, str]) -
     raw = apply_setting_overrides({**asked.raw, "policy": policy}, settings)
     with warnings.catch_warnings():  # Notes would repeat for every candidate.
         warnings.simplefilter("ignore", InputWarning)
-        return from_dict(apply_fault_profiles(raw, asked.fears) if asked.fears else raw)
+        if asked.fears:
+            raw = apply_fault_profiles(raw, asked.fears)
+        return from_dict(asked.config.with_planned_stops(raw) if asked.config else raw)
 
 
 def _baseline_scenario(asked: TuningQuestion, policy: str) -> Scenario:

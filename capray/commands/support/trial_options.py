@@ -133,6 +133,8 @@ def trial_from_options(
         raw["faults"] = _faults(cut.shape, cut, seed)
     if cut.fears:
         raw = _with_named_faults(raw, cut, seed)
+    if config is not None:
+        raw = config.with_planned_stops(raw)
     story = story_from_dict(raw) if is_story(raw) else None
     with warnings.catch_warnings():
         if config is not None:  # Files set many keys that a given trial does not exercise.

@@ -156,7 +156,7 @@ def list_verdicts(trial: TrialSummary, record: Record, measurement: Measurement)
     if lost:
         text = f"{lost:,} {'write was' if lost == 1 else 'writes were'} lost in all"
         if time_us := measurement.get("lost_write_time_us"):
-            text += f", which is {format_duration(time_us)} of writes"
+            text += f", which is an RPO of {format_duration(time_us)}"
         may_be_more = measurement.get(LOWER_BOUND) or measurement.get("unsettled_loss")
         yield "Data loss", f"at least {text}" if may_be_more else text
     elif lost == 0 and measurement.get("unsettled_loss"):

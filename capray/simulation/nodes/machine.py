@@ -175,7 +175,7 @@ class Machine:
         self.replica.effects = []
         return unsynced
 
-    def _restart(self, t: int) -> bool:
+    def _restart(self, t: int, follows_clean_stop: bool) -> bool:
         """Boot a new replica from the journal. Returns False if the node is up or is no member."""
         exited_by_itself = not self.crashed_by_fault
         self.host_up, self.crashed_by_fault = True, False
@@ -184,6 +184,7 @@ class Machine:
         self.up = True
         self.replica = self._create_replica()
         self.replica.now, self.replica.disk_journal = self.clock(t), self.disk.journal
+        self.replica.follows_clean_stop = follows_clean_stop
         if self.disk.lost_records:
             self.disk.lost_records = False
             self.replica.effects.append(_build_restart_marker_effect(forgot=True))

@@ -368,7 +368,7 @@ class Node(StoppableProcess):
 
     def _on_restart(self, t: int, index: int = -1) -> None:
         """Restart the process after the last crash that kept it down has ended."""
-        if self._restart(t):
+        if self._restart(t, bool(self.stopping)):
             self.watch_start(t)
             self.apply_effects(t, self.replica.effects)
 

@@ -47,6 +47,9 @@ def draw_trial(
     """
     figure = StripsDrawing(trial, wide, colours)
     words = (f"This is one of {among} trials. " if among > 1 else "") + describe_trial(trial)
+    lost = sum(request.mark == "lost" for request in trial.requests)
+    if 0 < trial.rows.main.lost < lost:
+        words += f" In all, {lost:,} writes were lost, {trial.rows.main.lost:,} of them during the fault."
     if name:
         figure.heading(name, [words])
     figure.y += 20
