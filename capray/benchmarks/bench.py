@@ -119,6 +119,7 @@ GROUPS = {
     "actors": "sweep_cpu_time:actor_figures",
     "local": "bench:speed_figures",
     "scaling": "time_memory_growth:scaling_figures",
+    "large": "large_clusters:large_cluster_figures",
     "memory": "bench:memory_figures",
     "ray": "bench:ray_figures",
     "check": "checkers:bench",

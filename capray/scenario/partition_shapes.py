@@ -6,6 +6,7 @@ description has one of these forms:
     majority          The name of a topology in SHAPES.
     minority:2        Two followers and all other nodes. `leader-minority:2` includes the leader.
     random-minority:2 The same with random followers. `leader-random-minority:2` includes the leader.
+    minority:1/3      A third of the nodes, rounded down, which suits a sweep over cluster sizes.
     0,1|2,3,4         Groups that cannot reach each other. Any other nodes form one more group.
     eu=0,1|us=2,3     Groups with names, which the output uses.
     dc:0|rest         A region or data centre, by number or name, and all other nodes.
@@ -31,7 +32,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable
-from functools import partial
 from typing import NamedTuple
 
 import msgspec
@@ -347,7 +347,7 @@ NAMED: dict[str, Shape] = {
     "none": Shape(_none, 1),
 }
 SHAPES = tuple(NAMED)
-_SIZED = re.compile(r"(leader-)?(random-)?minority:([1-9][0-9]{0,5})")
+_SIZED = re.compile(r"(leader-)?(random-)?minority:(1/)?([1-9][0-9]{0,5})")
 
 
 def named_shape(shape: str) -> Shape | None:
@@ -359,15 +359,18 @@ def named_shape(shape: str) -> Shape | None:
     if (match := _SIZED.fullmatch(shape)) is None:
         return NAMED.get(shape)
     has_leader = bool(match[1])
-    size = int(match[3])
-    cut_minority = partial(_sized_minority, size, has_leader)
-    if match[2]:
-        return Shape(cut_minority, 2 * size + 1, has_leader, _shuffle_followers)
+    select = _shuffle_followers if match[2] else None
+    is_fraction = bool(match[3])
+    number = int(match[4])
+    if is_fraction and number < 3:
+        return None
 
     def cut(count: int, leader: int, nodes: tuple[int, ...]) -> ResolvedPartition:
-        return cut_minority(count, leader, tuple((leader + i) % count for i in range(1, count)))
+        followers = nodes if select else tuple((leader + i) % count for i in range(1, count))
+        size = count // number if is_fraction else number
+        return _sized_minority(size, has_leader, count, leader, followers)
 
-    return Shape(cut, 2 * size + 1, has_leader)
+    return Shape(cut, number if is_fraction else 2 * number + 1, has_leader, select)
 
 
 def needs_zones(shape: str) -> bool:
@@ -521,6 +524,8 @@ def _accepted(shape: str, count: int, regions: tuple[str, ...]) -> str:
         if count < 2 and least == 2:
             return "only none in a cluster of one node"
         return f"a cluster of {least} or more nodes" if count < least else ""
+    if _SIZED.fullmatch(shape.partition(":")[0] + ":1") and ":" in shape:
+        return "a size such as 2, or a fraction such as 1/3 or 1/4, after the colon"
     if not regions and any(prefix in shape for prefix in REGION):
         return "node numbers, because regions need a link like wan-3dc or cassandra's datacenters"
     prefix = ZONE if ZONE in shape else "dc:"

@@ -52,9 +52,8 @@ def test_faults_are_scheduled_in_sequence_and_the_trial_outlasts_them():
 def test_every_fault_profile_builds_a_valid_scenario(name):
     fear = parse_fault_profile(f"{name}=2s/month")
     assert fear.a_year == 12 and fear.typed == f"{name}=2s" and "2 s" in fear.said(True)
-    scenario = from_dict(
-        apply_fault_profiles({"policy": "redis", "nodes": 3, "link": "wan-3dc"}, [fear])
-    )
+    areas = {"zones": 3} if "zone" in name else {"link": "wan-3dc"}
+    scenario = from_dict(apply_fault_profiles({"policy": "redis", "nodes": 3, **areas}, [fear]))
     assert bool(scenario.faults) != (name == "slow-disk")
 
 

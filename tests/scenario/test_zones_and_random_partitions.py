@@ -41,6 +41,7 @@ def test_a_zone_shape_isolates_one_whole_zone(shape, leader, side) -> None:
         ("random-minority:2", 2, False),
         ("leader-random-minority", 4, True),
         ("leader-random-minority:3", 3, True),
+        ("leader-random-minority:1/4", 2, True),
     ],
 )
 def test_a_random_minority_selects_every_follower_equally_often(shape, size, has_leader) -> None:
@@ -98,6 +99,7 @@ def test_the_regions_of_three_zones_are_data_centres_only_without_zones() -> Non
         (scenario_with({"kind": "pause", "nodes": "zone:d"}), "zone:a, zone:b, zone:c"),
         (scenario_with({"kind": "pause", "nodes": ["zone:leader", 1]}), "no other node"),
         (scenario_with({"shape": "random-minority:4"}), "9 or more nodes"),
+        (scenario_with({"shape": "random-minority:1/2"}), "a fraction such as 1/3"),
     ],
 )
 def test_a_scenario_that_contradicts_its_zones_is_rejected(raw, message) -> None:

@@ -168,15 +168,16 @@ class Fleets:
         self.placement, self.title = placement, title
         self.ray_calls = ray_calls
 
-    def limit_actors_to_jobs_and_memory(self, jobs: list[Job]) -> None:
+    def limit_actors_to_jobs_and_memory(self, jobs: list[Job], memory_share: float = 0.5) -> None:
         """Limit the actors that will start to what `jobs` need and to what fits into memory.
 
         The engine `mixed` calls this, because its user did not ask for hundreds of processes. A
-        number of fleets that the user has chosen is kept.
+        number of fleets that the user has chosen is kept. The actors may use the fraction
+        `memory_share` of Ray's memory.
         """
         hosts = max(scenario.hosts for _, scenario, _ in jobs)
         memory = sum(float(node["Resources"].get("memory", 0)) for node in machines())
-        most_actors = max(FEWEST_ACTORS, int(memory / 2 / ACTOR_BYTES))
+        most_actors = max(FEWEST_ACTORS, int(memory * memory_share / ACTOR_BYTES))
         if hosts > self.nodes_per_actor * most_actors:
             self.nodes_per_actor = -(-hosts // most_actors)
             note = f"{hosts} node actors do not fit into memory, so each actor hosts up to"
