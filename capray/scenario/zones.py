@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 
 from capray.errors import invalid_value
 from capray.scenario.links import LINKS
+from capray.scenario.parse_settings import settings_of
 from capray.scenario.partition_shapes import ZONE, needs_zones
 from capray.scenario.workload import LEADER_ZONE
 
@@ -30,7 +31,7 @@ def zone_names(scenario: Scenario) -> tuple[str, ...]:
 
 
 def zone_problems(scenario: Scenario) -> Iterator[str]:
-    """Yield an error message if the zones do not fit the nodes, the link or the faults."""
+    """Yield an error message if the zones do not fit the nodes, link, settings or faults."""
     zones = scenario.zones
     if not zones:
         for fault in scenario.faults:
@@ -47,6 +48,20 @@ def zone_problems(scenario: Scenario) -> Iterator[str]:
     if regions and len(regions) != zones:
         accepts = f"only {len(regions)}, because the link's {len(regions)} regions are the zones"
         yield str(invalid_value("zones", zones, accepts))
+    yield from _overridden_settings(scenario)
+
+
+def _overridden_settings(scenario: Scenario) -> Iterator[str]:
+    """Yield an error message for each explicit setting that the zones would replace.
+
+    `Settings.in_zones` cannot report these, because an explicit default looks like no value to it.
+    """
+    given = settings_of(scenario.policy_class, scenario.settings)
+    adapted = given.in_regions(0).in_zones(scenario.zones)
+    for name, value in scenario.given_settings.items():
+        if value and (needed := getattr(adapted, name)) != value:
+            accepts = f"{needed} or no value in a cluster with {scenario.zones} zones"
+            yield str(invalid_value(f"setting {name}", value, accepts))
 
 
 def missing_zone_problems(fault: Fault) -> Iterator[str]:
