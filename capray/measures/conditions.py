@@ -27,6 +27,7 @@ NO_VERSIONS = "the trial does not record which writes the replicas hold"
 # A real trial has this column if it may have lost more writes than it counts.
 LOWER_BOUND = "lost_writes_is_lower_bound"
 HIDDEN_LOSSES = "on these servers, a lost write goes unnoticed if its key is written again"
+UNAVAILABLE = "unavailable_writes"  # These writes may be lost too.
 _COUNTS_LOSSES = re.compile(r"lost_write(?!s_provable|s_is_lower)|never_visible")
 # The columns that can still grow after a trial that ends with one of these flags.
 _CAN_GROW = {
@@ -87,7 +88,8 @@ def value_in_condition(metrics: Metrics, column: str) -> Any:
 
 def is_lower_bound(metrics: Metrics, column: str) -> bool:
     """Return whether `column` may miss some losses, so that it cannot confirm an upper limit."""
-    return bool(metrics.get(LOWER_BOUND) and _COUNTS_LOSSES.match(column))
+    may_miss_losses = metrics.get(LOWER_BOUND) or metrics.get(UNAVAILABLE)
+    return bool(may_miss_losses and _COUNTS_LOSSES.match(column))
 
 
 def why_unsettled(metrics: Metrics, column: str) -> str:
@@ -102,7 +104,10 @@ def why_unsettled(metrics: Metrics, column: str) -> str:
 
 
 def why_loss_is_unknown(metrics: Metrics) -> str:
-    """Return the reason why `lost_writes` is null."""
+    """Return the reason why `lost_writes` is null or only a lower bound."""
+    if count := metrics.get(UNAVAILABLE):
+        writes = "write was" if count == 1 else "writes were"
+        return f"{count:,} acknowledged {writes} only on servers that were down at the end"
     return HIDDEN_LOSSES if metrics.get(LOWER_BOUND) else NO_VERSIONS
 
 

@@ -57,6 +57,32 @@ CORRECTIONS = (
         "A replica that restarts empty after a full disk no longer counts as holding the write "
         "that it could not store.",
     ),
+    Correction(
+        3,
+        ("convergence",),
+        "A replica that has stopped receiving later writes has not converged.",
+    ),
+    Correction(
+        3,
+        ("stale_share_ordered", "stale_reads_ordered", "staleness_max_ordered"),
+        "A lost write no longer supersedes a write that began after it was acknowledged.",
+    ),
+    Correction(
+        3,
+        (
+            "lost_writes",
+            "lost_writes_during",
+            "lost_writes_seen",
+            "lost_write_time",
+            "forgotten_writes",
+            "never_visible_writes",
+            "discarded_writes",
+            "conflicts",
+            "gap",
+            "lasting_gap",
+        ),
+        "A write that only stopped servers have is now unavailable, and its loss is unknown.",
+    ),
 )
 REVISION = max(correction.revision for correction in CORRECTIONS)
 

@@ -83,7 +83,7 @@ def old_results(tmp_path):
 
 def test_reproduce_names_the_metric_that_was_corrected(old_results, capsys):
     assert reproduce_directory(old_results, "local", None, True) == 1
-    [correction] = json.loads(capsys.readouterr().out)["corrections"]
+    correction, *_ = json.loads(capsys.readouterr().out)["corrections"]
     assert correction.startswith("lost_write_time was corrected after these results were stored")
 
 

@@ -63,6 +63,25 @@ def possible_losses(history, views, has_leader):
     return losses
 
 
+def possibly_stale_reads(history):
+    """Return the reads that any order of the writes that respects real time could make stale.
+
+    Such a read follows the acknowledgement of another write that did not end before its own began.
+    """
+    began = {op.value: op.invoke for op in history if op.f == "write"}
+    writes = acknowledged(history)
+    return [
+        read
+        for read in history
+        if (read.f, read.type, read.final) == ("read", "ok", False)
+        and any(
+            began.get(read.result, 0) <= write.complete < read.invoke
+            for write in writes
+            if write.key == read.key and write.value != read.result
+        )
+    ]
+
+
 def loss_bounds_us(history, lost_values, shard_of, faults):
     """Return the least and the greatest time for which writes can be said to have been lost.
 

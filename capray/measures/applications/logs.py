@@ -33,7 +33,7 @@ from itertools import accumulate
 from capray.checkers.append_only_logs import TWICE, Partition
 from capray.checkers.verdict import NEVER_US, end_of
 from capray.measures.consistency.loss_periods import lost_write_time_us
-from capray.measures.consistency.lost_writes import lost_by_side
+from capray.measures.consistency.lost_writes import lost_by_side, mark_unavailable_writes
 from capray.measures.consistency.stale_by_write_order import stale_by_version_columns
 from capray.measures.definition import Definition, definitions_from_docstring
 from capray.measures.inputs.trial_data import TrialData
@@ -59,7 +59,7 @@ def measure(seen: TrialData) -> Row:
     gone, everyone = set(lost), range(-1, seen.calendar.nodes)
     outage = OutageFinder(seen).longest("write", everyone, counts_idle=True)
     is_known = not _has_unverified_records(seen, gone)
-    return {
+    row: Row = {
         "lost_writes": len(lost) if is_known else None,
         **lost_by_side(seen, lost if is_known else None),
         "lost_write_time_us": lost_write_time_us(seen, lost) if is_known else None,
@@ -70,6 +70,7 @@ def measure(seen: TrialData) -> Row:
         "lasting_gap_censored": outage and not outage.ended,
         "reader_lag_us": max(late.values(), default=0 if seen.history.is_read.any() else None),
     }
+    return row | mark_unavailable_writes(seen, row) if seen.has_record else row
 
 
 def lost_records(seen: TrialData) -> list[int]:

@@ -23,7 +23,9 @@ convergence: The time from the end of the last fault until every live replica ha
     surviving write that was acknowledged by then, or a later write, and shows no lost write, in
     microseconds. In a database without leaders, only the time before the final reads counts,
     because those reads can trigger read repair. It is null if replica versions are unknown, a fault
-    never ends, or the replicas did not converge in time.
+    never ends, or the replicas did not converge in time. They have not converged if a live replica
+    has stopped replicating, which means that it has received nothing since a surviving write that
+    it has lacked for at least 2 s at the end.
 """
 
 from __future__ import annotations
@@ -54,6 +56,9 @@ DEFINITIONS = definitions_from_docstring(
 # Replication that finishes within this time does not count as divergence. The value is above the
 # round-trip times of the network presets and equals TCP's minimum retransmission timeout.
 GRACE_US = 200_000
+# A replica that lacks a write and has received nothing for this long has stopped replicating. The
+# value allows for three retransmissions of TCP, or five rounds of the CRDTs' gossip.
+STALLED_US = 2_000_000
 SAMPLE_US = 100_000
 MOST_SAMPLES = 2_000
 
@@ -318,6 +323,39 @@ def _settled(steps: list[list[tuple[int, bool]]], heal: int) -> int | None:
     return latest
 
 
+def _has_stopped_replicating(
+    node: int, keys: dict[str, KeyVersions], kept: Mapping[str, set[int]], until: int
+) -> bool:
+    """Return whether a replica has received nothing since a write that it still lacks at `until`."""
+    stored = [holdings.on[node].since for holdings in keys.values() if node in holdings.on]
+    last_arrival = max([at for since in stored for at in since.values() if at < until], default=-1)
+    for key, holdings in keys.items():
+        if node not in holdings.replicas:
+            continue
+        missed = [
+            write
+            for write in kept[key].difference(holdings.removed, holdings.purged.get(node, ()))
+            if holdings.born[write] > last_arrival
+            and (holdings.acked[write] or NEVER_US) <= until - STALLED_US
+        ]
+        if missed and not _has_later_write(holdings, node, missed, kept[key], until):
+            return True
+    return False
+
+
+def _has_later_write(
+    holdings: KeyVersions, node: int, writes: list[int], kept: set[int], until: int
+) -> bool:
+    """Return whether a replica needs none of `writes`, as after a write with a future timestamp."""
+    if holdings.siblings or holdings.merges or node not in holdings.on:
+        return False
+    newest = max(holdings.rank[write] for write in writes)
+    return any(
+        holdings.rank[write] > newest and write in kept and at < until
+        for write, at in holdings.on[node].since.items()
+    )
+
+
 def convergence_columns(
     keys: dict[str, KeyVersions] | None,
     calendar: FaultTimeline,
@@ -338,17 +376,21 @@ def convergence_columns(
     if keys is None or heal is None or heal > end:
         return row
     live = calendar.up_at(end)
+    if kept is None:
+        kept = {key: holdings.kept(live) for key, holdings in keys.items()}
     times = [
         converged_at(
             holdings,
-            holdings.kept(live) if kept is None else kept[key],
+            kept[key],
             [node for node in holdings.replicas if node in live],
             heal,
         )
         for key, holdings in keys.items()
     ]
     known = [at for at in times if at is not None and (at == heal or at < final_reads_us)]
-    censored = len(known) < len(times)
+    censored = len(known) < len(times) or any(
+        _has_stopped_replicating(node, keys, kept, min(end, final_reads_us)) for node in live
+    )
     return {
         "convergence_us": None if censored or not times else max(known) - heal,
         "convergence_censored": censored,

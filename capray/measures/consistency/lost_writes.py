@@ -19,7 +19,12 @@ lost_writes: The number of acknowledged writes that were lost, which means that 
     compare-and-set counts as a write, and a delete does not. For a log, it is the number of
     acknowledged records missing at the end. It is null if the final state of the replicas is
     unknown. A real last-write-wins database keeps no log, so if a key was written twice, the count
-    is a lower bound (`lost_writes_is_lower_bound`), and it is null instead of 0. [Jepsen]
+    is a lower bound (`lost_writes_is_lower_bound`), and it is null instead of 0. The same
+    holds if there are `unavailable_writes`. [Jepsen]
+unavailable_writes: The number of acknowledged writes that only stopped, paused or crashed servers
+    had at the end, while no leader had taken over. The trial does not show whether they survive. A
+    write counts as lost instead if its host has crashed for good while other replicas run on. It is
+    null if replica versions are unknown.
 lost_writes_during: The number of lost writes that were scheduled during the faults, overall and by
     side. It is null if no write was scheduled there or `lost_writes` is null.
 lost_write_time: The length of time in which the writes of some client were acknowledged and then
@@ -48,7 +53,7 @@ from itertools import chain, combinations_with_replacement, pairwise
 import numpy as np
 
 from capray.checkers.verdict import NEVER_US
-from capray.measures.conditions import LOWER_BOUND
+from capray.measures.conditions import LOWER_BOUND, UNAVAILABLE, is_lower_bound
 from capray.measures.consistency.loss_periods import lost_write_time_us
 from capray.measures.definition import Definition, definitions_from_docstring
 from capray.measures.inputs.history_columns import Flags, Times
@@ -61,8 +66,11 @@ from capray.record.record import Record
 DEFINITIONS = definitions_from_docstring(
     __doc__,
     Definition("lost_writes", "V", how="count", line="acknowledged writes lost"),
+    Definition("unavailable_writes", "V", how="count", since="2026-12-29"),
     Definition("lost_writes_during", "V", how="count", since="2026-12-20"),
-    Definition("lost_write_time", "V", how="us", since="2026-12-26", line="seconds of writes lost"),
+    Definition(
+        "lost_write_time", "V", how="us", since="2026-12-26", line="RPO (seconds of lost writes)"
+    ),
     Definition("never_visible_writes", "V", how="count", line="acknowledged writes never visible"),
     Definition(
         "discarded_writes",
@@ -82,9 +90,19 @@ def measure(seen: TrialData) -> Row:
     lost = None if row["lost_writes"] is None else lost_operations(seen)
     time_us = None if lost is None else lost_write_time_us(seen, lost)
     row = {**row, **lost_by_side(seen, lost), "lost_write_time_us": time_us}
+    row |= mark_unavailable_writes(seen, row)
     if lost is not None and _can_hide_losses(seen):
         return {column: count or None for column, count in row.items()} | {LOWER_BOUND: True}
     return row
+
+
+def mark_unavailable_writes(seen: TrialData, row: Row) -> Row:
+    """Return the column `unavailable_writes`, and null for each loss of 0 that it puts in doubt."""
+    if row["lost_writes"] is None or seen.record.versions is None:
+        return {UNAVAILABLE: None}
+    marks: Row = {UNAVAILABLE: seen.unavailable_writes}
+    doubtful = [column for column in row if is_lower_bound(marks, column) and row[column] == 0]
+    return marks | dict.fromkeys(doubtful)
 
 
 def _can_hide_losses(seen: TrialData) -> bool:

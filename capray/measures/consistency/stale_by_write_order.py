@@ -3,7 +3,9 @@
 A write is superseded as soon as a later write is acknowledged, and a read is stale if it starts
 after that and still returns the old write. A write counts as later in three cases:
 
-- It is later in the database's order, if all writes of the key are totally ordered.
+- It is later in the database's order, if all writes of the key are totally ordered. A lost write
+  is never later than a write that began after its acknowledgement, because an abandoned branch of
+  the log can have higher positions than the branch that survives.
 - It replaced the old write on some replica, directly or transitively, if the key has siblings.
 - It was invoked after the old write had completed. An isolated side therefore becomes stale as soon
   as the other side acknowledges a newer write, even if the database later keeps both writes as
@@ -34,8 +36,9 @@ stale_by: The information that was used to find stale reads, in addition to the 
 
 from __future__ import annotations
 
+from bisect import bisect_left, insort
 from collections import defaultdict
-from collections.abc import Hashable, Iterable, Mapping, Sequence
+from collections.abc import Container, Hashable, Iterable, Mapping, Sequence
 from typing import Any
 
 import numpy as np
@@ -110,7 +113,7 @@ def stale_ages(seen: TrialData) -> dict[int, int]:
 
     Final reads are included. The trial must have known replica versions that replace each other.
     """
-    ages = _ages(seen.history, seen.keys or {}, seen.initial)
+    ages = _ages(seen.history, seen.keys or {}, seen.initial, seen.kept)
     provable = list(seen.stale or ())
     if seen.clusters is not None and seen.clusters.thin:
         siblings = sibling_reads(seen.history, seen.clusters)
@@ -120,9 +123,13 @@ def stale_ages(seen: TrialData) -> dict[int, int]:
     return ages
 
 
-def _ages(ops: HistoryColumns, keys: Mapping[str, KeyVersions], initial: Any) -> dict[int, int]:
+def _ages(
+    ops: HistoryColumns, keys: Mapping[str, KeyVersions], initial: Any, kept: Mapping[str, set[int]]
+) -> dict[int, int]:
     deletes = [op for op in ops if op.f == "delete"] if "delete" in ops.functions else []
-    timelines = {key: OverwriteTimes(holdings, deletes) for key, holdings in keys.items()}
+    timelines = {
+        key: OverwriteTimes(holdings, deletes, kept.get(key)) for key, holdings in keys.items()
+    }
     start, ages = canonical(initial), {}
     for i in np.flatnonzero(ops.is_read & ops.said_ok).tolist():
         op = ops[i]
@@ -157,7 +164,7 @@ def stale_by_order(
             holdings.acked[holdings.number[canonical(op.value)]] = op.complete
     for holdings in keys.values():
         holdings.close()
-    return _ages(with_columns(history), keys, initial)
+    return _ages(with_columns(history), keys, initial, {})
 
 
 def stale_by_version_columns(
@@ -185,8 +192,16 @@ class OverwriteTimes:
     never happened.
     """
 
-    def __init__(self, found: KeyVersions, deletes: Iterable[Operation] = ()) -> None:
-        """Compute the times from a key's versions and the delete operations of the history."""
+    def __init__(
+        self,
+        found: KeyVersions,
+        deletes: Iterable[Operation] = (),
+        kept: Container[int] | None = None,
+    ) -> None:
+        """Compute the times from a key's versions and the delete operations of the history.
+
+        `kept` holds the writes that survive. By default, no write is lost.
+        """
         done = [NEVER_US if acked is None else acked for acked in found.acked]
         for write in found.deletes:
             done[write] = _acknowledged(found.born[write], deletes)
@@ -196,7 +211,11 @@ class OverwriteTimes:
         if found.siblings:
             self._by_replacement(found, sorted(applied, key=done.__getitem__), done)
         else:
-            self._by_order(found.rank, applied, done)
+            lost = _lost_among(applied, found, kept)
+            lasting = [NEVER_US if write in lost else at for write, at in enumerate(done)]
+            self._by_order(found.rank, applied, lasting)
+            if lost:
+                self._by_lost_writes(found, applied, lost, done)
         self.first = min([done[write] for write in applied], default=NEVER_US)
         self.deleted = [(found.born[write], self.overtaken[write]) for write in found.deletes]
 
@@ -227,6 +246,19 @@ class OverwriteTimes:
             self.overtaken[write] = above
             equal = min(equal, done[write])
 
+    def _by_lost_writes(
+        self, holdings: KeyVersions, writes: list[int], lost: set[int], done: list[int]
+    ) -> None:
+        """Let each lost write supersede the lower ranks that began before its acknowledgement."""
+        rank = holdings.rank
+        waiting = sorted(lost, key=rank.__getitem__)
+        acks_above = [NEVER_US]  # The acknowledgements of the lost writes with a higher rank.
+        for write in sorted(writes, key=rank.__getitem__, reverse=True):
+            while waiting and rank[waiting[-1]] > rank[write]:
+                insort(acks_above, done[waiting.pop()])
+            first_ack = acks_above[bisect_left(acks_above, holdings.born[write])]
+            self.overtaken[write] = min(self.overtaken[write], first_ack)
+
     def overtaken_by(self, read: Operation, initial: Hashable) -> int:
         """Return when the value that `read` returned was superseded. For siblings, return the
         earliest such time.
@@ -248,6 +280,12 @@ class OverwriteTimes:
             return self.first
         write = self.number.get(value)
         return NEVER_US if write is None else self.overtaken[write]
+
+
+def _lost_among(writes: list[int], holdings: KeyVersions, kept: Container[int] | None) -> set[int]:
+    if kept is None:
+        return set()
+    return {write for write in writes if write not in kept and holdings.acked[write] is not None}
 
 
 def _acknowledged(applied: int, deletes: Iterable[Operation]) -> int:

@@ -11,9 +11,10 @@ from typing import Any
 
 import msgspec
 
-from capray.measures.inputs.leadership_spans import leaders_at
+from capray.measures.inputs.leadership_spans import leaders_at, records_by_shard
 from capray.measures.inputs.phases import nodes_without_data
 from capray.measures.inputs.replica_version_intervals import Tombstone, build_key_versions
+from capray.measures.inputs.surviving_writes import replicas_that_may_return
 from capray.measures.inputs.transaction_ledger import is_transaction_attempt, ledger_at
 from capray.record.record import Record
 from capray.scenario.fault_kinds import KindsWith, kind_named
@@ -36,8 +37,8 @@ def replica_values_at(record: Record, key: str, at_us: int) -> dict[int, list[An
     known = [
         version for version in record.versions if version.at <= at_us and version.key in (key, "")
     ]
-    asked = [op for op in record.history if op.key == key and op.invoke <= at_us]
-    part = msgspec.structs.replace(record, versions=known, history=asked)
+    operations = [op for op in record.history if op.key == key and op.invoke <= at_us]
+    part = msgspec.structs.replace(record, versions=known, history=operations)
     of_key = (build_key_versions(part) or {}).get(key)
     replicas = _replicas_at(record, key, at_us)
     up = [node for node in replicas if not is_down(record, node, at_us)]
@@ -85,11 +86,13 @@ def _row_at(record: Record, row: str, at_us: int) -> dict[int, list[Any]] | None
     return None if first is None else held
 
 
-def logs_at_end(record: Record) -> dict[str | None, dict[int, Any]]:
+def logs_at_end(record: Record, with_unavailable: bool = True) -> dict[str | None, dict[int, Any]]:
     """Return the final content of each log as a mapping from offset to value.
 
     The content comes from the live replica whose last record has the newest leader epoch, with ties
     broken by the highest offset. A log is empty if no live replica has any of its records.
+
+    If a log is offline, the replicas that may return count too, unless `with_unavailable` is false.
     """
     logs: dict[tuple[str, int], dict[int, tuple[int, Any]]] = {}
     for version in record.versions or ():
@@ -102,8 +105,10 @@ def logs_at_end(record: Record) -> dict[str | None, dict[int, Any]]:
         elif log.get(offset) == (epoch, version.value):  # the record was truncated
             del log[offset]
     furthest: dict[str | None, tuple[int, int, int]] = {}
+    down = nodes_without_data(record.faults, DOWN, record.end)
+    returning = _returning_replicas_of_offline_logs(record, down) if with_unavailable else {}
     for (key, node), log in logs.items():
-        if is_down(record, node, record.end):
+        if node in down and node not in returning.get(key, ()):
             continue
         last = max(log, default=-1)
         place = (log[last][0] if log else -1, last, node)
@@ -112,6 +117,18 @@ def logs_at_end(record: Record) -> dict[str | None, dict[int, Any]]:
     return empty | {
         key: {offset: value for offset, (_, value) in logs[str(key), node].items()}
         for key, (_, _, node) in furthest.items()
+    }
+
+
+def _returning_replicas_of_offline_logs(record: Record, down: set[int]) -> dict[str, set[int]]:
+    """Return the replicas that may return, for each log that may have no leader at the end."""
+    if not down or all(leaders_at(shard, record.end - 1) for shard in records_by_shard(record)):
+        return {}
+    served = {op.key for op in record.history if op.final and op.type == "ok"}
+    return {
+        key: replicas_that_may_return(record, replicas, down)
+        for key, replicas in record.placement.items()
+        if key not in served
     }
 
 

@@ -8,6 +8,10 @@
 
 A write that exists only on a deposed leader, or on the replicas that still follow it, is therefore
 lost, although those nodes store it and may even return it to their clients.
+
+If no leader is up, a write that only stopped, paused or crashed servers have is unavailable. It is
+not known to be lost, because such a server may return with its data. However, a host that has
+crashed for good takes its writes with it if other replicas of the key run on.
 """
 
 from __future__ import annotations
@@ -19,6 +23,10 @@ from capray.measures.inputs.leadership_spans import leadership_spans, newest_lea
 from capray.measures.inputs.phases import FAILED_KINDS, FaultTimeline, nodes_without_data
 from capray.measures.inputs.replica_version_intervals import KeyVersions, ReplicaVersions
 from capray.record.record import Record
+from capray.scenario.fault_kinds import KindsWith
+
+HOST_CRASHES = KindsWith("loses_unsynced_writes")
+WIPES = KindsWith("erases_disk")
 
 
 def surviving_writes(
@@ -26,9 +34,12 @@ def surviving_writes(
     history: HistoryColumns,
     keys: Mapping[str, KeyVersions],
     calendar: FaultTimeline,
+    with_unavailable: bool = True,
 ) -> dict[str, set[int]]:
     """Return, for each key, the numbers of the writes that the serving replicas hold or have
     replaced at the end of the trial.
+
+    Unavailable writes are included unless `with_unavailable` is false.
     """
     absent = nodes_without_data(calendar.faults, FAILED_KINDS, record.end)
     up = frozenset(range(calendar.nodes)) - absent
@@ -41,14 +52,31 @@ def surviving_writes(
         return any(start <= at < end for start, end, _ in terms.get(node, ()))
 
     def kept(holdings: KeyVersions) -> set[int]:
+        holders = up
+        if absent and with_unavailable:
+            holders = up | replicas_that_may_return(record, holdings.replicas, absent)
         if deciding is None or not (deciding in holdings.replicas or deciding in holdings.on):
-            return holdings.kept(up)
+            return holdings.kept(holders)
         replica = holdings.on.get(deciding, ReplicaVersions())
         if leader is not None:
             return _branch_of(holdings, deciding, replica.since, applied_as_leader)
-        return holdings.kept(up) & _branch_of(holdings, deciding, replica.turns, applied_as_leader)
+        return holdings.kept(holders) & _branch_of(
+            holdings, deciding, replica.turns, applied_as_leader
+        )
 
     return {key: kept(holdings) for key, holdings in keys.items()}
+
+
+def replicas_that_may_return(record: Record, replicas: Collection[int], down: set[int]) -> set[int]:
+    """Return those of a key's `replicas` that are `down` at the end, but may still have their data."""
+    returning = down.intersection(replicas)
+    if len(returning) < len(replicas):
+        returning -= nodes_without_data(record.faults, HOST_CRASHES, record.end)
+    for fault in record.faults:
+        if fault.kind in WIPES:
+            refilled = {version.node for version in record.versions or () if version.at > fault.at}
+            returning -= set(fault.nodes) - refilled
+    return returning
 
 
 def _branch_of(

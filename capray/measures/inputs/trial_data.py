@@ -14,6 +14,7 @@ import numpy as np
 
 from capray.checkers.append_only_logs import LOST, Partition, partitions
 from capray.checkers.linearizability.zones import ValueClusters
+from capray.checkers.value_equality import canonical
 from capray.measures.consistency.staleness import (
     StaleRead,
     filter_stale_reads,
@@ -95,8 +96,8 @@ class TrialData:
     def logs(self) -> dict[str | None, Partition] | None:
         """The log of each key, or None if the keys are not append-only logs."""
         functions = self.history.functions
-        asked = functions if self.from_boot else functions & {"poll"}
-        if not asked or not functions <= LOG:
+        evidence = functions if self.from_boot else functions & {"poll"}
+        if not evidence or not functions <= LOG:
             return None  # a list-append workload, for example, is not a log
         final = self.history.final
         was_read = final.any() and self.history.said_ok[final].all()
@@ -122,6 +123,27 @@ class TrialData:
         unknown.
         """
         return surviving_writes(self.record, self.history, self.keys or {}, self.calendar)
+
+    @cached_property
+    def unavailable_writes(self) -> int:
+        """The number of acknowledged writes that only servers that are down at the end may have."""
+        if not self.has_record or not self.record.versions:
+            return 0
+        record = self.record
+        if len(self.calendar.up_at(record.end)) == record.nodes:
+            return 0
+        if self.logs is not None:
+            stored = _log_records(logs_at_end(record))
+            offline = stored - _log_records(logs_at_end(record, with_unavailable=False))
+            appends = [op for op in self.history if op.f == "append" and op.type == "ok"]
+            return sum((op.key, canonical(op.value)) in offline for op in appends)
+        keys = self.keys or {}
+        served = surviving_writes(record, self.history, keys, self.calendar, with_unavailable=False)
+        return sum(
+            versions.acked[write] is not None
+            for key, versions in keys.items()
+            for write in self.kept[key] - served[key]
+        )
 
     @cached_property
     def lost_in_registers(self) -> list[int]:
@@ -198,3 +220,7 @@ class TrialData:
         if self.clusters is None:
             return stale_reads(self.history, self.initial)
         return filter_stale_reads(self.history, self.clusters, self.doubtful)
+
+
+def _log_records(logs: dict[str | None, dict[int, Any]]) -> set[tuple[str | None, Hashable]]:
+    return {(key, canonical(value)) for key, log in logs.items() for value in log.values()}

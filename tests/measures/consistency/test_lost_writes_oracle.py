@@ -294,3 +294,46 @@ def test_a_shard_with_failures_does_not_shorten_the_loss_in_another():
     )
     row = measure(record)
     assert row["lost_writes"] == 20 and 27 * S < bounds[0] <= row["lost_write_time_us"] <= bounds[1]
+
+
+@pytest.mark.parametrize("retries", [1, 0])
+def test_replicas_have_converged_only_if_the_final_reads_agree(retries):
+    """A replica that may retry once gives up before its source returns. 0 means no limit."""
+    settings = {"source_retry_count": retries, "source_connect_retry": "1s"}
+    settings["routing"] = "local-reads"
+    crash = {"kind": "crash-process", "at": "5s", "for": "5s", "nodes": [0]}
+    record = run_set_test("mysql", settings, 3, [crash], random.Random(0), rate=1)
+    views = oracle.final_views(record.history, READ_S * S)
+    assert (len(set(views.values())) > 1) == bool(retries)
+    assert measure(record)["convergence_censored"] == bool(retries)
+
+
+@pytest.mark.parametrize(
+    ("policy", "kind", "survives"),
+    [
+        ("abd", "crash-host", True),
+        ("kafka", "crash-process", True),
+        ("redis", "crash-process", False),
+        ("zookeeper", "stop", True),
+    ],
+)
+def test_the_loss_is_unknown_while_every_server_is_down(policy, kind, survives):
+    """The oracle needs final reads, so it judges the same trial with servers that return."""
+    fault = {"kind": kind, "at": "10s", "nodes": [0, 1, 2]}
+    down = run_set_test(policy, {}, 3, [fault], random.Random(0), load_s=8)
+    row = measure(down)
+    assert row["lost_writes"] is None
+    assert row["lost_write_time_us"] is None
+    assert row["unavailable_writes"] == len(oracle.acknowledged(down.history))
+    back = run_set_test(policy, {}, 3, [{**fault, "for": "2s"}], random.Random(0), load_s=8)
+    views = oracle.final_views(back.history, READ_S * S)
+    lost = oracle.possible_losses(back.history, views, load(policy).has_leader)[0]
+    assert len(lost) == (0 if survives else row["unavailable_writes"])
+
+
+def test_a_disk_that_is_wiped_while_its_server_is_down_loses_its_writes():
+    faults = [
+        {"kind": kind, "at": at, "nodes": [0]} for kind, at in [("stop", "9s"), ("wipe", "10s")]
+    ]
+    record = run_set_test("abd", {}, 1, faults, random.Random(0), load_s=8)
+    assert measure(record)["lost_writes"] == len(oracle.acknowledged(record.history))

@@ -626,6 +626,8 @@ def after_heal(
     """2 was acknowledged by nodes 1 and 2 in a cut that healed at 10 s; 3 only after it."""
     story = [write(1, 0, 0, 10), write(2, 1, 5 * S, 5 * S + 10), write(3, 1, 11 * S, 11 * S + 10)]
     base = [*applied_everywhere(5, 1, 1), applied(5 * S, 1, 2, 2, 1), applied(5 * S, 2, 2, 2, 1)]
+    if any(version.value == 3 for version in versions):
+        base += [applied(11 * S, node, 3, 3, 2) for node in (1, 2)]
     return measure(
         record(
             story,

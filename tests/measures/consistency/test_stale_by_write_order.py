@@ -6,6 +6,7 @@ from typing import Any
 
 import msgspec
 import pytest
+from support import set_test_oracle as oracle
 from support.record_builders import S, applied, applied_everywhere, read, record, write
 
 from capray.measures.measure import measure
@@ -200,3 +201,16 @@ def test_read_of_siblings_is_stale_after_a_later_write_is_acknowledged() -> None
     history = [*WRITES[:3], read([1, 2], 0, 100), read([1, 2], 0, 150)]
     row = measure(record(history, versions))
     assert (row["stale_reads_ordered"], row["staleness_max_ordered_us"]) == (1, 40)
+
+
+def test_a_lost_write_supersedes_only_the_writes_that_began_before_its_acknowledgement() -> None:
+    """The write 2 is on an abandoned branch, whose positions are higher than those of 3."""
+    writes = [write(1, 0, 0, 25), write(2, 1, 20, 30), write(3, 0, 100, 110)]
+    abandoned = applied(26, 1, 2, 9)
+    rollback = msgspec.structs.replace(abandoned, at=90, kind="discard")
+    versions = [applied(5, 0, 1, 1), abandoned, rollback, applied(105, 0, 3, 2, 1)]
+    history = [*writes, read(1, 0, 50), read(3, 0, 150)]
+    row = measure(record(history, versions, nodes=2))
+    assert row["lost_writes"] == 1
+    assert [op.result for op in oracle.possibly_stale_reads(history)] == [1]
+    assert (row["stale_reads_ordered"], row["staleness_max_ordered_us"]) == (1, 20)
