@@ -233,8 +233,9 @@ class Connections:
 
     def _dial(self, node: int, link: Link) -> None:
         self.awake = link.tried = self.owner.elapsed
-        link.state, self.calm_until = DIALLED, LONG_AGO_US
+        link.state = DIALLED
         link.patience = backoff(self.owner, DIAL_US, link.dials)
+        self.calm_until = min(self.calm_until, link.tried + link.patience - MS)
         if node == self.owner.node:
             self._greet(node, link)
         else:

@@ -44,7 +44,6 @@ from capray.policies.kafka.broker import CLEAN_SHUTDOWN, Broker
 from capray.policies.kafka.client_dispatch import JavaClient
 from capray.policies.kafka.connections import Connections, connection_name
 from capray.policies.kafka.controller import Controller
-from capray.policies.kafka.elections import switch_over
 from capray.policies.kafka.messages import (
     MESSAGES,
     AlterPartition,
@@ -80,6 +79,7 @@ from capray.policies.kafka.partition import PartitionReplica
 from capray.policies.kafka.pending_work import find_pending_work
 from capray.policies.kafka.quorum import Quorum
 from capray.policies.kafka.settings import KafkaSettings
+from capray.policies.kafka.switchover import switch_over
 from capray.replica import Action, Doing, Message, PendingWork, Replica, Request, Stream
 from capray.replica.recovery import median_us
 

@@ -223,7 +223,9 @@ class KafkaSettings(ClientSettings, frozen=True):
             listed = getattr(self, name)
             is_valid = len({*listed}) == len(listed) and all(0 <= node < nodes for node in listed)
             yield name, is_valid, accepts
-        is_valid = len(self.broker_rack) <= nodes and all(self.broker_rack)
+        is_valid = len(self.broker_rack) <= nodes and all(
+            rack and rack.isprintable() for rack in self.broker_rack
+        )
         yield "broker_rack", is_valid, f"up to {nodes} names of racks, in node order"
         is_valid = self.active_controller in (-1, *self.voters(nodes))
         yield "active_controller", is_valid, "a node that runs a controller, or -1 for the last one"

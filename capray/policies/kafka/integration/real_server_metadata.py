@@ -14,7 +14,7 @@ from io import BytesIO
 from typing import NamedTuple
 
 from capray.policies.kafka import messages
-from capray.policies.kafka.elections import describe_failure
+from capray.policies.kafka.switchover import describe_failure
 
 METADATA, ELECT_LEADERS, REASSIGN = (3, 4), (43, 1), (45, 0)  # API keys and versions
 TIMEOUT_MS = 60_000  # the default of both admin requests
