@@ -153,9 +153,6 @@ class KafkaSettings(ClientSettings, frozen=True):
         "acks min_insync_replicas": ("1 1", "all 1", "all 2"),
         "unclean_leader_election_enable": ("false", "true"),
     }
-    # The controller replaces a leader after the first of these timeouts. A client whose leader's
-    # host is down gets no connection reset, so it also waits for the second.
-    outage_timeouts: ClassVar = ("broker_session_timeout_us", "request_timeout_us")
 
     brokers: tuple[int, ...] = ()
     controllers: tuple[int, ...] = ()
