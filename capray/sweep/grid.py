@@ -122,6 +122,8 @@ class Grid(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
             nodes that the partition isolates.
         max_seeds: The most seeds that this grid's points get, whatever `Sweep.seeds` and
             `Sweep.until` say. The default of 0 means no limit.
+        shape: The partition topology of this grid's points. By default, each configuration has its
+            own.
 
     Example:
         >>> Grid(nodes=(3, 5), durations=("0s", "10s", "5min")).nodes
@@ -134,6 +136,7 @@ class Grid(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
     base: dict[str, Any] = {}
     over: Mapping[str, Sequence[Any]] = {}
     max_seeds: int = 0
+    shape: str = ""
 
     def __post_init__(self) -> None:
         assign = partial(msgspec.structs.force_setattr, self)
@@ -272,7 +275,9 @@ class Sweep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
         for variant in self.variants:
             is_in_grid = not grid.labels or variant.label in grid.labels
             if is_in_grid and varies_minority(grid.over, variant.policy):
-                validate_minority_axis(grid.over[MINORITY], variant.shape, min(grid.nodes))
+                validate_minority_axis(
+                    grid.over[MINORITY], grid.shape or variant.shape, min(grid.nodes)
+                )
 
 
 class Point(msgspec.Struct, frozen=True):
@@ -334,9 +339,9 @@ def _expand_variants_over_axes(
             suffix = format_label_suffix(values)
             name = original.name and original.name + suffix
             label = original.label + suffix
-            shape = shape_with_minority(original.shape, values, original.policy)
+            shape = shape_with_minority(grid.shape or original.shape, values, original.policy)
             variant = msgspec.structs.replace(original, label=label, name=name, shape=shape)
-            yield variant if values else original, dict(values), original.label
+            yield variant, dict(values), original.label
 
 
 def build_trial_scenario(sweep: Sweep, point: Point, seed: int) -> Scenario:
@@ -450,8 +455,9 @@ def sweep_to_dict(sweep: Sweep) -> dict[str, Any]:
             if not variant[name]:
                 del variant[name]
     for grid in plain["grids"]:
-        if not grid["max_seeds"]:
-            del grid["max_seeds"]
+        for name in ("max_seeds", "shape"):
+            if not grid[name]:
+                del grid[name]
     return plain
 
 
