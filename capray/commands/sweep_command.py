@@ -49,6 +49,7 @@ def sweep(
     durations: options.SweepDurations = [],
     nodes: options.SweepNodes = [],
     set_: options.Set = [],
+    zones: options.Zones = None,
 ) -> None:
     """Run a sweep, and write its results and an HTML report with plots.
 
@@ -56,7 +57,7 @@ def sweep(
     for example `capray sweep --policy etcd,zookeeper --durations 5s,10s --nodes 3,5`. An interrupted
     sweep resumes when you run the same command again.
     """
-    from capray.commands.support.sweep_axes import parse_sweep_axes
+    from capray.commands.support.sweep_axes import parse_sweep_axes, with_zones
     from capray.commands.support.sweep_options import (
         engine_config_from_options,
         resolve_name_and_directory,
@@ -72,8 +73,8 @@ def sweep(
         engine, address, in_flight, *of_actors, dashboard, database, server_path
     )
     wanted = add_metrics_and_axes_to_sweep(wanted, measure, parse_grid_options(wanted, grid))
-    wanted = apply_set_options(wanted, set_)
-    is_changed = measure or grid or set_ or config or any(axes)
+    wanted = with_zones(apply_set_options(wanted, set_), zones)
+    is_changed = measure or grid or set_ or config or any(axes) or zones is not None
     plain = seeds is None and until_interval is None and not is_changed
     wanted, directory = resolve_name_and_directory(
         apply_seed_stopping_options(wanted, until_interval, max_seeds), plain, out

@@ -38,7 +38,7 @@ CHOICES = {"engine": ENGINES, "scale": SCALES}
 # These options of `capray sweep` are not offered by the scripts.
 OF_A_FILE = (
     *("spec", "grid", "measure", "open_", "all_", "config", "database", "server_path"),
-    *("policy", "durations", "nodes", "set_"),
+    *("policy", "durations", "nodes", "set_", "zones"),
 )
 PLACE = EngineConfig.__struct_fields__
 # These options control the engine, scale and output. Any other option changes the experiment.
