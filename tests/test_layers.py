@@ -31,7 +31,11 @@ COMPUTED_IMPORTS = {
     "sweep/study_registry.py",
 }
 # Live code needs these modules of `_compat`, because they read results that a release stored.
-RESULT_READERS = {"capray._compat.manifests", "capray._compat.variant_labels"}
+RESULT_READERS = {
+    "capray._compat.model_corrections",
+    "capray._compat.manifests",
+    "capray._compat.variant_labels",
+}
 USE_RAY = ("engines/", "real/", "benchmarks/simpy_ray_baselines.py", "studies/pbs/study.py")
 
 

@@ -93,7 +93,22 @@ def restore_display_name_tables(module: ModuleType) -> None:
     module.Theme.names, module.Theme.plain_names = map(with_fallback, ("names", "plain_names"))
 
 
+def restore_writer_methods(module: ModuleType) -> None:
+    """Give `Results` the methods that moved to `ResultsWriter`, and hide them from completion."""
+    reader = module.Results
+    moved = {
+        name: member
+        for name, member in vars(module.ResultsWriter).items()
+        if not name.startswith("__")
+    }
+    for name, member in moved.items():
+        setattr(reader, name, member)
+    reader.__dir__ = lambda results: set(object.__dir__(results)) - moved.keys()
+    module.ResultsWriter.__dir__ = object.__dir__
+
+
 PATCHES = {
+    "capray.sweep.results": restore_writer_methods,
     **dict.fromkeys(RENAMED_ARGUMENTS, accept_old_arguments),
     "capray.theme": restore_display_name_tables,
     "capray.report.pages.first_screen": restore_duration_section,

@@ -373,7 +373,7 @@ RENAMED_MEMBERS: dict[str, dict[str, dict[str, str]]] = {
         "SeedStoppingRule": {"more": "seeds_to_add", "narrow": "has_enough_seeds"}
     },
     "capray.sweep.results": {
-        "Results": {
+        "ResultsWriter": {
             "digest_as_it_is": "digest_if_complete",
             "fail": "append_failure",
             "forget_failures": "clear_failures",
