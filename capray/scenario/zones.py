@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 from capray.errors import invalid_value
 from capray.scenario.links import LINKS
-from capray.scenario.parse_settings import settings_of
+from capray.scenario.parse_settings import fields_of, settings_of
 from capray.scenario.partition_shapes import ZONE, needs_zones
 from capray.scenario.workload import LEADER_ZONE
 
@@ -59,7 +59,8 @@ def _overridden_settings(scenario: Scenario) -> Iterator[str]:
     given = settings_of(scenario.policy_class, scenario.settings)
     adapted = given.in_regions(0).in_zones(scenario.zones)
     for name, value in scenario.given_settings.items():
-        if value and (needed := getattr(adapted, name)) != value:
+        is_default = value == fields_of(type(given))[name].default
+        if value and is_default and (needed := getattr(adapted, name)) != value:
             accepts = f"{needed} or no value in a cluster with {scenario.zones} zones"
             yield str(invalid_value(f"setting {name}", value, accepts))
 
