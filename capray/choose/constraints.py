@@ -17,7 +17,6 @@ from typing import NamedTuple
 
 from capray.errors import UNITS_US, duration_us, invalid_value
 from capray.measures.conditions import (
-    HIDDEN_LOSSES,
     NEVER,
     Metrics,
     contradicting_column,
@@ -25,6 +24,7 @@ from capray.measures.conditions import (
     is_lower_bound,
     missing_success,
     value_in_condition,
+    why_loss_is_unknown,
     why_unsettled,
 )
 from capray.measures.measure import DEFINITIONS, find_column, unknown_metric
@@ -98,7 +98,7 @@ class Constraint(NamedTuple):
         if is_lower_bound(trial, self.measure) and not (
             self.sign == ">=" and trial.get(self.measure)
         ):
-            return HIDDEN_LOSSES
+            return why_loss_is_unknown(trial)
         if self.value_in(trial) is not None:
             return ""
         if kind := missing_success(trial, self.measure):

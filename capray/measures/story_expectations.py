@@ -24,7 +24,6 @@ from capray.checkers.verdict import describe_unknown, require_success
 from capray.checkers.weak.eventual import DOWN, check_eventual
 from capray.errors import duration_us, invalid_value, show_us
 from capray.measures.conditions import (
-    HIDDEN_LOSSES,
     NEVER,
     PROVABLY_STALE,
     by_write_order,
@@ -293,7 +292,7 @@ def _measure(parts: re.Match[str], seen: MeasuredRecord, at_us: int | None) -> A
         return holds, observed
     is_open = seen.measurement[column] is None or holds != compared.startswith(">")
     if is_open and text != "null" and is_lower_bound(seen.measurement, column):
-        return False, UNKNOWN + HIDDEN_LOSSES
+        return False, UNKNOWN + why_loss_is_unknown(seen.measurement)
     if is_open and (reason := why_unsettled(seen.measurement, column)):
         return False, UNKNOWN + reason
     other = contradicting_column(seen.measurement, column, seen.is_story)
