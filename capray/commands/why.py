@@ -94,7 +94,7 @@ def explain(
         write_results_directory,
     )
     from capray.rendering.results_directory import WHY
-    from capray.sweep.results import Results
+    from capray.sweep.results import ResultsWriter
     from capray.why import why as why_of
     from capray.why.bad_outcomes import MANY
     from capray.why.describe_findings import explain_bad_outcome
@@ -106,7 +106,7 @@ def explain(
         told_from=trial.told_from,
     )
     if out is not None:
-        Results(out).require_same_sweep(manifest_of(request, out))
+        ResultsWriter(out).require_same_sweep(manifest_of(request, out))
     names = trial.story.node_names() if trial.story else ()
     cause = why_of(trial.scenario, trial.seed, end, _show_progress, names)
     if cause is not None and (figure or out):

@@ -170,6 +170,7 @@ class FakeLink:
             workload=Workload(rate=0, deadline_us=0),
             duration_us=NEVER_US,
             cut_mode="hold",
+            scripted=True,
         )
         streams = [Stream(seed, "node", node) for node in range(self.nodes)]
         # A scenario normally looks these up by the policy's name, but a test's class may have none.

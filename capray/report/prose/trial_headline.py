@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from capray.measures.conditions import LOWER_BOUND, why_loss_is_unknown
+from capray.measures.conditions import is_lower_bound, why_loss_is_unknown
 from capray.measures.consistency.list_anomalous_operations import LOST
 from capray.measures.inputs.phases import FaultTimeline
 from capray.measures.service.settling import describe_unsettled
@@ -157,7 +157,9 @@ def list_verdicts(trial: TrialSummary, record: Record, measurement: Measurement)
         text = f"{lost:,} {'write was' if lost == 1 else 'writes were'} lost in all"
         if time_us := measurement.get("lost_write_time_us"):
             text += f", which is an RPO of {format_duration(time_us)}"
-        may_be_more = measurement.get(LOWER_BOUND) or measurement.get("unsettled_loss")
+        may_be_more = is_lower_bound(measurement, "lost_writes") or measurement.get(
+            "unsettled_loss"
+        )
         yield "Data loss", f"at least {text}" if may_be_more else text
     elif lost == 0 and measurement.get("unsettled_loss"):
         yield "Data loss", "unknown: none so far, but the cluster had not settled"
