@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import warnings
 from collections.abc import Collection, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -10,7 +12,10 @@ import msgspec
 
 from capray.configs.entries import Entry, Section, last_entry
 from capray.configs.entries import Place as Place  # noqa: PLC0414
+from capray.errors import InputError, InputWarning, duration_us
 from capray.scenario.fault_kinds import kind_named
+from capray.scenario.fault_kinds.planned import ALLOWANCE_US
+from capray.scenario.scenario import from_dict
 
 ASSUMED_NODES = 3
 
@@ -128,7 +133,20 @@ class ClusterConfig(msgspec.Struct, frozen=True, kw_only=True, dict=True):
             as_deployed(fault, self.nodes, self.external_nodes, self.stop_settings)
             for fault in faults
         ]
-        return {**scenario, "faults": adapted}
+        is_slow = duration_us(self.stop_settings.get("grace", 0)) > ALLOWANCE_US
+        length = _least_length(scenario) if is_slow and adapted != list(faults) else {}
+        return {**scenario, **length, "faults": adapted}
+
+
+def _least_length(scenario: dict[str, Any]) -> dict[str, Any]:
+    """Return fields with which a trial ends once it has settled, and not after each grace period."""
+    if "duration" in scenario or "duration_us" in scenario:
+        return {}
+    # The caller's own validation of the scenario reports the errors and prints the notes.
+    with suppress(InputError), warnings.catch_warnings():
+        warnings.simplefilter("ignore", InputWarning)
+        return {"duration_us": from_dict(scenario).load_us, "until_settled": True}
+    return {}
 
 
 def as_deployed(

@@ -20,14 +20,14 @@ from capray.configs.fault_trials import (
     worst_of_family,
     worst_row,
 )
-from capray.configs.reading.planned_stops import KILL_AT_ONCE_US
+from capray.configs.parsing.stop_keys import KILL_AT_ONCE
 from capray.configs.requirements import (
     POWER_FAILURE,
     UNEXPIRED_TIMEOUT,
     describe_unread_stop_keys,
     describe_unsafe_keys,
 )
-from capray.configs.usual_faults import ROLLING, leader_word
+from capray.configs.usual_faults import leader_word
 from capray.errors import duration_us
 from capray.policies import load
 from capray.policies.common.render_config_files import format_value
@@ -65,7 +65,9 @@ def headline(table: FaultTable) -> str:
         result = f"if {worst.fault.name}{level}, {_harm(worst, is_safe)}"
     else:
         harms = ["loses a write"] if is_safe else []
-        if not any(row.count_unmeasured(OUTAGE) for row in table.rows):
+        if not any(
+            row.count_unmeasured(OUTAGE) or row.has("unsettled_outage") for row in table.rows
+        ):
             harms.append(f"interrupts writes for {format_duration(LEAST_OUTAGE_US)} or more")
         if not any(row.count_unmeasured("stale_share_ordered") for row in table.rows):
             harms.append("causes a stale read")
@@ -118,9 +120,11 @@ def _why_loss_is_unknown(table: FaultTable, rows: Sequence[FaultRow]) -> str:
 
 
 def _describe_doubt(row: FaultRow, config: ClusterConfig | None) -> str:
-    """Return why a row on planned stops may show less harm than the real procedure has, or ""."""
+    """Return why a row may show fewer lost writes than the real cluster would have, or ""."""
     if row.unfinished_restart:
         return "the rolling restart did not finish"
+    if any(one.has("unsettled_loss") for one in (row, *row.other_lengths)):
+        return "some trials ended before the cluster had settled"
     return describe_unread_stop_keys(config) if row.fault.is_planned else ""
 
 
@@ -137,6 +141,7 @@ def caveats(table: FaultTable) -> list[str]:
             f"{' or '.join(names) or both[0].fault.name}{levels and f' at {levels}'}."
         )
     sentences.append(max(row.unfinished_restart for row in table.rows))
+    sentences += _describe_unsettled_trials(table.rows)
     sentences += [_describe_manual_promotion(table), _describe_risk(table, UNEXPIRED_TIMEOUT)]
     if not table.worst.outcome.lost_us:
         sentences.append(_describe_risk(table, POWER_FAILURE))
@@ -146,6 +151,21 @@ def caveats(table: FaultTable) -> list[str]:
     trials = (trial for row in table.rows for trial in row.all_trials)
     sentences += dict.fromkeys(note for it in trials for note in it.get("known_differences", ()))
     return list(filter(None, sentences))
+
+
+def _describe_unsettled_trials(rows: Sequence[FaultRow]) -> list[str]:
+    """Return a sentence for each remedy that a cluster needed, and for an unfinished recovery."""
+    by_remedy: dict[str, str] = {}
+    for row in (*rows, *(other for row in rows for other in row.other_lengths)):
+        for trial in row.all_trials:
+            if not (reason := trial.get("unsettled")):
+                continue
+            if remedy := trial.get("unsettled_remedy") or "":
+                result = f"does not recover by itself, because {reason}. An operator must {remedy}"
+            else:
+                result = f"has not settled when the trial ends, because {reason}"
+            by_remedy.setdefault(remedy, f"If {row.fault.name}, the cluster {result}.")
+    return list(by_remedy.values())
 
 
 def _describe_risk(table: FaultTable, name: str) -> str:
@@ -190,6 +210,8 @@ def fix_sentence(table: FaultTable) -> str:
     loss = "simulated loss" if describe_unsafe_keys(table.config) else "loss"
     if remaining.outcome.lost_us:
         effect = f"reduces the {loss} to {_format_row_loss(remaining)} of writes"
+    elif table.worst.outcome.lost_us and any(row.has("unsettled_loss") for row in table.fix.rows):
+        effect = f"shows no {loss}, although not every trial settled,"
     elif table.worst.outcome.lost_us:
         effect = f"prevents the {loss}"
     elif not table.worst.outcome.outage_us:
@@ -209,8 +231,9 @@ def fix_sentence(table: FaultTable) -> str:
         before = [row for row in table.rows if row.fault.name == longest.fault.family]
         word = "still" if all(row.lasts_whole_fault for row in before) else "then"
         cost = f" If {longest.fault.name}, writes {word} fail {_describe_outage(longest)}."
-    elif longest.outcome.outage_us and not effect.endswith(
-        f"to {format_duration(longest.outcome.outage_us)}"
+    elif longest.outcome.outage_us and (
+        table.worst.outcome.lost_us
+        or format_duration(longest.outcome.outage_us) != format_duration(mended.outcome.outage_us)
     ):
         cost = f" The longest write outage is then {format_duration(longest.outcome.outage_us)}."
     if table._replace(rows=table.fix.rows).manual_promotion_loss_us:
@@ -303,6 +326,9 @@ def cells(row: FaultRow, config: ClusterConfig | None = None) -> tuple[str, str,
     if row.outlasts_trial or row.lasts_whole_fault:
         outage = f"over {outage}" if row.outlasts_trial else f"{outage}+"
     brief = f"under {format_duration(LEAST_OUTAGE_US)}"
+    if row.has("unsettled_outage") and not (row.outlasts_trial or row.lasts_whole_fault):
+        outage = f"at least {outage}"
+        brief = UNKNOWN
     is_unknown = describe_unsafe_keys(config) or _describe_doubt(row, config)
     harmless = (UNKNOWN if is_unknown else "none", brief, "none")
     loss = _format_row_loss(row) + ("+" if row.loss_grows_with_fault else "")
@@ -374,11 +400,11 @@ def _describe_planned_stops(table: FaultTable) -> Iterator[str]:
     settings = rows[-1].fault.fault["settings"]
     grace_us = duration_us(settings.get("grace", 0))
     signals = f"SIGTERM, then SIGKILL after {format_duration(grace_us)}" if grace_us else "SIGTERM"
-    if grace_us == KILL_AT_ONCE_US:
+    if settings.get("grace") == KILL_AT_ONCE:
         signals = "which is SIGKILL in these files"
     start = f", and a start is assumed to take {format_duration(start_us)}" if start_us else ""
     yield f"A clean stop ({signals}) lasts as long{start}."
-    if rolling := [one for row in rows if row.fault.name == ROLLING for one in row.all_trials]:
+    if rolling := [one for row in rows if row.fault.is_rolling_restart for one in row.all_trials]:
         last = f"takes the {leader} last" if leader else ""
         last += " after a switchover" if settings.get("switchover_first") else ""
         times = [trial.get("restart_time_us") or 0 for trial in rolling]
@@ -455,6 +481,7 @@ def _row_as_json(row: FaultRow) -> dict[str, Any]:
         "both_sides_acknowledge": row.has("both_sides_acknowledge"),
         "unfinished_restart": row.unfinished_restart or None,
         "other_lengths_us": list(row.fault.other_lengths_us),
+        "unsettled": max(trial.get("unsettled") or "" for trial in row.all_trials) or None,
         "worst_seed": row.worst_seed,
         "trials": len(row.all_trials),
         "trials_without_value": {name: row.count_unmeasured(name) for name in MEASURED_BY},

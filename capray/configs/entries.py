@@ -105,6 +105,9 @@ class Section:
         pod: A name that the containers of one Kubernetes pod share.
         stop_keys: The key and the value of each grace period, and the key of each hook that runs
             before a stop. A platform's default grace period has no key.
+        mounts: The paths inside a container at which files or volumes are mounted.
+        has_own_image: Whether the user builds the container's image, or its publisher is unknown.
+        implied_settings: The policy's settings that stand for a script of a chart.
         switches_over: Whether the deployment moves the leadership before it restarts the leader.
     """
 
@@ -128,6 +131,9 @@ class Section:
     pod: str = ""
     stop_keys: list[tuple[str, str]] = field(default_factory=list)
     switches_over: bool = False
+    mounts: list[str] = field(default_factory=list)
+    has_own_image: bool = False
+    implied_settings: dict[str, object] = field(default_factory=dict)
 
 
 @lru_cache(maxsize=4096)

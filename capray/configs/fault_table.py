@@ -35,7 +35,6 @@ from capray.configs.requirements import (
 )
 from capray.configs.usual_faults import (
     LEADER_ALONE,
-    ROLLING,
     planned_faults,
     usual_faults,
 )
@@ -144,7 +143,7 @@ class FaultTable(NamedTuple):
         planned = [row for row in self.rows if row.fault.is_planned]
         own = {
             "failed_requests": planned,
-            "restart_time_us": [row for row in planned if row.fault.name == ROLLING],
+            "restart_time_us": [row for row in planned if row.fault.is_rolling_restart],
         }
         return own.get(constraint.measure) or [*self.rows, *self._hidden_failures(constraint)]
 

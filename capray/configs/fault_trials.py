@@ -8,6 +8,8 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from itertools import chain
 from typing import Any, NamedTuple
 
+from msgspec.structs import replace
+
 from capray.configs.advice import Settings
 from capray.configs.fault_length import READS, find_lasting_harms
 from capray.configs.usual_faults import UsualFault
@@ -19,7 +21,7 @@ from capray.plain_data import Raw
 from capray.policies.profiles import profile_of
 from capray.record.record import Record
 from capray.replica import SECOND
-from capray.report.prose.trial_headline import describe_unsettled_end
+from capray.scenario.fault_kinds.planned import ALLOWANCE_US
 from capray.scenario.scenario import Scenario, from_dict
 
 # A shorter time without a write is only the distance between two requests.
@@ -187,7 +189,6 @@ def measure_fault_trial(scenario: Scenario, record: Record) -> dict[str, Any]:
     - `both_sides_write`: they did so in the same period.
     - `write_time_by_side_us`: for how much of the fault each side went on acknowledging writes.
     - `unfinished_restart`: a sentence on a rolling restart that did not finish, or "".
-    - `unsettled_end`: a sentence on what was still under way when the trial ended, or "".
     - `known_differences`: notes on the cases in which real servers differ from this trial.
     - The flags of `find_lasting_harms`.
     """
@@ -212,7 +213,6 @@ def measure_fault_trial(scenario: Scenario, record: Record) -> dict[str, Any]:
         "known_differences": profile_of(scenario.policy_class).describe_known_differences(
             scenario.policy_settings, record
         ),
-        "unsettled_end": describe_unsettled_end(record),
         "writes_before": earlier > 0,
         "loses_all_writes": not window.groups and 0 < earlier <= (metrics["lost_writes"] or 0),
         "writes_resume": any(late_us <= at < end_us for at in serving),
@@ -227,7 +227,8 @@ class FaultRunner(NamedTuple):
     """Runs faults on a cluster, which `raw` gives as a scenario without faults.
 
     `levels` holds the client settings for each `FaultRow.level`. `on_row` receives each row as
-    soon as its trials have finished.
+    soon as its trials have finished. With `has_fixed_length`, the trials do not wait until the
+    cluster has settled, because trials on real servers cannot.
     """
 
     raw: Raw
@@ -235,6 +236,7 @@ class FaultRunner(NamedTuple):
     progress: Progress
     levels: Mapping[str, Settings] = {}
     on_row: Callable[[FaultRow], None] | None = None
+    has_fixed_length: bool = False
 
     def scenario(self, settings: Settings, fault: UsualFault | None = None) -> Scenario:
         """Return the cluster with changed settings. Raises InputError if they do not fit."""
@@ -245,7 +247,12 @@ class FaultRunner(NamedTuple):
             raw["requests"] = [*raw.get("requests", ()), *fault.requests]
         with warnings.catch_warnings():  # Files set many keys that these trials do not exercise.
             warnings.simplefilter("ignore", InputWarning)
-            return from_dict(raw | {"faults": [fault.fault] if fault else []})
+            scenario = from_dict(raw | {"faults": [fault.fault] if fault else []})
+            if not (fault and self.has_fixed_length and scenario.runs_until_settled):
+                return scenario
+            steps = len(fault.fault["nodes"]) if fault.is_rolling_restart else 0
+            duration_us = scenario.load_us + steps * ALLOWANCE_US
+            return replace(scenario, duration_us=duration_us, until_settled=False).resolved()
 
     def run(
         self, stage: str, wanted: Sequence[tuple[FaultRow, Settings, Sequence[int]]]

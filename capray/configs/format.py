@@ -46,6 +46,25 @@ class Chart(NamedTuple):
     foreign: tuple[str, ...] = ()
 
 
+class Image(NamedTuple):
+    """What a known container image passes on to its server.
+
+    Attributes:
+        names: A pattern that is searched in the image's name.
+        variables: A pattern for the whole names of the variables that reach the server. It need
+            only cover the keys that the policy models.
+        is_complete: Whether any other variable is known to have no effect. Otherwise such a
+            variable leaves the answer unconfirmed.
+        own_file: A pattern for the path of a file that, if it is mounted, replaces the file which
+            the image would write from the variables.
+    """
+
+    names: str
+    variables: str = NEVER
+    is_complete: bool = True
+    own_file: str = NEVER
+
+
 @dataclass(frozen=True)
 class ConfigFormat:
     """How to recognize and read the configuration of one database. Only `names` is required.
@@ -88,6 +107,8 @@ class ConfigFormat:
         resources: The reader of each Kubernetes resource, by `group/Kind`.
         companions: A pattern for the `group/kind` of resources that do not affect the cluster.
         charts: The Helm charts that can be read.
+        images: The known images, of which the first with a matching name applies.
+        image_keys: The keys without a setting that only an image's scripts act on.
         container_homes: Where a container takes a missing key. Each item has a pattern for the
             image, the database's own file, and the prefix of variables or "" for flags.
         prepare: A function that selects and orders the sections before their keys are converted.
@@ -137,6 +158,8 @@ class ConfigFormat:
     is_replica: Callable[[Sequence[Entry]], bool] | None = None
     uses: Callable[[Draft, Sequence[Section], str], bool] | None = None
     formerly: str = ""
+    images: Sequence[Image] = ()
+    image_keys: tuple[str, ...] = ()
 
     @cached_property
     def _prefix(self) -> re.Pattern[str]:

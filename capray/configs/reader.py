@@ -19,8 +19,10 @@ from capray.configs.entries import Entry, Place, Section
 from capray.configs.parsing.containers import UNSEEN_SETTINGS
 from capray.configs.parsing.loader import Loader
 from capray.configs.parsing.parse_file import parse_files
+from capray.configs.parsing.proxies import describe_proxies
 from capray.configs.products import formats, policy_for_settings
 from capray.configs.reading.conversion import convert_entries, list_other_keys
+from capray.configs.reading.images import drop_ignored_variables
 from capray.configs.reading.mentions import count_explanations, report_unread_mentions
 from capray.configs.reading.planned_stops import read_planned_stops
 from capray.configs.reading.selection import select_product
@@ -31,6 +33,7 @@ from capray.configs.topology import image_version, keep_largest_cluster
 from capray.errors import InputError, invalid_value
 from capray.policies.common.render_config_files import format_value
 from capray.scenario.scenario import MAX_NODES
+from capray.theme import join_names
 
 
 def read_config(
@@ -101,6 +104,8 @@ def _read(
 ) -> ClusterConfig:
     loaders = [Loader(path, overlay) for path in paths]
     found = parse_files(loaders, policy or "")
+    if loaders and not found:
+        raise loaders[0].refusal("capray models no proxy", "Pass the database's own files")
     sections = [section for own in found.values() for section in own]
     if sum(section.nodes for section in sections) > MAX_NODES:
         raise loaders[-1].refusal(f"it starts more than {MAX_NODES} servers")
@@ -118,6 +123,7 @@ def _read(
     own = {name: value for name, value in draft.settings.items() if name not in draft.overridden}
     ignored, unlisted = list_other_keys(policy, draft, others)
     notes = [*draft.notes, *notes, *(note for loader in loaders for note in loader.notes)]
+    notes += describe_proxies(loaders)
     config = ClusterConfig(
         policy=policy,
         nodes=draft.nodes,
@@ -173,6 +179,7 @@ def _complete_draft(policy: str, draft: Draft, loaders: Sequence[Loader]) -> lis
     explained |= count_explanations(policy, draft)  # A format can find keys inside of values.
     keep_largest_cluster(draft)
     keep_one_server_per_pod(policy, draft)
+    drop_ignored_variables(policy, draft)
     _adopt_remarks(draft, loaders)
     compare_servers(policy, draft)
     others = convert_entries(policy, draft)
@@ -227,6 +234,7 @@ def _adopt_remarks(draft: Draft, loaders: Sequence[Loader]) -> None:
     """
     for section in draft.sections:
         draft.notes += section.notes
+        draft.settings |= section.implied_settings
         for clause in section.deciding:
             draft.decide(clause)
         for key in section.unsafe:
@@ -238,8 +246,9 @@ def _adopt_remarks(draft: Draft, loaders: Sequence[Loader]) -> None:
         draft.decide(f"{count} of the containers {'run' if count > 1 else 'runs'} a server")
     unread = sorted(_unread_names(draft, loaders))
     for name in unread:
-        reason = f"the servers use {name}, which may hold settings and was not given with --config"
-        draft.report(name, reason=reason)
+        verb = "was" if len(unread) == 1 else "were"
+        what = f"{join_names(unread)}, which may hold settings and {verb} not given with --config"
+        draft.report(name, reason=f"the servers use {what}")
     for loader in loaders:
         for directive in loader.unread:
             draft.report(directive, reason=f"the file of an {directive} was not read")

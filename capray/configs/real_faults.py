@@ -179,7 +179,8 @@ class RealFaultRun:
             "settings": {name: value for name, value in settings if name not in self.unapplied},
         }
         own_nodes = msgspec.structs.replace(config, external_nodes=[])
-        self.runner, rows = plan_fault_rows(raw, engine, progress, own_nodes)
+        runner, rows = plan_fault_rows(raw, engine, progress, own_nodes)
+        self.runner = runner._replace(has_fixed_length=True)
         # With its files in memory, a real cluster would survive every power failure.
         rows = [row for row in rows if not _is_power_failure(row, raw["nodes"])]
         database = find_database(config.policy, where.databases)

@@ -55,6 +55,13 @@ def keep_largest_cluster(draft: Draft, noun: str = "clusters") -> None:
             f"the {which} of the {len(sizes)} {noun} in the files is meant",
             f"The files describe several {noun}, and only the {which} is simulated.",
         )
+        report_other_clusters(draft, noun)
+
+
+def report_other_clusters(draft: Draft, noun: str) -> None:
+    """Leave the answer unconfirmed, because a cluster that is not simulated may be weaker."""
+    reason = f"the other {noun} in the files need runs of their own"
+    draft.report("other-clusters", reason=reason)
 
 
 def separate_unlinked_servers(draft: Draft, link: str) -> None:

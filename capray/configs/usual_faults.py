@@ -61,12 +61,19 @@ class UsualFault(NamedTuple):
     @property
     def label(self) -> str:
         """The heading of the fault's row."""
-        return "Rolling restart" if self.name == ROLLING else self.name[0].upper() + self.name[1:]
+        return (
+            "Rolling restart" if self.is_rolling_restart else self.name[0].upper() + self.name[1:]
+        )
 
     @property
     def is_planned(self) -> bool:
         """Whether the fault consists of clean stops."""
         return kind_named(self.fault.get("kind", "")).is_planned
+
+    @property
+    def is_rolling_restart(self) -> bool:
+        """Whether the fault stops one node after another."""
+        return kind_named(self.fault.get("kind", "")).is_procedure
 
     def for_each_role(self) -> list[UsualFault]:
         """Return this fault once for each role that it can strike."""
@@ -180,7 +187,7 @@ def planned_faults(
         least = {"duration_us": START_US + busy_us + DEFAULT_AFTER_US, "until_settled": True}
         fields = {} if scenario.duration_us else least
         fault = as_deployed(fault, scenario.nodes, external_nodes, settings)
-        return UsualFault(name, {"at_us": START_US, **fault}, name == ROLLING, fields=fields)
+        return UsualFault(name, {"at_us": START_US, **fault}, not fault["for_us"], fields=fields)
 
     stop = planned(
         f"{first} is stopped cleanly",
@@ -244,12 +251,12 @@ def _minority_partitions(
     """
     word, follower, holders = leader_word(scenario), advice_of(scenario.policy).follower, groups[0]
     if word and len(distinct) < 2 and all(len(group) == scenario.nodes for group in groups):
-        with_leader = ["leader-minority"] * ((scenario.nodes - 1) // 2 > 1)
+        with_leader = ["leader-minority"] if (scenario.nodes - 1) // 2 > 1 else []
         without = ["majority"]
     else:
         leader = _first_leader(scenario) if word else holders[0]
         minority = _grow_minority(leader, groups, scenario.nodes, avoid=leader)
-        with_leader = [_isolate(minority)] * (len(minority) > 1)
+        with_leader = [_isolate(minority)] if len(minority) > 1 else []
         firsts = distinct if len(distinct) > 1 else [n for n in holders if n != leader][-1:]
         grown = (_isolate(_grow_minority(n, groups, scenario.nodes, leader)) for n in firsts)
         without = list(dict.fromkeys(grown)) if word else []

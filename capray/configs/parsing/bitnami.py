@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
+
 from capray.configs.entries import Entry, Section
+from capray.configs.parsing.stop_keys import read_pod_stop
 from capray.configs.parsing.yaml_cursor import Cursor
 
 _OTHER_CONFIGURATION = (
@@ -10,29 +13,60 @@ _OTHER_CONFIGURATION = (
     *("configurationCM", "extendedConfCM", "extraEnvVarsCM", "secretConfig"),
     "existingSecretConfig",
 )
+VARIABLES = "extraEnvVars"
+FLAGS = "extraFlags"
+GRACE = "terminationGracePeriodSeconds"
 
 
 def chart_section(
-    values: Cursor, chart: str, entries: list[Entry], nodes: int, *blocks: Cursor, tag: str = ""
+    values: Cursor,
+    chart: str,
+    entries: list[Entry],
+    nodes: int,
+    *blocks: Cursor,
+    tag: str = "",
+    renders: Collection[str] = (VARIABLES, GRACE),
 ) -> Section:
     """Return the section of a chart's servers.
 
     `chart` is the name and version of the chart whose defaults `entries` start with. `blocks` are
-    the values for the servers' roles, whose variables and flags override `entries`. `tag` is the
-    version that the chart installs unless the values give another.
+    the values for the servers' roles, unless the chart takes those at its top level. `renders` lists
+    which of the usual values reach the servers from there. Any other value stays unread, so a
+    setting in it leaves the answer unconfirmed. `tag` is the version that the chart installs unless
+    the values give another.
     """
-    tag = values["image.tag"].text or next((b["image.tag"].text for b in blocks), "") or tag
-    section = Section(list(entries), nodes=nodes, image=f"chart:{tag}", kind="bitnami")
+    section = Section(list(entries), nodes=nodes, kind="bitnami")
     section.notes.append(f"The defaults are those of Bitnami's chart {chart}.")
-    for block in (values, *blocks):
-        read_role_block(section, block)
+    if values.chart_major is not None and f" {values.chart_major}." not in chart:
+        section.deciding.append(f"version {values.chart_major} of the chart works like {chart}")
+        tag = ""
+    tag = values["image.tag"].text or next((b["image.tag"].text for b in blocks), "") or tag
+    section.image = f"chart:{tag}"
+    if blocks:
+        read_role_block(section, values, renders=())
+    for block in blocks or [values]:
+        read_role_block(section, block, renders)
     return section
 
 
-def read_role_block(section: Section, block: Cursor) -> Section:
-    """Add the values that every role of every chart has to `section`, and return the section."""
-    section.entries += [*block["extraEnvVars"].variables(), *block["extraFlags"].flags()]
+def read_role_block(
+    section: Section, block: Cursor, renders: Collection[str] = (VARIABLES, FLAGS, GRACE)
+) -> Section:
+    """Add the usual values of one role to `section`, and return the section."""
+    if VARIABLES in renders:
+        section.entries += block[VARIABLES].variables()
+    if FLAGS in renders:
+        section.entries += block[FLAGS].flags()
+    if GRACE in renders:
+        read_pod_stop(section, block[GRACE])
     section.unread += [key for key in _OTHER_CONFIGURATION if block[key]]
     if not block["persistence.enabled"].is_on(True):
         section.unsafe.append("persistence.enabled")
     return section
+
+
+def report_no_effect(section: Section, value: Cursor, reason: str) -> None:
+    """Note that a chart does not pass on a value, if the user has given that value."""
+    if value:
+        value.mark_inactive()
+        section.notes.append(f"{value.key} has no effect, because {reason}.")

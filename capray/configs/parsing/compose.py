@@ -145,7 +145,7 @@ def _service_sections(service: Cursor, configs: Mapping[str, str]) -> list[Secti
     if sections[0].nodes:
         grace = service["stop_grace_period"]
         sections[0].stop_keys += [] if grace else [("", COMPOSE_GRACE)]
-        read_stop_keys(sections[0], grace, service["pre_stop"])
+        read_stop_keys(sections[0], grace, service["pre_stop"], service["stop_signal"])
     return sections
 
 

@@ -90,6 +90,8 @@ def container_sections(
     if any(map(is_data_directory, _memory_mounts(container))):
         server.unsafe.append("tmpfs")
     is_custom = bool(container["build"]) or not _is_known_image(image, product)
+    server.has_own_image = is_custom
+    server.mounts = _mount_paths(container)
     is_proven = _runs_server(product, command) or product_by_keys(environment)
     server.is_guessed = not is_proven and (is_custom or _has_other_command(command))
     if is_custom or _SCRIPT.search(hints):
@@ -133,6 +135,14 @@ def is_configuration(target: str) -> bool:
     return bool(
         is_own or _CONFIG_DIRECTORY.fullmatch(path.name) or _CONFIG_FILE.fullmatch(path.name)
     )
+
+
+def _mount_paths(container: Cursor) -> list[str]:
+    """Return the paths at which a Compose service or a pod's container mounts anything."""
+    paths = [mount["mountPath"].text for mount in container["volumeMounts"].children()]
+    for mount in (*container["volumes"].children(), *container["configs"].children()):
+        paths += mount.text.split(":")[1:2] or [mount["target"].text]
+    return list(filter(None, paths))
 
 
 def _memory_mounts(service: Cursor) -> list[str]:

@@ -16,7 +16,7 @@ from dataclasses import dataclass, replace
 from capray.configs.entries import Section, normalize, printable
 from capray.configs.format import Chart
 from capray.configs.parsing.containers import is_tool
-from capray.configs.parsing.stop_keys import read_stop_keys
+from capray.configs.parsing.stop_keys import read_other_stop_keys
 from capray.configs.parsing.yaml_cursor import Cursor
 from capray.configs.parsing.yaml_files import InvalidYaml, as_mapping, load_documents, scalars
 from capray.configs.products import formats, product_by_name, refused_by_name
@@ -54,6 +54,11 @@ def release_sections(release: Cursor) -> list[Section]:
             )
         except InvalidYaml:
             raise values.loader.refusal("the values of a release are not valid YAML") from None
+    version = source["version"].text or source["targetRevision"].text
+    if _named_product(name) and (
+        major := re.fullmatch(r"[v~^]?(\d{1,3})(?:\.[\w.*+-]+)?", version)
+    ):
+        values = replace(values, chart_major=int(major[1]))
     sections = values_sections(values, name, " ".join(origin).strip())
     more = (spec["valuesFrom"], spec["set"], helm["valueFiles"], helm["parameters"])
     for section in sections:
@@ -248,7 +253,7 @@ def _chart_sections(values: Cursor, chart_name: str, origin: str) -> list[Sectio
     sections = [replace(section, product=best.policy) for section in best.chart.read(values)]
     for section in sections:
         section.cluster = f"chart {id(values.tree)}"
-    read_stop_keys(sections[0], values)
+    read_other_stop_keys(sections, values)
     if not best.names_publisher:
         sections[0].deciding.append(f"the values are for {title}")
     return sections

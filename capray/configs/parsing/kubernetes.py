@@ -14,9 +14,10 @@ from capray.configs.parsing.containers import (
     container_sections,
     is_configuration,
     is_data_directory,
+    is_tool,
 )
 from capray.configs.parsing.helm import release_sections
-from capray.configs.parsing.stop_keys import POD_GRACE, read_stop_keys
+from capray.configs.parsing.stop_keys import read_other_stop_keys, read_pod_stop, read_stop_keys
 from capray.configs.parsing.texts import (
     client_sections,
     code_sections,
@@ -115,8 +116,9 @@ def _sections(resource: Cursor, maps: dict[str, Cursor]) -> list[Section]:
         for known, read in formats()[policy].resources.items():
             if known == label or (not resource["apiVersion"] and known.endswith(label)):
                 sections = [replace(section, product=policy) for section in read(resource)]
-                for section in sections[:1]:
-                    read_stop_keys(section, resource["spec"])
+                read_other_stop_keys(sections, resource["spec"])
+                if sections and _has_temporary_storage(resource["spec"]):
+                    sections[0].unsafe.append("emptyDir")
                 return sections
     if kind in _RELEASES:
         return release_sections(resource)
@@ -132,6 +134,14 @@ def _sections(resource: Cursor, maps: dict[str, Cursor]) -> list[Section]:
         return [Section(product=nearest, kind="operator", refused=refused)]
     name = f"the custom resource {kind} of {label.partition('/')[0]}"
     return [Section(product=product_by_name(label), kind="unknown", refused=name)]
+
+
+def _has_temporary_storage(value: Cursor) -> bool:
+    """Return whether an operator's resource puts the data of some servers on an `emptyDir`."""
+    if value.key in ("storage", "volumeSpec") and value["emptyDir"].tree is not None:
+        return True
+    parts = (one for one in value.children() if one["enabled"].text.lower() != "false")
+    return any(_has_temporary_storage(one) for one in parts if not is_tool(one.key))
 
 
 def _pods(workload: Cursor, maps: dict[str, Cursor]) -> list[Section]:
@@ -151,9 +161,8 @@ def _pods(workload: Cursor, maps: dict[str, Cursor]) -> list[Section]:
         own[0].pod = str(id(workload.tree))
         sections += own
         if own[0].nodes:
-            grace = pod["terminationGracePeriodSeconds"]
-            own[0].stop_keys += [] if grace else [("", POD_GRACE)]
-            read_stop_keys(own[0], grace, *(c["lifecycle"] for c in pod["containers"].children()))
+            read_pod_stop(own[0], pod["terminationGracePeriodSeconds"])
+            read_stop_keys(own[0], *(c["lifecycle"] for c in pod["containers"].children()))
             # An init container often copies and edits the server's configuration.
             users = [container, *pod["initContainers"].children()]
             own[0].deciding += [UNSEEN_SETTINGS] * (len(users) > 1)

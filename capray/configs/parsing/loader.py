@@ -25,7 +25,8 @@ class Loader:
     each file that was read, and `inactive` the parts of them that are known to have no effect.
     `is_output` says that the file is the output of a running server, which is parsed in full.
     `is_merged` says that a later file has taken over one of this file's resources.
-    `policy` is the product that the user has asked for, if any.
+    `policy` is the product that the user has requested, if any. `proxies` names the proxies and
+    poolers that the file deploys.
 
     The texts in `overlay` are read in place of the files with those paths.
     """
@@ -38,6 +39,7 @@ class Loader:
         self.policy = ""
         self.is_output = self.is_merged = False
         self.name = printable(path.name)
+        self.proxies: set[str] = set()
         self.notes: list[str] = []
         self.unread: list[str] = []
         self._bytes = self._files = self._items = 0

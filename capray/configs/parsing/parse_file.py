@@ -13,6 +13,7 @@ from capray.configs.entries import Place, Section
 from capray.configs.parsing import compose, helm
 from capray.configs.parsing.kubernetes import merge_resources, read_resources, unwrap_lists
 from capray.configs.parsing.loader import MAX_FILES, Loader
+from capray.configs.parsing.proxies import find_proxies, proxy_named
 from capray.configs.parsing.texts import (
     client_sections,
     code_sections,
@@ -57,9 +58,15 @@ def parse_files(loaders: Sequence[Loader], policy: str = "") -> dict[Loader, lis
     found: dict[Loader, list[Section]] = {loader: [] for loader in loaders}
     projects, resources, values = [], [], []
     for loader, text in texts.items():
+        is_proxy_file = loader.path.suffix in (".cfg", ".conf", ".cnf", ".ini", ".toml")
+        if is_proxy_file and (proxy := proxy_named(loader.path.stem.partition("-")[0])):
+            loader.proxies.add(proxy)
+            del found[loader]
+            continue
         found[loader], documents = _sections_or_documents(text, loader, policy)
         for document in documents:
             tree = as_mapping(document.tree)
+            loader.proxies.update(find_proxies(tree))
             if compose.is_compose(tree):
                 projects.append((tree, loader))
             elif document["kind"].text and (
@@ -73,7 +80,7 @@ def parse_files(loaders: Sequence[Loader], policy: str = "") -> dict[Loader, lis
     for resource, sections in read_resources(merge_resources(resources)):
         found[resource.loader] += sections
     for loader in {resource.loader for resource in resources if not found[resource.loader]}:
-        if loader.is_merged:
+        if loader.is_merged or loader.proxies:
             del found[loader]
     for document in _merge_values(values, found):
         found.setdefault(document.loader, []).extend(helm.values_sections(document))

@@ -44,6 +44,7 @@ class Cursor:
         path: The keys from the root of the document, with list indexes as digits.
         resource: The kind of the Kubernetes resource that the document is, if any.
         name: The name of that resource.
+        chart_major: In the values of a release, the major version of its chart, if it is given.
     """
 
     tree: Tree | None
@@ -51,6 +52,7 @@ class Cursor:
     path: tuple[str, ...] = ()
     resource: str = ""
     name: str = ""
+    chart_major: int | None = None
 
     def __getitem__(self, dotted: str) -> Cursor:
         cursor = self

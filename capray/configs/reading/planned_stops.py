@@ -1,7 +1,7 @@
 """Decide how the rows on planned stops treat the servers of a deployment.
 
 A grace period that the files give plainly ends each stop with SIGKILL. A hook is a script, which
-capray does not interpret, so it is only reported.
+capray does not interpret, so it is only reported unless a chart's reader has a setting for it.
 """
 
 from __future__ import annotations
@@ -10,10 +10,10 @@ import re
 from typing import Any
 
 from capray.configs.cluster import Draft
+from capray.configs.parsing.stop_keys import KILL_AT_ONCE, read_stop_signal
 from capray.configs.values import format_exact_duration
 from capray.errors import UNITS_US
 
-KILL_AT_ONCE_US = 1  # A grace period of 0 would mean that SIGKILL never comes.
 _PART = re.compile(r"([0-9]{1,9}) ?(us|ms|s|sec|m|min|h|) ?")  # as in `1m30s` and `1min 30s`
 _UNITS_US = {**UNITS_US, "": UNITS_US["s"], "sec": UNITS_US["s"], "m": UNITS_US["min"]}
 
@@ -27,16 +27,19 @@ def read_planned_stops(draft: Draft) -> tuple[dict[str, Any], list[str]]:
     unit_limit = draft.value("TimeoutStopSec", "TimeoutSec")
     if unit_limit not in ("", "0", "infinity"):  # The last two values lift systemd's limit.
         given.append(("TimeoutStopSec", unit_limit))
+    # Units send SIGINT for the prompt shutdown that a model's clean stop already stands for.
+    if (signal := draft.value("KillSignal")) != "SIGINT":
+        given += read_stop_signal("KillSignal", signal)
     periods = [(key, _parse_period_us(text)) for key, text in given]
     unread = sorted({key for key, us in periods if us is None})
-    if unread:
-        draft.notes.append(f"The planned stops ignore {', '.join(unread)}, which was not read.")
     settings: dict[str, Any] = {}
     if known := [(us, key) for key, us in periods if us is not None]:
         grace_us, key = min(known)
         settings["grace"] = grace = format_exact_duration(max(grace_us, 1))  # 0 would mean never.
-        if key:
-            draft.notes.append(f"The table's planned stops have grace={grace}, from {key}.")
+        if grace == KILL_AT_ONCE:
+            draft.notes.append(f"A planned stop kills the server at once, because of {key}.")
+        elif key:
+            draft.notes.append(f"Planned stops have grace={grace}, from {key}.")
     if any(section.switches_over for section in draft.sections):
         settings["switchover_first"] = True
     return settings, unread

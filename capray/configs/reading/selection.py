@@ -10,9 +10,11 @@ from collections import Counter
 from collections.abc import Mapping
 
 from capray.configs.entries import Section
+from capray.configs.parsing.comments import without_comments
 from capray.configs.parsing.loader import Loader
 from capray.configs.products import formats, product_by_keys
-from capray.configs.values import keys_by_name
+from capray.configs.reading.mentions import find_mentions
+from capray.configs.values import find_keys, keys_by_name
 from capray.errors import InputError
 
 
@@ -48,7 +50,7 @@ def select_product(
                 raise loader.refusal(f"capray does not {verb} {section.refused}", step)
             notes.append(f"The files also hold {section.refused}, which is not simulated.")
         if policy and not is_understood:
-            raise loader.refusal("capray understood none of its keys", "Leave this file out")
+            raise _refuse_unknown_file(loader, own, policy)
     if not policy:
         files = ", ".join(repr(str(loader.path)) for loader in found) or "no file"
         raise InputError(
@@ -58,6 +60,24 @@ def select_product(
     if not has_cluster and not any(not s.product and _is_understood(s, policy) for s in sections):
         raise InputError(f"config: the files do not configure {policy}, which --policy names")
     return policy, notes
+
+
+def _refuse_unknown_file(loader: Loader, sections: list[Section], policy: str) -> InputError:
+    """Return the error for a file that was not understood, with what the file may still decide."""
+    texts = (without_comments(text, name) for name, text in loader.texts.values())
+    mentioned = (mention.key for text in texts for mention in find_mentions(policy, text))
+    if key := next((key for key in mentioned if find_keys(policy, key)), ""):
+        return loader.refusal(
+            f"capray cannot tell whether its {key} reaches the cluster",
+            f"If it does, pass --set {key}=VALUE in place of this file",
+        )
+    if any(section.kind == "container" for section in sections):
+        return loader.refusal(
+            "none of its containers has an image or a command that capray knows as a server",
+            "If they run the servers, pass their number with --nodes in place of this file, and "
+            "describe any failover tool with --set",
+        )
+    return loader.refusal("capray understood none of its keys", "Leave this file out")
 
 
 def _next_step(section: Section) -> str:

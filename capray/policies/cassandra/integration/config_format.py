@@ -12,9 +12,10 @@ from typing import get_args
 
 from capray.configs.cluster import Draft
 from capray.configs.entries import Entry, Section, defaults
-from capray.configs.format import Chart, ConfigFormat
+from capray.configs.format import Chart, ConfigFormat, Image
 from capray.configs.parsing.bitnami import chart_section
 from capray.configs.parsing.comments import without_comments
+from capray.configs.parsing.stop_keys import CHART_HOOK, read_pod_stop
 from capray.configs.parsing.yaml_cursor import Cursor
 from capray.configs.parsing.yaml_files import as_mapping
 from capray.configs.topology import count_listed, drop_entries
@@ -25,6 +26,8 @@ _KEYSPACE = re.compile(
 )
 _FACTOR = re.compile(r"'([\w-]+)'\s*:\s*'?([\w$]+)")
 _SNITCH = {"endpoint_snitch": "GossipingPropertyFileSnitch"}
+_VARIABLES = "CASSANDRA_(?:ENDPOINT_SNITCH|NUM_TOKENS|DC|RACK)"
+_DRAIN_NOTE = "The pods' preStop hook drains the node, which the simulated SIGTERM does too."
 _DRIVER_LEVEL = "request.consistency"
 
 
@@ -73,7 +76,11 @@ def _read_datacenter(spec: Cursor, name: str, cluster: str, shared: list[Entry])
     entries = [*defaults("the operator", {**_SNITCH, "dc": name}), *shared, *options.mapping()]
     if len(spec["racks"].children()) > 1:
         entries += spec["racks"].entry("rack", "several")
-    return Section(entries, nodes=spec["size"].count(0), kind="operator", cluster=cluster)
+    section = Section(entries, nodes=spec["size"].count(0), kind="operator", cluster=cluster)
+    # This is DefaultTerminationGracePeriodSeconds of cass-operator.
+    read_pod_stop(section, spec["podTemplateSpec.spec.terminationGracePeriodSeconds"], "120s")
+    section.notes.append(_DRAIN_NOTE)
+    return section
 
 
 def _read_k8ssandra(resource: Cursor) -> list[Section]:
@@ -110,6 +117,11 @@ def _read_cass_operator(resource: Cursor) -> list[Section]:
 def _read_chart(values: Cursor) -> list[Section]:
     entries = values["cluster.endpointSnitch"].entry("endpoint_snitch")
     section = chart_section(values, "cassandra 12.3", entries, values["replicaCount"].count(1))
+    if not values["lifecycleHooks"]:
+        if values["persistence.enabled"].is_on(True):
+            section.notes.append(_DRAIN_NOTE)
+        else:  # The hook then decommissions the node.
+            section.stop_keys.append(CHART_HOOK)
     section.unsafe += ["cluster.extraSeeds"] * bool(values["cluster.extraSeeds"])
     section.unread += [key for key in ("initDBConfigMap", "initDBSecret") if values[key]]
     statements = "\n".join(script.text for script in values["initDB"].children())
@@ -167,6 +179,8 @@ def complete_cassandra(draft: Draft) -> None:
             "Pass your schema with --config, or use --set replication_factor=N.",
             lacking=["replication_factor"],
         )
+    if draft.value("commit_failure_policy").lower() == "ignore":
+        draft.report("commit_failure_policy")  # The node keeps serving without its commit log.
     _apply_driver_levels(draft)
 
 
@@ -212,10 +226,11 @@ FORMAT = ConfigFormat(
         "disk_failure_policy": "ignore",
         "dynamic_snitch_badness_threshold": "1.0",
         "durable_writes": "true",
+        "commit_failure_policy": "stop",
         **dict.fromkeys(("NetworkTopologyStrategy", "rack")),
     },
     harmless="num_tokens paxos_variant disk_failure_policy dynamic_snitch_badness_threshold rack "
-    "endpoint_snitch",
+    "endpoint_snitch commit_failure_policy",
     known_keys="""cluster_name partitioner authenticator authorizer role_manager listen_address
         rpc_address broadcast_address broadcast_rpc_address storage_port native_transport_port
         data_file_directories commitlog_directory saved_caches_directory hints_directory
@@ -241,5 +256,9 @@ FORMAT = ConfigFormat(
     server_files=("cassandra.yaml",),
     identity=("listen_address",),
     prepare=prepare_cassandra,
+    images=(  # See the README of Bitnami's image, and docker-entrypoint.sh of the official one.
+        Image("bitnami", rf"{_VARIABLES}|CASSANDRA_CFG_\w+", is_complete=False),
+        Image("cassandra", _VARIABLES),
+    ),
     complete=complete_cassandra,
 )

@@ -4,16 +4,34 @@ from __future__ import annotations
 
 from capray.configs.cluster import Draft
 from capray.configs.entries import Section
-from capray.configs.format import Chart, ConfigFormat
-from capray.configs.parsing.bitnami import chart_section
+from capray.configs.format import Chart, ConfigFormat, Image
+from capray.configs.parsing.bitnami import GRACE, VARIABLES, chart_section
 from capray.configs.parsing.yaml_cursor import Cursor
 from capray.configs.topology import count_listed, count_servers, image_version
+from capray.configs.values import keys_by_name
 
 
 def _prepare(draft: Draft) -> None:
-    """Do not count containers that only use etcd's image, if the members are listed."""
+    """Drop the containers that only use etcd's image, and the keys that a file switches off."""
     if draft.value("initial-cluster") and not all(server.is_guessed for server in draft.servers):
         draft.sections = [section for section in draft.sections if not section.is_guessed]
+    for section in draft.sections:
+        if draft.value("config-file", section=section):
+            _ignore_flags_and_variables(draft, section)
+
+
+def _ignore_flags_and_variables(draft: Draft, section: Section) -> None:
+    """Drop the settings that a member ignores because it has a file (see `etcd --help`)."""
+    keys = keys_by_name("etcd")
+    ignored = [
+        entry
+        for entry in section.entries
+        if entry.place and entry.place.form in ("env", "flags") and entry.names[1] in keys
+    ]
+    section.entries = [entry for entry in section.entries if entry not in ignored]
+    section.homes = {}
+    if ignored:
+        draft.notes.append("Flags and variables have no effect on a member with a config-file.")
 
 
 def complete_etcd(draft: Draft) -> None:
@@ -41,9 +59,14 @@ def complete_etcd(draft: Draft) -> None:
 
 
 def _read_chart(values: Cursor) -> list[Section]:
-    entries, count = values["configuration"].document(), values["replicaCount"].count(1)
-    section = chart_section(values, "etcd 12.0", entries, count)
-    section.homes["etcd.conf.yml"] = values["extraEnvVars"].place("env", "ETCD_")
+    file = values["configuration"]  # With a file, etcd ignores its variables.
+    count = values["replicaCount"].count(1)
+    renders = (GRACE,) if file else (VARIABLES, GRACE)
+    section = chart_section(
+        values, "etcd 12.0", file.document(), count, tag="3.6.4", renders=renders
+    )
+    home = file.place("text") if file else values[VARIABLES].place("env", "ETCD_")
+    section.homes["etcd.conf.yml"] = home
     return [section]
 
 
@@ -72,5 +95,6 @@ FORMAT = ConfigFormat(
     server_files=("etcd.conf.yml",),
     identity=("name",),
     prepare=_prepare,
+    images=(Image("", r"ETCD_\w+"),),  # etcd reads these variables itself.
     complete=complete_etcd,
 )

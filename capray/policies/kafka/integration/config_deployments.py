@@ -12,8 +12,14 @@ from __future__ import annotations
 import re
 
 from capray.configs.entries import Entry, Section
-from capray.configs.parsing.bitnami import chart_section, read_role_block
+from capray.configs.parsing.bitnami import (
+    GRACE,
+    chart_section,
+    read_role_block,
+    report_no_effect,
+)
 from capray.configs.parsing.line_files import parse_properties
+from capray.configs.parsing.stop_keys import read_pod_stop
 from capray.configs.parsing.yaml_cursor import Cursor
 
 FACTOR = "default.replication.factor"
@@ -22,6 +28,8 @@ TOPIC_KEYS = {  # The keys that a topic can override, with their settings.
     "min.insync.replicas": "min_insync_replicas",
     "unclean.leader.election.enable": "unclean_leader_election_enable",
 }
+_OLD_VALUES = ("extraConfig", "extraConfigYaml")
+_NEW_VALUES = ("overrideConfiguration",)
 _DESCRIBED = re.compile(r"(?m)^Topic: ?(\S+)\s.*ReplicationFactor: ?(\d+)(?:\s+Configs: ?(.*))?")
 _HEADING = re.compile(r"(?m)^(All|Dynamic|Default) configs for (topic|brokers?) (\S+).*")
 _CONFIG = re.compile(r"(?m)^ *([a-z][\w.]*)=(.*?) sensitive=(?:true|false) synonyms=")
@@ -91,6 +99,7 @@ def read_strimzi_kafka(resource: Cursor) -> list[Section]:
     section = Section(entries, nodes=count, image=image, kind="strimzi")
     section.cluster = _strimzi_cluster(resource)
     section.homes["server.properties"] = kafka["config"].place("mapping")
+    read_pod_stop(section, kafka["template.pod"][GRACE])
     return [_storage(section, kafka)]
 
 
@@ -114,35 +123,70 @@ def read_strimzi_topic(resource: Cursor) -> list[Section]:
     return [topic]
 
 
-def _chart_entries(block: Cursor) -> list[Entry]:
-    keys = ("config", "extraConfig", "extraConfigYaml", "overrideConfiguration")
-    return [
-        entry
-        for value in map(block.child, keys)
-        for entry in (value.lines(parse_properties) if value.text else value.mapping())
-    ]
+def _is_before_32(values: Cursor) -> bool:
+    """Return whether the values are for a chart before version 32, by the best evidence in them.
+
+    That version removed ZooKeeper and the block `kraft`, moved to Kafka 4, and replaced
+    `extraConfig` with `overrideConfiguration` (the upgrade notes in the chart's README).
+    """
+    if values.chart_major is not None:
+        return values.chart_major < 32
+    if _has_zookeeper(values):
+        return True
+    if major := re.match(r"(\d)\.", values["image.tag"].text):
+        return int(major[1]) < 4
+    blocks = (values, values["broker"], values["controller"])
+    if any(block["overrideConfiguration"] for block in blocks) and not values["kraft"]:
+        return False
+    has_old_key = any(block[key].tree is not None for block in blocks for key in _OLD_VALUES)
+    return has_old_key or bool(values["kraft"]) or any("=" in b["config"].text for b in blocks)
+
+
+def _has_zookeeper(values: Cursor) -> bool:
+    return values["zookeeper.enabled"].is_on() or bool(values["externalZookeeper.servers"])
+
+
+def _read_properties(section: Section, block: Cursor, is_old: bool) -> None:
+    """Add the values from which this version of the chart writes server.properties."""
+    rendered, dropped = (_OLD_VALUES, _NEW_VALUES) if is_old else (_NEW_VALUES, _OLD_VALUES)
+    for value in map(block.child, ("config", *rendered)):
+        section.entries += (
+            value.lines(parse_properties) if is_old and value.text else value.document()
+        )
+    for value in filter(None, map(block.child, dropped)):
+        reason = f"the chart takes {rendered[0]} {'before' if is_old else 'since'} version 32"
+        if block.chart_major is None:  # The value stays unread, so the answer is unconfirmed.
+            section.notes.append(f"{value.key} is not applied, because {reason}.")
+        else:
+            report_no_effect(section, value, reason)
 
 
 def read_bitnami_chart(values: Cursor) -> list[Section]:
     """Read the values of Bitnami's chart, whose controllers are brokers too by default."""
     controller, provisioning = values["controller"], values["provisioning"]
-    entries = _chart_entries(values)
-    if values["zookeeper.enabled"].is_on() or values["externalZookeeper.servers"]:
-        entries.append(Entry("zookeeper.connect", "managed"))
-    shared = chart_section(values, "kafka 32.4", entries, 0, tag="4.0.0")
-    # The chart took `extraConfig` until version 31, and takes `overrideConfiguration` since.
-    is_old = values["extraConfig"].tree is not None
-    shared.homes["server.properties"] = (
-        values["extraConfig"].place("text")
-        if is_old
-        else values["overrideConfiguration"].place("mapping")
-    )
+    is_old = _is_before_32(values)
+    # The chart mounts server.properties, so the image's variables do not reach the brokers.
+    shared = chart_section(values, "kafka 32.4", [], 0, tag="4.0.0", renders=())
+    _read_properties(shared, values, is_old)
+    if is_old:
+        shared.image = f"chart:{values['image.tag'].text or '3.9'}"
+        shared.deciding = (
+            ["the chart is older than version 32"] if values.chart_major is None else []
+        )
+        shared.homes["server.properties"] = values["extraConfig"].place("text")
+        if _has_zookeeper(values):
+            shared.entries.append(Entry("zookeeper.connect", "managed"))
+    else:
+        shared.homes["server.properties"] = values["overrideConfiguration"].place("mapping")
     sections = [shared]
     role = "controller" if controller["controllerOnly"].is_on() else "broker,controller"
     for block, own_role, usual in ((values["broker"], "broker", 0), (controller, role, 3)):
         if count := block["replicaCount"].count(usual):
-            section = Section(_chart_entries(block), nodes=count, role=own_role, kind="chart")
-            sections.append(read_role_block(section, block))
+            section = Section(nodes=count, role=own_role, kind="chart")
+            _read_properties(section, block, is_old)
+            if block["config"] and values["config"]:  # The role's value replaces the shared one.
+                section.unsafe.append(f"{block.key}.config")
+            sections.append(read_role_block(section, block, renders=(GRACE,)))
         else:
             block.mark_inactive()
     for topic in provisioning["topics"].children() if provisioning["enabled"].is_on() else ():

@@ -8,7 +8,7 @@ from itertools import compress
 
 from capray.configs.cluster import Draft
 from capray.configs.entries import Entry, Section, last_value
-from capray.configs.format import Chart, ConfigFormat
+from capray.configs.format import Chart, ConfigFormat, Image
 from capray.configs.parsing.line_files import parse_properties
 from capray.configs.topology import (
     count_listed,
@@ -66,6 +66,9 @@ def prepare_kafka(draft: Draft) -> None:
     if draft.has_kind("pool"):
         for section in draft.sections:
             section.nodes = 0 if section.kind == "strimzi" else section.nodes
+        if all(section.stop_keys for section in draft.sections if section.kind == "pool"):
+            for section in draft.sections:  # A pool's template replaces that of its cluster.
+                section.stop_keys = [] if section.kind == "strimzi" else section.stop_keys
     _drop_tools(draft)
     containers = [section for section in draft.servers if section.kind == "container"]
     if any(draft.value(*_BROKER_KEYS, section=section) for section in containers):
@@ -154,7 +157,9 @@ def complete_kafka(draft: Draft) -> None:
     elif not controllers and not draft.is_set("controllers"):
         _place_controllers(draft)
     _apply_version(draft)
-    if not draft.is_set("default_replication_factor"):
+    has_factor = draft.is_set("default_replication_factor")
+    if not has_factor:
+        _assume_acks(draft)  # The summary names the last assumption, and the factor matters more.
         draft.settings["default_replication_factor"] = 1
         draft.decide(
             "topics have Kafka's default of 1 replica",
@@ -167,12 +172,8 @@ def complete_kafka(draft: Draft) -> None:
         and FACTOR.replace(".", "_") not in draft.overridden
     ):
         draft.decide("topics use the brokers' defaults")
-    if not draft.is_set("acks"):
-        draft.decide(
-            "producers use acks=all",
-            "capray found no producer that sets acks, so the default acks=all applies.",
-            lacking=["acks"],
-        )
+    if has_factor:
+        _assume_acks(draft)
     for section in draft.sections:
         acks = draft.value("acks", section=section)
         is_idempotent = parse_boolean(draft.value("enable.idempotence", section=section))
@@ -185,6 +186,15 @@ def complete_kafka(draft: Draft) -> None:
                 f"config: acks={acks} is not accepted with enable.idempotence=true, because Kafka's "
                 "producer refuses to start with both"
             )
+
+
+def _assume_acks(draft: Draft) -> None:
+    if not draft.is_set("acks"):
+        draft.decide(
+            "producers use acks=all",
+            "capray found no producer that sets acks, so the default acks=all applies.",
+            lacking=["acks"],
+        )
 
 
 def _roles(draft: Draft) -> list[str]:
@@ -337,5 +347,14 @@ FORMAT = ConfigFormat(
     uses=_uses,
     prepare=prepare_kafka,
     ignores=kafka_ignores,
+    images=(  # See libkafka.sh of Bitnami's image, and KafkaDockerWrapper of Apache's.
+        Image(
+            "bitnami",
+            r"KAFKA_CFG_\w+|KAFKA_DEFAULT_REPLICATION_FACTOR",
+            own_file=r"(?:/opt)?/bitnami/kafka/config/server\.properties",
+        ),
+        Image("apache|cp-|confluentinc|wurstmeister", r"KAFKA_(?!CFG_)\w+(?<!OPTS)"),
+        Image("", is_complete=False),
+    ),
     complete=complete_kafka,
 )

@@ -16,6 +16,7 @@ FILES: Files = {
         "replica_fetch_wait_max": "replica.fetch.wait.max.ms={ms}",
         "controller_quorum_fetch_timeout": "controller.quorum.fetch.timeout.ms={ms}",
         "controller_quorum_election_timeout": "controller.quorum.election.timeout.ms={ms}",
+        "controlled_shutdown_enable": "controlled.shutdown.enable={}",
         "leader_imbalance_check_interval": "leader.imbalance.check.interval.seconds={s}",
     },
     "producer.properties": {

@@ -9,7 +9,8 @@ from __future__ import annotations
 import re
 
 from capray.configs.entries import Entry, Section, defaults
-from capray.configs.parsing.bitnami import chart_section
+from capray.configs.parsing.bitnami import FLAGS, GRACE, VARIABLES, chart_section
+from capray.configs.parsing.stop_keys import read_pod_stop
 from capray.configs.parsing.yaml_cursor import Cursor
 
 BITNAMI_FIRST_PRIORITY = "5"  # The image gives every other member 1 (libmongodb.sh).
@@ -42,6 +43,7 @@ def read_community(resource: Cursor) -> list[Section]:
     servers.refused = (
         "a sharded cluster of this operator" if spec["type"].text == "ShardedCluster" else ""
     )
+    read_pod_stop(servers, spec["statefulSet.spec.template.spec"][GRACE])
     options = spec["additionalConnectionStringConfig"].mapping()
     return [
         servers,
@@ -65,6 +67,7 @@ def read_percona(resource: Cursor) -> list[Section]:
             key for key in ("nonvoting", "hidden") if replset[key]["enabled"].is_on()
         ]
         servers.unsafe += [key for key in ("externalNodes", "replsetOverrides") if replset[key]]
+        read_pod_stop(servers, replset[GRACE], "60s")
         servers.hints = "shardsvr" if is_sharded else ""
         # The operator sets the default, because with an arbiter the implicit default is w=1.
         preset = defaults("the operator", {"w": "majority"} if arbiters or is_sharded else {})
@@ -89,7 +92,14 @@ def read_bitnami_chart(values: Cursor) -> list[Section]:
         entries.append(
             entry._replace(key=member[2], parents=("members", member[1])) if member else entry
         )
-    section = chart_section(values, "mongodb 17.0", entries, data + arbiters)
+    section = chart_section(
+        values,
+        "mongodb 17.0",
+        entries,
+        data + arbiters,
+        tag="8.0.13",
+        renders=(VARIABLES, FLAGS, GRACE),
+    )
     section.role = "members" if is_replicated else "standalone"
     section.unsafe += ["hidden"] * (is_replicated and values["hidden.enabled"].is_on())
     values["enableJournal"].mark_inactive()  # This is not the clients' option `journal`.

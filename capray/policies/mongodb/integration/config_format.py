@@ -5,19 +5,22 @@ from __future__ import annotations
 import re
 
 from capray.configs.cluster import Draft
-from capray.configs.entries import Entry, Section, as_running
-from capray.configs.format import Chart, ConfigFormat
+from capray.configs.entries import Entry, Section, as_running, normalize
+from capray.configs.format import Chart, ConfigFormat, Image
 from capray.configs.topology import (
     count_listed,
     drop_entries,
     keep_largest_cluster,
     keep_weakest,
+    report_other_clusters,
     separate_unlinked_servers,
 )
 from capray.configs.values import parse_boolean
 from capray.policies.mongodb.integration import config_deployments as deployments
-from capray.policies.mongodb.integration.config_syntax import find_in_scripts
+from capray.policies.mongodb.integration.config_syntax import ADDS_MEMBERS, find_in_scripts
 
+# Version 4.2 removed the engine MMAPv1, and 5.0 renamed slaveDelay to secondaryDelaySecs.
+_BEFORE_5 = ("slaveDelay", "mmapv1", "smallfiles", "noprealloc", "nssize")
 _REPLICATION = r"repl.?set|replica.?set|rs\.initiate"
 
 
@@ -27,6 +30,31 @@ def _members(section: Section) -> list[dict[str, str]]:
         if entry.parents[-2:-1] == ("members",):
             by_number.setdefault(entry.parent, {})[entry.key] = entry.value
     return list(by_number.values())
+
+
+def _join_added_members(draft: Draft) -> None:
+    """Move the members that separate scripts add to the replica set, if the files have only one."""
+    scripts = [section for section in draft.sections if section.hints == ADDS_MEMBERS]
+    sets = [one for one in draft.sections if _members(one) and one.hints != ADDS_MEMBERS]
+    if len(sets) != 1 or sets[0].kind != "code":
+        return
+    for script in scripts:
+        for member in _members(script):
+            known = _members(sets[0])
+            if all(other.get("host") != member["host"] for other in known):
+                parents = ("members", str(len(known)))
+                sets[0].entries += [Entry(key, value, parents) for key, value in member.items()]
+        drop_entries([script], lambda entry: entry.parents[:1] == ("members",))
+
+
+def _ignore_journals_of_arbiters(draft: Draft, members: list[dict[str, str]]) -> None:
+    """Drop the journal's keys of the servers whose name or port shows that they hold no data."""
+    for section in draft.sections:
+        names = {draft.value("port", section=section), section.role.partition(" ")[0]} - {""}
+        for name in names:
+            matches = [member for member in members if name in member.get("host", "").split(":")]
+            if matches and all(parse_boolean(one.get("arbiterOnly", "")) for one in matches):
+                drop_entries([section], lambda e: e.parent == "journal" or e.key == "nojournal")
 
 
 def prepare_mongodb(draft: Draft) -> None:
@@ -41,6 +69,7 @@ def prepare_mongodb(draft: Draft) -> None:
         if "configsvr" not in s.hints + draft.value("clusterRole", section=s)
     ]
     draft.sections = data if any(s.nodes or _members(s) for s in data) else draft.sections
+    _join_added_members(draft)
     sets = [section for section in draft.sections if _members(section)]
     if sets:
         largest = max(sets, key=lambda section: len(_members(section)))
@@ -49,6 +78,8 @@ def prepare_mongodb(draft: Draft) -> None:
             largest.entries = as_running(largest.entries)
         if len({str(_members(section)) for section in sets}) > 1:
             draft.decide("the largest replica set in the files is meant")
+            report_other_clusters(draft, "replica sets")
+        _ignore_journals_of_arbiters(draft, _members(largest))
     else:
         separate_unlinked_servers(draft, _REPLICATION)
         for server in draft.servers:
@@ -109,13 +140,13 @@ def _container_member(draft: Draft, server: Section) -> dict[str, str]:
 def _apply_version(draft: Draft) -> None:
     """Select the model's version, and the default write concern that Bitnami's image sets."""
     keys = {entry.key for entry in draft.entries}
+    words = {normalize(word) for entry in draft.entries for word in (*entry.parents, entry.key)}
+    words.add(draft.value("engine", "storageEngine").lower())
     if draft.version:
         modelled = min(max(draft.version[0], 4), 8)
         draft.assume(f"The image's tag selects the model of MongoDB {modelled}.", version=modelled)
-    elif "slaveDelay" in keys:  # Version 5.0 renamed the field to secondaryDelaySecs.
-        draft.assume(
-            "Only versions before 5 have slaveDelay, so MongoDB 4 is simulated.", version=4
-        )
+    elif old := next((key for key in _BEFORE_5 if normalize(key) in words), ""):
+        draft.assume(f"Only versions before 5 have {old}, so MongoDB 4 is simulated.", version=4)
     elif not draft.is_set("version"):
         note = "The files do not give the version, so MongoDB 8 is assumed."
         if draft.is_set("w") or draft.nodes == 1 or "secondaryDelaySecs" in keys:
@@ -197,5 +228,6 @@ FORMAT = ConfigFormat(
     dump="`rs.conf()`",
     prepare=prepare_mongodb,
     ignores=mongodb_ignores,
+    images=(Image("bitnami", "MONGODB_EXTRA_FLAGS", is_complete=False), Image("")),
     complete=complete_mongodb,
 )

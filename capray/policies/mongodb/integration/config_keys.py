@@ -20,6 +20,9 @@ FILES: Files = {
         "socket_timeout": "socketTimeoutMS={ms}",
         "heartbeat_frequency": "heartbeatFrequencyMS={ms}",
     },
+    "setParameter in mongod.conf": {
+        "shutdown_timeout": "shutdownTimeoutMillisForSignaledShutdown: {ms}",
+    },
     "settings of rs.reconfig()": {
         "election_timeout": "electionTimeoutMillis: {ms}",
         "heartbeat_interval": "heartbeatIntervalMillis: {ms}",

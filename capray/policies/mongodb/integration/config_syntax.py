@@ -10,6 +10,7 @@ import re
 
 from capray.configs.entries import Entry, Section
 
+ADDS_MEMBERS = "rs.add"  # This is the hint of a script that extends the replica set of another.
 _URI = re.compile(r"mongodb(?:\+srv)?://([^\s\"']+)")
 _MEMBERS = re.compile(r"\bmembers[\\\"']{0,2}\s*:\s*\[")
 _FIELD = re.compile(r"\b(\w+)[\\\"']{0,2}\s*[:=]\s*(?:\w+\()?[\\\"']{0,2}([\w.$:-]+)")
@@ -37,6 +38,8 @@ def find_in_scripts(text: str) -> list[Section]:
             sections.append(
                 Section(entries, role="members", hints="configsvr" if is_config else "")
             )
+            if not _MEMBERS.search(part) and "rs.initiate" not in part:
+                sections[-1].hints = ADDS_MEMBERS
             sections[-1].inactive += _UNSET_DEFAULTS.findall(part)
     if _ASSIGNED_FIELD.search(text) and not _MEMBERS.search(text) and "rs.initiate" not in text:
         sections.append(Section(unsafe=["rs.reconfig"]))  # It changes another file's members.
@@ -77,7 +80,11 @@ def parse_replica_set(text: str) -> list[Entry]:
         listed = re.sub(r"\b(?:tags|horizons)\W{1,9}\{[^{}]*\}", "", listed)
         members = [dict(_FIELD.findall(body)) for body in re.findall(r"\{([^{}]*)\}", listed)]
     for arbiter, argument in _ADDED_MEMBER.findall(text):
-        fields = dict(_FIELD.findall(argument)) if "{" in argument else {}
+        fields = (
+            dict(_FIELD.findall(argument))
+            if "{" in argument
+            else {"host": argument.strip("\\\"' ")}
+        )
         members.append({"host": "added", "arbiterOnly": str(bool(arbiter)), **fields})
     for number, key, value in _ASSIGNED_FIELD.findall(text):
         if int(number) < len(members):

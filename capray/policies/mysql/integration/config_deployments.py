@@ -9,8 +9,15 @@ The defaults come from these sources:
 
 from __future__ import annotations
 
-from capray.configs.entries import Entry, Section, defaults
-from capray.configs.parsing.bitnami import chart_section, read_role_block
+from capray.configs.entries import Entry, Place, Section, defaults
+from capray.configs.parsing.bitnami import (
+    FLAGS,
+    GRACE,
+    VARIABLES,
+    chart_section,
+    read_role_block,
+)
+from capray.configs.parsing.stop_keys import OPERATOR_HOOK, read_pod_stop
 from capray.configs.parsing.yaml_cursor import Cursor
 from capray.policies.mysql.integration.config_syntax import parse_options
 
@@ -28,11 +35,24 @@ def _cluster(source: str, fixed: dict[str, str], options: Cursor, count: int, ta
     return section
 
 
+def _oracle_cluster(spec: Cursor, options: Cursor, count: int, version: str) -> Section:
+    """Read a cluster of Oracle's operator, which ignores later changes of its options."""
+    section = _cluster("Oracle's operator 2.2", _GROUP, options, count, version)
+    running = Place(spec.loader.name, "running", resource="InnoDBCluster")
+    section.entries = [e._replace(place=running) if e.place else e for e in section.entries]
+    section.homes["my.cnf"] = running
+    read_pod_stop(section, spec["podSpec"][GRACE], "120s")  # See cluster_objects.py.
+    section.stop_keys.append(OPERATOR_HOOK)
+    return section
+
+
 def read_innodb_cluster(resource: Cursor) -> list[Section]:
     """Read an `InnoDBCluster` of Oracle's operator."""
     spec = resource["spec"]
     count, version = spec["instances"].count(1), spec["version"].text
-    section = _cluster("Oracle's operator 2.2", _GROUP, spec["mycnf"], count, version)
+    section = _oracle_cluster(spec, spec["mycnf"], count, version)
+    if spec["router"] and spec["router.instances"].text != "0":
+        resource.loader.proxies.add("MySQL Router")
     section.cluster = f"oracle {resource['metadata.name'].text}"
     return [section]
 
@@ -40,7 +60,9 @@ def read_innodb_cluster(resource: Cursor) -> list[Section]:
 def read_innodb_cluster_chart(values: Cursor) -> list[Section]:
     """Read the values of Oracle's chart mysql-innodbcluster."""
     count, version = values["serverInstances"].count(3), values["serverVersion"].text
-    return [_cluster("Oracle's operator 2.2", _GROUP, values["serverConfig.mycnf"], count, version)]
+    if "0" not in (values["routerInstances"].text, values["router.instances"].text):
+        values.loader.proxies.add("MySQL Router")
+    return [_oracle_cluster(values, values["serverConfig.mycnf"], count, version)]
 
 
 def read_percona(resource: Cursor) -> list[Section]:
@@ -51,6 +73,10 @@ def read_percona(resource: Cursor) -> list[Section]:
     count, tag = server["size"].count(0), server["image"].text.rpartition(":")[2]
     section = _cluster("Percona's operator 1.2", fixed, server["configuration"], count, tag)
     section.cluster = f"percona {resource['metadata.name'].text}"
+    read_pod_stop(section, server["gracePeriod"], "600s")
+    section.stop_keys.append(OPERATOR_HOOK)
+    if resource["spec.proxy.router.enabled"].is_on():
+        resource.loader.proxies.add("MySQL Router")
     if not is_group and resource["spec.orchestrator.enabled"].is_on(True):
         section.kind = "orchestrator"
     return [section]
@@ -62,7 +88,15 @@ def read_bitnami_chart(values: Cursor) -> list[Section]:
     is_replicated = values["architecture"].text == "replication"
     count = 1 + (values["secondary.replicaCount"].count(1) if is_replicated else 0)
     entries = primary["configuration"].lines(parse_options)
-    section = chart_section(values, "mysql 14.0", entries, count, primary)
+    section = chart_section(
+        values,
+        "mysql 14.0",
+        entries,
+        count,
+        primary,
+        tag="9.4.0",
+        renders=(VARIABLES, FLAGS, GRACE),
+    )
     section.homes["my.cnf"] = primary["extraFlags"].place("flags")
     secondary = values["secondary"]
     if count == 1:

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 from capray.configs.cluster import Draft
 from capray.configs.entries import Entry, Section, last_value
-from capray.configs.format import Chart, ConfigFormat
+from capray.configs.format import Chart, ConfigFormat, Image
 from capray.configs.topology import (
     count_listed,
     drop_entries,
@@ -25,6 +25,7 @@ from capray.policies.mysql.integration.config_syntax import (
 
 _REPLICATION = r"replica|slave|secondary|server.id|relay.log|gtid|semi.sync|router"
 _MARIADB_KEY = re.compile(r"(?i)aria_|gtid.(?:domain.id|strict.mode)|mariadb")
+_FAILOVER_TOOLS = {"Orchestrator": "orchestrator", "MHA": r"(?<![a-z])mha(?![a-z])|masterha"}
 ORCHESTRATOR_DELAY = "10s"  # Two polls of the operator's InstancePollSeconds.
 
 
@@ -105,10 +106,11 @@ def _decide_no_failover(draft: Draft) -> None:
         "MySQL promotes no replica by itself. If you run a failover tool, add "
         "--set promote_after=15s.",
     )
-    if any("orchestrator" in section.hints for section in draft.sections):
-        reason = "a container runs Orchestrator, which may promote a replica"
-        draft.report("Orchestrator", reason=reason)
-    else:
+    hints = " ".join(section.hints for section in draft.sections)
+    tools = [tool for tool, sign in _FAILOVER_TOOLS.items() if re.search(sign, hints)]
+    for tool in tools:
+        draft.report(tool, reason=f"a container runs {tool}, which may promote a replica")
+    if not tools:
         draft.ignore_replicas()
 
 
@@ -127,6 +129,8 @@ def _apply_version(draft: Draft, is_group: bool) -> None:
     version = tuple(map(int, reported.groups())) if reported else draft.version
     if len(version) < 2:  # The tag 8 stands for 8.4.
         version = (5, 7) if version == (5,) else ()
+    if not version and draft.value("query_cache_size", "query_cache_type", "query_cache_limit"):
+        version = (5, 7)  # Version 8.0 removed the query cache.
     draft.version = version
     if not version:
         if is_group:
@@ -232,5 +236,10 @@ FORMAT = ConfigFormat(
     is_replica=_is_replica,
     prepare=prepare_mysql,
     spell=spell_number,
+    images=(
+        Image("bitnami", "MYSQL_EXTRA_FLAGS|MYSQL_REPLICATION_MODE", is_complete=False),
+        Image(""),
+    ),
+    image_keys=("replication_mode",),
     complete=complete_mysql,
 )

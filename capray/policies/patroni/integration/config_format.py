@@ -10,7 +10,7 @@ from pathlib import Path
 
 from capray.configs.cluster import Draft
 from capray.configs.entries import Entry, Section, as_running
-from capray.configs.format import ConfigFormat
+from capray.configs.format import ConfigFormat, Image
 from capray.configs.parsing.loader import Loader
 from capray.configs.parsing.yaml_cursor import Cursor
 from capray.configs.topology import drop_entries
@@ -56,7 +56,9 @@ def prepare_patroni(draft: Draft) -> None:
     for number, section in enumerate(services):
         if inline := draft.entry("SPILO_CONFIGURATION", "PATRONI_CONFIGURATION", section=section):
             path = (*inline.place.path, inline.key) if inline.place else ()
-            section.entries += Cursor(inline.value, Loader(Path(inline.file)), path).document()
+            for entry in Cursor(inline.value, Loader(Path(inline.file)), path).document():
+                is_initial = entry.parents[:1] == ("bootstrap",)
+                section.entries += as_running([entry]) if is_initial else [entry]
         # If every service has several replicas, each service is a cluster of its own.
         scope = [draft.value(key, section=section) for key in ("scope", "citus_group")]
         section.cluster = str(number if all(other.nodes > 1 for other in services) else scope)
@@ -178,6 +180,9 @@ def _place_store(draft: Draft, servers: int, is_operated: bool) -> None:
     if draft.set_nodes(servers + etcd if servers else 0) and etcd:
         draft.settings["etcd"] = list(range(servers, draft.nodes))
         draft.settings["standbys"] = list(range(1, servers))
+        draft.composition = (
+            f"{servers} servers and {etcd} etcd {'members' if etcd > 1 else 'member'}"
+        )
     elif draft.is_set("etcd") or draft.nodes == 1:
         return
     elif on_kubernetes or draft.nodes == 2:
@@ -231,5 +236,6 @@ FORMAT = ConfigFormat(
     prepare=prepare_patroni,
     ignores=patroni_ignores,
     spell=_spell,
+    images=(Image("spilo", is_complete=False),),
     complete=complete_patroni,
 )

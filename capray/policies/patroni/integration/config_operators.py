@@ -13,6 +13,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from capray.configs.entries import Entry, Section, defaults
+from capray.configs.parsing.stop_keys import POD_GRACE
 from capray.configs.parsing.yaml_cursor import Cursor
 from capray.policies.cloudnativepg.integration import config_format as cloudnativepg
 
@@ -36,6 +37,8 @@ def read_zalando(resource: Cursor) -> list[Section]:
     count = spec["numberOfInstances"].count(0)
     section = _cluster(resource, "zalando", "Zalando's operator 2.0", entries, count)
     section.refused = "a standby cluster" if spec["standby"] else ""
+    section.stop_keys.append(("", "300s"))  # This is the default of pod_terminate_grace_period.
+    section.switches_over = count > 1  # See recreatePods.
     section.homes = {
         "patronictl edit-config": patroni.place("mapping"),
         "postgresql.conf": parameters.place("mapping"),
@@ -65,6 +68,8 @@ def read_crunchy(resource: Cursor) -> list[Section]:
     if dynamic["ttl"] or dynamic["loop_wait"]:
         section.notes.append("The operator overwrites ttl and loop_wait of dynamicConfiguration.")
     section.refused = "a standby cluster" if spec["standby.enabled"].is_on() else ""
+    section.stop_keys.append(("", POD_GRACE))
+    section.switches_over = count > 1  # See the rollout in instance.go.
     section.homes = {
         "patronictl edit-config": dynamic.place("mapping"),
         "postgresql.conf": dynamic["postgresql.parameters"].place("mapping"),

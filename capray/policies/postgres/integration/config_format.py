@@ -7,8 +7,9 @@ from collections.abc import Sequence
 
 from capray.configs.cluster import Draft
 from capray.configs.entries import Entry, Section, defaults, last_value
-from capray.configs.format import Chart, ConfigFormat
+from capray.configs.format import Chart, ConfigFormat, Image
 from capray.configs.parsing.bitnami import chart_section
+from capray.configs.parsing.stop_keys import CHART_HOOK
 from capray.configs.parsing.yaml_cursor import Cursor
 from capray.configs.topology import count_listed, separate_unlinked_servers
 from capray.policies.postgres.integration.config_syntax import (
@@ -42,6 +43,11 @@ SERVER_KEYS = """listen_addresses port max_connections superuser_reserved_connec
     log_min_duration_statement autovacuum datestyle timezone lc_messages lc_monetary lc_numeric
     lc_time default_text_search_config cluster_name"""
 _REPMGR_KEYS = "node_id node_name conninfo promote_command follow_command log_level pg_bindir"
+_BITNAMI_VARIABLES = (
+    r"POSTGRES(?:QL)?_(?:SYNCHRONOUS_COMMIT_MODE|NUM_SYNCHRONOUS_REPLICAS|REPLICATION_MODE|FSYNC"
+    r"|TCP_KEEPALIVES_\w+|DEFAULT_TRANSACTION_ISOLATION|EXTRA_FLAGS)"
+    r"|REPMGR_(?:FAILOVER|RECONNECT_ATTEMPTS|RECONNECT_INTERVAL|USE_REPLICATION_SLOTS)"
+)
 _REPLICATION = r"replica|repmgr|slave|standby|secondary|basebackup|primary_conninfo|wal_senders"
 
 
@@ -164,6 +170,9 @@ def _read_ha_chart(values: Cursor) -> list[Section]:
     if server["syncReplication"].is_on():
         entries += server["syncReplication"].entry("num_synchronous_replicas", str(count - 1))
     section = chart_section(values, "postgresql-ha 16.3", entries, count, server)
+    if not server["lifecycleHooks"]:
+        section.stop_keys.append(CHART_HOOK)
+    values.loader.proxies.add("Pgpool")
     section.unsafe += ["witness"] * values["witness.create"].is_on()
     section.unsafe += ["repmgrFenceOldPrimary"] * server["repmgrFenceOldPrimary"].is_on()
     section.homes = {
@@ -241,5 +250,10 @@ FORMAT = ConfigFormat(
     is_replica=_is_standby,
     prepare=prepare_servers,
     spell=spell_value,
+    images=(
+        Image("bitnami", _BITNAMI_VARIABLES, is_complete=False),
+        Image("", "POSTGRES_INITDB_ARGS"),
+    ),
+    image_keys=("num_synchronous_replicas", "replication_mode"),
     complete=complete_postgres,
 )

@@ -9,9 +9,13 @@ The defaults come from these sources:
 
 from __future__ import annotations
 
+import re
+
 from capray.configs.entries import Section, defaults
-from capray.configs.parsing.bitnami import chart_section
+from capray.configs.parsing.bitnami import FLAGS, GRACE, chart_section
+from capray.configs.parsing.stop_keys import CHART_HOOK, OPERATOR_HOOK, POD_GRACE, read_pod_stop
 from capray.configs.parsing.yaml_cursor import Cursor
+from capray.configs.parsing.yaml_files import as_text
 from capray.policies.redis.integration.config_syntax import parse_directives
 
 _DOWN_AFTER, _TIMEOUT, _SYNCS = "down-after-milliseconds", "failover-timeout", "parallel-syncs"
@@ -45,6 +49,10 @@ def read_spotahome(resource: Cursor) -> list[Section]:
     servers.kind, servers.cluster = "operator", name
     servers.homes["redis.conf"] = own.place("list")
     servers.notes.append("The defaults are those of Spotahome's operator 1.3.")
+    read_pod_stop(servers, spec["redis.terminationGracePeriod"])
+    servers.stop_keys.append(OPERATOR_HOOK)
+    if not spec["redis.storage.persistentVolumeClaim"]:
+        servers.unsafe.append("emptyDir")
     servers.refused = "a bootstrapping RedisFailover" if spec["bootstrapNode"] else ""
     sentinels = Section(entries, nodes=count, role="sentinel", kind="operator", cluster=name)
     sentinels.homes["sentinel.conf"] = custom.place("list")
@@ -62,6 +70,11 @@ def read_opstree_servers(resource: Cursor) -> list[Section]:
     servers.notes.append("The defaults are those of Opstree's operator 0.26.")
     servers.unread += ["additionalRedisConfig"] * bool(spec["redisConfig.additionalRedisConfig"])
     count = spec["sentinel.size"].count(0)
+    read_pod_stop(servers, spec[GRACE])
+    if count:
+        servers.stop_keys.append(OPERATOR_HOOK)
+    if not spec["storage.volumeClaimTemplate"]:
+        servers.unsafe.append("ephemeral")
     return [servers, *([_opstree_sentinels(spec["sentinel"], count, name)] if count else [])]
 
 
@@ -96,7 +109,11 @@ def read_bitnami_chart(values: Cursor) -> list[Section]:
     block = replica if has_sentinel else primary
     entries = defaults("the chart", {"appendonly": "yes"}) if common.tree is None else []
     entries += [*common.lines(parse_directives), *block["configuration"].lines(parse_directives)]
-    servers = chart_section(values, "redis 23.1", entries, replicas + (not has_sentinel), block)
+    chart = "valkey 4.0" if is_valkey else "redis 23.1"
+    count = replicas if has_sentinel else replicas + 1
+    # The chart's own scripts start the servers, so the image's variables do not reach them.
+    servers = chart_section(values, chart, entries, count, block, renders=(FLAGS,))
+    read_pod_stop(servers, (sentinel if has_sentinel else primary)[GRACE])
     servers.homes["redis.conf"] = block["configuration"].place("text")
     servers.image = servers.image.replace("chart", "valkey" if is_valkey else "chart", 1)
     if has_sentinel:
@@ -108,7 +125,40 @@ def read_bitnami_chart(values: Cursor) -> list[Section]:
         return [servers]
     sentinels = _sentinels(sentinel, replicas, "the chart", {_DOWN_AFTER: 60_000})
     sentinels.entries += sentinel["configuration"].lines(parse_directives)
+    if replica["lifecycleHooks"] or sentinel["lifecycleHooks"]:  # They replace the chart's hooks.
+        servers.stop_keys.append(("lifecycleHooks", ""))
+    else:
+        _apply_bitnami_hook(servers, sentinel, "valkey" if is_valkey else "redis")
     return [servers, sentinels]
+
+
+def _apply_bitnami_hook(servers: Section, sentinel: Cursor, product: str) -> None:
+    """Simulate prestop-redis.sh, which waits for its failover until 10 s before SIGKILL."""
+    grace = sentinel[GRACE].text or POD_GRACE.removesuffix("s")
+    if not re.fullmatch("[0-9]{1,9}", grace):
+        servers.stop_keys.append(CHART_HOOK)
+        return
+    waits = sentinel[f"{product}ShutdownWaitFailover"].is_on(True)
+    wait_s = max(0, int(grace) - 10) if waits else 0
+    servers.implied_settings = {
+        "stop_hook": "pause-and-failover",
+        "stop_hook_timeout": f"{wait_s}s",
+    }
+    servers.notes.append("The chart's preStop hook pauses writes and forces a failover.")
+
+
+def _apply_ha_hook(servers: Section, values: Cursor) -> None:
+    """Simulate trigger-failover-if-master.sh, unless the values replace or remove that hook."""
+    lifecycle = values["redis.lifecycle"]
+    hook = lifecycle["preStop"]
+    is_default = hook.tree is None and lifecycle.tree != ""  # Helm removes a value that is null.
+    if not (is_default or "trigger-failover-if-master.sh" in as_text(hook.tree)):
+        return
+    outlives = bool(values["sentinel.lifecycle.preStop"])
+    servers.implied_settings = {"stop_hook": "failover", "sentinel_outlives_hook": outlives}
+    servers.notes.append("The chart's preStop hook requests a failover without pausing writes.")
+    if not outlives:  # If the Sentinel is slow to exit, the failover happens and loses writes.
+        servers.stop_keys.append(("the race between the preStop hook and its Sentinel's exit", ""))
 
 
 def read_ha_chart(values: Cursor) -> list[Section]:
@@ -130,6 +180,8 @@ def read_ha_chart(values: Cursor) -> list[Section]:
         homes = {f"{role}.conf": home}
         sections.append(Section(entries, nodes=count, role=role, kind="chart", homes=homes))
     sections[0].notes.append("The defaults are those of the chart redis-ha 4.39.")
+    read_pod_stop(sections[0], values["redis"][GRACE], "60s")
+    _apply_ha_hook(sections[0], values)
     sections[0].unsafe += ["persistentVolume.enabled"] * (
         not values["persistentVolume.enabled"].is_on(True)
     )

@@ -7,8 +7,8 @@ from collections.abc import Sequence
 
 from capray.configs.cluster import Draft
 from capray.configs.entries import Entry, Section, last_value
-from capray.configs.format import Chart, ConfigFormat
-from capray.configs.topology import drop_entries, separate_unlinked_servers
+from capray.configs.format import Chart, ConfigFormat, Image
+from capray.configs.topology import drop_entries, report_other_clusters, separate_unlinked_servers
 from capray.configs.values import parse_boolean
 from capray.policies.redis.integration import config_deployments as deployments
 from capray.policies.redis.integration.config_keys import FILES
@@ -50,6 +50,14 @@ def _is_replica(entries: Sequence[Entry]) -> bool:
     return has_primary or last_value(entries, "replication_mode") in ("slave", "replica")
 
 
+def _ignores_mounted_file(server: Section) -> bool:
+    """Return whether the official image, which reads only a file in its command, is given none."""
+    is_official = re.match(r"(?:docker\.io/)?(?:library/)?redis(?:[:@]|$)", server.image)
+    has_file = any(path.endswith(".conf") for path in server.mounts)
+    may_name_file = re.search(r"\.conf|\.sh\b|\$", server.role.partition("|")[2])
+    return bool(is_official and not server.has_own_image and has_file and not may_name_file)
+
+
 def prepare_redis(draft: Draft) -> None:
     """Keep the settings of only one of the primaries that Sentinel monitors."""
     named = [entry.parents[1:] for entry in draft.entries if entry.key == "monitor"]
@@ -57,6 +65,10 @@ def prepare_redis(draft: Draft) -> None:
     if len(primaries) > 1:
         draft.decide(f"the first of the {len(primaries)} primaries that Sentinel monitors is meant")
         drop_entries(draft.sections, lambda entry: entry.parents[1:] in primaries[1:])
+        report_other_clusters(draft, "primaries")
+    if any(map(_ignores_mounted_file, draft.servers)):
+        reason = "a server's command does not name the file that its container mounts"
+        draft.report("command", reason=reason)
     separate_unlinked_servers(draft, r"replica|slave|sentinel|monitor")
 
 
@@ -175,7 +187,7 @@ FORMAT = ConfigFormat(
         pidfile loglevel logfile databases dir dbfilename rdbcompression rdbchecksum requirepass
         masterauth masteruser user maxclients maxmemory appendfilename appenddirname hz
         auto-aof-rewrite-percentage auto-aof-rewrite-min-size aof-use-rdb-preamble sentinel
-        stop-writes-on-bgsave-error repl-diskless-sync repl-diskless-load replica-announce-ip
+        repl-diskless-sync repl-diskless-load replica-announce-ip
         cluster-enabled client-output-buffer-limit notify-keyspace-events rename-command""",
     refused={
         r"(?:redis|valkey)-?cluster(?![\w-]*/)": "Redis Cluster",
@@ -229,5 +241,20 @@ FORMAT = ConfigFormat(
     is_replica=_is_replica,
     uses=_uses,
     prepare=prepare_redis,
+    images=(  # See redis-env.sh and redis-sentinel-env.sh of Bitnami's images.
+        Image(
+            "bitnami.*sentinel",
+            "(?:REDIS|VALKEY)_SENTINEL_(?:QUORUM|DOWN_AFTER_MILLISECONDS|FAILOVER_TIMEOUT)",
+        ),
+        Image(
+            "bitnami",
+            "(?:REDIS|VALKEY)_(?:AOF_ENABLED|EXTRA_FLAGS|REPLICATION_MODE)",
+            own_file=r".*/mounted-etc/(?:redis|valkey)\.conf",
+        ),
+        Image("redis-stack", "REDIS_ARGS"),
+        Image("valkey", "VALKEY_EXTRA_FLAGS"),
+        Image("redis"),
+    ),
+    image_keys=("replication_mode",),
     complete=complete_redis,
 )

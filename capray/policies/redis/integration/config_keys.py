@@ -14,6 +14,9 @@ FILES: Files = {
             "repl-ping-replica-period {s}", ("repl-ping-slave-period",)
         ),
         "repl_diskless_sync_delay": "repl-diskless-sync-delay {s}",
+        "shutdown_on_sigterm": "shutdown-on-sigterm {}",
+        "shutdown_timeout": "shutdown-timeout {s}",
+        "stop_writes_on_bgsave_error": "stop-writes-on-bgsave-error {yes}",
         "appendonly=no": Line("appendonly no", ("aof_enabled",), {"true": "everysec"}),
         "appendonly": Line("appendonly yes\nappendfsync {}", needs="appendonly"),
     },

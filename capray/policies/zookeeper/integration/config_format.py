@@ -11,14 +11,16 @@ from pathlib import Path
 
 from capray.configs.cluster import Draft
 from capray.configs.entries import Entry, Section, defaults, last_value
-from capray.configs.format import Chart, ConfigFormat
-from capray.configs.parsing.bitnami import chart_section
+from capray.configs.format import Chart, ConfigFormat, Image
+from capray.configs.parsing.bitnami import GRACE, VARIABLES, chart_section, report_no_effect
 from capray.configs.parsing.line_files import parse_properties
 from capray.configs.parsing.loader import Loader
+from capray.configs.parsing.stop_keys import OPERATOR_HOOK, POD_GRACE, read_pod_stop
 from capray.configs.parsing.yaml_cursor import Cursor
 from capray.configs.topology import count_servers
 
 _TIMES = {"tickTime": "tick_time", "initLimit": "init_limit", "syncLimit": "sync_limit"}
+_VARIABLES = "ZOO_(?:TICK_TIME|INIT_LIMIT|SYNC_LIMIT)|(?:SERVER_)?JVMFLAGS"
 _OFFICIAL_IMAGE = r"^(?:(?:[\w.]+/)*library/|docker\.io/)?zookeeper(?:[:@]|$)"
 
 
@@ -79,16 +81,26 @@ def _read_pravega(resource: Cursor) -> list[Section]:
     section.cluster = resource["metadata.name"].text
     section.homes["zoo.cfg"] = spec["config"].place("mapping")
     section.notes.append("The defaults are those of Pravega's operator 0.2.15.")
+    read_pod_stop(section, spec["pod"][GRACE])
+    section.stop_keys.append(OPERATOR_HOOK)
     section.unsafe += ["ephemeral"] * (spec["storageType"].text == "ephemeral")
     return [section]
 
 
 def _read_chart(values: Cursor) -> list[Section]:
-    entries = [entry for key in _TIMES for entry in values[key].entry(key)]
-    entries += [*values["configuration"].lines(parse_properties), *values["jvmFlags"].flags()]
+    file = values["configuration"]
+    entries = [*file.lines(parse_properties), *values["jvmFlags"].flags()]
     count = values["replicaCount"].count(1)
-    section = chart_section(values, "zookeeper 13.8", entries, count, tag="3.9.3")
-    section.homes = {setting: values[key].own_place() for key, setting in _TIMES.items()}
+    renders = () if file else (VARIABLES,)
+    section = chart_section(values, "zookeeper 13.8", entries, count, tag="3.9.3", renders=renders)
+    section.stop_keys.append(("", POD_GRACE))  # The chart has no value for the grace period.
+    for key, setting in _TIMES.items():
+        if file:
+            report_no_effect(section, values[key], "configuration replaces the whole zoo.cfg")
+            section.homes[setting] = file.place("text")
+        else:
+            section.entries[:0] = values[key].entry(key)
+            section.homes[setting] = values[key].own_place()
     return [section]
 
 
@@ -125,5 +137,15 @@ FORMAT = ConfigFormat(
     server_files=("zoo.cfg",),
     ignores=_ignores,
     prepare=_prepare,
+    images=(  # See docker-entrypoint.sh of the official image, and zookeeper-env.sh of Bitnami's.
+        Image(_OFFICIAL_IMAGE, f"{_VARIABLES}|ZOO_CFG_EXTRA", own_file=r"/conf/zoo\.cfg"),
+        Image(
+            "bitnami",
+            rf"{_VARIABLES}|ZOO_RECONFIG_ENABLED|ZOO_CFG_(?!EXTRA)\w+",
+            own_file=r"/opt/bitnami/zookeeper/conf/zoo\.cfg",
+        ),
+        Image("cp-zookeeper", r"ZOOKEEPER_\w+|KAFKA_OPTS"),
+        Image("", is_complete=False),
+    ),
     complete=complete_zookeeper,
 )

@@ -1,0 +1,103 @@
+"""Apply a container's variable only if its image passes that variable on to the server.
+
+The same key has different variables in different images, and most official images have none. A
+variable that the image ignores would make capray simulate a safer cluster than the real one.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+
+from capray.configs.cluster import Draft
+from capray.configs.entries import Entry, Section, normalize
+from capray.configs.format import Image
+from capray.configs.parsing.embedded import holds_flags
+from capray.configs.products import formats
+from capray.configs.values import keys_by_name
+from capray.theme import join_names
+
+_SCRIPT = re.compile(r"\.sh\b|initdb|envsubst")
+
+
+def drop_ignored_variables(policy: str, draft: Draft) -> None:
+    """Remove the variables that do not reach their server, with one note for each reason."""
+    ignored: dict[str, list[str]] = {}
+    assumed: list[str] = []
+    for section in draft.sections:
+        variables = list(_variables(policy, section))
+        image = _find_image(policy, section)
+        if image is None:
+            assumed += [key for _, _, key in variables if section.has_own_image]
+            continue
+        has_file = _mounts_own_file(policy, draft, section, image)
+        if has_file:
+            section.homes = {}
+        for entry, variable, key in variables:
+            is_listed = re.fullmatch(image.variables, variable)
+            is_in_command = re.search(rf"(?i)\$[{{(]?{re.escape(variable)}\b", section.role)
+            if is_in_command or (is_listed and (not has_file or holds_flags(variable))):
+                continue
+            if not is_listed and _SCRIPT.search(section.hints):
+                draft.report(key, reason=f"only a script can pass on the variable for {key}")
+                continue
+            _drop(draft, section, entry)
+            if is_listed:
+                ignored.setdefault("a mounted file replaces them", []).append(key)
+            elif image.is_complete and key not in formats()[policy].image_keys:
+                ignored.setdefault("this image does not read them", []).append(key)
+            else:
+                draft.report(key, reason=f"the image is not known to read the variable for {key}")
+    for reason, keys in ignored.items():
+        draft.notes.append(f"The variables for {_join(keys)} have no effect, because {reason}.")
+    if assumed:
+        draft.notes.append(f"Your image is assumed to pass on the variables for {_join(assumed)}.")
+
+
+def _join(keys: Sequence[str]) -> str:
+    return join_names(list(dict.fromkeys(keys)))
+
+
+def _find_image(policy: str, section: Section) -> Image | None:
+    """Return the known image that a container or one of Bitnami's charts runs, if there is one."""
+    if section.has_own_image or section.kind not in ("container", "bitnami"):
+        return None
+    name = section.image if section.kind == "container" else section.kind
+    return next((one for one in formats()[policy].images if re.search(one.names, name)), None)
+
+
+def _variables(policy: str, section: Section) -> Iterator[tuple[Entry, str, str]]:
+    """Yield each entry that a variable gives to a modelled key, the variable and the key's name."""
+    names = {name: keys[0].name or keys[0].setting for name, keys in keys_by_name(policy).items()}
+    names |= {normalize(key): key for key in formats()[policy].image_keys}
+    variable = ""
+    for entry in section.entries:
+        if entry.place is None or not (entry.place.form == "env" or entry.key.isupper()):
+            continue
+        if entry.parents or entry.key.isupper():  # The flags inside a variable follow its entry.
+            variable = entry.place.key
+        if entry.value and (key := names.get(entry.names[0]) or names.get(entry.names[1])):
+            yield entry, variable, key
+
+
+def _mounts_own_file(policy: str, draft: Draft, section: Section, image: Image) -> bool:
+    """Return whether a container mounts the file that its image would otherwise write.
+
+    A mounted directory may be empty, so it counts only if the user has given such a file.
+    """
+    paths = list(section.mounts)
+    for name in formats()[policy].server_files:
+        if any(other.kind == "file" and name in other.homes for other in draft.sections):
+            paths += [f"{mount.rstrip('/')}/{name}" for mount in section.mounts]
+    return any(re.fullmatch(image.own_file, path) for path in paths)
+
+
+def _drop(draft: Draft, server: Section, entry: Entry) -> None:
+    """Remove a variable from its server, and from the ConfigMap or the file that provides it."""
+    for section in draft.sections:
+        if section is server or section.kind == "file":
+            section.entries = [
+                other
+                for other in section.entries
+                if (other.key, other.place) != (entry.key, entry.place)
+            ]
