@@ -156,7 +156,7 @@ def caveats(table: FaultTable) -> list[str]:
 def _describe_unsettled_trials(rows: Sequence[FaultRow]) -> list[str]:
     """Return a sentence for each remedy that a cluster needed, and for an unfinished recovery."""
     by_remedy: dict[str, str] = {}
-    for row in (*rows, *(other for row in rows for other in row.other_lengths)):
+    for row in (*rows, *(other for shown in rows for other in shown.other_lengths)):
         for trial in row.all_trials:
             if not (reason := trial.get("unsettled")):
                 continue
