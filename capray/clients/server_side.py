@@ -48,6 +48,7 @@ class RemoteCallAdapter(Replica):
         )
         self.replica.trial_seed, self.replica.workload_keys = self.trial_seed, self.workload_keys
         self.replica.is_scripted = self.is_scripted
+        self.replica.follows_clean_stop = self.follows_clean_stop
         return self._awake()
 
     def _send_answers(self) -> None:

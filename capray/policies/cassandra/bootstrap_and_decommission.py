@@ -43,7 +43,15 @@ from capray.policies.cassandra.messages import (
     RestoreReplicas,
 )
 from capray.policies.cassandra.shared_node_state import SETTLE_US, Server
-from capray.policies.cassandra.topology import JOINING, LEAVING, LEFT, NORMAL, Status, Topology
+from capray.policies.cassandra.topology import (
+    HAS_LEFT,
+    JOINING,
+    LEAVING,
+    LEFT,
+    NORMAL,
+    Status,
+    Topology,
+)
 from capray.replica import Change, PendingWork
 
 BROADCAST_INTERVAL_US = 60_000_000  # LoadBroadcaster
@@ -302,7 +310,7 @@ class Membership:
             host.gossiper.move(host.node, (NORMAL, status[1], -1))
         elif status is not None and status[0] == LEAVING:
             host.never(self.give)
-            host.gossiper.move(host.node, (LEFT, -1, -1))
+            host.gossiper.move(host.node, HAS_LEFT)
             host.later(self.delay_us, host.exit, "decommissioned", True)
         else:
             self._tell_coordinators()
@@ -415,7 +423,7 @@ class Membership:
         if left > 0:
             host.later(left, self._forget_newcomer, peer)
         else:
-            host.gossiper.move(peer, (LEFT, -1, -1))
+            host.gossiper.move(peer, HAS_LEFT)
 
     def _remove(self, change: Change) -> None:
         host, node = self.host, change.node
@@ -438,6 +446,10 @@ class Membership:
         if not (self.heirs and host.topology.leaving):
             return
         host.later(REPEAT_REMOVAL_US, self._repeat_removal)
+        for node in sorted(host.topology.leaving):
+            status = host.gossiper.moves[node]
+            if status[2] == host.node:  # A crash may have kept the status from spreading.
+                host.gossiper.move(node, status)
         for heir in sorted(self.heirs):
             if heir == host.node:
                 self.heirs.discard(heir)
@@ -460,7 +472,7 @@ class Membership:
         for node in sorted(self.host.topology.leaving):
             coordinator = host.gossiper.moves[node][2]
             if coordinator == host.node and not self.heirs:
-                host.gossiper.move(node, (LEFT, -1, -1))
+                host.gossiper.move(node, HAS_LEFT)
             elif coordinator not in (-1, host.node):
                 host.send(coordinator, RangeDone(()))
 

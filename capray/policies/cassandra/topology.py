@@ -21,6 +21,7 @@ from capray.policies.common import ring
 NORMAL, JOINING, LEAVING, LEFT = range(4)
 # A node's status: (state, slot, the node that removes it or -1 if it leaves by itself).
 Status = tuple[int, int, int]
+HAS_LEFT: Status = (LEFT, -1, -1)
 
 
 class Topology:

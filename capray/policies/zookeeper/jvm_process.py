@@ -1,4 +1,4 @@
-"""The end and the next start of a ZooKeeper server's JVM in a clean stop.
+"""The start and the clean stop of a ZooKeeper server's JVM.
 
 `zkServer.sh stop` sends SIGTERM. The server's only shutdown hook writes to the audit log
 (ZKAuditProvider), so it hands nothing over and syncs nothing. The JVM halts all Java threads, and
@@ -24,9 +24,7 @@ EXIT_US = 310_000
 # Real 3.8.0 servers served clients 0.48 to 4.16 s after they had opened their port. This is the
 # median of eight restarts.
 LOAD_US = 730_000
-# A real server writes no such record. It tells the next process that its start takes time, which the
-# start after a crash does only with the setting `load_after_crash`.
-STOPPED = ("stopped", 1)
+EXIT_TIMER = "exit"
 
 
 class JvmProcess:
@@ -41,17 +39,16 @@ class JvmProcess:
     def stop(self) -> None:
         """Halt the server at once, and exit after the JVM's wait."""
         peer = self.peer
-        self.is_exiting = peer.is_inactive = True
-        if not peer.is_disk_full:
-            peer.persist(STOPPED, sync=False)
-        peer.set_timer(STOPPED, EXIT_US)
+        self.is_exiting = True
+        peer.is_inactive = True
+        peer.set_timer(EXIT_TIMER, EXIT_US)
 
-    def start(self, journal: list[Any]) -> None:
+    def start(self) -> None:
         """Join the election, which has to wait if the server first loads its data."""
         loads_after_crash = self.peer.settings.load_after_crash
         if loads_after_crash is None:
             loads_after_crash = not self.peer.is_scripted
-        if loads_after_crash or journal[-1:] == [STOPPED]:
+        if loads_after_crash or self.peer.follows_clean_stop:
             self.peer.is_inactive = True
             self.peer.later(LOAD_US, self._finish_loading)
         else:

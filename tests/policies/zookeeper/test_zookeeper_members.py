@@ -124,3 +124,33 @@ def test_membership_changes_are_identical_with_and_without_lookahead_windows() -
     scenario = story_from_dict({**plain, "steps": steps, "settings": settings}).scenario()
     one, other = simulate(scenario, 3), simulate_in_windows(scenario, 3)
     assert one.digest() == other.digest() and one.members == other.members
+
+
+@pytest.mark.parametrize(
+    "steps",
+    [
+        ("2s add D", "2.5s crash B", "8s restart B"),
+        ("1s crash B", "2s add D", "8s restart B"),
+        ("1s crash D", "2s add D", "8s restart D"),
+        (
+            "2s add D",
+            *(f"2.5s crash {name}" for name in "ABCD"),
+            *(f"8s restart {name}" for name in "ABCD"),
+        ),
+    ],
+)
+def test_a_server_that_misses_its_restart_still_gets_the_new_configuration(
+    steps: tuple[str, ...],
+) -> None:
+    record = trial(*steps, duration="14s", restart_pause="1s")
+    assert [ensembles(record, node)[-1][1] for node in range(4)] == [(0, 1, 2, 3)] * 4
+    assert last_write(record) > 13
+
+
+def test_the_operator_submits_a_reconfiguration_again_after_a_crash() -> None:
+    """The first attempt fails, because A is down and D is not yet synchronized."""
+    steps = ("1s crash A", "2s add D", "2.5s crash C", "3s restart C")
+    record = trial(*steps, duration="8s", reconfig_enabled=True)
+    [(adopted_s, voters)] = ensembles(record, 2)
+    assert adopted_s > 3
+    assert voters == (0, 1, 2, 3)

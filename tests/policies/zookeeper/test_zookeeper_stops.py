@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 import pytest
 from support.steady_writes import S, exit_time_s, longest_gap_s, run
 
@@ -32,7 +34,7 @@ def test_sigterm_syncs_nothing() -> None:
     power_loss = {"kind": "crash-host", "at": "2.4s", "nodes": [0]}
     slow = {"kind": "slow", "at": "1.5s", "factor": 5000, "nodes": [0]}
     record = run("zookeeper", "4s", slow, {**STOP, "nodes": [0]}, power_loss)
-    assert record.faults[2].touched["unsynced"] > 1  # One record only marks the clean stop.
+    assert record.faults[2].touched["unsynced"] > 0
 
 
 def test_port_opens_before_the_server_can_vote() -> None:
@@ -58,10 +60,20 @@ def test_there_is_no_switchover() -> None:
         run("zookeeper", "4s", {"kind": "switchover", "at": "2s"})
 
 
-def test_a_crashed_server_loads_its_data_only_if_the_setting_says_so() -> None:
-    crash = {"kind": "crash-process", "nodes": [0], "at": "2s", "for": "1s"}
-    records = (
-        run("zookeeper", "5s", crash, settings={"load_after_crash": it}) for it in (False, True)
-    )
-    at_once, late = (max(at for at, node, _ in it.roles or () if node == 0) for it in records)
-    assert late - at_once == pytest.approx(LOAD_US, abs=50_000)
+@pytest.mark.parametrize(
+    ("kind", "fields", "load_us"),
+    [
+        ("crash-process", {}, LOAD_US),
+        ("crash-process", {"settings": {"load_after_crash": False}}, 0),
+        ("crash-process", {"scripted": True}, 0),
+        ("crash-process", {"scripted": True, "settings": {"load_after_crash": True}}, LOAD_US),
+        ("stop", {"scripted": True}, LOAD_US),
+    ],
+)
+def test_a_server_loads_its_data_before_it_votes(
+    kind: str, fields: dict[str, Any], load_us: int
+) -> None:
+    fault = {"kind": kind, "nodes": [0], "at": "1s", "for": "1s"}
+    record = run("zookeeper", "4s", fault, start_time="0s", workload={"rate": 1}, **fields)
+    voted_at = max(at for at, node, role in record.roles or () if (node, role) == (0, "looking"))
+    assert voted_at - load_us == record.faults[0].until
