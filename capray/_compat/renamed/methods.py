@@ -10,6 +10,12 @@ RENAMED_MEMBERS: dict[str, dict[str, dict[str, str]]] = {
     "capray.checkers.weak.set_visibility_solver": {
         "CommutingHistory": {"unanswered": "missing_adds"}
     },
+    "capray.policies.cassandra.topology": {
+        "Topology": {"place_for": "slot_for", "place_of": "slot_of"}
+    },
+    "capray.policies.zookeeper.dynamic_reconfiguration": {"Members": {"asked": "requested"}},
+    "capray.policies.zookeeper.replica": {"ZooKeeper": {"voters": "voter_count"}},
+    "capray.policies.zookeeper.zab_leader": {"Leader": {"voters": "completed_mask"}},
     "capray.engines.actors.channels": {
         "RayCallChannel": {
             "answer": "receive_answer",
