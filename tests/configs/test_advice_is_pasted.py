@@ -42,8 +42,9 @@ NATIVE = {
         )
     },
 }
-# The output of a server cannot be edited, so its fixes are commands.
+# The output of a server cannot be edited, and Oracle's operator ignores an edit.
 COMMANDS = {
+    "innodb cluster": 'setOption("expelTimeout", 0)',
     "config get": "CONFIG SET appendfsync always",
     "pg_settings": "ALTER SYSTEM SET fsync = on;",
     "show variables": "SET PERSIST rpl_semi_sync_source_timeout = 3600000;",

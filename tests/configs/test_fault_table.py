@@ -10,7 +10,12 @@ from capray.configs import describe
 from capray.configs.advice.find_fix import Fix, candidate_fixes, mends
 from capray.configs.cluster import ClusterConfig
 from capray.configs.fault_table import FaultTable, build_fault_table
-from capray.configs.fault_trials import FaultRow, FaultRunner, measure_fault_trial
+from capray.configs.fault_trials import (
+    FaultRow,
+    FaultRunner,
+    measure_fault_trial,
+    with_worst_lengths,
+)
 from capray.configs.requirements import accept_unmodelled_keys
 from capray.configs.usual_faults import UsualFault, planned_faults, usual_faults
 from capray.engines.engine import Engine, EngineConfig
@@ -123,7 +128,10 @@ def test_losing_all_writes_violates_any_limit_on_lost_write_time():
 def test_summary_without_failures_mentions_only_measured_metrics():
     assert summary(table_of(row({}))).startswith("None of these faults loses a write, interrupts")
     unmeasured = row({"lost_writes": None, "stale_share_ordered": None})
-    assert describe.headline(table_of(unmeasured)) == "None of these faults interrupts writes."
+    assert (
+        describe.headline(table_of(unmeasured))
+        == "None of these faults interrupts writes for 2 s or more."
+    )
 
 
 def test_failed_trial_aborts_the_fault_table(simulate, monkeypatch):
@@ -163,13 +171,13 @@ def test_faults_outlast_a_slow_failover_tool_and_the_semisync_timeout():
 
     semisync = {"replication": "semisync", "promote_after": "100s"}
     assert length_s(**semisync, rpl_semi_sync_source_timeout="200s") == 230
-    assert length_s(**semisync, rpl_semi_sync_source_timeout="1h") == 130
+    assert length_s(**semisync, rpl_semi_sync_source_timeout="1h") == 133
 
 
 @pytest.mark.parametrize("nodes", [2, 3])
 def test_table_prints_and_tests_the_trials_own_write_outage(nodes):
     fault = {"shape": "leader|rest", "at": "1s", "for": "5s"}
-    raw = {"policy": "redis", "nodes": nodes, "workload": {"rate": 5}, "duration": "8s"}
+    raw = {"policy": "redis", "nodes": nodes, "workload": {"rate": 5}}
     scenario = from_dict(raw | {"faults": [fault]})
     record = capray.simulate(scenario, seed=0)
     outage_us = capray.measure(record)["write_outage"]
@@ -358,3 +366,41 @@ def test_planned_rows_come_last_and_a_stuck_restart_passes_nothing(simulate):
     assert table_of(stuck).violations(NO_LOSS) and describe.cells(stuck)[1] == "unknown"
     [violation] = table_of(harm(), unread_stop_keys=["preStop"]).violations(NO_LOSS)
     assert violation.endswith("stop-hook)")
+
+
+# ---- other lengths, and trials that did not settle -----------------------------------------------
+def with_lengths(long: FaultRow, *shorter: FaultRow) -> FaultTable:
+    """Return a table in which the rows `shorter` are the same fault for 10 s, 20 s and so on."""
+    lengths_us = tuple((number + 1) * 10 * SECOND_US for number in range(len(shorter)))
+    long = long.with_fault(name="the leader is isolated", other_lengths_us=lengths_us)
+    _, *faults = long.fault.for_each_length()
+    others = tuple(one._replace(fault=fault) for one, fault in zip(shorter, faults))
+    return table_of(*with_worst_lengths([long._replace(other_lengths=others)]))
+
+
+def test_the_worst_length_for_each_harm_gets_a_row():
+    table = with_lengths(harm(5, 20), harm(0, 60), harm(0, 40), harm(9, 20))
+    assert [one.fault.fault["for_us"] // SECOND_US for one in table.rows] == [90, 10, 30]
+    assert summary(table).startswith("If the leader is isolated for 30 s, 9 s of")
+
+
+def test_a_length_without_a_row_still_decides_a_requirement():
+    table = with_lengths(harm(outage_s=60), harm(outage_s=61))
+    assert len(table.rows) == 1
+    assert table.violations([parse_constraint("write_outage<=60s")]) == [
+        "write_outage<=60s is violated when the leader is isolated for 10 s"
+    ]
+
+
+def test_an_unsettled_trial_of_any_length_confirms_no_limit():
+    unsettled = row({"unsettled": "node 0 was stopping", "unsettled_loss": True})
+    table = with_lengths(harm(), unsettled)
+    [violation] = table.violations(NO_LOSS)
+    assert "had not settled" in violation
+    assert describe.cells(table.rows[0])[1] == "unknown"
+    assert "node 0 was stopping" in summary(table)
+
+
+def test_a_loss_that_grows_with_the_fault_is_marked():
+    lost = {"lost_writes": 9, "lost_write_time_us": 90 * SECOND_US, "isolated_side_writes": True}
+    assert describe.cells(row(lost))[1] == "90 s+"

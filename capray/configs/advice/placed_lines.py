@@ -85,7 +85,8 @@ def place_changes(config: ClusterConfig, settings: Settings) -> list[Change]:
                     change = change._replace(place=_home(config, file, place))
                 change = advice_of(config.policy).adapt(change, after)
                 change = change._replace(place=None) if change.is_for_running_server else change
-                changes += [change] * (change not in changes)
+                if change not in changes:
+                    changes.append(change)
     return changes
 
 

@@ -121,7 +121,7 @@ def _signature_score(chart: Chart, values: Cursor) -> int:
 def _unknown(chart_name: str, hint: str) -> Section:
     is_word = re.fullmatch(r"[\w.-]{1,60}", chart_name)
     name = f"the Helm chart {chart_name}" if is_word else "the Helm chart of these values"
-    return Section(product=_named_product(hint), kind="unknown", refused=name)
+    return Section(product=_named_product(hint), kind="unknown", role="chart", refused=name)
 
 
 @dataclass(frozen=True)
@@ -249,7 +249,11 @@ def _chart_sections(values: Cursor, chart_name: str, origin: str) -> list[Sectio
     title = f"{best.chart.publisher}'s chart"
     if cause := _contradiction(best):
         refused = f"values that only resemble {title} ({cause})"
-        return [Section(product=best.policy, kind="unknown", refused=refused)] if hint else []
+        return (
+            [Section(product=best.policy, kind="unknown", role="chart", refused=refused)]
+            if hint
+            else []
+        )
     sections = [replace(section, product=best.policy) for section in best.chart.read(values)]
     for section in sections:
         section.cluster = f"chart {id(values.tree)}"

@@ -165,7 +165,8 @@ def _pods(workload: Cursor, maps: dict[str, Cursor]) -> list[Section]:
             read_stop_keys(own[0], *(c["lifecycle"] for c in pod["containers"].children()))
             # An init container often copies and edits the server's configuration.
             users = [container, *pod["initContainers"].children()]
-            own[0].deciding += [UNSEEN_SETTINGS] * (len(users) > 1)
+            if len(users) > 1:
+                own[0].deciding.append(UNSEEN_SETTINGS)
             mounts = [mount for user in users for mount in user["volumeMounts"].children()]
             mounted = [volumes.get(mount["name"].text) for mount in mounts]
             for mount, volume in zip(mounts, mounted):

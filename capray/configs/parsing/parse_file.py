@@ -87,7 +87,8 @@ def parse_files(loaders: Sequence[Loader], policy: str = "") -> dict[Loader, lis
     if projects:
         _add_project(projects, texts, found)
     for loader, sections in found.items():
-        sections += [Section(kind="definitions")] * (loader in definers)
+        if loader in definers:
+            sections.append(Section(kind="definitions"))
         is_conditional = _CONDITION.search(texts[loader])
         for section in sections:
             section.path = loader.path

@@ -141,7 +141,9 @@ def report_unread_mentions(
         if key.name in unread and key.name not in draft.unsafe and not settings & draft.overridden:
             places = list(dict.fromkeys(unread[key.name]))
             more = len(places) - MAX_LINES_SHOWN
-            shown = ", ".join(places[:MAX_LINES_SHOWN]) + f" and {more} more" * (more > 0)
+            shown = ", ".join(places[:MAX_LINES_SHOWN])
+            if more > 0:
+                shown += f" and {more} more"
             draft.report(key.name, reason=f"capray could not apply {key.name} in {shown}")
             draft.unread_settings |= settings
 

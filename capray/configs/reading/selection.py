@@ -83,7 +83,9 @@ def _refuse_unknown_file(loader: Loader, sections: list[Section], policy: str) -
 def _next_step(section: Section) -> str:
     """Return what the user can pass in place of a chart or a resource that capray cannot read."""
     dump = formats()[section.product].dump if section.product else ""
-    commands = ["`helm template`"] * ("chart" in section.refused) + [dump] * bool(dump)
+    commands = ["`helm template`"] if section.role == "chart" else []
+    if dump:
+        commands.append(dump)
     is_unknown = section.kind == "unknown" and commands
     return f"Pass the output of {' or of '.join(commands)} instead" if is_unknown else ""
 

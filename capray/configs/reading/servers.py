@@ -35,7 +35,8 @@ def keep_one_server_per_pod(policy: str, draft: Draft) -> None:
     for section in sorted(draft.sections, key=lambda section: section.is_guessed):
         if section.pod and section.nodes:
             role = [_uses(policy, draft, [section], name) for name in _server_settings(policy)]
-            section.nodes *= (section.pod, *role) not in seen
+            if (section.pod, *role) in seen:
+                section.nodes = 0
             seen.add((section.pod, *role))
 
 
@@ -162,7 +163,8 @@ def _compare_key(
         draft.decide(f"{whose} of {name} applies to every server")
         if name not in formats()[policy].harmless.split():
             draft.report(name, reason=f"the servers do not all have the same {name}")
-            draft.only_after_failover += [name] * is_known
+            if is_known:
+                draft.only_after_failover.append(name)
         users = primaries if is_known else users
     unused = owned - {id(section) for server in users for section in server.sections}
     index = keys_by_name(policy)

@@ -74,8 +74,8 @@ def _find_statements(text: str) -> list[Section]:
 def _read_datacenter(spec: Cursor, name: str, cluster: str, shared: list[Entry]) -> Section:
     options = spec["config.cassandraYaml"] or spec["config"].child("cassandra-yaml")
     entries = [*defaults("the operator", {**_SNITCH, "dc": name}), *shared, *options.mapping()]
-    if len(spec["racks"].children()) > 1:
-        entries += spec["racks"].entry("rack", "several")
+    if racks := spec["racks"].children():
+        entries += spec["racks"].entry("racks", str(len(racks)))
     section = Section(entries, nodes=spec["size"].count(0), kind="operator", cluster=cluster)
     # This is DefaultTerminationGracePeriodSeconds of cass-operator.
     read_pod_stop(section, spec["podTemplateSpec.spec.terminationGracePeriodSeconds"], "120s")
@@ -95,7 +95,8 @@ def _read_k8ssandra(resource: Cursor) -> list[Section]:
     home = Section(
         kind="operator", cluster=name, homes={"cassandra.yaml": options.place("mapping")}
     )
-    home.unsafe += ["externalDatacenters"] * bool(resource["spec.externalDatacenters"])
+    if resource["spec.externalDatacenters"]:
+        home.unsafe.append("externalDatacenters")
     return [home, *sections]
 
 
@@ -110,7 +111,8 @@ def _read_cass_operator(resource: Cursor) -> list[Section]:
         section.unread.append("configSecret")
     else:
         section.homes["cassandra.yaml"] = spec["config"].child("cassandra-yaml").place("mapping")
-    section.unsafe += ["additionalSeeds"] * bool(spec["additionalSeeds"])
+    if spec["additionalSeeds"]:
+        section.unsafe.append("additionalSeeds")
     return [section]
 
 
@@ -122,7 +124,8 @@ def _read_chart(values: Cursor) -> list[Section]:
             section.notes.append(_DRAIN_NOTE)
         else:  # The hook then decommissions the node.
             section.stop_keys.append(CHART_HOOK)
-    section.unsafe += ["cluster.extraSeeds"] * bool(values["cluster.extraSeeds"])
+    if values["cluster.extraSeeds"]:
+        section.unsafe.append("cluster.extraSeeds")
     section.unread += [key for key in ("initDBConfigMap", "initDBSecret") if values[key]]
     statements = "\n".join(script.text for script in values["initDB"].children())
     section.entries += [e._replace(file=values.loader.name) for e in parse_keyspaces(statements)]
@@ -181,7 +184,38 @@ def complete_cassandra(draft: Draft) -> None:
         )
     if draft.value("commit_failure_policy").lower() == "ignore":
         draft.report("commit_failure_policy")  # The node keeps serving without its commit log.
+    _apply_racks(draft)
     _apply_driver_levels(draft)
+
+
+def _apply_racks(draft: Draft) -> None:
+    """Apply the number of racks, or report racks that the model cannot represent."""
+    if not draft.value("rack", "racks") or draft.is_set("racks"):
+        return
+    count = _count_even_racks(draft)
+    snitch = draft.value("endpoint_snitch", "snitch")
+    is_rack_aware = snitch.endswith(_SNITCH["endpoint_snitch"])
+    if count > 1 and is_rack_aware and draft.value("keyspace.datacenters") != "none":
+        note = f"NetworkTopologyStrategy spreads the replicas over {count} racks."
+        draft.assume(note, racks=count, strategy="network_topology")
+    elif count != 1:
+        draft.report("rack", is_unsafe=False)
+
+
+def _count_even_racks(draft: Draft) -> int:
+    """Return the number of racks per data center, or 0 if the racks are unknown or uneven."""
+    centers: dict[str, Counter[str]] = {}
+    for server in draft.servers:
+        sizes = centers.setdefault(draft.value("dc", "datacenter", section=server), Counter())
+        rack = draft.value("rack", section=server)
+        listed = draft.value("racks", section=server)
+        if re.fullmatch(r"[1-9]\d{0,3}", listed):  # An operator fills its racks in turn.
+            rack = str(sizes.total() % int(listed))
+        sizes[rack] += 1
+    counts = {len(sizes) for sizes in centers.values()}
+    are_known = all("" not in sizes for sizes in centers.values())
+    are_even = all(max(sizes.values()) - min(sizes.values()) <= 1 for sizes in centers.values())
+    return counts.pop() if len(counts) == 1 and are_known and are_even else 0
 
 
 def _apply_driver_levels(draft: Draft) -> None:
@@ -221,16 +255,15 @@ FORMAT = ConfigFormat(
     tools="reaper|stargate|medusa",
     is_yaml=True,
     not_modelled={
-        "num_tokens": "1",
         "paxos_variant": "v1",
         "disk_failure_policy": "ignore",
         "dynamic_snitch_badness_threshold": "1.0",
         "durable_writes": "true",
         "commit_failure_policy": "stop",
-        **dict.fromkeys(("NetworkTopologyStrategy", "rack")),
+        "NetworkTopologyStrategy": None,
     },
-    harmless="num_tokens paxos_variant disk_failure_policy dynamic_snitch_badness_threshold rack "
-    "endpoint_snitch commit_failure_policy",
+    harmless="paxos_variant disk_failure_policy dynamic_snitch_badness_threshold endpoint_snitch "
+    "commit_failure_policy",
     known_keys="""cluster_name partitioner authenticator authorizer role_manager listen_address
         rpc_address broadcast_address broadcast_rpc_address storage_port native_transport_port
         data_file_directories commitlog_directory saved_caches_directory hints_directory

@@ -12,6 +12,7 @@ def _cassandra_duration(name: str) -> Line:
 
 FILES: Files = {
     "cassandra.yaml": {
+        "num_tokens": "num_tokens: {}",
         "hinted_handoff": "hinted_handoff_enabled: {}",
         "max_hint_window": _cassandra_duration("max_hint_window"),
         "read_request_timeout": _cassandra_duration("read_request_timeout"),

@@ -53,7 +53,9 @@ def parse_descriptions(text: str) -> list[Section]:
         if entity == "topic":
             topics.setdefault(name, _topic([], [])).entries += entries
         else:
-            partial = ["keys without a dynamic value have Kafka's defaults"] * (scope != "All")
+            partial = (
+                ["keys without a dynamic value have Kafka's defaults"] if scope != "All" else []
+            )
             sections.append(Section(entries, deciding=partial))
     lists = re.findall(r"\bReplicas: ?([\d,]+)", text)
     if topics and (brokers := {broker for listed in lists for broker in listed.split(",")}):
@@ -109,6 +111,8 @@ def read_strimzi_pool(resource: Cursor) -> list[Section]:
     role = ",".join(item.text for item in spec["roles"].children())
     section = Section(nodes=spec["replicas"].count(0), role=role, kind="pool")
     section.cluster = _strimzi_cluster(resource)
+    if spec["template"]:
+        read_pod_stop(section, spec["template.pod"][GRACE])
     return [_storage(section, spec)]
 
 

@@ -41,7 +41,9 @@ def _controller_settings(draft: Draft) -> tuple[str, ...]:
     With eligible leader replicas, the active controller's min.insync.replicas becomes the
     cluster's, which overrides the brokers' files (the manual's page on that feature).
     """
-    return (*_CONTROLLER_SETTINGS, *["min_insync_replicas"] * (not _is_before_4_1(draft)))
+    if _is_before_4_1(draft):
+        return _CONTROLLER_SETTINGS
+    return (*_CONTROLLER_SETTINGS, "min_insync_replicas")
 
 
 def _is_before_4_1(draft: Draft) -> bool:
@@ -91,6 +93,13 @@ def prepare_kafka(draft: Draft) -> None:
         _keep_weakest_topic(draft, topics)
 
 
+def _count(text: str) -> int:
+    """Return a number of replicas, with Kafka's default for no value and 0 for a placeholder."""
+    if not text:
+        return 1
+    return int(text[:9]) if text.isdecimal() else 0
+
+
 def _keep_weakest_topic(draft: Draft, topics: Sequence[Section]) -> None:
     """Let the weakest topic override the brokers, and note the topics that a fix must reach."""
     draft.sections = [section for section in draft.sections if section.role != "topic"]
@@ -100,10 +109,7 @@ def _keep_weakest_topic(draft: Draft, topics: Sequence[Section]) -> None:
             draft.value(key, section=topic) or draft.value(key)
             for key in (FACTOR, _MIN_IN_SYNC, _UNCLEAN)
         )
-        numbers = [
-            int(text[:9]) if text.isdecimal() else 0 if text else 1 for text in (factor, in_sync)
-        ]
-        return numbers[0], not parse_boolean(unclean), numbers[1]
+        return _count(factor), not parse_boolean(unclean), _count(in_sync)
 
     strengths = [strength(topic) for topic in topics]
     least = min(strengths)

@@ -101,7 +101,9 @@ def read_bitnami_chart(values: Cursor) -> list[Section]:
         renders=(VARIABLES, FLAGS, GRACE),
     )
     section.role = "members" if is_replicated else "standalone"
-    section.unsafe += ["hidden"] * (is_replicated and values["hidden.enabled"].is_on())
+    if is_replicated and values["hidden.enabled"].is_on():
+        section.unsafe.append("hidden")
     values["enableJournal"].mark_inactive()  # This is not the clients' option `journal`.
-    section.unsafe += ["enableJournal"] * (not values["enableJournal"].is_on(True))
+    if not values["enableJournal"].is_on(True):
+        section.unsafe.append("enableJournal")
     return [section]

@@ -173,8 +173,10 @@ def _read_ha_chart(values: Cursor) -> list[Section]:
     if not server["lifecycleHooks"]:
         section.stop_keys.append(CHART_HOOK)
     values.loader.proxies.add("Pgpool")
-    section.unsafe += ["witness"] * values["witness.create"].is_on()
-    section.unsafe += ["repmgrFenceOldPrimary"] * server["repmgrFenceOldPrimary"].is_on()
+    if values["witness.create"].is_on():
+        section.unsafe.append("witness")
+    if server["repmgrFenceOldPrimary"].is_on():
+        section.unsafe.append("repmgrFenceOldPrimary")
     section.homes = {
         "postgresql.conf": server["extendedConf"].place("text"),
         "reconnect_attempts": server["repmgrReconnectAttempts"].own_place(),

@@ -68,7 +68,8 @@ def read_opstree_servers(resource: Cursor) -> list[Section]:
     servers = Section(entries, nodes=spec["clusterSize"].count(1), kind="opstree", cluster=name)
     servers.homes["redis.conf"] = dynamic.place("list")
     servers.notes.append("The defaults are those of Opstree's operator 0.26.")
-    servers.unread += ["additionalRedisConfig"] * bool(spec["redisConfig.additionalRedisConfig"])
+    if spec["redisConfig.additionalRedisConfig"]:
+        servers.unread.append("additionalRedisConfig")
     count = spec["sentinel.size"].count(0)
     read_pod_stop(servers, spec[GRACE])
     if count:
@@ -88,7 +89,8 @@ def read_opstree_sentinels(resource: Cursor) -> list[Section]:
 def _opstree_sentinels(block: Cursor, count: int, cluster: str) -> Section:
     section = _sentinels(block, count, "the operator", {_DOWN_AFTER: 5000, _TIMEOUT: 10_000})
     section.cluster = cluster
-    section.unread += ["additionalSentinelConfig"] * bool(block["additionalSentinelConfig"])
+    if block["additionalSentinelConfig"]:
+        section.unread.append("additionalSentinelConfig")
     return section
 
 
@@ -182,7 +184,6 @@ def read_ha_chart(values: Cursor) -> list[Section]:
     sections[0].notes.append("The defaults are those of the chart redis-ha 4.39.")
     read_pod_stop(sections[0], values["redis"][GRACE], "60s")
     _apply_ha_hook(sections[0], values)
-    sections[0].unsafe += ["persistentVolume.enabled"] * (
-        not values["persistentVolume.enabled"].is_on(True)
-    )
+    if not values["persistentVolume.enabled"].is_on(True):
+        sections[0].unsafe.append("persistentVolume.enabled")
     return sections

@@ -21,6 +21,7 @@ from capray.configs.topology import count_servers
 
 _TIMES = {"tickTime": "tick_time", "initLimit": "init_limit", "syncLimit": "sync_limit"}
 _VARIABLES = "ZOO_(?:TICK_TIME|INIT_LIMIT|SYNC_LIMIT)|(?:SERVER_)?JVMFLAGS"
+_OBSERVER = re.compile(r":observer\b", re.IGNORECASE)
 _OFFICIAL_IMAGE = r"^(?:(?:[\w.]+/)*library/|docker\.io/)?zookeeper(?:[:@]|$)"
 
 
@@ -46,19 +47,24 @@ def _prepare(draft: Draft) -> None:
 
 
 def complete_zookeeper(draft: Draft) -> None:
-    """Count the voting servers, and apply the defaults of the official image."""
+    """Count the voters and the observers, and apply the defaults of the official image."""
     lines = {e.key: e.value for e in draft.entries if re.fullmatch(r"server\.\d+", e.key)}
     draft.consulted.update(lines)
     listed = list(lines.values()) or re.split(r"[,\s]+|;(?=[A-Za-z])", draft.value("servers"))
     listed = [server for server in listed if ":" in server]
-    voters = sum("observer" not in server for server in listed)
-    if voters < len(listed):
-        draft.report("observers", is_unsafe=False)
+    observers = sum(bool(_OBSERVER.search(server)) for server in listed)
     for entry in draft.entries:
         if weighted := re.fullmatch(r"(group|weight)\.\d+", entry.key):
             draft.report(weighted[1])
             draft.nearest = "The hierarchical quorum is simulated as a plain majority"
-    draft.set_nodes(voters or count_servers(draft, draft.value("servers")))
+    has_listed_size = draft.set_nodes(len(listed) or count_servers(draft, draft.value("servers")))
+    voters = len(listed) - observers
+    if observers and voters and has_listed_size:
+        note = f"The observers are simulated as the last {observers} of the {len(listed)} nodes."
+        draft.assume(note, voters=voters)
+    elif observers or draft.value("peerType") == "observer":
+        draft.report("observers", is_unsafe=False)
+    draft.consulted.add("peerType")  # The list of servers overrides it (setupPeerType).
     if any(re.match(_OFFICIAL_IMAGE, node.image) for node in draft.servers):
         note = "The official image has the defaults initLimit=5 and syncLimit=2."
         draft.assume(note, init_limit=5, sync_limit=2)
@@ -83,7 +89,8 @@ def _read_pravega(resource: Cursor) -> list[Section]:
     section.notes.append("The defaults are those of Pravega's operator 0.2.15.")
     read_pod_stop(section, spec["pod"][GRACE])
     section.stop_keys.append(OPERATOR_HOOK)
-    section.unsafe += ["ephemeral"] * (spec["storageType"].text == "ephemeral")
+    if spec["storageType"].text == "ephemeral":
+        section.unsafe.append("ephemeral")
     return [section]
 
 
@@ -113,10 +120,9 @@ FORMAT = ConfigFormat(
     tools="navigator",
     not_modelled={
         "forceSync": "yes",
-        "peerType": "participant",
         **dict.fromkeys(("minSessionTimeout", "maxSessionTimeout", "oraclePath")),
     },
-    harmless="peerType minSessionTimeout maxSessionTimeout",
+    harmless="minSessionTimeout maxSessionTimeout",
     known_keys="""dataDir dataLogDir clientPort secureClientPort maxClientCnxns standaloneEnabled
         autopurge.snapRetainCount autopurge.purgeInterval 4lw.commands.whitelist snapCount
         admin.enableServer admin.serverPort quorumListenOnAllIPs dynamicConfigFile preAllocSize""",
