@@ -30,6 +30,9 @@ NOT_PRESAMPLED: list[int] = []  # Shared by all lanes, because most never presam
 # How many random numbers a named or reconnected lane uses before it presamples in blocks. Many such
 # lanes carry no more messages than that.
 SINGLES_BEFORE_BLOCKS: Final = 48
+# With more hosts than this, most default lanes carry only a few messages too. Blocks for all of
+# them would be wasted, and would evict each other from the cache.
+MOST_DENSE_HOSTS: Final = 64
 # A link's latency tables by message kind, the first level of each table, and the distinct levels.
 LatencyTables = tuple[list[InverseCdf], list[list[int]], list[list[int]]]
 
@@ -225,7 +228,8 @@ class PresampledLatencies:
         numpy call for many lanes costs little more than a call for one.
         """
         assert self.sampler is not None
-        if lane.block_length or lane.name:
+        is_sparse = len(self.default_lanes[lane.row]) > MOST_DENSE_HOSTS
+        if lane.block_length or lane.name or is_sparse:
             self.sampler.sample_blocks([(lane.state, lane.floor_us)], LONG_BLOCK)
         else:
             unused = [

@@ -38,6 +38,8 @@ from capray.simulation.events import (
 )
 from capray.simulation.net.fault_and_tcp_timers import NetworkTimers
 from capray.simulation.net.lane import (
+    MOST_DENSE_HOSTS,
+    SINGLES_BEFORE_BLOCKS,
     Lane,
     LinkDegradation,
     PresampledLatencies,
@@ -150,7 +152,10 @@ class Transport(Wire):
         lane_id = (src, dst, outside, connection_name_code(name)) if name else (src, dst, outside)
         state = Stream(self.seed, "link", *lane_id).state
         loss_stream = Stream(self.seed, "loss", *lane_id) if self.lossy else None
-        return Lane(row, src, dst, floor_us, state, latencies, loss_stream, name)
+        lane = Lane(row, src, dst, floor_us, state, latencies, loss_stream, name)
+        if self.host_count > MOST_DENSE_HOSTS:
+            lane.singles_left = SINGLES_BEFORE_BLOCKS
+        return lane
 
     def get_or_create_named_lane(self, row: int, dst: int, name: str) -> Lane:
         """Return the lane of the connection called `name`, creating it if needed."""
