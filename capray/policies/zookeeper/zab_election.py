@@ -15,6 +15,7 @@ said to be looking.
   the last finished election, even while it is looking (WorkerReceiver, QuorumPeer.getCurrentVote).
   An observer that asks during an election can therefore choose the former leader. If that server is
   unreachable, the observer tries to connect for initLimit ticks (Learner.connectToLeader).
+  Both observers of a real 3.8.0 ensemble did so for 20 s after the leader was isolated.
 
 Votes use a connection of their own, which stays open during a network partition. Votes sent during
 the partition arrive only at TCP's next retransmission. The time that servers need to rejoin after
@@ -184,14 +185,14 @@ class Election:
             return
         if not self.peer.ensemble >> src & 1:
             if n.state == LOOKING:
-                self.channels.tell(src, self.vote)
+                self._respond(src)
             return
         if self.peer.state != LOOKING:
             if n.state == LOOKING:
-                self.channels.tell(src, self.vote)
+                self._respond(src)
             return
         if n.state == LOOKING and n.round < self.round:
-            self.channels.tell(src, self.vote)
+            self._respond(src)
         if self.finalizing and not self.better(n, self.vote):
             self.peer.later(self.peer.settings.finalize_wait_us, self.on_timer)
             return
@@ -202,6 +203,21 @@ class Election:
             return
         if not self.finalizing:
             self.peer.later(self.pause_us, self.on_timer)
+
+    def _respond(self, src: int) -> None:
+        """Send this server's vote to the looking server `src`."""
+        peer = self.peer
+        if not peer.is_observer(peer.node):
+            self.channels.tell(src, self.vote)
+        elif peer.state == LOOKING:
+            # The voter will respond in turn, so real servers exchange votes without a pause. This
+            # pause saves those messages, and is short enough to keep the same timers from firing.
+            pause_us = (peer.settings.min_notification_us + 1) // 2
+            peer.later(pause_us, self._repeat_vote, src)
+
+    def _repeat_vote(self, voter: int) -> None:
+        if self.peer.state == LOOKING:
+            self.channels.tell(voter, self.vote)
 
     def _respond_to_observer(self, observer: int) -> None:
         """Send an observer the last election's result, with this server's round and state."""

@@ -74,6 +74,12 @@ def test_observers_that_ask_during_an_election_first_try_the_former_leader() -> 
     assert serving_nodes(record, 11) == {0, 1, *OBSERVERS}
 
 
+def test_observers_of_a_minority_rejoin_without_a_flood_of_votes() -> None:
+    record = trial("12s", {"shape": "2,5,6|0,1,3,4", "at": "1s", "for": "6s"})
+    assert serving_nodes(record, 11) == set(range(7))
+    assert record.counters["messages"] < 3000
+
+
 def test_an_added_node_beyond_the_voters_becomes_an_observer() -> None:
     settings = {**SETTINGS, "reconfig_enabled": True}
     add = {"kind": "add", "nodes": [3], "at": "1s"}
