@@ -142,6 +142,7 @@ VALUES: dict[str, dict[str, object]] = {
     },
     "capray.policies.patroni.replica": {"OWN_PATIENCE_US": 2_000_000},
     "capray.policies.postgres.receiver": {"SYN_US": 900_000},
+    "capray.policies.postgres.wal": {"PLANNED_CHECKPOINT": "planned checkpoint"},
     "capray.policies.postgres.replica": _POSTGRES,
     "capray.policies.postgres.settings": _POSTGRES,
     "capray.policies.redis.node_connections": {"NEVER": -(1 << 62), "ABORT_US": 900_000},

@@ -242,12 +242,30 @@ class DatabaseProfile:
     def describe_known_differences(self, settings: Any, record: Record) -> list[str]:
         """Return a note for each known difference from real servers that affects a simulated trial.
 
+        If the model was never compared with real servers, a further note says so.
+
         Args:
             settings: An instance of the policy's `Settings`.
             record: The record of the trial. A trial on real servers gets no note.
         """
         found = (it.text for it in self.known_differences if it.applies(settings, record))
-        return [] if record.real else [f"Known difference from real servers: {it}" for it in found]
+        if record.real:
+            return []
+        notes = [f"Known difference from real servers: {it}" for it in found]
+        if model := self.unvalidated_model(settings):
+            notes.append(f"The {model} model was never compared with real servers.")
+        return notes
+
+    def unvalidated_model(self, settings: Any) -> str:
+        """Name what these settings simulate if it was never compared with real servers, or return "".
+
+        By default, that is every database with a profile but without the part `real_server`.
+
+        Args:
+            settings: An instance of the policy's `Settings`.
+        """
+        has_driver = _locate_part(_packages_of(type(self)), "real_server")
+        return "" if has_driver else self.name
 
     def explain_cluster_size(self, settings: Any, nodes: int) -> str:
         """Explain why a cluster of this size behaves differently from a small cluster.
@@ -269,13 +287,22 @@ def _packages_of(profile: type[DatabaseProfile]) -> tuple[str, ...]:
 
 
 @cache
-def _find_part(packages: tuple[str, ...], name: str) -> ModuleType | None:
+def _locate_part(packages: tuple[str, ...], name: str) -> str:
+    """Return the full name of a part's module without importing it, or "" if there is none."""
     for package in packages:
         parts = find_spec(f"{package}.integration")
         module = f"{package}.integration.{name}"
-        # Asking first keeps a failed import inside a part from looking like a missing part.
         if parts and parts.submodule_search_locations and find_spec(module):
-            if package.startswith("capray."):
-                return import_module(module)
-            return import_user_module("database_profile", module, module)
-    return None
+            return module
+    return ""
+
+
+@cache
+def _find_part(packages: tuple[str, ...], name: str) -> ModuleType | None:
+    # Asking first keeps a failed import inside a part from looking like a missing part.
+    module = _locate_part(packages, name)
+    if not module:
+        return None
+    if module.startswith("capray."):
+        return import_module(module)
+    return import_user_module("database_profile", module, module)

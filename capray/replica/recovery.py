@@ -17,6 +17,8 @@ class PendingWork(NamedTuple):
             recovered. A trial that ends in this state confirms no limit on lost writes.
         can_cause_outage: Whether a write outage of the cluster may still begin or grow. A trial
             that ends in this state confirms no limit on the outage.
+        peers: The nodes that `what` and `remedy` are about, if these are not the reporting node.
+            For example, only a primary may know why it rejects a standby. This needs a `remedy`.
 
     Example:
         >>> PendingWork("was still delivering hints", can_lose_writes=False).can_cause_outage
@@ -27,6 +29,7 @@ class PendingWork(NamedTuple):
     remedy: str = ""
     can_lose_writes: bool = True
     can_cause_outage: bool = True
+    peers: tuple[int, ...] = ()
 
 
 def median_us(times_us: tuple[int, ...]) -> int:
