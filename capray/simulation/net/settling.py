@@ -18,7 +18,7 @@ import msgspec
 
 from capray.policies.profiles import profile_of
 from capray.record.record import Unsettled
-from capray.replica import MINUTE, SECOND
+from capray.replica import MINUTE, SECOND, PendingWork
 from capray.scenario.membership_changes import CHANGES
 from capray.scenario.scenario import DEFAULT_AFTER_US
 from capray.simulation.net.active_fault import KEEP_DOWN
@@ -31,6 +31,10 @@ STEP_US = 10 * SECOND
 LIMIT_US = 10 * MINUTE  # The workload ends this long after the last fault, settled or not.
 # The nodes report two microseconds before the workload ends, and the network decides in the next.
 LEAD_US = 2
+
+
+def _unsettled_by(node: int, work: PendingWork) -> Unsettled:
+    return Unsettled(node, work.what, work.remedy, work.can_lose_writes, work.can_cause_outage)
 
 
 class Settling:
@@ -154,7 +158,8 @@ class Settling:
         network = self.network
         for node, status in members.items():
             if status.work and status.work.remedy:
-                yield Unsettled(node, *status.work)
+                for subject in status.work.peers or (node,):
+                    yield _unsettled_by(subject, status.work)
             elif status.exit_reason is not None:
                 if network.faults_on_node(node, (*KEEP_DOWN, "disk-full")):
                     continue
@@ -196,8 +201,8 @@ class Settling:
         scenario = network.scenario
         running = {host: it for host, it in members.items() if it.is_running}
         for node, status in running.items():
-            if status.work:
-                yield Unsettled(node, *status.work)
+            if status.work and not status.work.peers:
+                yield _unsettled_by(node, status.work)
         # If nobody can write, a failover may be pending of which the policy has said nothing.
         is_outage = not any(status.can_write for status in running.values())
         may_fail_over = is_outage and scenario.policy_class.has_leader
