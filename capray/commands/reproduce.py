@@ -2,7 +2,8 @@
 rows.
 
 The results are reproduced if the digest and every stored value are identical, apart from wall-clock
-times. The trials run in a temporary directory, so the stored results are not modified.
+times. The trials run in a temporary directory, so the stored results are not modified. The option
+`--check` of a sweep does the same, after it has compared the sweep with the stored specification.
 """
 
 from __future__ import annotations
@@ -19,6 +20,7 @@ from itertools import groupby
 from pathlib import Path
 from typing import Any
 
+from capray._compat.model_corrections import describe_model_corrections
 from capray.commands.terminal.stdout import print_table
 from capray.engines.engine import EngineConfig
 from capray.errors import InputError, invalid_value
@@ -26,14 +28,27 @@ from capray.measures.corrections import describe_corrections
 from capray.measures.measure import downgrade_row
 from capray.plain_data import Row
 from capray.real.stored_records import is_real
-from capray.sweep.grid import sweep_from_manifest
+from capray.sweep.extend_seeds import keep_stored_fixed_seed_count
+from capray.sweep.grid import Sweep, inline_sweep_sample_files, sweep_from_manifest
 from capray.sweep.import_runs import remeasure_runs
-from capray.sweep.provenance import METRICS_REVISION, build_provenance, changed_sources, code_digest
+from capray.sweep.provenance import (
+    METRICS_REVISION,
+    MODELS_REVISION,
+    build_provenance,
+    changed_sources,
+    code_digest,
+)
 from capray.sweep.results import SOURCES, LazyRows, Results, digest, sort_rows_by_key
-from capray.sweep.run import run_sweep
+from capray.sweep.run import build_sweep_manifest, run_sweep
+from capray.sweep.storage.manifest import Manifest
+from capray.sweep.storage.resume_checks import describe_spec_change
+from capray.sweep.trial_replay import scenario_of_row
 
-Manifest = dict[str, Any]
 MOST_SHOWN = 100  # the most differences that are printed
+SETTLING_CORRECTION = (
+    'A sweep without `after` now runs each trial until the cluster has settled. Set after = "20s" '
+    "for the former length."
+)
 
 
 def reproduce_directory(directory: Path, engine: str, address: str | None, as_json: bool) -> int:
@@ -41,8 +56,44 @@ def reproduce_directory(directory: Path, engine: str, address: str | None, as_js
 
     Returns the exit code, which is 0 if the digest and all rows are equal and 1 otherwise.
     """
-    results = Results(directory)
-    manifest = results.manifest()
+    manifest = _read_reproducible_manifest(directory, engine)
+    _warn_if_custom_code_changed(manifest, directory)
+    stored = Results(directory).ordered()
+    with rerun(manifest, directory, engine or manifest["engine"], address) as rows:
+        return _report_rerun(directory, manifest, stored, rows, as_json)
+
+
+def check_stored_sweep(
+    sweep: Sweep, directory: Path, where: EngineConfig, as_json: bool, fresh: bool
+) -> int:
+    """Check that `directory` holds exactly the results of `sweep`, and return the exit code.
+
+    The code is 1 if the specification or a trial differs. Raises InputError if the results are
+    missing or incomplete.
+    """
+    if fresh:
+        raise InputError("fresh: --check writes nothing, so it cannot be combined with --fresh")
+    manifest = _read_reproducible_manifest(directory, where.engine)
+    stored = Results(directory).ordered()
+    if not stored:
+        accepts = "stored results with both manifest.json and trials.jsonl"
+        raise invalid_value("directory", str(directory), accepts)
+    sweep = inline_sweep_sample_files(keep_stored_fixed_seed_count(sweep, directory))
+    if change := describe_spec_change(manifest, build_sweep_manifest(sweep, where.engine, "")):
+        if as_json:
+            print(json.dumps({"directory": str(directory), "equal": False, "spec_change": change}))
+        else:
+            print(f"{directory}: DIFFERS: the sweep no longer describes these results: {change}")
+        return 1
+    _warn_if_custom_code_changed(manifest, directory)
+    may_be_longer = sweep.until_settled and not manifest["spec"].get("until_settled")
+    with _run_in_temporary_directory(sweep, where) as rows:
+        return _report_rerun(directory, manifest, stored, rows, as_json, may_be_longer)
+
+
+def _read_reproducible_manifest(directory: Path, engine: str) -> Manifest:
+    """Read a manifest, and raise InputError unless `engine` can reproduce its results."""
+    manifest = Results(directory).manifest()
     if is_real(manifest):
         raise InputError(
             f"directory: {directory} holds trials on real servers, which are not deterministic, so "
@@ -55,39 +106,88 @@ def reproduce_directory(directory: Path, engine: str, address: str | None, as_js
     if not manifest.get("digest"):
         accepts = "a complete results directory; this sweep has not finished, so resume it first"
         raise invalid_value("directory", str(directory), accepts)
-    _warn_if_custom_code_changed(manifest, directory)
-    there = results.ordered()
-    with rerun(manifest, directory, engine or manifest["engine"], address) as rows:
-        differences = list(row_differences(there, rows))
-        now, trials = digest(rows), len(rows)
-    equal = now == manifest["digest"] and not differences
-    columns = (difference["column"] for difference in differences)
-    corrections = describe_corrections(manifest.get(METRICS_REVISION, 0), columns)
+    return manifest
+
+
+def _report_rerun(
+    directory: Path,
+    manifest: Manifest,
+    stored: LazyRows,
+    rows: Sequence[Row],
+    as_json: bool,
+    may_be_longer: bool = False,
+) -> int:
+    """Print how the recomputed `rows` compare with the stored rows, and return the exit code.
+
+    `may_be_longer` says that the new trials ran until they had settled, unlike the stored trials.
+    """
+    differences = list(row_differences(stored, rows))
+    new_digest = digest(rows)
+    is_equal = new_digest == manifest["digest"] and not differences
+    corrections = _find_corrections(manifest, stored, differences, may_be_longer)
     if as_json:
-        answer = {
+        report = {
             "directory": str(directory),
-            "equal": equal,
+            "equal": is_equal,
             "digest": manifest["digest"],
-            "digest_there": digest(there),
-            "digest_now": now,
-            "trials": trials,
+            "digest_there": digest(stored),
+            "digest_now": new_digest,
+            "trials": len(rows),
             "differing": len(differences),
             "differences": differences[:MOST_SHOWN],
             "corrections": corrections,
         }
-        print(json.dumps(answer))
-    elif equal:
-        subject = "the trial was" if trials == 1 else f"all {trials} trials were"
-        print(f"{directory}: equal: {subject} reproduced exactly, digest {now}")
+        print(json.dumps(report))
+    elif is_equal:
+        subject = "the trial was" if len(rows) == 1 else f"all {len(rows)} trials were"
+        print(f"{directory}: equal: {subject} reproduced exactly, digest {new_digest}")
     else:
-        print(
-            f"{directory}: DIFFERS: the stored digest is {manifest['digest']}, "
-            f"and the new digest is {now}"
+        reason = _describe_mismatch(manifest["digest"], digest(stored), new_digest)
+        print(f"{directory}: DIFFERS: {reason}")
+        _print_differences(differences, len(stored))
+        _print_corrections(corrections, manifest)
+    return 0 if is_equal else 1
+
+
+def _describe_mismatch(in_manifest: str, of_stored_rows: str, of_new_rows: str) -> str:
+    """Say what these three digests reveal about results that were not reproduced."""
+    if of_stored_rows != in_manifest:
+        return (
+            "the stored rows do not match the digest in manifest.json, so the rows or the manifest "
+            "were edited after they were written"
         )
-        _tell(manifest, there, differences)
+    if of_new_rows == in_manifest:
+        return "the stored rows have other values than the rerun, in columns outside the digest"
+    return f"the stored digest is {in_manifest}, and the new digest is {of_new_rows}"
+
+
+def _find_corrections(
+    manifest: Manifest, stored: LazyRows, differences: Sequence[dict[str, Any]], may_be_longer: bool
+) -> list[str]:
+    """Describe the corrections since the results were stored that can explain their differences."""
+    # A corrected model changes the record of a trial, whereas a corrected metric does not.
+    keys = {difference["key"] for difference in differences if difference["column"] == "record"}
+    changed = set()
+    restarted = set()
+    for row in stored:
+        if row["key"] in keys and manifest["kind"] in ("sweep", "run"):
+            scenario = scenario_of_row(manifest, row)
+            changed.add(scenario.policy)
+            if any(fault.kind != "partition" for fault in scenario.faults):
+                restarted.add(scenario.policy)
+    corrections = describe_model_corrections(manifest.get(MODELS_REVISION, 0), changed, restarted)
+    if changed and may_be_longer:
+        corrections.append(SETTLING_CORRECTION)
+    columns = (difference["column"] for difference in differences if difference["key"] not in keys)
+    return corrections + describe_corrections(manifest.get(METRICS_REVISION, 0), columns)
+
+
+def _print_corrections(corrections: Sequence[str], manifest: Manifest) -> None:
+    if corrections:
+        print(f"These corrections since version {manifest.get('version')} can explain that:")
         for correction in corrections:
-            print(textwrap.fill(correction, 80))
-    return 0 if equal else 1
+            print(textwrap.fill(correction, 80, initial_indent="- ", subsequent_indent="  "))
+        print("To store the corrected results, repeat the original command with --fresh.")
 
 
 def _warn_if_custom_code_changed(manifest: Manifest, directory: Path) -> None:
@@ -95,33 +195,26 @@ def _warn_if_custom_code_changed(manifest: Manifest, directory: Path) -> None:
 
     Raises InputError if the custom code cannot be imported.
     """
-    kept = manifest.get(SOURCES)
-    if not kept:
+    stored_digests = manifest.get(SOURCES)
+    if not stored_digests:
         return
     spec = manifest["spec"]
     policies = [variant["policy"] for variant in spec.get("variants", [spec.get("scenario", {})])]
-    theirs = f"set PYTHONPATH={shlex.quote(str(directory / SOURCES))} to use the stored code"
+    remedy = f"set PYTHONPATH={shlex.quote(str(directory / SOURCES))} to use the stored code"
     try:
-        here = build_provenance(policies, spec).get(SOURCES, {})
+        current = build_provenance(policies, spec).get(SOURCES, {})
     except InputError as error:
-        raise InputError(f"{error}; the results include its source, so {theirs}") from None
-    digests = {name: code_digest(text) for name, text in here.items()}
-    if changed := changed_sources(kept, digests):
+        raise InputError(f"{error}; the results include its source, so {remedy}") from None
+    digests = {name: code_digest(text) for name, text in current.items()}
+    if changed := changed_sources(stored_digests, digests):
         print(
-            f"{', '.join(changed)}: this code has changed since the results were made; {theirs}",
+            f"{', '.join(changed)}: this code has changed since the results were made; {remedy}",
             file=sys.stderr,
         )
 
 
-def _tell(manifest: Manifest, there: LazyRows, differences: list[dict[str, Any]]) -> None:
-    """Print a table of the differing values, and warn if the stored rows do not match their
-    digest.
-    """
-    if digest(there) != manifest["digest"]:
-        print(
-            "The stored rows do not match the digest in manifest.json, so the rows or the manifest "
-            "were edited after they were written."
-        )
+def _print_differences(differences: Sequence[dict[str, Any]], total: int) -> None:
+    """Print a table of the differing values, and count how many of `total` trials have one."""
     shown = [
         [str(line[name]) for name in ("key", "column", "there", "now")]
         for line in differences[:MOST_SHOWN]
@@ -129,7 +222,7 @@ def _tell(manifest: Manifest, there: LazyRows, differences: list[dict[str, Any]]
     print_table([["trial", "column", "stored", "rerun"], *shown] if shown else [])
     trials = len({line["key"] for line in differences})
     more = f"; the first {MOST_SHOWN} are shown" if len(differences) > MOST_SHOWN else ""
-    print(f"{len(differences)} values differ, in {trials} of {len(there)} trials{more}")
+    print(f"{len(differences)} values differ, in {trials} of {total} trials{more}")
 
 
 @contextmanager
@@ -137,11 +230,10 @@ def rerun(
     manifest: Manifest, directory: Path, engine: str, address: str | None
 ) -> Iterator[Sequence[Row]]:
     """Recompute the rows that a manifest describes, and provide them in key order."""
-    from capray.commands.sweep_progress_and_report import Progress
     from capray.studies.pbs.study import rerun as rerun_batches
 
     if manifest["kind"] == "run":
-        yield [_one_again(manifest, engine, address)]
+        yield [_rerun_single_trial(manifest, engine, address)]
     elif manifest["kind"] == "recorded":
         yield remeasure_runs(manifest, directory)
     elif manifest["kind"] == "pbs":
@@ -150,18 +242,26 @@ def rerun(
         # The stored rows already check every trial, so a sample on the slower actors is enough.
         on_actors = "sample" if engine == "mixed" else "first-seed"
         where = EngineConfig(engine=engine, address=address, on_actors=on_actors)
-        sweep = sweep_from_manifest(manifest)
-        with tempfile.TemporaryDirectory() as folder:
-            with closing(Progress()) as progress:
-                _, rows = run_sweep(sweep, Path(folder) / "again", where, progress=progress)
+        with _run_in_temporary_directory(sweep_from_manifest(manifest), where) as rows:
             yield rows
 
 
-def _one_again(manifest: dict[str, Any], engine: str, address: str | None) -> Row:
-    from capray.commands.run import row_of, simulate_single_trial
-    from capray.sweep.trial_replay import scenario_of_row
+@contextmanager
+def _run_in_temporary_directory(sweep: Sweep, where: EngineConfig) -> Iterator[LazyRows]:
+    """Run a sweep, provide its rows, and then delete its results."""
+    from capray.commands.sweep_progress_and_report import Progress
 
-    scenario, seed = scenario_of_row(manifest, {}), manifest["spec"]["seed"]
+    with tempfile.TemporaryDirectory() as folder:
+        with closing(Progress()) as progress:
+            _, rows = run_sweep(sweep, Path(folder) / "again", where, progress=progress)
+        yield rows
+
+
+def _rerun_single_trial(manifest: Manifest, engine: str, address: str | None) -> Row:
+    from capray.commands.run import row_of, simulate_single_trial
+
+    scenario = scenario_of_row(manifest, {})
+    seed = manifest["spec"]["seed"]
     where = EngineConfig(engine=engine, address=address)
     record = simulate_single_trial(scenario, seed, where)
     return row_of(scenario, seed, record, manifest["spec"].get("measures", ()))
@@ -180,13 +280,15 @@ def row_differences(there: Iterable[Row], now: Iterable[Row]) -> Iterator[dict[s
     rows = groupby(both, key=lambda entry: entry[0])
     for key, group in rows:
         by_side = {side: row for _, side, row in group}
-        old, new = by_side.get(0), by_side.get(1)
+        old = by_side.get(0)
+        new = by_side.get(1)
         if old is None or new is None:
             words = ("present" if entry else "absent" for entry in (old, new))
             yield {"key": key, "column": "(row)", **dict(zip(("there", "now"), words))}
             continue
         new = downgrade_row(old.keys(), new)
         for column in sorted({*old, *new}):
-            was, now_is = old.get(column), new.get(column)
+            was = old.get(column)
+            now_is = new.get(column)
             if was != now_is and not column.startswith("wall_"):
                 yield {"key": key, "column": column, "there": was, "now": now_is}

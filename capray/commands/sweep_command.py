@@ -9,7 +9,9 @@ starts quickly.
 from __future__ import annotations
 
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Annotated
+
+import typer
 
 from capray.commands.support import options
 from capray.commands.support.options import command_line
@@ -18,6 +20,11 @@ from capray.errors import warn_input
 if TYPE_CHECKING:
     from capray.commands.support.sweep_axes import SweepAxes
     from capray.sweep.grid import Sweep
+
+CHECK_HELP = (
+    "Write nothing, and check the stored results instead. The command fails if they are missing, "
+    "if the sweep no longer describes them, or if a rerun of any trial differs."
+)
 
 
 def sweep(
@@ -50,6 +57,7 @@ def sweep(
     nodes: options.SweepNodes = [],
     set_: options.Set = [],
     zones: options.Zones = None,
+    check: Annotated[bool, typer.Option("--check", help=CHECK_HELP)] = False,
 ) -> None:
     """Run a sweep, and write its results and an HTML report with plots.
 
@@ -81,6 +89,12 @@ def sweep(
     )
     if engine == "real" and out is None:  # Keep the simulated results of the same sweep.
         directory = directory.with_name(f"{directory.name}-real")
+    if check:
+        from capray.commands.reproduce import check_stored_sweep
+
+        if open_:
+            warn_input("--open has no effect, because --check writes no report")
+        raise typer.Exit(check_stored_sweep(wanted, directory, where, json_, fresh))
     sweep_and_report(wanted, directory, where, json_, command_line(), open_, fresh, all_)
 
 

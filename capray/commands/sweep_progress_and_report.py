@@ -92,6 +92,8 @@ class RealProgress(Progress):
         self, done: int, total: int, messages: int, newest: Row | None, failed: int = 0
     ) -> None:
         """Show how many trials have finished or failed."""
+        if self.first < 0:
+            self.first = done
         self.counts = f"{done}/{total} trials" + (f", {failed} FAILED" if failed else "")
         if not show_progress_line(self.counts):
             print(self.counts, file=sys.stderr, flush=True)
@@ -127,7 +129,14 @@ def run_sweep_with_progress(
 
     `show` opens the report in a browser. Raises InputError for an invalid sweep or directory.
     """
-    return _run_with_page(sweep, LivePage(directory, show), where, command, fresh)
+    digest, rows, reused = _run_with_page(sweep, LivePage(directory, show), where, command, fresh)
+    if reused:
+        print(_describe_reuse(reused, len(rows)), file=sys.stderr)
+    return digest, rows
+
+
+def _describe_reuse(reused: int, total: int) -> str:
+    return f"Trials reused from an earlier run: {reused} of {total}."
 
 
 def _run_with_page(
@@ -137,11 +146,13 @@ def _run_with_page(
     command: str,
     fresh: bool,
     whole: bool = False,
-) -> tuple[str, LazyRows]:
-    """Run a sweep while another process updates its report.
+) -> tuple[str, LazyRows, int]:
+    """Run a sweep with a live report, and return its digest, rows and number of reused trials.
 
-    With `whole`, that process also renders the final report, and `page.is_whole` records its
-    success. The process is not started for real servers, for a study without the usual rows, or for
+    Another process updates the report. With `whole`, it also renders the final report, and
+    `page.is_whole` records its success.
+
+    The process is not started for real servers, for a study without the usual rows, or for
     a sweep that ends very quickly.
     """
     if not fresh:
@@ -177,19 +188,19 @@ def _run_with_page(
     finally:
         progress.close()
         page.end()
-    return digest, rows
+    return digest, rows, progress.first
 
 
 def _take_fewer_seeds(sweep: Sweep, directory: Path, where: EngineConfig) -> None:
-    """Copy the trials of a sibling directory that ran the same sweep with fewer seeds, if one
-    exists.
+    """Copy the trials of a sibling directory that ran the same sweep with fewer seeds or points,
+    if one exists.
     """
     where.validate()
     there = reuse_trials_of_fewer_seeds(
         build_sweep_manifest(inline_sweep_sample_files(sweep), where.engine, ""), directory
     )
     if there is not None:
-        print(f"Reusing the trials in {there}, so only the new seeds will run.", file=sys.stderr)
+        print(f"Reusing the trials in {there}, so only the new trials will run.", file=sys.stderr)
 
 
 def leave_cluster() -> None:
@@ -219,7 +230,7 @@ def sweep_and_report(
     `show` opens the report in a browser, and `every` also prints the digest.
     """
     live = LivePage(directory, show)
-    digest, rows = _run_with_page(sweep, live, where, command, fresh, whole=True)
+    digest, rows, reused = _run_with_page(sweep, live, where, command, fresh, whole=True)
     page = live.path if live.is_whole else _draw(directory)
     if show and not live.is_whole:
         show_page(page)
@@ -240,8 +251,10 @@ def sweep_and_report(
 
         print_answer(*summarize_default_and_sizes(rows, Results(directory).manifest()))
         print()
+    if reused:
+        print(_describe_reuse(reused, len(rows)))
     if sentence := describe_where_trials_ran(Results(directory).manifest()):
-        print(sentence)
+        print(f"Over all runs, {sentence}" if reused else sentence)
     if every or not _has_usual_rows(sweep):
         print(f"{len(rows)} trials, digest {digest}")
     print(f"Report: {page}")
@@ -272,7 +285,8 @@ def point_of(group: list[Row]) -> dict[str, Any]:
 
     first = group[0]
     point: dict[str, Any] = {name: first[name] for name in PLACE}
-    for name in first:
+    # Some columns, such as those of an unsettled trial, are missing from the other rows.
+    for name in dict.fromkeys(name for row in group for name in row):
         if name not in COORDINATES and not name.startswith("wall_"):
             point[name] = summarize_metric(group, name).as_json()
     return point

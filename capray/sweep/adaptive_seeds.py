@@ -35,14 +35,14 @@ def standard_metric_names() -> tuple[str, ...]:
     not included.
     """
     blocked = ((0, 1), (1, 0), (0, 2), (2, 0))
-    cut = FaultWindow(kind="partition", at=0, until=1, groups=((0,), (1, 2)), blocked=blocked)
+    partition = FaultWindow(kind="partition", at=0, until=1, groups=((0,), (1, 2)), blocked=blocked)
     empty = Record(
         policy="",
         nodes=3,
         seed=0,
         scenario="",
         history=[],
-        faults=[cut],
+        faults=[partition],
         versions=[],
         placement={},
         counters={"messages": 0, "bytes": 0},
@@ -102,13 +102,14 @@ class SeedStoppingRule(msgspec.Struct, frozen=True, forbid_unknown_fields=True, 
         summary = summarize(values)
         if len(values) >= self.max_seeds or not summary.trials:
             return True
-        known = summary.low is not None and summary.high is not None
-        return known and (summary.high or 0) - (summary.low or 0) <= self.width
+        if summary.low is None or summary.high is None:
+            return False
+        return summary.high - summary.low <= self.width
 
     def seeds_to_add(self, seeds: int) -> int:
         """Return the number of seeds to add to a point that already has `seeds` seeds."""
-        left = self.max_seeds - seeds
-        return min(left, max(1, seeds // 2)) if self.width else left
+        remaining = self.max_seeds - seeds
+        return min(remaining, max(1, seeds // 2)) if self.width else remaining
 
 
 def parse_stopping_rule(text: str, seeds: int, max_seeds: int | None = None) -> SeedStoppingRule:

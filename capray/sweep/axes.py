@@ -122,16 +122,14 @@ def validate_axis(name: str, values: Any, policies: list[str]) -> None:
         raise invalid_value("over", name, accepts)
     structs = [*SCENARIO_PARTS.values(), *(_settings_class(policy) for policy in policies)]
     known = {field.removesuffix("_us") for struct in structs for field in struct.__struct_fields__}
-    near = get_close_matches(name, sorted({MINORITY, *known} - {*NON_AXIS_FIELDS}), 4, 0.5) or [
-        "rate",
-        "read_share",
-    ]
+    candidates = sorted({MINORITY, *known} - {*NON_AXIS_FIELDS})
+    near = get_close_matches(name, candidates, n=4, cutoff=0.5) or ["rate", "read_share"]
     raise invalid_value(
         "over", name, f"a field of the scenario or a setting, such as {', '.join(near)}"
     )
 
 
-def axis_combinations(over: Mapping[str, tuple[Any, ...]], policy: str) -> Iterator[AxisValues]:
+def axis_combinations(over: Mapping[str, Iterable[Any]], policy: str) -> Iterator[AxisValues]:
     """Yield every combination of values of the axes that apply to `policy`."""
     applicable = [name for name in over if find_field_varied_by_axis(name, policy)]
     for values in product(*[over[name] for name in applicable]):
@@ -177,10 +175,8 @@ def axis_result_columns(label: str, policy: str, values: AxisValues) -> dict[str
         return {}
     row: dict[str, Any] = {f"{AXIS_PREFIX}label": label}
     for name, value in values.items():
-        target, column = (
-            find_field_varied_by_axis(name, policy),
-            AXIS_PREFIX + name.replace(".", "_"),
-        )
+        target = find_field_varied_by_axis(name, policy)
+        column = AXIS_PREFIX + name.replace(".", "_")
         row[column] = value if isinstance(value, int | float) else _format_value(value)
         if target is not None and target.is_time:
             row[f"{column.removesuffix('_us')}_us"] = duration_us(value, name)

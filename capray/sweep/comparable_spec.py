@@ -1,6 +1,6 @@
 """Reduce a sweep specification to the parts that decide its results.
 
-Before a sweep resumes in a results directory, `results.py` compares the stored specification with
+Before a sweep resumes in a results directory, capray compares the stored specification with
 the requested specification. A changed display name or note must not make that comparison fail.
 `capray compare` lists the parameters in which the specifications of two results differ.
 """
@@ -38,8 +38,37 @@ def without_display_fields(spec: dict[str, Any]) -> dict[str, Any]:
     return {**spec, "variants": variants, "grids": grids}
 
 
+def describe_first_difference(a: Any, b: Any, where: str) -> str:
+    """Describe the first difference between a stored value `a` and a new value `b`, or return "".
+
+    `where` is the path of the values. An empty field that only one side has is ignored, because
+    earlier versions had fewer fields.
+    """
+    if isinstance(a, dict) and isinstance(b, dict):
+        for name in sorted({*a, *b}):
+            if name not in a or name not in b:
+                if a.get(name, b.get(name)) in ("", None, {}, []):
+                    continue
+                source = "this run" if name in b else "the stored results"
+                return f"{where}.{name} is set only in {source}"
+            if difference := describe_first_difference(a[name], b[name], f"{where}.{name}"):
+                return difference
+        return ""
+    if isinstance(a, list) and isinstance(b, list):
+        if len(a) != len(b):
+            return f"{where} has length {len(a)} in the stored results and {len(b)} in this run"
+        differences = (
+            describe_first_difference(x, y, f"{where}[{i}]") for i, (x, y) in enumerate(zip(a, b))
+        )
+        return next(filter(None, differences), "")
+    return "" if a == b else f"{where} is {a!r} in the stored results and {b!r} in this run"
+
+
 class SpecDifference(NamedTuple):
-    """A parameter with its two values as text. `label` is "" if all configurations differ so."""
+    """A parameter that differs between two specifications, with both values as text.
+
+    `label` names the configuration that has the parameter, and is "" if it concerns all of them.
+    """
 
     path: str
     first: str
@@ -57,8 +86,8 @@ def describe_spec_differences(
     ['after (1min and 20s)']
     """
     return [
-        f"{path} ({ours} and {theirs})" + (f" for {label}" if label else "")
-        for path, ours, theirs, label in find_spec_differences(first, second, pairs)
+        f"{path} ({in_first} and {in_second})" + (f" for {label}" if label else "")
+        for path, in_first, in_second, label in find_spec_differences(first, second, pairs)
     ]
 
 
@@ -74,42 +103,52 @@ def find_spec_differences(
         return [SpecDifference("kind", first["kind"], second["kind"])]
     specs = first["spec"], second["spec"]
     shared = [{name: spec[name] for name in spec if name not in SELECTION_FIELDS} for spec in specs]
-    found = list(_nested_differences(shared[0], shared[1], ""))
+    differences = list(_nested_differences(shared[0], shared[1], ""))
     if first["kind"] != "sweep":
-        return found
-    bases = [
-        _single_or_distinct_values([grid.get("base", {}) for grid in spec.get("grids", ())])
-        for spec in specs
-    ]
-    found += _nested_differences(bases[0], bases[1], "grids.base")
-    found += _nested_differences(*_axes_with_one_value(specs), "over")
-    ours, theirs = (
+        return differences
+    for field in ("base", "shape"):
+        old, new = (
+            _single_or_distinct_values([grid.get(field) or None for grid in spec.get("grids", ())])
+            for spec in specs
+        )
+        differences += _nested_differences(old, new, f"grids.{field}")
+    differences += _nested_differences(*_axes_with_one_value(specs), "over")
+    in_first, in_second = (
         {it.pop("label"): it for it in without_display_fields(spec)["variants"]} for spec in specs
     )
-    if len(ours) == len(theirs) == 1:
-        return [*found, *_nested_differences(ours[min(ours)], theirs[min(theirs)], "")]
+    if len(in_first) == len(in_second) == 1:
+        return [
+            *differences,
+            *_nested_differences(in_first[min(in_first)], in_second[min(in_second)], ""),
+        ]
     by_label = {
-        label: list(_nested_differences(variant, theirs[pairs.get(label, label)], ""))
-        for label, variant in ours.items()
-        if pairs.get(label, label) in theirs
+        label: list(_nested_differences(variant, in_second[pairs.get(label, label)], ""))
+        for label, variant in in_first.items()
+        if pairs.get(label, label) in in_second
     }
-    for label, own in by_label.items():
-        for difference in own:
+    for label, changes in by_label.items():
+        for difference in changes:
             is_shared = len(by_label) > 1 and all(difference in it for it in by_label.values())
-            found.append(difference if is_shared else difference._replace(label=label))
-    return list(dict.fromkeys(found))
+            differences.append(difference if is_shared else difference._replace(label=label))
+    return list(dict.fromkeys(differences))
 
 
 def _axes_with_one_value(specs: tuple[Any, Any]) -> tuple[dict[str, Any], dict[str, Any]]:
     """Return each sweep's axes that only fix a value, because neither sweep varies them."""
-    values: list[dict[str, list[Any]]] = [{}, {}]
-    for own, spec in zip(values, specs):
-        for grid in spec.get("grids", ()):
-            for name, listed in (grid.get("over") or {}).items():
-                own[name] = own.get(name, []) + [it for it in listed if it not in own.get(name, [])]
-    varied = {name for own in values for name, listed in own.items() if len(listed) > 1}
-    first, second = ({name: own[name][0] for name in own if name not in varied} for own in values)
+    both = [_values_by_axis(spec) for spec in specs]
+    varied = {name for axes in both for name, values in axes.items() if len(values) > 1}
+    first, second = ({name: axes[name][0] for name in axes if name not in varied} for axes in both)
     return first, second
+
+
+def _values_by_axis(spec: Mapping[str, Any]) -> dict[str, list[Any]]:
+    """Return the distinct values of each additional axis, over all grids of a sweep."""
+    axes: dict[str, list[Any]] = {}
+    for grid in spec.get("grids", ()):
+        for name, values in (grid.get("over") or {}).items():
+            known = axes.setdefault(name, [])
+            known += [value for value in values if value not in known]
+    return axes
 
 
 def _single_or_distinct_values(values: list[Any]) -> Any:
@@ -124,7 +163,8 @@ def _nested_differences(a: Any, b: Any, path: str) -> Iterator[SpecDifference]:
         for i, (x, y) in enumerate(zip(a, b)):
             yield from _nested_differences(x, y, f"{path}[{i}]")
     elif all(isinstance(side, dict | None) for side in (a, b)):
-        a, b = a or {}, b or {}
+        a = a or {}
+        b = b or {}
         for name in {**a, **b}:
             yield from _nested_differences(a.get(name), b.get(name), f"{path}.{name}".lstrip("."))
     elif a != b and not all(side in (None, "", []) for side in (a, b)):
@@ -136,11 +176,7 @@ def _nested_differences(a: Any, b: Any, path: str) -> Iterator[SpecDifference]:
 def _format_value(value: Any, path: str) -> str:
     if path.endswith("_us") and isinstance(value, int):
         return show_us(value)
-    text = (
-        "default"
-        if value is None
-        else str(value).lower()
-        if isinstance(value, bool)
-        else str(value)
-    )
+    if value is None:
+        return "default"
+    text = str(value).lower() if isinstance(value, bool) else str(value)
     return text if len(text) <= LONGEST_VALUE else text[: LONGEST_VALUE - 3] + "..."

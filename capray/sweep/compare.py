@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from capray.errors import UNITS_US, InputError, duration_us, invalid_value
+from capray.measures.conditions import why_unsettled
 from capray.measures.measure import find_column
 from capray.plain_data import Row
 from capray.real.stored_records import is_real
@@ -29,6 +30,7 @@ from capray.sweep.comparison.point_differences import (
     rests_on_one_pair,
 )
 from capray.sweep.comparison.point_matching import (
+    Place,
     find_metrics_missing_from_second_table,
     find_unmatched_points,
     group_by_point,
@@ -75,7 +77,8 @@ def parse_thresholds(texts: Sequence[str]) -> Thresholds:
 
     Raises InputError for an invalid value.
     """
-    default, by_metric = 0.0, {}
+    default = 0.0
+    by_metric = {}
     for text in texts:
         name, equals, value = text.rpartition("=")
         number = _parse_threshold(value, name)
@@ -92,9 +95,9 @@ def parse_thresholds(texts: Sequence[str]) -> Thresholds:
 
 
 def _parse_threshold(text: str, measure: str) -> float:
-    is_duration = measure.endswith("_us") or find_column(measure, standard_metric_names()).endswith(
-        "_us"
-    )
+    """Return a threshold in the metric's stored unit, or a negative number for invalid text."""
+    column = find_column(measure, standard_metric_names()) or measure
+    is_duration = column.endswith("_us")
     try:
         if is_duration and text.strip().endswith(tuple(UNITS_US)):
             return float(duration_us(text, "threshold"))
@@ -229,10 +232,10 @@ def compare_results(
     results = [Results(results_directory(*side)) for side in zip((first, second), SIDES)]
     manifests = [side.manifest() for side in results]
     a, b = (require_coordinate_columns(side.ordered(), side.path) for side in results)
-    if not isinstance(threshold, Thresholds):
-        threshold = (
-            Thresholds(0, threshold) if isinstance(threshold, Mapping) else Thresholds(threshold)
-        )
+    if isinstance(threshold, Mapping):
+        threshold = Thresholds(0, threshold)
+    elif not isinstance(threshold, Thresholds):
+        threshold = Thresholds(threshold)
     named, limits = resolve_metric_column_names(a, b, metrics, threshold)
     wanted = list(dict.fromkeys([*(named or default_metrics_to_compare(a, b)), *limits.own]))
     # Real servers are not deterministic, so two trials with the same seed do not form a pair.
@@ -253,6 +256,7 @@ def compare_results(
     if not only_seeds_differ:  # Otherwise there is no change that could have caused a regression.
         missing += find_metrics_missing_from_second_table(a, b, wanted, pairs)
         suspicions = _describe_possible_regressions(table)
+        suspicions += _describe_newly_unsettled_points(a, b, wanted, pairs)[:1]
     if missing:
         (label, nodes, duration), what = missing[0]
         more = f" and {len(missing) - 1} more" if len(missing) > 1 else ""
@@ -294,8 +298,9 @@ def _differ_only_in_seeds(
         return False
     if any(it.path != "seed_offset" for it in find_spec_differences(first, second, pairs)):
         return False
-    # Two labels of one specification can stand for different values of an axis.
-    if not {line["label"] for line in table} <= {row["label"] for row in a}:
+    # Matched points can still stand for different values of an axis, or for similar durations.
+    matches = match_points(group_by_point(a, ()), group_by_point(b, ()), pairs)
+    if any(old != new for old, new in matches):
         return False
     if any(line["paired"] and line["difference"] for line in table):
         return False
@@ -317,7 +322,9 @@ def resolve_metric_column_names(
 def _list_metrics_never_in_both_tables(
     a: Sequence[Row], b: Sequence[Row], measures: Sequence[str], pairs: Mapping[str, str]
 ) -> list[str]:
-    first, second = group_by_point(a, measures), group_by_point(b, measures)
+    """Describe each metric whose timed event never happened at some points, in either result."""
+    first = group_by_point(a, measures)
+    second = group_by_point(b, measures)
     common = [
         (first[first_key], second[second_key])
         for first_key, second_key in match_points(first, second, pairs)
@@ -363,13 +370,35 @@ def _describe_possible_regressions(table: Sequence[Line]) -> list[str]:
             f"{line['measure']} is worse for {name_point(line)}, but only one seed has a value in "
             "both results, so run more seeds"
         )
-    if always_worse:
+    if always_worse and not any(line["told_apart"] and line["worse"] for line in table):
         line = always_worse[0]
         reasons.append(
             f"{metric_name(line['measure'])} is much worse in every trial of {name_point(line)}, "
             "but the trials are too few for a verdict, so run more seeds"
         )
     return reasons
+
+
+def _describe_newly_unsettled_points(
+    a: Sequence[Row], b: Sequence[Row], measures: Sequence[str], pairs: Mapping[str, str]
+) -> list[str]:
+    """Describe the points at which only the second result's trials ended before a metric was final."""
+
+    def reasons_by_point(rows: Sequence[Row]) -> dict[Place, str]:
+        return {
+            (row["label"], row["nodes"], row["duration"]): f"{name_point(row)}, because {reason}"
+            for row in rows
+            for measure in measures
+            if (reason := why_unsettled(row, measure))
+        }
+
+    old = reasons_by_point(a)
+    new = reasons_by_point(b)
+    return [
+        f"the second result may understate the harm for {new[second]}"
+        for first, second in match_points(group_by_point(a, ()), group_by_point(b, ()), pairs)
+        if second in new and first not in old
+    ]
 
 
 def name_point(line: Line) -> str:

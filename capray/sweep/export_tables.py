@@ -10,32 +10,47 @@ from __future__ import annotations
 import errno
 import os
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from itertools import groupby
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from capray.atomic_write import temporary_folder
 from capray.plain_data import Row
 from capray.replica import majority
+from capray.sweep.stats import summarize_metric
 from capray.sweep.user_measures import AXIS_PREFIX
 from capray.text_files import FORMULA_START, escape_formula
+from capray.vocabulary import metric_name
+
+if TYPE_CHECKING:
+    import polars
 
 BATCH = 500  # the number of rows held in memory at a time
 TABLES = ("table.csv", "table.parquet")
 # The first columns of a table are a trial's coordinates, followed by the most common metrics.
 COORDINATE_COLUMNS = ("label", "nodes", "duration", "duration_us", "seed")
 CONFIGURATION_COLUMNS = ("policy", "shape")
-COMMON_METRICS = (
+PLOTTED_METRICS = (
     "availability_during",
     "availability_during_minority",
     "availability_during_majority",
-    "stale_share_ordered",
-    "stale_share",
+    "stale_share_ordered_during",
     "lost_writes",
+    "lost_write_time_us",
+    "gap_write_us",
+)
+# An outage that never ended has its length so far, so its flag must stand beside it.
+COMMON_METRICS = (
+    *PLOTTED_METRICS,
+    "gap_write_censored",
+    "stale_share_ordered",
     "linearizable",
     "latency_p50_us",
     "latency_p99_us",
     "convergence_us",
 )
+# A table has the common metrics under the manual's names, and later under their stored names too.
+STORED_NAMES = {metric_name(column): column for column in COMMON_METRICS}
 DISPLAY_NAME = "display_name"  # the name of a trial's configuration in figures and reports
 DisplayNameOf = Callable[[Row], str | None]
 
@@ -55,14 +70,12 @@ def make_display_name_lookup(manifest: Mapping[str, Any]) -> DisplayNameOf:
 
     def display_name_of_row(row: Row) -> str | None:
         label = row.get("label")
-        base_label = (
-            row.get(f"{AXIS_PREFIX}label") or label
-        )  # The label without the values of further axes.
-        if not (name := names.get(base_label)):
+        label_without_axes = row.get(f"{AXIS_PREFIX}label") or label
+        name = names.get(label_without_axes)
+        if not name:
             return label
-        return fill_display_name_placeholders(name, row["nodes"]) + str(label).removeprefix(
-            str(base_label)
-        )
+        axis_values = str(label).removeprefix(str(label_without_axes))
+        return fill_display_name_placeholders(name, row["nodes"]) + axis_values
 
     return display_name_of_row
 
@@ -76,11 +89,9 @@ def row_positions_in_table_order(rows: Iterable[Row]) -> list[int]:
     # A duration that is sampled from a distribution differs between the seeds of a point.
     shortest: dict[tuple[Any, ...], float] = {}
     for row in rows:
-        label, nodes, duration = (
-            str(row.get("label")),
-            row.get("nodes") or 0,
-            str(row.get("duration")),
-        )
+        label = str(row.get("label"))
+        nodes = row.get("nodes") or 0
+        duration = str(row.get("duration"))
         axes = [
             v for k, v in row.items() if k.startswith(AXIS_PREFIX) and isinstance(v, int | float)
         ]
@@ -134,17 +145,40 @@ def _write_csv_and_parquet(rows: Sequence[Row], folder: Path, name_of: DisplayNa
 
 def select_row_cells(row: Row, columns: Iterable[str], name_of: DisplayNameOf) -> Row:
     """Return the cells of a result row in the given columns."""
-    return {name: name_of(row) if name == DISPLAY_NAME else row.get(name) for name in columns}
+    cells = {name: row.get(name) for name in columns}
+    for name, stored_name in STORED_NAMES.items():
+        if name in cells and name not in row:
+            cells[name] = row.get(stored_name)
+    if DISPLAY_NAME in cells:
+        cells[DISPLAY_NAME] = name_of(row)
+    return cells
+
+
+def summarize_points(rows: Iterable[Row]) -> polars.DataFrame:
+    """Return each point's means of the plotted metrics. The rows of a point must be adjacent."""
+    import polars
+
+    coordinates = ("label", "nodes", "duration")
+    table = []
+    for point, group in groupby(rows, key=lambda row: [row.get(name) for name in coordinates]):
+        trials = list(group)
+        cells: Row = dict(zip(coordinates, point), trials=len(trials))
+        for column in (column for column in PLOTTED_METRICS if column in trials[0]):
+            summary = summarize_metric(trials, column)
+            cells[metric_name(column)] = summary.mean
+            if left_out := summary.total - summary.trials:
+                cells[f"trials without {metric_name(column)}"] = left_out
+        table.append(cells)
+    return polars.DataFrame(table, infer_schema_length=None)
 
 
 def infer_table_schema(rows: Sequence[Row], has_names: bool = False) -> dict[str, Any]:
     """Return the columns in the order of a table, each with a type that fits its values.
 
     Lists and dictionaries are ignored, so a column that has no other values is omitted. With
-    `has_names`, rows that have a label also get the column `DISPLAY_NAME`.
+    `has_names`, rows that have a label also get the column `DISPLAY_NAME`, and the common metrics
+    also get their names from the manual.
     """
-    import polars
-
     types_by_column: dict[str, set[type]] = {}
     for row in rows:
         for name, value in row.items():
@@ -152,29 +186,27 @@ def infer_table_schema(rows: Sequence[Row], has_names: bool = False) -> dict[str
                 types_by_column.setdefault(name, set()).add(type(value))
     if has_names and "label" in types_by_column:
         types_by_column[DISPLAY_NAME] = {str}
+    for name, stored_name in STORED_NAMES.items():
+        if has_names and stored_name in types_by_column:
+            types_by_column.setdefault(name, types_by_column[stored_name])
     axes = [name for name in types_by_column if name.startswith(AXIS_PREFIX)]
-    first = [
-        name
-        for name in (
-            *COORDINATE_COLUMNS,
-            *axes,
-            DISPLAY_NAME,
-            *CONFIGURATION_COLUMNS,
-            *COMMON_METRICS,
-        )
-        if name in types_by_column
-    ]
-    types_by_column = {name: types_by_column[name] for name in (*first, *types_by_column)}
-    types: tuple[tuple[set[type], Any], ...] = (
-        (set(), polars.Null),
-        ({bool}, polars.Boolean),
-        ({int}, polars.Int64),
-        ({int, float}, polars.Float64),
-    )
+    leading = (*COORDINATE_COLUMNS, *axes, DISPLAY_NAME, *CONFIGURATION_COLUMNS, *STORED_NAMES)
     return {
-        name: next(
-            (kind for allowed, kind in types if value_types - {type(None)} <= allowed),
-            polars.String,
-        )
-        for name, value_types in types_by_column.items()
+        name: _column_type(types_by_column[name])
+        for name in (*leading, *types_by_column)
+        if name in types_by_column
     }
+
+
+def _column_type(value_types: set[type]) -> Any:
+    """Return the narrowest Polars type that can hold values of these Python types."""
+    import polars
+
+    types = value_types - {type(None)}
+    if not types:
+        return polars.Null
+    if types == {bool}:
+        return polars.Boolean
+    if types == {int}:
+        return polars.Int64
+    return polars.Float64 if types <= {int, float} else polars.String

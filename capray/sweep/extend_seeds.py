@@ -1,14 +1,14 @@
-"""Reuse the finished trials of a sweep when the user asks for more seeds.
+"""Reuse the finished trials of a sweep when the user asks for more seeds or more points.
 
-If two sweep specifications differ only in the number of seeds, only the additional trials need to
-run. An existing results directory is then resumed, and a new directory starts with a copy of the
-trials from a matching sibling directory.
+`growth.py` decides whether the stored trials stay valid. An existing results directory is then
+resumed, and a new directory starts with a copy of the trials from a matching sibling directory.
 """
 
 from __future__ import annotations
 
 import json
 import os
+import re
 import shutil
 from collections.abc import Mapping
 from contextlib import suppress
@@ -18,7 +18,9 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from capray.atomic_write import replace_file, temporary_folder
+from capray.errors import InputError
 from capray.real.stored_records import is_real
+from capray.sweep.growth import describe_obstacle_to_growth
 from capray.sweep.provenance import code_digest
 from capray.sweep.ran_on import RAN_ON_FILE
 
@@ -34,7 +36,8 @@ def spec_with_larger_seed_count(there: dict[str, Any], wanted: Spec) -> dict[str
     A sweep with `--until-interval` is returned unchanged, because its later rounds depend on the
     initial number of seeds.
     """
-    seeds, wanted_seeds = there.get("seeds"), wanted.get("seeds")
+    seeds = there.get("seeds")
+    wanted_seeds = wanted.get("seeds")
     if (
         isinstance(seeds, int)
         and isinstance(wanted_seeds, int)
@@ -59,7 +62,7 @@ def keep_stored_fixed_seed_count(sweep: Sweep, directory: Path) -> Sweep:
 
 
 def reuse_trials_of_fewer_seeds(manifest: Mapping[str, Any], directory: Path) -> Path | None:
-    """Create `directory` from a sibling directory that ran the same sweep with fewer seeds.
+    """Create `directory` from a sibling directory that ran the same sweep with fewer seeds or points.
 
     The sibling must come from the same code. Returns the sibling's path, or None if there is no
     such sibling, `directory` already exists, or the requested sweep adds seeds adaptively or runs
@@ -67,16 +70,14 @@ def reuse_trials_of_fewer_seeds(manifest: Mapping[str, Any], directory: Path) ->
     """
     if directory.exists() or manifest["spec"].get("until") or is_real(manifest):
         return None
-    siblings: dict[int, Path] = {}
+    siblings: dict[int, Path] = {}  # The key is the size of the stored trials in bytes.
     for file in directory.parent.glob("*/manifest.json"):
-        with suppress(OSError, ValueError, KeyError, TypeError, AttributeError):
+        with suppress(OSError, ValueError, KeyError, TypeError, AttributeError, InputError):
             stored = json.loads(file.read_text(encoding="utf-8"))
-            until = stored["spec"].pop("until", None) or {}
-            max_seeds = until.get("max_seeds", stored["spec"]["seeds"] + 1)
-            if max_seeds <= manifest["spec"]["seeds"] and _is_same_apart_from_seeds(
-                stored, manifest
+            if _has_same_code(stored, manifest) and _is_smaller_sweep(
+                stored["spec"], manifest["spec"]
             ):
-                siblings[stored["spec"]["seeds"]] = file.parent
+                siblings[file.with_name("trials.jsonl").stat().st_size] = file.parent
     if not siblings:
         return None
     source = siblings[max(siblings)]
@@ -93,28 +94,30 @@ def reuse_trials_of_fewer_seeds(manifest: Mapping[str, Any], directory: Path) ->
     return source
 
 
-def _is_same_apart_from_seeds(stored: Mapping[str, Any], wanted: Mapping[str, Any]) -> bool:
-    """Return whether two manifests have the same code and specification, apart from name and seeds.
+def _has_same_code(stored: Mapping[str, Any], wanted: Mapping[str, Any]) -> bool:
+    """Return whether the stored trials were simulated by the code that `wanted` would use.
 
     The manifest `stored` has digests of the custom source files, whereas `wanted` has their text.
     """
     sources = {name: code_digest(text) for name, text in wanted.get("sources", {}).items()}
-    requested = json.loads(json.dumps({**wanted, "sources": sources}))
-    return not is_real(stored) and _manifest_fields_except_name_and_seeds(
-        {"sources": {}, **stored}
-    ) == _manifest_fields_except_name_and_seeds(requested)
+    if is_real(stored) or stored.get("sources", {}) != sources:
+        return False
+    return all(
+        stored.get(name) == wanted.get(name) for name in ("kind", "format", "version", "capray")
+    )
 
 
-def _manifest_fields_except_name_and_seeds(manifest: Mapping[str, Any]) -> dict[str, Any]:
-    spec = {
-        name: value for name, value in manifest["spec"].items() if name not in ("name", "seeds")
-    }
-    provenance = {
-        name: manifest.get(name) for name in ("kind", "format", "version", "capray", "sources")
-    }
-    # The order of the axes matters, because it is part of each trial's key.
-    return {**provenance, "spec": json.dumps(spec, sort_keys=True), "over": _axis_names(spec)}
-
-
-def _axis_names(spec: Spec) -> list[list[str]]:
-    return [list(grid.get("over") or ()) for grid in spec["grids"]]
+def _is_smaller_sweep(stored: Spec, wanted: Spec) -> bool:
+    """Return whether the specification `wanted` has every trial of `stored`, and further trials."""
+    wanted = json.loads(json.dumps(wanted))
+    fixed = {**stored, "name": wanted["name"]}
+    if until := fixed.pop("until", None):
+        fixed["seeds"] = until["max_seeds"]
+    has_same_points = all(stored[part] == wanted[part] for part in ("variants", "grids"))
+    if has_same_points and stored["seeds"] == wanted["seeds"]:
+        return False  # A user who repeats a sweep in another directory wants it to run again.
+    # Options such as --durations append a hash to the name of their sweep.
+    names = {re.sub(r"-[0-9a-f]{8}$", "", spec["name"]) for spec in (stored, wanted)}
+    if not has_same_points and len(names) > 1:
+        return False
+    return not describe_obstacle_to_growth(fixed, wanted)

@@ -49,7 +49,8 @@ from capray.record.record import FaultWindow, Operation, Record
 from capray.scenario.faults import Fault
 from capray.scenario.partition_shapes import named_shape, resolve
 from capray.scenario.toml_format import convert_units, read_toml
-from capray.sweep.results import Results, new_manifest
+from capray.sweep.results import ResultsWriter, new_manifest
+from capray.sweep.storage.manifest import Manifest
 from capray.text_files import file_extension, read_text
 
 FOLDER = "histories"
@@ -102,7 +103,7 @@ def import_runs(
         files[name] = file
     spec = {"runs": [_run_to_dict(run) for run in runs]}
     manifest = new_manifest("recorded", out.name, "recorded", command, spec)
-    results = Results(out)
+    results = ResultsWriter(out)
     by_key = {row["key"]: row for row in rows}
     with results.writing(manifest, lambda stored: by_key[stored["key"]], fresh) as stored_rows:
         for old, new in zip(stored_rows, rows):
@@ -121,12 +122,12 @@ def _run_to_dict(run: RecordedRun) -> dict[str, Any]:
     return plain if run.origin else {name: plain[name] for name in plain if name != "origin"}
 
 
-def runs_listed_in_manifest(manifest: dict[str, Any]) -> list[RecordedRun]:
+def runs_listed_in_manifest(manifest: Mapping[str, Any]) -> list[RecordedRun]:
     """Return the imported runs that a manifest lists."""
     return msgspec.convert(manifest["spec"]["runs"], list[RecordedRun])
 
 
-def remeasure_runs(manifest: dict[str, Any], directory: Path) -> list[Row]:
+def remeasure_runs(manifest: Manifest, directory: Path) -> list[Row]:
     """Recompute the rows of imported results from their stored histories, sorted by key.
 
     Raises InputError if a history cannot be read.
@@ -139,7 +140,7 @@ def remeasure_runs(manifest: dict[str, Any], directory: Path) -> list[Row]:
 
 
 def iter_first_record_per_label(
-    manifest: dict[str, Any], directory: Path
+    manifest: Manifest, directory: Path
 ) -> Iterator[tuple[str, Record]]:
     """Yield a title and the record of the first run of each label, for the report's timelines."""
     seen: set[str] = set()
@@ -199,15 +200,18 @@ def _subtract_time_origin(history: list[Operation], origin: int) -> list[Operati
 
 
 def _build_row(run: RecordedRun, record: Record) -> Row:
-    cut = next((fault for fault in run.faults if fault.kind == "partition"), None)
-    partition_us = 0 if cut is None else (record.end if cut.until is None else cut.until) - cut.at
+    partition = next((fault for fault in run.faults if fault.kind == "partition"), None)
+    partition_us = 0
+    if partition is not None:
+        healed_at = record.end if partition.until is None else partition.until
+        partition_us = healed_at - partition.at
     return {
         "key": f"{run.label}|{run.nodes}|{run.duration}|{run.seed:06d}",
         "label": run.label,
         "policy": run.label,
         "nodes": run.nodes,
         "seed": run.seed,
-        "shape": "none" if cut is None else cut.shape,
+        "shape": "none" if partition is None else partition.shape,
         "duration": run.duration,
         "duration_us": partition_us,
         "record": record.digest(),
@@ -250,7 +254,8 @@ def _parse_run_table(table: dict[str, Any], source: Path) -> tuple[Path, Recorde
     for name in table:
         if name not in RUN_FIELDS:
             raise invalid_value("field", name, "one of " + ", ".join(RUN_FIELDS))
-    file, label = table.get("history"), table.get("label")
+    file = table.get("history")
+    label = table.get("label")
     if not isinstance(file, str) or not isinstance(label, str) or not label:
         raise InputError("history and label: each run needs the name of a history file and a label")
     described = table.get("faults", [])
@@ -283,8 +288,10 @@ def _parse_run_table(table: dict[str, Any], source: Path) -> tuple[Path, Recorde
     for fault in faults:
         fault.at -= origin
         fault.until = None if fault.until is None else fault.until - origin
-    cut = next((fault for fault in faults if fault.kind == "partition"), None)
-    partition_us = 0 if cut is None or cut.until is None else cut.until - cut.at
+    partition = next((fault for fault in faults if fault.kind == "partition"), None)
+    partition_us = (
+        0 if partition is None or partition.until is None else partition.until - partition.at
+    )
     duration = table.get("duration", show_us(partition_us) if partition_us else "0s")
     planned_us = duration_us(duration, "duration")
     if isinstance(duration, int):
@@ -391,15 +398,18 @@ def _parse_fault_window(raw: Any, nodes: int) -> FaultWindow:
     if named_shape(fault.shape):
         accepts = "the partition's actual groups (0,1|2,3,4) or its blocked links (0-3, 1>2)"
         raise invalid_value("shape", fault.shape, accepts)
-    cut = resolve(fault.shape, nodes, 0, fault.numbers)
-    return _build_partition_fault_window(fault.at_us, until, fault.shape, cut.groups, cut.blocked)
+    partition = resolve(fault.shape, nodes, 0, fault.numbers)
+    return _build_partition_fault_window(
+        fault.at_us, until, fault.shape, partition.groups, partition.blocked
+    )
 
 
 def _build_partition_fault_window(
     at: int, until: int | None, shape: str, groups: Groups, blocked: Any = ()
 ) -> FaultWindow:
     window = FaultWindow(kind="partition", at=at, until=until, shape=shape)
-    window.groups, window.blocked = groups, blocked
+    window.groups = groups
+    window.blocked = blocked
     return window
 
 
@@ -454,7 +464,8 @@ def read_real_server_record(name: str, folder: str | Path) -> Record:
         run["system"],
         read_history(Path(folder) / f"{name}.jsonl.gz"),
         run["nodes"],
-        *(_seconds_to_us(run["t_cut"]), _seconds_to_us(run["t_heal"])),
+        _seconds_to_us(run["t_cut"]),
+        _seconds_to_us(run["t_heal"]),
         tuple(map(tuple, sides)),
         {
             key: tuple(map(_parse_jepsen_node_number, servers))

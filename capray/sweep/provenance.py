@@ -15,8 +15,9 @@ import tokenize
 from collections.abc import Iterable, Mapping
 from functools import cache
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
+from capray._compat.model_corrections import REVISION as REVISION_OF_MODELS
 from capray.errors import NOTED
 from capray.measures.corrections import REVISION
 from capray.measures.measure import downgrade_row
@@ -37,7 +38,9 @@ from capray.sweep.user_sources import (
 # file of the package is part of capray's digest, which therefore covers a new folder by default.
 DISPLAY_ONLY = ("benchmarks", "browser", "choose", "commands", "play", "rendering", "report", "why")
 IGNORED_TOKENS = (tokenize.COMMENT, tokenize.NL, tokenize.ENCODING, tokenize.ENDMARKER)
-METRICS_REVISION = "metrics_revision"  # Manifests without this field have the revision 0.
+# Manifests without these fields have the revision 0.
+METRICS_REVISION: Final = "metrics_revision"
+MODELS_REVISION: Final = "models_revision"
 
 
 def build_provenance(policies: Iterable[str], spec: Any = None) -> dict[str, Any]:
@@ -45,26 +48,31 @@ def build_provenance(policies: Iterable[str], spec: Any = None) -> dict[str, Any
 
     `capray` is the digest of capray's code. `sources` holds the text of each file with a custom
     policy, fault, metric or study, by its path relative to Python's import path. `read as` records
-    how ambiguous input was interpreted, and `metrics_revision` which corrections the metrics
-    include. Empty fields are omitted.
+    how ambiguous input was interpreted. `metrics_revision` and `models_revision` say which
+    corrections the code includes. Empty fields are omitted.
     """
     fields = spec if isinstance(spec, Mapping) else {}
     classes = [Scenario(policy=name).policy_class for name in sorted(set(policies))]
-    owners: list[Any] = list(classes)
-    owners += map(load_user_measure, fields.get("measures", ()))
-    owners += map(load_user_fault_kind, sorted(_custom_fault_kinds(spec)))
+    definitions: list[Any] = list(classes)
+    definitions += map(load_user_measure, fields.get("measures", ()))
+    definitions += map(load_user_fault_kind, sorted(_custom_fault_kinds(spec)))
     sources = extract_definitions_from_main_script(
-        [owner.__qualname__ for owner in owners if owner.__module__ == MAIN]
+        [definition.__qualname__ for definition in definitions if definition.__module__ == MAIN]
     )
     study = str(fields.get("study", ""))
     modules = [import_study_module(study)] if ":" in study else []
-    for module in (*modules, *(sys.modules[owner.__module__] for owner in owners)):
+    for module in (*modules, *(sys.modules[definition.__module__] for definition in definitions)):
         sources.update(read_module_and_local_import_sources(module))
     for policy in classes:
         sources.update(read_profile_and_client_sources(policy))
     optional = {"sources": sources, "read as": "; ".join(NOTED)}
     present = {name: value for name, value in optional.items() if value}
-    return {"capray": capray_source_digest(), METRICS_REVISION: REVISION, **present}
+    return {
+        "capray": capray_source_digest(),
+        METRICS_REVISION: REVISION,
+        MODELS_REVISION: REVISION_OF_MODELS,
+        **present,
+    }
 
 
 @cache
@@ -86,9 +94,8 @@ def _custom_fault_kinds(spec: Any) -> set[str]:
     if not isinstance(spec, Mapping):
         return set()
     named = [fault.get("kind") for fault in spec.get("faults", ()) if isinstance(fault, Mapping)]
-    return {kind for kind in named if kind and ":" in kind} | _custom_fault_kinds(
-        list(spec.values())
-    )
+    custom = {kind for kind in named if kind and ":" in kind}
+    return custom | _custom_fault_kinds(list(spec.values()))
 
 
 def custom_policy_source_files(policy: str) -> dict[str, str]:
@@ -97,9 +104,8 @@ def custom_policy_source_files(policy: str) -> dict[str, str]:
     The result is empty for a built-in policy. Raises InputError for an unknown policy.
     """
     policy_class = Scenario(policy=policy).policy_class
-    return read_module_and_local_import_sources(
-        sys.modules[policy_class.__module__]
-    ) | read_profile_and_client_sources(policy_class)
+    sources = read_module_and_local_import_sources(sys.modules[policy_class.__module__])
+    return sources | read_profile_and_client_sources(policy_class)
 
 
 def code_digest(text: str) -> str:
@@ -134,10 +140,13 @@ def rows_to_rerun_before_resuming(
 ) -> Iterable[Row]:
     """Return the stored rows that must give the same results again before a sweep may resume.
 
-    A corrected metric can change one trial in a hundred, so a sample is not enough after a
-    correction.
+    A corrected metric or model can change one trial in a hundred, so a sample is not enough after
+    a correction.
     """
-    is_current = manifest.get(METRICS_REVISION, 0) >= REVISION
+    is_current = (
+        manifest.get(METRICS_REVISION, 0) >= REVISION
+        and manifest.get(MODELS_REVISION, 0) >= REVISION_OF_MODELS
+    )
     return cheapest_trial_per_configuration(rows) if is_current else rows
 
 

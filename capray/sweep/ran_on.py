@@ -50,6 +50,7 @@ class _LogLine(msgspec.Struct, frozen=True, omit_defaults=True):
     nodes: int = 0  # The size of the cluster, or 0 if an earlier release ran the trial.
     nodes_per_actor: int = 0
     predicted: bool = False
+    from_totals: bool = False  # Only the totals of such lines are known, and not their keys.
 
 
 class RanOnLog:
@@ -67,6 +68,29 @@ class RanOnLog:
             with suppress(msgspec.DecodeError, UnicodeDecodeError):
                 entry = msgspec.json.decode(line, type=_LogLine)
                 self.entries[entry.key] = entry
+
+    def restore_from_totals(self, keys: Collection[str], manifest: Mapping[str, Any]) -> None:
+        """Rebuild a missing log for the rows `keys` from the totals in their manifest.
+
+        A repository often keeps only the manifest and the rows. The totals then stay right when
+        the sweep grows.
+        """
+        totals = manifest.get("ran_on") or {}
+        kinds = [kind for kind in PHRASES for _ in range(totals.get(kind, 0))]
+        if self.entries or len(kinds) != len(keys):
+            return
+        entries = [
+            _LogLine(
+                key,
+                kind,
+                machines=manifest.get("machines", 1),
+                cross_checked=number < manifest.get("cross_checked", 0),
+                predicted=number < manifest.get("predicted", 0),
+                from_totals=True,
+            )
+            for number, (key, kind) in enumerate(zip(keys, kinds))
+        ]
+        self._append(entries)
 
     def attribute_unlogged_rows_to_engine(self, keys: Iterable[str], engine: str) -> None:
         """Attribute the rows that have no line to `engine`, the engine that their manifest names.
@@ -175,11 +199,12 @@ def _describe_actor_use_by_cluster_size(nodes_per_actor: object) -> str:
     for nodes in sorted(nodes_per_actor, key=int):
         sizes.setdefault(nodes_per_actor[nodes], []).append(nodes)
     ways = {0: "without actors", 1: "with one actor for each node"}
-    return "".join(
-        f" Clusters of {_join_with_and(alike)} {'node' if alike == ['1'] else 'nodes'} ran "
-        f"{ways.get(most, f'with up to {most} nodes on each actor')}."
-        for most, alike in sizes.items()
-    )
+    text = ""
+    for most, cluster_sizes in sizes.items():
+        noun = "node" if cluster_sizes == ["1"] else "nodes"
+        way = ways.get(most, f"with up to {most} nodes on each actor")
+        text += f" Clusters of {_join_with_and(cluster_sizes)} {noun} ran {way}."
+    return text
 
 
 def _join_with_and(parts: list[str]) -> str:

@@ -1,4 +1,4 @@
-"""Reading and writing a results directory.
+"""Read a results directory with `Results`, and write one with `ResultsWriter`.
 
 A results directory contains these files:
 
@@ -11,9 +11,9 @@ A results directory contains these files:
     figures/, report.html      the output of `capray report`
 
 A resumed sweep reuses stored trials only if the specification and the custom code are unchanged,
-and capray still computes the same results. Only display fields may differ, and a fixed number of
-seeds may rise. Any other difference is reported and the directory is left untouched. Failed trials
-are retried.
+and capray still computes the same results. Only display fields may differ, and the sweep may gain
+points and seeds (growth.py). Any other difference is reported and the directory is left untouched.
+Failed trials are retried.
 
 If several points of a sweep have the same scenario, their trial runs once, but the files list it
 once for each of these points.
@@ -37,6 +37,7 @@ import os
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from html import escape
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -44,18 +45,24 @@ from capray.atomic_write import TEMPORARY, remove_temporary_files, replace_file
 from capray.errors import UNWRITABLE, InputError, invalid_value
 from capray.plain_data import Row
 from capray.real.stored_records import holds_only_server_logs
-from capray.sweep.export_tables import TABLES, row_positions_in_table_order, write_tables
+from capray.sweep.comparable_spec import describe_first_difference
+from capray.sweep.export_tables import (
+    TABLES,
+    row_positions_in_table_order,
+    summarize_points,
+    write_tables,
+)
 from capray.sweep.provenance import describe_first_row_difference, rows_to_rerun_before_resuming
 from capray.sweep.storage.manifest import (
     FORMAT,
     SOURCES,
+    Manifest,
     new_manifest,
     read_manifest,
     sort_manifest_keys,
     source_digests,
 )
 from capray.sweep.storage.resume_checks import (
-    describe_first_difference,
     describe_why_sweep_cannot_resume,
 )
 from capray.sweep.storage.rows import (
@@ -81,6 +88,7 @@ __all__ = [
     "FORMAT",
     "SOURCES",
     "LazyRows",
+    "Manifest",
     "Results",
     "ResultsWriter",
     "Row",
@@ -121,45 +129,30 @@ class Results:
         ['label', 'nodes', 'duration', 'duration_us', 'seed', 'availability_during']
     """
 
-    # The methods that only `run_sweep` needs, which the API reference leaves out.
-    _INTERNAL = (
-        *(
-            "index",
-            "writing",
-            "open_for_writing",
-            "require_same_sweep",
-            "require_same_row",
-            "write_manifest",
-        ),
-        *(
-            "append",
-            "remove_rows",
-            "append_failure",
-            "clear_failures",
-            "update_manifest",
-            "digest_if_complete",
-        ),
-        "finish",
-    )
-
     def __init__(self, directory: str | Path) -> None:
         self.path = Path(directory)
         self.manifest_path = self.path / "manifest.json"
         self.trials_path = self.path / "trials.jsonl"
         self.failures_path = self.path / "failures.jsonl"
-        self.file: int | None = None  # the descriptor of trials.jsonl while it is open for writing
-        self.synced = time.monotonic()
 
     def __repr__(self) -> str:
         try:
-            manifest, trials = self.manifest(), len(self.index())
+            manifest = self.manifest()
+            trials = len(self.index())
         except InputError:
             return f"<Results {str(self.path)!r}: no readable results>"
         state = "" if manifest.get("digest") else ", incomplete"
         return f"<Results {str(self.path)!r}: {manifest['kind']}, {trials:,} trials{state}>"
 
-    # ---- reading ---------------------------------------------------------------------------------
-    def manifest(self) -> dict[str, Any]:
+    def _repr_html_(self) -> str | None:
+        try:
+            means = summarize_points(self.ordered().in_table_order())
+        except InputError:
+            return None  # A notebook then shows the plain representation.
+        caption = f"{self!r} Each metric is the mean over the trials of a point."
+        return f"<p>{escape(caption)}</p>{means._repr_html_()}" if len(means) else None
+
+    def manifest(self) -> Manifest:
         """Read the manifest, which describes how the results were produced.
 
         Returns:
@@ -228,23 +221,38 @@ class Results:
         return index_row_offsets_by_key(self.trials_path)
 
     def complete(self) -> bool:
-        """Return whether the sweep has finished, as shown by a hash of the results in
-        manifest.json.
-        """
+        """Return whether the sweep has finished, in which case its manifest has a digest."""
         return bool(self.manifest().get("digest"))
 
-    # ---- writing ---------------------------------------------------------------------------------
-    def _build_unusable_directory_error(self, accepts: str, why: str = "") -> InputError:
+
+class FinishedSweep(Results, tuple[str, LazyRows]):  # type: ignore[misc]
+    """What `run_sweep` returns: a `Results` object that unpacks into its digest and its rows."""
+
+    def __init__(self, digest_and_rows: tuple[str, LazyRows]) -> None:
+        _, rows = digest_and_rows
+        super().__init__(rows.path.parent)
+
+
+class ResultsWriter(Results):
+    """A results directory that a sweep, a single trial or an import writes.
+
+    Inside `open_for_writing`, call `append` for each trial and then `finish`.
+    """
+
+    file: int | None = None  # The descriptor of trials.jsonl while it is open for writing.
+    synced = 0.0  # The monotonic time at which that file was last synced to disk.
+
+    def _directory_error(self, accepts: str, why: str = "") -> InputError:
         """Build the InputError that explains why this directory cannot be used for output."""
         return invalid_value("out", str(self.path), f"{accepts}, because {why}" if why else accepts)
 
     @contextmanager
     def writing(
-        self, manifest: dict[str, Any], again: RerunTrial | None = None, fresh: bool = False
+        self, manifest: Manifest, again: RerunTrial | None = None, fresh: bool = False
     ) -> Iterator[list[Row]]:
         """Open the results directory for writing, and yield the rows of the trials stored so far.
 
-        This method takes the same arguments as `Results.open_for_writing`, which locks the
+        This method takes the same arguments as `open_for_writing`, which locks the
         directory for a sweep.
         """
         with self.open_for_writing(manifest, again, fresh) as index:
@@ -252,7 +260,7 @@ class Results:
 
     @contextmanager
     def open_for_writing(
-        self, manifest: dict[str, Any], again: RerunTrial | None = None, fresh: bool = False
+        self, manifest: Manifest, again: RerunTrial | None = None, fresh: bool = False
     ) -> Iterator[dict[str, int]]:
         """Lock the directory to start or resume a sweep, as a context manager.
 
@@ -271,14 +279,14 @@ class Results:
                 results, or the directory cannot be written.
         """
         if self.path.exists() and not self.path.is_dir():
-            raise self._build_unusable_directory_error("a directory, but this is a file")
+            raise self._directory_error("a directory, but this is a file")
         lock_path = self.path / ".lock"
         had_lock_file = lock_path.exists()
         try:
             self.path.mkdir(parents=True, exist_ok=True)
             lock = os.open(lock_path, os.O_CREAT | os.O_RDWR, 0o644)
         except OSError as error:
-            raise self._build_unusable_directory_error(
+            raise self._directory_error(
                 f"a directory that can be written ({summarize_error(error)})"
             ) from None
         try:
@@ -299,16 +307,15 @@ class Results:
                 f"out: {str(self.path)!r} cannot be written ({error.strerror}); {kept}"
             ) from None
         finally:
-            if self.file is not None:
-                os.close(self.file)
-                self.file = None
+            self._close_trials_file()
             os.close(lock)  # This releases the lock. Killing the process also releases it.
 
-    def _lock_and_prepare(self, lock: int, manifest: dict[str, Any], fresh: bool) -> None:
+    def _lock_and_prepare(self, lock: int, manifest: Manifest, fresh: bool) -> None:
+        """Take the lock, check that the sweep belongs here, and repair what a killed sweep left."""
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except OSError:
-            raise self._build_unusable_directory_error(
+            raise self._directory_error(
                 "a directory that no other capray process is writing"
             ) from None
         if fresh and self.manifest_path.exists():
@@ -323,32 +330,27 @@ class Results:
         remove_temporary_files(self.path)
         repair_last_line(self.trials_path)
 
-    def require_same_sweep(self, manifest: dict[str, Any]) -> None:
+    def require_same_sweep(self, manifest: Manifest) -> None:
         """Raise InputError unless the directory is new, is empty or holds the results of the sweep
         that the argument `manifest` describes.
         """
         if self.manifest_path.exists():
             if mismatch := describe_why_sweep_cannot_resume(self.path, manifest):
-                raise self._build_unusable_directory_error(NEW_DIRECTORY_HINT, mismatch)
+                raise self._directory_error(NEW_DIRECTORY_HINT, mismatch)
         elif self.path.exists() and not self.path.is_dir():
-            raise self._build_unusable_directory_error("a directory, but this is a file")
-        elif self.path.exists() and any(
-            p.name not in (".lock", "manifest.json.part", SOURCES)
-            and not p.match(TEMPORARY)
-            and not holds_only_server_logs(p)  # A failed start on real servers leaves these.
-            for p in self.path.iterdir()
-        ):
-            raise self._build_unusable_directory_error(
+            raise self._directory_error("a directory, but this is a file")
+        elif self.path.exists() and not all(map(_is_left_by_failed_start, self.path.iterdir())):
+            raise self._directory_error(
                 "a new or empty directory, or the results directory of this sweep"
             )
 
     def _require_rerun_to_match_stored_rows(
-        self, manifest: dict[str, Any], index: dict[str, int], rerun: RerunTrial | None
+        self, manifest: Manifest, index: dict[str, int], rerun: RerunTrial | None
     ) -> None:
         """Raise InputError if the stored rows come from different capray code and a rerun of one
         trial per configuration gives other results.
 
-        Without the function `again`, nothing is rerun, and rows of another version number are
+        Without the function `rerun`, nothing is rerun, and rows of another version number are
         rejected.
         """
         stored = self.manifest()
@@ -362,18 +364,18 @@ class Results:
             difference = describe_first_difference(
                 stored.get("version"), manifest.get("version"), "version"
             )
-            raise self._build_unusable_directory_error(NEW_DIRECTORY_HINT, difference)
+            raise self._directory_error(NEW_DIRECTORY_HINT, difference)
         for row in rows_to_rerun_before_resuming(stored, LazyRows(self.trials_path, index)):
             self.require_same_row(row, rerun(dict(row)))
 
     def require_same_row(self, there: Mapping[str, Any], now: Row) -> None:
         """Raise InputError if the stored row `there` differs from the recomputed row `now`."""
         if change := describe_first_row_difference(there, now):
-            raise self._build_unusable_directory_error(
+            raise self._directory_error(
                 NEW_DIRECTORY_HINT, f"the stored trials give different results now: {change}"
             )
 
-    def write_manifest(self, manifest: dict[str, Any]) -> None:
+    def write_manifest(self, manifest: Manifest) -> None:
         """Replace the manifest atomically.
 
         The texts in the manifest's entry `sources` are written to the folder `sources/`. The file
@@ -402,14 +404,20 @@ class Results:
         """Remove the rows with the given keys from trials.jsonl, if the file has them, and update
         the byte offsets in the argument `index`.
         """
-        if offsets := {index.pop(key) for key in keys if key in index}:
-            with self.trials_path.open("rb") as file:
-                kept = [line for line in file if file.tell() - len(line) not in offsets]
-            replace_file(self.trials_path, b"".join(kept).decode())
-            if self.file is not None:
-                os.close(self.file)
-                self.file = None
-            index.update(self.index())
+        offsets = {index[key] for key in keys if key in index}
+        if not offsets:
+            return
+        with self.trials_path.open("rb") as file:
+            kept = [line for line in file if file.tell() - len(line) not in offsets]
+        replace_file(self.trials_path, b"".join(kept).decode())
+        self._close_trials_file()
+        index.clear()
+        index.update(self.index())
+
+    def _close_trials_file(self) -> None:
+        if self.file is not None:
+            os.close(self.file)
+            self.file = None
 
     def append_failure(self, row: Row) -> None:
         """Append a row to failures.jsonl for a trial that raised an exception."""
@@ -423,19 +431,15 @@ class Results:
         """Delete failures.jsonl, because the failed trials are about to be retried."""
         self.failures_path.unlink(missing_ok=True)
 
-    def update_manifest(self, manifest: dict[str, Any]) -> None:
-        """Rewrite the manifest of a resumed sweep if its command, engine or seed count has
-        changed.
-        """
-
-        def command_engine_and_seeds(fields: dict[str, Any]) -> list[Any]:
-            return [fields.get("command"), fields.get("engine"), fields["spec"].get("seeds")]
-
-        if command_engine_and_seeds(self.manifest()) != command_engine_and_seeds(manifest):
+    def update_manifest(self, manifest: Manifest) -> None:
+        """Rewrite the manifest of a resumed sweep if its command, engine or trials have changed."""
+        stored = self.manifest()
+        wanted = json.loads(json.dumps(manifest))
+        if any(stored.get(name) != wanted[name] for name in ("command", "engine", "spec")):
             self.write_manifest(manifest)
 
-    def digest_if_complete(self, manifest: dict[str, Any], trials: int) -> str:
-        """Return the stored hash of a finished sweep's results, if the directory has exactly the
+    def digest_if_complete(self, manifest: Manifest, trials: int) -> str:
+        """Return the stored digest of a finished sweep's results, if the directory has exactly the
         given number of trials.
 
         Existing files are not modified, because they may be under version control, but missing
@@ -452,8 +456,8 @@ class Results:
             write_tables(self.ordered().in_table_order(), self.path, missing, stored)
         return str(stored["digest"])
 
-    def finish(self, manifest: dict[str, Any], rows: Iterable[Row] | None = None) -> str:
-        """Write the result tables and the final manifest.json, and return the hash of the results.
+    def finish(self, manifest: Manifest, rows: Iterable[Row] | None = None) -> str:
+        """Write the result tables and the final manifest.json, and return the digest of the results.
 
         The result rows are read from trials.jsonl unless the caller passes them in the argument
         `rows`.
@@ -472,5 +476,8 @@ class Results:
         return str(manifest["digest"])
 
 
-class ResultsWriter(Results):
-    """A results directory that a sweep, a single trial or an import writes."""
+def _is_left_by_failed_start(path: Path) -> bool:
+    """Return whether capray can have written a file before it wrote the directory's manifest."""
+    if path.name in (".lock", "manifest.json.part", SOURCES) or path.match(TEMPORARY):
+        return True
+    return holds_only_server_logs(path)

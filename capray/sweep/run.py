@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterable
 from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 import msgspec
 
@@ -42,7 +42,8 @@ from capray.sweep.grid import (
 )
 from capray.sweep.provenance import build_provenance
 from capray.sweep.ran_on import RanOnLog
-from capray.sweep.results import LazyRows, Results, new_manifest
+from capray.sweep.results import FinishedSweep, LazyRows, ResultsWriter, new_manifest
+from capray.sweep.storage.manifest import Manifest
 from capray.sweep.study_registry import load_study
 from capray.sweep.trial_replay import replay_command
 from capray.sweep.user_measures import (
@@ -104,15 +105,15 @@ def run_one_trial(sweep: Sweep, point: Point, seed: int) -> tuple[Row, Record]:
 Progress = Callable[..., None]
 
 
-def build_sweep_manifest(sweep: Sweep, engine: str, command: str) -> dict[str, Any]:
+def build_sweep_manifest(sweep: Sweep, engine: str, command: str) -> Manifest:
     """Build the manifest of a sweep's results directory."""
     spec = {
         name: value
         for name, value in sweep_to_dict(sweep).items()
         if name not in ("until", "study", "measures") or value
     }
-    made = build_provenance((variant.policy for variant in sweep.variants), spec)
-    return new_manifest("sweep", sweep.name, engine, command, spec, **made)
+    provenance = build_provenance((variant.policy for variant in sweep.variants), spec)
+    return new_manifest("sweep", sweep.name, engine, command, spec, **provenance)
 
 
 def run_sweep(
@@ -131,11 +132,12 @@ def run_sweep(
     measures: Iterable[Function | str] = (),
     *,
     engine: str | None = None,
-) -> tuple[str, LazyRows]:
+) -> FinishedSweep:
     """Run a sweep, or resume it, and store its results in a directory.
 
     Trials that the directory already has are not run again. Each trial is stored as soon as it
-    ends, so an interrupted sweep loses only the trials that were running.
+    ends, so an interrupted sweep loses only the trials that were running. The sweep may have more
+    configurations, cluster sizes, durations or seeds than the stored sweep.
 
     Args:
         sweep: The specification of the sweep.
@@ -160,7 +162,8 @@ def run_sweep(
         engine: The name of the engine, such as `"local"`, `"tasks"`, `"actors"` or `"mixed"`.
 
     Returns:
-        The hash of the results, and a sequence of all result rows, sorted by the column `key`.
+        A `Results` object. It also unpacks into two values: the digest of the results, and a
+        sequence of all result rows, sorted by the column `key`.
 
     Raises:
         InputError: The sweep or an option is invalid, or the directory holds different results.
@@ -179,46 +182,44 @@ def run_sweep(
     )
     sweep.validate()
     sweep = inline_sweep_sample_files(sweep)
-    parts = {"address": address, "in_flight": in_flight, "nodes_per_actor": nodes_per_actor}
-    parts |= {"fleets": fleets, "placement": placement, "engine": engine}
-    where = make_engine_config(where, **parts)
+    where = make_engine_config(
+        where,
+        address=address,
+        in_flight=in_flight,
+        nodes_per_actor=nodes_per_actor,
+        fleets=fleets,
+        placement=placement,
+        engine=engine,
+    )
     where.validate()
     if where.engine == REAL:  # Real servers cannot report that they have settled.
         sweep = msgspec.structs.replace(sweep, until_settled=False)
     planned = points(sweep)
     stage = Stage(sweep, planned, sweep.first_seed, sweep.seeds)
-    results = Results(directory)
+    results = ResultsWriter(directory)
     manifest = build_sweep_manifest(sweep, where.engine, command)
     with ExitStack() as engine_scope:
-        opened = _create_sweep_engine(sweep, where, stage, results, progress)
-        engine_scope.enter_context(opened)
-        remeasure = (
-            partial(_remeasure_stored_real_trial, sweep, results) if is_real(manifest) else None
-        )
-        with results.open_for_writing(
-            manifest, remeasure or partial(rerun_row, sweep), fresh
-        ) as index:
+        runner = _create_sweep_engine(sweep, where, stage, results, progress)
+        engine_scope.enter_context(runner)
+        rerun = partial(rerun_row, sweep)
+        if is_real(manifest):
+            rerun = partial(_remeasure_stored_real_trial, sweep, results)
+        with results.open_for_writing(manifest, rerun, fresh) as index:
             _set_aside_trials_disturbed_by_machine_load(results, manifest, index)
             running = _RunningSweep(results, manifest, sweep, index, progress)
-            running.run_and_add_seeds_until_precise(stage, opened)
-            if running.failed:
-                summary = f"{running.failed} of {running.total} trials failed"
-                summary += f", the first with {running.first_error!r}"
-                listed = f"{results.failures_path} has a command that replays each failure"
-                raise TrialsFailed(f"{summary} ({listed}); the other {len(index)} trials are kept")
+            running.run_and_add_seeds_until_precise(stage, runner)
+            running.raise_if_trials_failed()
             engine_scope.close()
-            digest = (
-                "" if running.has_run_trials else results.digest_if_complete(manifest, len(index))
-            )
-            if not digest:
-                manifest |= running.count_trials_by_where_they_ran()
-                results.write_manifest(manifest)  # The report, which `ended` starts, reads it.
-            ended()
-            return digest or results.finish(manifest), LazyRows(results.trials_path, index)
+            digest = running.finish(ended)
+            return FinishedSweep((digest, LazyRows(results.trials_path, index)))
 
 
 def _create_sweep_engine(
-    sweep: Sweep, where: EngineConfig, stage: Stage, results: Results, progress: Progress | None
+    sweep: Sweep,
+    where: EngineConfig,
+    stage: Stage,
+    results: ResultsWriter,
+    progress: Progress | None,
 ) -> Engine | RealEngine:
     """Create the sweep's engine. The engine `real` first checks that it can run every trial."""
     if where.engine != REAL:
@@ -231,18 +232,25 @@ def _create_sweep_engine(
     return RealEngine(where, results.path, stage.jobs, show_status)
 
 
-def _remeasure_stored_real_trial(sweep: Sweep, results: Results, row: Row) -> Row:
+def _point_of_row(sweep: Sweep, row: Row) -> Point:
+    return next(point for point in points(sweep) if trial_key(point, row["seed"]) == row["key"])
+
+
+def _remeasure_stored_real_trial(sweep: Sweep, results: ResultsWriter, row: Row) -> Row:
     """Return the row that the current code computes from the stored record of a real trial."""
-    point = next(point for point in points(sweep) if trial_key(point, row["seed"]) == row["key"])
+    point = _point_of_row(sweep, row)
     scenario = build_trial_scenario(sweep, point, row["seed"])
     measured = make_row_builder(sweep)(scenario, load_record(results.path, row["record"]))
     return {**coordinates(sweep, point, scenario, row["seed"]), **measured}
 
 
 def _set_aside_trials_disturbed_by_machine_load(
-    results: Results, manifest: dict[str, Any], index: dict[str, int]
+    results: ResultsWriter, manifest: Manifest, index: dict[str, int]
 ) -> None:
-    """Set aside the trials of a complete real sweep that a busy machine disturbed, to repeat them."""
+    """Remove the real trials during which the machine was busy, so that the sweep repeats them.
+
+    This happens only if the sweep was complete. The removed rows are kept in disturbed.jsonl.
+    """
     if not (is_real(manifest) and results.complete()):
         return
     if busy := [row for row in LazyRows(results.trials_path, index) if row.get("machine_busy")]:
@@ -256,7 +264,7 @@ def rerun_row(sweep: Sweep, row: Row) -> Row:
 
     If the trial fails, the `record` column holds the reason.
     """
-    point = next(point for point in points(sweep) if trial_key(point, row["seed"]) == row["key"])
+    point = _point_of_row(sweep, row)
     scenario = build_trial_scenario(sweep, point, row["seed"])
     [(_, outcome, _)] = run_local([(0, scenario, row["seed"])], make_row_builder(sweep))
     place = coordinates(sweep, point, scenario, row["seed"])
@@ -268,7 +276,8 @@ def rerun_row(sweep: Sweep, row: Row) -> Row:
 class Stage:
     """One round of a sweep, which runs a set of points with a range of seeds.
 
-    `jobs` lists the distinct trials, and `places` lists the points that share each job.
+    `jobs` lists the distinct trials, and `places[n]` lists the points that share job number n.
+    `first` is the first seed of the round, and `seeds` is its number of seeds.
     """
 
     def __init__(self, sweep: Sweep, chosen: list[Point], first: int, seeds: int) -> None:
@@ -276,7 +285,9 @@ class Stage:
 
         Raises InputError if the scenario of a point is invalid.
         """
-        self.points, self.first, self.seeds = chosen, first, seeds
+        self.points = chosen
+        self.first = first
+        self.seeds = seeds
         self.jobs: list[Job] = []
         self.places: list[list[Point]] = []
         numbers: dict[tuple[str, int], int] = {}
@@ -304,17 +315,22 @@ class _RunningSweep:
 
     def __init__(
         self,
-        results: Results,
-        manifest: dict[str, Any],
+        results: ResultsWriter,
+        manifest: Manifest,
         sweep: Sweep,
         index: dict[str, int],
         progress: Progress | None,
     ) -> None:
-        self.results, self.manifest, self.sweep, self.index = results, manifest, sweep, index
+        self.results = results
+        self.manifest = manifest
+        self.sweep = sweep
+        self.index = index
         self.progress = progress or (lambda *_: None)
         self.log = RanOnLog(results.path)
-        self.earlier_engine = str(results.manifest().get("engine"))
-        self.messages = self.failed = self.total = 0
+        self.stored_manifest = results.manifest()
+        self.messages = 0
+        self.failed = 0
+        self.total = 0
         self.has_run_trials = False  # whether there was any trial to run
         self.first_error = ""  # the last line of the first failed trial's error
         self.stopping_values: dict[str, Any] = {}  # the stopping rule's metric, by trial key
@@ -325,15 +341,18 @@ class _RunningSweep:
         """Run the first stage, and then add seeds to every point whose confidence interval is too
         wide.
         """
-        until, first = self.sweep.until, stage.first
+        until = self.sweep.until
+        first = stage.first
         while True:
             self.run_missing_trials_of_stage(stage, engine)
             seeds = stage.first + stage.seeds - first
             growing = [point for point in stage.points if until and point.has_seed(seeds)]
-            left = [point for point in growing if not self.has_enough_seeds(point, seeds)]
-            if not left or not until or self.failed:
+            imprecise = [point for point in growing if not self.has_enough_seeds(point, seeds)]
+            if not imprecise or not until or self.failed:
                 break
-            stage = Stage(self.sweep, left, stage.first + stage.seeds, until.seeds_to_add(seeds))
+            stage = Stage(
+                self.sweep, imprecise, stage.first + stage.seeds, until.seeds_to_add(seeds)
+            )
 
     def run_missing_trials_of_stage(self, stage: Stage, engine: Engine | RealEngine) -> None:
         """Run the trials of `stage` that the directory lacks, and append their rows."""
@@ -343,7 +362,7 @@ class _RunningSweep:
         if not jobs:
             return
         self.has_run_trials = True
-        self.log.attribute_unlogged_rows_to_engine(self.index, self.earlier_engine)
+        self.log_reused_trials()
         if not self.failed:
             self.results.clear_failures()
             self.results.update_manifest(self.manifest)
@@ -365,12 +384,13 @@ class _RunningSweep:
     def select_jobs_still_to_run(
         self, stage: Stage, engine: Engine | RealEngine
     ) -> tuple[list[Job], list[Job]]:
-        """Return the jobs of `stage` that must run, and those of them that run on actors too.
+        """Return the jobs of `stage` that must run, and the subset that also runs on node actors.
 
-        A job must run if one of its rows is missing. An interrupted sweep also leaves preliminary
-        rows, whose jobs run again if this engine can confirm them on node actors.
+        A job must run if one of its rows is missing. An interrupted sweep can also have stored a row
+        before node actors repeated its trial. That job runs again if this engine uses actors.
         """
-        missing, unconfirmed = set(), []
+        missing = set()
+        unconfirmed = []
         for job in stage.jobs:
             keys = stage.row_keys_of_job(job.key)
             if any(key not in self.index for key in keys):
@@ -398,10 +418,35 @@ class _RunningSweep:
                 self.append_row({**place, **outcome})
         return {**places[-1], **outcome}
 
-    def count_trials_by_where_they_ran(self) -> dict[str, Any]:
-        """Return the manifest's counts of where the trials ran and how many were cross-checked."""
-        self.log.attribute_unlogged_rows_to_engine(self.index, self.earlier_engine)
-        return self.log.count_trials_by_where_they_ran(self.index)
+    def log_reused_trials(self) -> None:
+        """Add the stored trials that ran_on.jsonl lacks, from what their manifest says."""
+        self.log.restore_from_totals(self.index, self.stored_manifest)
+        self.log.attribute_unlogged_rows_to_engine(
+            self.index, str(self.stored_manifest.get("engine"))
+        )
+
+    def raise_if_trials_failed(self) -> None:
+        """Raise TrialsFailed with the first error, if any trial raised an exception."""
+        if self.failed:
+            raise TrialsFailed(
+                f"{self.failed} of {self.total} trials failed, the first with {self.first_error!r} "
+                f"({self.results.failures_path} has a command that replays each failure); "
+                f"the other {len(self.index)} trials are kept"
+            )
+
+    def finish(self, ended: Callable[[], None]) -> str:
+        """Call `ended`, write the tables and the manifest if they changed, and return the digest."""
+        if not self.has_run_trials:
+            digest = self.results.digest_if_complete(self.manifest, len(self.index))
+            if digest:
+                ended()
+                return digest
+        self.log_reused_trials()
+        counts = self.log.count_trials_by_where_they_ran(self.index)
+        manifest = cast(Manifest, {**self.manifest, **counts})
+        self.results.write_manifest(manifest)  # The report, which `ended` starts, reads it.
+        ended()
+        return self.results.finish(manifest)
 
     def record_failure(self, places: list[Row], failure: TrialFailure) -> None:
         """Record a failed trial for each point that shares it, with the command that replays it."""

@@ -167,17 +167,20 @@ def binomial_tail_quantiles(trials: int, share: float, tail: float) -> tuple[int
     The first is the smallest k with P(X > k) <= tail, and the second is the smallest k with P(X <=
     k) >= tail.
     """
-    mean, deviation = trials * share, math.sqrt(trials * share * (1 - share))
+    mean = trials * share
+    deviation = math.sqrt(trials * share * (1 - share))
     first = max(0, int(mean - 12 * deviation) - 12)
     last = min(trials, int(mean + 12 * deviation) + 12)
-    log, log_not, log_factorial = math.log(share), math.log1p(-share), math.lgamma(trials + 1)
+    log_success = math.log(share)
+    log_failure = math.log1p(-share)
+    log_factorial = math.lgamma(trials + 1)
     probabilities = [
         math.exp(
             log_factorial
             - math.lgamma(count + 1)
             - math.lgamma(trials - count + 1)
-            + count * log
-            + (trials - count) * log_not
+            + count * log_success
+            + (trials - count) * log_failure
         )
         for count in range(first, last + 1)
     ]
@@ -192,19 +195,16 @@ def mean_of(values: Sequence[float]) -> float:
 
 
 def mean_interval(values: Sequence[float]) -> Interval:
-    """Return the mean of a non-empty sample with its 95% confidence interval (t or BCa
-    bootstrap).
-    """
+    """Return the mean of a non-empty sample with its 95% confidence interval."""
     mean = mean_of(values)
     if len(values) < 2:
         return Interval(round_significant(mean), None, None)
     if min(values) == max(values):
         return Interval(round_significant(mean), round_significant(mean), round_significant(mean))
-    low, high = (
-        _bca_bootstrap_interval(np.array(values, np.float64))
-        if BOOTSTRAP_FROM <= len(values) <= BOOTSTRAP_TO
-        else _student_t_interval(values, mean)
-    )
+    if BOOTSTRAP_FROM <= len(values) <= BOOTSTRAP_TO:
+        low, high = _bca_bootstrap_interval(np.array(values, np.float64))
+    else:
+        low, high = _student_t_interval(values, mean)
     return Interval(round_significant(mean), round_significant(low), round_significant(high))
 
 
@@ -226,16 +226,11 @@ def _bca_bootstrap_interval(values: Floats) -> tuple[float, float]:
 
     Every metric uses the same resamples, so the intervals of one set of trials are consistent.
     """
-    n, mean = len(values), float(values.mean())
+    n = len(values)
+    mean = float(values.mean())
     resamples = _bootstrap_resample_indices(n)
-    means = np.sort(
-        np.concatenate(
-            [
-                values[resamples[start : start + AT_ONCE]].mean(axis=1)
-                for start in range(0, RESAMPLES, AT_ONCE)
-            ]
-        )
-    )
+    batches = (resamples[start : start + AT_ONCE] for start in range(0, RESAMPLES, AT_ONCE))
+    means = np.sort(np.concatenate([values[batch].mean(axis=1) for batch in batches]))
     below = (np.count_nonzero(means < mean) + np.count_nonzero(means <= mean)) / 2 / RESAMPLES
     bias = NORMAL.inv_cdf(min(max(below, 1 / RESAMPLES), 1 - 1 / RESAMPLES))
     # The mean minus a leave-one-out mean is (x - mean) / (n - 1), so the jackknife acceleration can
@@ -258,12 +253,13 @@ def wilson_interval(good: int, trials: int, z: float = Z) -> tuple[float, float]
     """
     if trials < 1 or not 0 <= good <= trials:
         raise ValueError(f"{good} of {trials} is no share of trials")
-    share, square = good / trials, z * z / trials
+    share = good / trials
+    square = z * z / trials
     centre = (share + square / 2) / (1 + square)
     half = z / (1 + square) * math.sqrt(share * (1 - share) / trials + square / trials / 4)
-    return round_significant(max(0.0, centre - half)) if good else 0.0, round_significant(
-        min(1.0, centre + half)
-    ) if good < trials else 1.0
+    low = max(0.0, centre - half) if good else 0.0
+    high = min(1.0, centre + half) if good < trials else 1.0
+    return round_significant(low), round_significant(high)
 
 
 def verdict_to_bool(value: Any) -> Any:
@@ -320,7 +316,8 @@ def summarize_metric(rows: Iterable[Mapping[str, Any]], column: str) -> MetricSu
     >>> summarize_metric(rows, "convergence_us")
     MetricSummary(mean=8.0, low=None, high=None, trials=1, censored=1, omitted=0)
     """
-    values, censored = [], 0
+    values = []
+    censored = 0
     for row in rows:
         values.append(uncensored_value(row, column))
         censored += is_censored(row, column)
@@ -345,7 +342,8 @@ def paired_difference(a: Mapping[int, Any], b: Mapping[int, Any]) -> Difference:
     Trials with the same seed can be paired because they receive the same requests. Verdicts and
     booleans count as 1 and 0.
     """
-    first, second = _numeric_values_by_seed(a), _numeric_values_by_seed(b)
+    first = _numeric_values_by_seed(a)
+    second = _numeric_values_by_seed(b)
     values = [second[seed] - first[seed] for seed in sorted(first.keys() & second.keys())]
     interval = mean_interval(values) if values else None
     return _difference_from_interval(interval, len(values), True)
@@ -377,10 +375,14 @@ def independent_difference(a: Sequence[Any], b: Sequence[Any]) -> Difference:
         return _difference_from_interval(
             Interval(round_significant(mean), None, None), trials, False
         )
-    parts = [math.fsum((x - mean_of(xs)) ** 2 for x in xs) / (len(xs) - 1) / len(xs) for xs in both]
-    total, half = math.fsum(parts), 0.0
+    squared_errors = [
+        math.fsum((x - mean_of(sample)) ** 2 for x in sample) / (len(sample) - 1) / len(sample)
+        for sample in both
+    ]
+    total = math.fsum(squared_errors)
+    half = 0.0
     if total:
-        weights = (part**2 / (len(xs) - 1) for part, xs in zip(parts, both))
+        weights = (error**2 / (len(sample) - 1) for error, sample in zip(squared_errors, both))
         half = t_critical_value(total**2 / math.fsum(weights)) * math.sqrt(total)
     return _difference_from_interval(
         Interval(*map(round_significant, (mean, mean - half, mean + half))), trials, False

@@ -45,19 +45,19 @@ STUDIES = {
 
 def import_study_module(name: str) -> ModuleType:
     """Import and return the module of a study. Raises InputError if there is no such study."""
-    place = STUDIES.get(RENAMED.get(name, name))
-    if place is None and name.endswith(":STUDY"):
-        place = name.removesuffix(":STUDY")
-    if place is None:
+    module_name = STUDIES.get(RENAMED.get(name, name))
+    if module_name is None and name.endswith(":STUDY"):
+        module_name = name.removesuffix(":STUDY")
+    if module_name is None:
         raise invalid_value(
             "study", name, "one of " + ", ".join(STUDIES) + ", or module:STUDY of your own"
         )
     try:
         with convert_study_errors_to_input_errors(name):
-            return import_module(place)
+            return import_module(module_name)
     except ModuleNotFoundError:
         raise invalid_value(
-            "study", name, f"an importable module; check that {place}.py is on PYTHONPATH"
+            "study", name, f"an importable module; check that {module_name}.py is on PYTHONPATH"
         ) from None
 
 

@@ -38,13 +38,10 @@ def scenario_toml(manifest: Mapping[str, Any], row: Row) -> str | None:
     if manifest.get("kind") != "sweep" or not isinstance(manifest.get("spec"), dict):
         return None
     sweep, point = _find_sweep_and_point_of_row(manifest, row)
-    return (
-        None
-        if point is None
-        else format_toml(
-            build_scenario_dict(sweep, point, partition_duration_us(point, row["seed"]))
-        )
-    )
+    if point is None:
+        return None
+    partition_us = partition_duration_us(point, row["seed"])
+    return format_toml(build_scenario_dict(sweep, point, partition_us))
 
 
 def _find_sweep_and_point_of_row(
@@ -93,7 +90,7 @@ def _without_nulls(value: Any) -> Any:
     return [_without_nulls(item) for item in value] if isinstance(value, (list, tuple)) else value
 
 
-def scenario_of_row(manifest: dict[str, Any], row: Row) -> Scenario:
+def scenario_of_row(manifest: Mapping[str, Any], row: Row) -> Scenario:
     """Rebuild the scenario of a result row from the manifest of its directory."""
     if manifest["kind"] == "run":
         try:
@@ -110,7 +107,9 @@ def scenario_of_row(manifest: dict[str, Any], row: Row) -> Scenario:
     return build_trial_scenario(sweep, point, row["seed"])
 
 
-def replay(manifest: dict[str, Any], row: Row, trace_us: tuple[int, int] | None = None) -> Record:
+def replay(
+    manifest: Mapping[str, Any], row: Row, trace_us: tuple[int, int] | None = None
+) -> Record:
     """Simulate the trial of a result row again, and return its record.
 
     Messages are traced in the optional time window `trace_us`. Raises InputError if the trial ran

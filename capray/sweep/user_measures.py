@@ -32,9 +32,8 @@ NON_METRIC_COLUMNS = frozenset(
     + ("scenario", "record", "replay", "error")
 )
 ACCEPTED_FORM = "module:function, where the function takes a record and returns a dict of numbers"
-_registered_functions: dict[
-    str, Function
-] = {}  # functions passed as objects, which may not be importable
+# The metrics that were passed as functions, which may not be importable by their names.
+_registered_functions: dict[str, Function] = {}
 
 
 class MeasureFailed(InputError):
@@ -115,9 +114,7 @@ def _error_location(function: Function, error: Exception) -> str:
 
 @cache
 def is_user_measure_column(column: str) -> bool:
-    """Return whether a result column is neither a standard metric nor one of capray's coordinate or
-    bookkeeping columns, as is the case for a custom metric.
-    """
+    """Return whether a result column comes from a custom metric, and not from capray itself."""
     return (
         column not in (*NON_METRIC_COLUMNS, *REAL_COLUMNS)
         and not column.startswith(("wall_", AXIS_PREFIX))

@@ -35,22 +35,22 @@ def read_module_and_local_import_sources(module: ModuleType) -> dict[str, str]:
     top = module.__name__.partition(".")[0]
     if top == "capray" or not (getattr(module, "__file__", None) or "").endswith(".py"):
         return {}
-    depth = module.__name__.count(".") + (
-        module.__spec__ is not None and hasattr(module, "__path__")
-    )
+    depth = module.__name__.count(".")
+    if module.__spec__ is not None and hasattr(module, "__path__"):
+        depth += 1  # The file of a package is inside the folder that has its name.
     root = Path(str(module.__file__)).resolve().parents[depth]
     installed = {Path(sysconfig.get_path(name)).resolve() for name in ("purelib", "platlib")}
     sources: dict[str, str] = {}
-    waiting = [module.__name__]
-    while waiting:
-        name = waiting.pop()
+    pending = [module.__name__]
+    while pending:
+        name = pending.pop()
         if root in installed and name.partition(".")[0] != top:
             continue
         path = _find_module_file(root, name)
         if path is not None and (key := path.relative_to(root).as_posix()) not in sources:
             sources[key] = _read_source_file(path)
             package = name if path.name == "__init__.py" else name.rpartition(".")[0]
-            waiting += _iter_imported_module_names(sources[key], package)
+            pending += _iter_imported_module_names(sources[key], package)
     return dict(sorted(sources.items()))
 
 
@@ -123,23 +123,22 @@ def extract_definitions_from_main_script(names: Iterable[str]) -> dict[str, str]
 
     Returns that file and the user modules that it imports, by file name.
     """
-    waiting = {name.partition(".")[0] for name in names}
-    statements = _top_level_statements_of_main_script() if waiting else []
-    chosen, met = (
-        {i for i, statement in enumerate(statements) if "*" in statement.binds},
-        set[str](),
-    )
-    while waiting:
-        met.add(name := waiting.pop())
+    pending = {name.partition(".")[0] for name in names}
+    statements = _top_level_statements_of_main_script() if pending else []
+    chosen = {i for i, statement in enumerate(statements) if "*" in statement.binds}
+    resolved = set[str]()
+    while pending:
+        name = pending.pop()
+        resolved.add(name)
         for i in reversed(range(len(statements))):
             statement = statements[i]
             if name in statement.binds:
                 chosen.add(i)
-                waiting |= (statement.reads | statement.reads_later) - met
+                pending |= (statement.reads | statement.reads_later) - resolved
                 if name not in statement.reads:  # otherwise the previous definition is needed too
                     break
-    first = sorted(chosen, key=lambda i: ("from __future__" not in statements[i].text, i))
-    text = "\n\n".join(statements[i].text for i in first)
+    order = sorted(chosen, key=lambda i: ("from __future__" not in statements[i].text, i))
+    text = "\n\n".join(statements[i].text for i in order)
     sources = {MAIN_FILE: text + "\n"} if text else {}
     for name in set(_iter_imported_module_names(text, "")) & sys.modules.keys():
         if is_user_module(sys.modules[name]):
@@ -166,6 +165,7 @@ def _top_level_statements_of_main_script() -> list[Statement]:
 
 
 def _build_statement_from_ast_node(lines: list[str], node: ast.stmt) -> Statement:
+    """Return the text of a top-level statement, with the global names that it defines and uses."""
     first = min([node.lineno, *(item.lineno for item in getattr(node, "decorator_list", ()))])
     text = "\n".join(lines[first - 1 : node.end_lineno])
     if isinstance(node, ast.ImportFrom) and (
@@ -173,13 +173,14 @@ def _build_statement_from_ast_node(lines: list[str], node: ast.stmt) -> Statemen
     ):
         return Statement(text, frozenset("*"), frozenset(), frozenset())
     table = symtable(text, MAIN, "exec")
-    inner, waiting = set[str](), list(table.get_children())
-    while waiting:
-        scope = waiting.pop()
+    inner = set[str]()
+    pending = list(table.get_children())
+    while pending:
+        scope = pending.pop()
         inner |= {item.get_name() for item in scope.get_symbols() if item.is_global()}
-        waiting += scope.get_children()
+        pending += scope.get_children()
     names = table.get_symbols()
     binds = frozenset(item.get_name() for item in names if item.is_assigned() or item.is_imported())
     reads = frozenset(item.get_name() for item in names if item.is_referenced())
-    more = binds if isinstance(node, ast.AugAssign) else frozenset[str]()
-    return Statement(text, binds, reads | more, frozenset(inner))
+    updated = binds if isinstance(node, ast.AugAssign) else frozenset[str]()
+    return Statement(text, binds, reads | updated, frozenset(inner))

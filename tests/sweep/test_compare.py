@@ -437,3 +437,13 @@ def test_two_simulations_are_plotted_with_the_metric_of_the_headline(tmp_path):
 def test_a_notebook_shows_the_compared_values_as_text(tmp_path):
     results = store(tmp_path, rows([0.9, 0.8], label="<b>"))
     assert "&lt;b&gt;" in compare_results(results, results)._repr_html_()
+
+
+def test_a_trial_that_newly_ends_unsettled_cannot_confirm_that_nothing_was_lost(tmp_path):
+    table = rows([0, 0], measure="lost_writes")
+    first = store(tmp_path / "a", table)
+    table[1] |= {"unsettled": "node 0 was starting", "unsettled_loss": True}
+    second = store(tmp_path / "b", table)
+    assert "node 0 was starting" in compare_results(first, second).caveats[0]
+    assert compare_results(second, second).passed
+    assert Results(second).frame()["unsettled_loss"].to_list() == [None, True]

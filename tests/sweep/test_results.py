@@ -311,7 +311,13 @@ def test_a_data_frame_starts_with_the_grid_coordinates_and_headline_metrics(tmp_
     place = {"label": "etcd", "nodes": 5, "duration": "2s"}
     with results.writing(manifest()):
         for seed, share in ((1, 0.25), (0, None)):
-            row = {"key": f"k{seed}", "conflicts": 0, "stale_share": share, "seed": seed, **place}
+            row = {
+                "key": f"k{seed}",
+                "conflicts": 0,
+                "stale_share_ordered": share,
+                "seed": seed,
+                **place,
+            }
             results.append(row)
     whole = results.frame()
     assert whole.columns[:6] == [
@@ -320,10 +326,13 @@ def test_a_data_frame_starts_with_the_grid_coordinates_and_headline_metrics(tmp_
         "duration",
         "seed",
         "display_name",
-        "stale_share",
+        "stale_read_fraction",
     ]
-    assert set(whole.columns[6:]) == {"conflicts", "key"}
-    assert whole["seed"].to_list() == [0, 1] and whole["stale_share"].to_list() == [None, 0.25]
+    assert set(whole.columns[6:]) == {"conflicts", "key", "stale_share_ordered"}
+    assert whole["seed"].to_list() == [0, 1] and whole["stale_share_ordered"].to_list() == [
+        None,
+        0.25,
+    ]
     assert results.frame("conflicts").columns == ["label", "nodes", "duration", "seed", "conflicts"]
     with pytest.raises(InputError, match="measure: 'stale' is not accepted; .*mean .*stale"):
         results.frame("stale")

@@ -219,7 +219,8 @@ def test_the_built_in_sweeps_default_report_view_includes_every_configuration(sc
     job = points(build_partition_sweep(scale))
     opened = pick_size_and_duration((p.nodes, p.duration, duration_us(p.duration)) for p in job)
     there = [p.variant for p in job if (p.nodes, p.duration) == opened]
-    assert opened == (5, "60s") and all(variant in there for variant in SET_UPS)
+    assert opened == (5, "90s" if scale == "full" else "60s")
+    assert all(variant in there for variant in SET_UPS)
 
 
 @pytest.mark.parametrize("scale", ["ci", "wide"])

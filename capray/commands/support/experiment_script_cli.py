@@ -10,6 +10,7 @@ from __future__ import annotations
 import argparse
 import sys
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from contextvars import ContextVar
 from inspect import signature
 from pathlib import Path
@@ -17,11 +18,13 @@ from typing import Any, NoReturn, get_args, get_type_hints
 
 import msgspec
 
+from capray.commands.reproduce import check_stored_sweep
 from capray.commands.support.options import command_line
 from capray.commands.support.sweep_options import (
     engine_config_from_options,
     resolve_name_and_directory,
 )
+from capray.commands.sweep_command import CHECK_HELP
 from capray.commands.sweep_command import sweep as sweep_command
 from capray.commands.sweep_progress_and_report import run_sweep_with_progress, sweep_and_report
 from capray.commands.terminal.exit_status import run_to_end
@@ -35,14 +38,14 @@ from capray.sweep.study_registry import convert_study_errors_to_input_errors
 USUAL_SEEDS = Sweep(name="", variants=(), grids=()).seeds
 SCALES = ("ci", "default", "full")
 CHOICES = {"engine": ENGINES, "scale": SCALES}
-# These options of `capray sweep` are not offered by the scripts.
+# These options of `capray sweep` are not offered by `parser`.
 OF_A_FILE = (
     *("spec", "grid", "measure", "open_", "all_", "config", "database", "server_path"),
-    *("policy", "durations", "nodes", "set_", "zones"),
+    *("policy", "durations", "nodes", "set_", "zones", "check"),
 )
 PLACE = EngineConfig.__struct_fields__
 # These options control the engine, scale and output. Any other option changes the experiment.
-MEANS = {*PLACE, "scale", "out", "fresh", "json"}
+MEANS = {*PLACE, "scale", "out", "fresh", "json", "check_stored"}
 # The command through which a built-in script runs, such as `capray experiment locks`, or "".
 TYPED_COMMAND: ContextVar[str] = ContextVar("TYPED_COMMAND", default="")
 
@@ -139,6 +142,7 @@ def parse_study_options(
     """
     options = parser(description or "", study.engine, offers_real=study.is_any_sweep)
     study.options(options)
+    _add_check_option(options)
     if options.parse_args(words).engine == "mixed":
         options.set_defaults(on_actors=study.on_actors)
     arguments = options.parse_args(words)
@@ -159,14 +163,30 @@ def parse_study_options(
     return sweep, arguments
 
 
+def _add_check_option(options: argparse.ArgumentParser) -> None:
+    with suppress(argparse.ArgumentError):  # A study's own --check keeps its meaning.
+        options.add_argument("--check", dest="check_stored", action="store_true", help=CHECK_HELP)
+
+
+def _check_and_exit_if_requested(
+    sweep: Sweep, directory: Path, where: EngineConfig, given: argparse.Namespace
+) -> None:
+    """Handle `--check` and end the process, because the rest of a script would write its plots."""
+    if getattr(given, "check_stored", False):
+        as_json = getattr(given, "json", False)
+        sys.exit(check_stored_sweep(sweep, directory, where, as_json, given.fresh))
+
+
 def run_script(sweep: Sweep, given: argparse.Namespace) -> tuple[str, LazyRows, Path]:
     """Run a script's sweep with a progress display, and return its digest, rows and directory.
 
     Raises InputError if an option is invalid.
     """
     wanted, directory = apply_script_options(sweep, given)
+    where = engine_config_from_args(given)
+    _check_and_exit_if_requested(wanted, directory, where, given)
     digest, rows = run_sweep_with_progress(
-        wanted, directory, engine_config_from_args(given), command_line(), fresh=given.fresh
+        wanted, directory, where, command_line(), fresh=given.fresh
     )
     return digest, rows, directory
 
@@ -174,8 +194,11 @@ def run_script(sweep: Sweep, given: argparse.Namespace) -> tuple[str, LazyRows, 
 def run(sweep: Sweep, given: argparse.Namespace) -> Path:
     """Run a script's sweep, render the report, print the summary, and return the directory."""
     wanted, directory = apply_script_options(sweep, given)
-    how = engine_config_from_args(given), given.json, command_line()
-    sweep_and_report(wanted, directory, *how, fresh=given.fresh, every=True)
+    where = engine_config_from_args(given)
+    _check_and_exit_if_requested(wanted, directory, where, given)
+    sweep_and_report(
+        wanted, directory, where, given.json, command_line(), fresh=given.fresh, every=True
+    )
     return directory
 
 
@@ -194,7 +217,8 @@ def run_sweep_script(
     Like `capray sweep`, the function prints a summary and writes report.html. The script gets the
     options `--engine`, `--address`, `--scale`, `--seeds`, `--out` and `--fresh`. By default, every
     trial runs with one Ray actor for each node. Invalid input, a failed trial, Ctrl-C and SIGTERM
-    end the process with one line of text and the exit code of `capray sweep`.
+    end the process with one line of text and the exit code of `capray sweep`. With `--check`, the
+    function only checks the stored results, writes nothing, and then ends the process.
 
     Args:
         build_sweep: A function that returns the sweep. Its argument is true for `--scale ci`, which
@@ -250,6 +274,7 @@ def _run_plain_script(build_sweep: Callable[[bool], Sweep], description: str | N
     )
     add("--out", help="The results directory, by default results/ plus the sweep's name.")
     add("--fresh", action="store_true", help="Delete the directory's existing results first.")
+    _add_check_option(options)
     given = options.parse_args()
     sweep = build_sweep(given.scale == "ci")
     if given.seeds is not None:
@@ -257,5 +282,6 @@ def _run_plain_script(build_sweep: Callable[[bool], Sweep], description: str | N
     sweep.validate()
     directory = Path(given.out or f"results/{sweep.name}")
     where = EngineConfig(engine=given.engine, address=given.address)
+    _check_and_exit_if_requested(sweep, directory, where, given)
     sweep_and_report(sweep, directory, where, False, command_line(), fresh=given.fresh, every=True)
     return directory

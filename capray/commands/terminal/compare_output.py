@@ -137,7 +137,8 @@ def _change_table(
 
     Each confidence interval moves to its own line if the terminal is too narrow.
     """
-    changes, faint = [change for _, own in groups for change in own], TERMINAL["faint"]
+    changes = [change for _, own in groups for change in own]
+    faint = TERMINAL["faint"]
     indent = "  " if groups[0][0] else ""
     table = DisplayTable(
         [(indent + change.name, change.first, change.second, change.change) for change in changes],
@@ -145,8 +146,10 @@ def _change_table(
         align="<>",
     )
     styled = table.styled_lines(faint)
-    lines, rows = styled[: len(table.head)], iter(styled[len(table.head) :])
-    table_width, interval_width = len(lines[-1]), max(len(change.between) for change in changes)
+    lines = styled[: len(table.head)]
+    rows = iter(styled[len(table.head) :])
+    table_width = len(lines[-1])
+    interval_width = max(len(change.between) for change in changes)
     is_beside = table_width + 2 + max(interval_width, len(INTERVAL_HEADING)) <= width
     lines[-1].append(f"  {INTERVAL_HEADING}" if interval_width and is_beside else "")
     for name, own in groups:

@@ -165,14 +165,15 @@ def _figure(
     legend: str,
 ) -> str:
     """Return a group of panels for each metric. The panels of a group share their scale."""
-    groups, has_omissions = [], False
+    groups = []
+    has_omissions = False
     lines = {line: _both_lines(line, names) for line in configurations}
     panels = [in_fitting_unit([build_panel(axis, metric)])[0] for metric in metrics]
     for metric, panel in zip(metrics, panels):
         measured = [
             line for line in lines if any(panel.has(overlaid.label) for overlaid in lines[line])
         ]
-        is_anomaly = metric.column.startswith(("stale_share", "lost_write")) and len(metrics) > 1
+        is_anomaly = metric.is_anomaly and len(metrics) > 1
         drawn = [line for line in measured if not is_anomaly or _has_values(panel, lines[line])]
         has_omissions |= drawn != measured
         ticks = shared_value_ticks(

@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 from capray.errors import duration_us, show_us
 from capray.plain_data import Row
 from capray.policies.profiles import registered_profile
-from capray.report.change_size import censored_change, change_sizer, is_fraction
+from capray.report.change_size import censored_change, change_sizer
 from capray.report.curve_dimensions import describe_swept_values
 from capray.report.metric_titles import title_of
 from capray.report.plot_series import DEFAULT_DEADLINE_US
@@ -28,6 +28,7 @@ from capray.sweep.comparison.point_differences import (
     SIDES,
     Line,
     describe_left_out_trials,
+    is_fraction,
     is_inconclusive_from_left_out_trials,
     rests_on_one_pair,
 )
@@ -38,7 +39,8 @@ from capray.theme import format_duration, join_names, percent
 from capray.vocabulary import metric_column
 
 Both = tuple[Sequence[Row], Sequence[Row]]  # the rows of the first result, and of the second
-MINUS, DASH = "\u2212", "\u2013"
+MINUS = "\u2212"
+DASH = "\u2013"
 WRITE_OUTAGE = metric_column("write_outage_us")
 # The metrics that the summary covers by default, with the names that a sweep's summary uses.
 SUMMARY_METRICS: Mapping[str, str] = {
@@ -284,7 +286,8 @@ def _name_points(
         nodes: variant_display_names({"kind": "", **manifest}, nodes)
         for nodes in {place[1] for place in places}
     }
-    names, swept = {}, describe_swept_values(rows)
+    names = {}
+    swept = describe_swept_values(rows)
     for label, nodes, duration in places:
         name = display_names[nodes].get(label, label)
         is_unique = list(display_names[nodes].values()).count(name) < 2
@@ -366,7 +369,8 @@ def _summarize_both(rows: Both, place: Place, names: tuple[str, str]) -> Partiti
 def _describe_points(table: Sequence[Line]) -> str:
     """Say how many points were compared, and name the coordinates that they share."""
     places = set(map(_place_of, table))
-    sizes, durations = {place[1] for place in places}, {place[2] for place in places}
+    sizes = {place[1] for place in places}
+    durations = {place[2] for place in places}
     shared = [_count(min(sizes), "node")] if len(sizes) == 1 else []
     shared += [_describe_duration(min(durations))] if len(durations) == 1 else []
     held = f" ({', '.join(shared)})" if shared else ""

@@ -41,7 +41,7 @@ from capray.studies.pbs.batch import (
     scenario_of,
 )
 from capray.sweep.provenance import build_provenance
-from capray.sweep.results import Results, new_manifest, sort_rows_by_key
+from capray.sweep.results import Manifest, ResultsWriter, new_manifest, sort_rows_by_key
 from capray.sweep.run import Progress
 from capray.sweep.stats import Z, binomial_tail_quantiles, round_significant, wilson_interval
 
@@ -159,7 +159,7 @@ def run_study(
     manifest = new_manifest(
         KIND, study.name, engine, command, spec, **published, **build_provenance(())
     )
-    results, jobs = Results(directory), {key_of(job): job for job in study.jobs()}
+    results, jobs = ResultsWriter(directory), {key_of(job): job for job in study.jobs()}
     progress = progress or (lambda *_: None)
     with results.writing(manifest, lambda row: batch_row(*jobs[row["key"]]), fresh) as rows:
         done, messages = {row["key"] for row in rows}, 0
@@ -173,7 +173,7 @@ def run_study(
         return results.finish(manifest, rows), sort_rows_by_key(rows)
 
 
-def rerun(manifest: dict[str, Any], engine: str, address: str | None) -> list[Row]:
+def rerun(manifest: Manifest, engine: str, address: str | None) -> list[Row]:
     """Rerun all batches of a PBS manifest and return their rows, for `capray reproduce`."""
     return list(run_jobs(msgspec.convert(manifest["spec"], Study).jobs(), engine, address))
 

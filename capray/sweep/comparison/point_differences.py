@@ -109,7 +109,8 @@ def compare_rows(
     paired. Raises InputError if the tables have no point in common.
     """
     limits = threshold if isinstance(threshold, Thresholds) else Thresholds(threshold)
-    first, second = group_by_point(a, measures), group_by_point(b, measures)
+    first = group_by_point(a, measures)
+    second = group_by_point(b, measures)
     common = list(match_points(first, second, pairs or {}))
     if not common:
         labels = [format_labels({label for label, _, _ in points}) for points in (first, second)]
@@ -336,7 +337,8 @@ def _mean_over_compared_seeds(
 
 def point_coordinate_columns(first: Place, second: Place) -> Line:
     """Return the label, the cluster size and the duration that stand for two matched points."""
-    (label, nodes, duration), (second_label, _, _) = first, second
+    (label, nodes, duration) = first
+    (second_label, _, _) = second
     return {
         "label": label if label == second_label else f"{label} -> {second_label}",
         "nodes": nodes,

@@ -4,7 +4,7 @@ A point is a combination of a label, a cluster size and a partition duration.
 
 - Two labels match if they are equal, if the user pairs them, or if each table has only one label.
 - Two durations match if they are written identically. Otherwise the nearest duration matches if it
-  differs by more than 0 and at most 5%, because a real partition never lasts exactly as long as
+  differs by at most 5%, because a real partition never lasts exactly as long as
   planned.
 """
 
@@ -51,7 +51,8 @@ def group_by_point(rows: Iterable[Row], measures: Sequence[str]) -> dict[Place, 
     for row in sorted(rows, key=lambda row: str(row["key"])):
         place = (str(row["label"]), int(row["nodes"]), str(row["duration"]))
         durations_us.setdefault(place, []).append(row.get("duration_us") or 0)
-        known, censored_flags = values.setdefault(place, {}), censored.setdefault(place, {})
+        known = values.setdefault(place, {})
+        censored_flags = censored.setdefault(place, {})
         for measure in measures:
             censored_flags.setdefault(measure, {})[row["seed"]] = is_censored(row, measure)
             if (value := _uncensored_metric_value(row, measure)) is not None:
@@ -106,7 +107,8 @@ def find_unmatched_points(
     a: Iterable[Row], b: Iterable[Row], pairs: Mapping[str, str]
 ) -> list[Place]:
     """Return the points of the first table that have no match in the second table."""
-    first, second = group_by_point(a, ()), group_by_point(b, ())
+    first = group_by_point(a, ())
+    second = group_by_point(b, ())
     common = {first_key for first_key, _ in match_points(first, second, pairs)}
     return [place for place in first if place not in common]
 
@@ -116,10 +118,11 @@ def find_metrics_missing_from_second_table(
 ) -> list[tuple[Place, str]]:
     """Return each matched point and metric that has values only in the first table.
 
-    This happens, for example, if no request succeeded and so no latency is known. The metrics in NULL_IS_BEST are left
-    out, because they have no value if no read was stale.
+    This happens, for example, if no request succeeded and so no latency is known. The metrics in
+    NULL_IS_BEST are left out, because they have no value if no read was stale.
     """
-    first, second = group_by_point(a, measures), group_by_point(b, measures)
+    first = group_by_point(a, measures)
+    second = group_by_point(b, measures)
     return [
         (first_place, measure)
         for first_place, second_place in match_points(first, second, pairs)

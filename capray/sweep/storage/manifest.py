@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from itertools import islice
 from pathlib import Path
-from typing import Any, NotRequired, TypedDict
+from typing import Any, Final, NotRequired, TypedDict, cast
 
 from capray._compat.manifests import as_of_today
 from capray.errors import invalid_value
@@ -17,7 +17,7 @@ from capray.version import VERSION
 
 FORMAT = 1
 LABEL_SAMPLE_SIZE = 500  # the number of trials whose labels are read along with the manifest
-SOURCES = "sources"
+SOURCES: Final = "sources"
 
 
 class Manifest(TypedDict):
@@ -58,14 +58,24 @@ class Manifest(TypedDict):
 
 
 def new_manifest(
-    kind: str, name: str, engine: str, command: str, spec: Mapping[str, Any], **made: Any
-) -> dict[str, Any]:
-    """Build the manifest of a new results directory. `made` holds its provenance fields."""
-    request = {"kind": kind, "name": name, "engine": engine, "command": command, "spec": spec}
-    return {"format": FORMAT, "version": VERSION, **request, "digest": "", "trials": 0, **made}
+    kind: str, name: str, engine: str, command: str, spec: Mapping[str, Any], **provenance: Any
+) -> Manifest:
+    """Build the manifest of a new results directory, with the fields of `build_provenance`."""
+    manifest = Manifest(
+        format=FORMAT,
+        version=VERSION,
+        kind=kind,
+        name=name,
+        engine=engine,
+        command=command,
+        spec=dict(spec),
+        digest="",
+        trials=0,
+    )
+    return cast(Manifest, {**manifest, **provenance})
 
 
-def read_manifest(directory: Path) -> dict[str, Any]:
+def read_manifest(directory: Path) -> Manifest:
     """Read the manifest of a results directory. Raises InputError if it is missing or invalid."""
     path = directory / "manifest.json"
     try:
@@ -81,7 +91,7 @@ def read_manifest(directory: Path) -> dict[str, Any]:
     if manifest.get("format") != FORMAT:
         accepts = f"format {FORMAT}, which this version of capray writes, in {path}"
         raise invalid_value("format", manifest.get("format"), accepts)
-    return as_of_today(manifest, _labels_of_first_stored_trials(directory))
+    return cast(Manifest, as_of_today(manifest, _labels_of_first_stored_trials(directory)))
 
 
 def _labels_of_first_stored_trials(directory: Path) -> Iterator[str]:
@@ -103,5 +113,6 @@ def sort_manifest_keys(value: Any, as_given: bool = False) -> Any:
     return {name: sort_manifest_keys(value[name], name == "over") for name in names}
 
 
-def source_digests(manifest: dict[str, Any]) -> dict[str, str]:
+def source_digests(manifest: Manifest) -> dict[str, str]:
+    """Return the digest of each custom source file whose text a new manifest holds."""
     return {name: code_digest(text) for name, text in manifest.get(SOURCES, {}).items()}

@@ -15,6 +15,7 @@ from capray.measures.measure import current_name, downgrade_row, find_column, un
 from capray.plain_data import Row
 from capray.sweep.export_tables import (
     COORDINATE_COLUMNS,
+    DISPLAY_NAME,
     infer_table_schema,
     make_display_name_lookup,
     row_positions_in_table_order,
@@ -70,9 +71,10 @@ class LazyRows(Sequence[Row]):
         has_manifest = self.path.with_name("manifest.json").exists()
         name_of = make_display_name_lookup(read_manifest(self.path.parent) if has_manifest else {})
         rows = self.in_table_order()
-        schema = infer_table_schema(rows, has_names=True)
+        schema = infer_table_schema(rows, has_names=not measures)
         columns = {name: name for name in schema}
         if measures:
+            schema[DISPLAY_NAME] = polars.String
             coordinates = [
                 *COORDINATE_COLUMNS,
                 *(name for name in schema if name.startswith(AXIS_PREFIX)),
@@ -80,8 +82,8 @@ class LazyRows(Sequence[Row]):
             columns = {name: name for name in coordinates if name in schema}
             for name in measures:  # A column has the name that the caller used for its metric.
                 column = resolve_metric_column(name, schema)
-                is_whole = column in (current_name(name), metric_column(name))
-                columns |= dict.fromkeys([name] if is_whole else [column, name], column)
+                is_full_name = column in (current_name(name), metric_column(name))
+                columns |= dict.fromkeys([name] if is_full_name else [column, name], column)
             schema = {name: schema[column] for name, column in columns.items()}
         cells = [select_row_cells(row, columns.values(), name_of) for row in rows]
         if measures:

@@ -47,6 +47,7 @@ def is_complete_row(line: bytes) -> bool:
 
 
 def read_rows_at_offsets(path: Path, offsets: list[int]) -> Iterator[Row]:
+    """Yield the rows whose lines begin at these byte offsets, with today's column names."""
     if not offsets:
         return
     # To save memory, rows with the same columns share the strings of their column names.
@@ -107,9 +108,7 @@ def append_row(file: int, row: Row) -> int:
 
 
 def repair_last_line(path: Path) -> None:
-    """Repair the end of trials.jsonl by removing an incomplete row or adding a missing
-    newline.
-    """
+    """Remove an incomplete last row from trials.jsonl, or add the newline of a complete row."""
     if path.exists():
         with path.open("r+b") as file:
             size = file.seek(0, os.SEEK_END)
@@ -129,4 +128,5 @@ def _read_byte(file: Any, at: int) -> bytes:
 
 
 def summarize_error(error: Exception) -> str:
+    """Return the start of an exception's message, or its type if it has no message."""
     return str(error).splitlines()[0][:160] if str(error) else type(error).__name__

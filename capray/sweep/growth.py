@@ -1,0 +1,63 @@
+"""Decide whether a sweep only adds trials to a stored sweep, so that the stored trials stay valid.
+
+A trial depends only on its point, its seed and the fields that all points share. A sweep may
+therefore gain durations, cluster sizes, configurations, values of an axis and seeds. It may not
+lose any, because the directory would then hold trials that its manifest does not describe.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from typing import Any
+
+import msgspec
+
+from capray.sweep.comparable_spec import DISPLAY_FIELDS, describe_first_difference
+from capray.sweep.grid import Point, points, sweep_from_manifest
+
+GROWING_FIELDS = ("variants", "grids", "seeds")
+
+
+def describe_obstacle_to_growth(stored: Mapping[str, Any], wanted: Mapping[str, Any]) -> str:
+    """Say why the specification `wanted` lacks a trial of `stored`, or return "" if it has all.
+
+    Raises InputError if a specification cannot be read or its policies cannot be loaded.
+    """
+    old_fields, new_fields = (
+        {name: value for name, value in spec.items() if name not in GROWING_FIELDS}
+        for spec in (stored, wanted)
+    )
+    if difference := describe_first_difference(old_fields, new_fields, "spec"):
+        return difference
+    old = sweep_from_manifest({"spec": stored})
+    new = sweep_from_manifest({"spec": wanted})
+    # The rounds of a stopping rule depend on the initial number of seeds.
+    if new.seeds < old.seeds or (old.until and new.seeds != old.seeds):
+        return describe_first_difference(old.seeds, new.seeds, "spec.seeds")
+    most_seeds = old.until.max_seeds if old.until else old.seeds
+    new_points = {_name_point(point): point for point in points(new)}
+    for point in points(old):
+        name = _name_point(point)
+        if name not in new_points:
+            return f"this run lacks the stored trials of {name}"
+        successor = new_points[name]
+        if difference := describe_first_difference(_inputs(point), _inputs(successor), "point"):
+            return f"{difference.removeprefix('point.')} ({name})"
+        stored_seeds = min(most_seeds, point.max_seeds or most_seeds)
+        if not successor.has_seed(stored_seeds - 1):
+            return f"max_seeds leaves out stored trials of {name}"
+    return ""
+
+
+def _name_point(point: Point) -> str:
+    return f"{point.variant.label!r} with {point.nodes} nodes and duration {point.duration}"
+
+
+def _inputs(point: Point) -> Any:
+    """Return the fields of a point that affect the rows of its trials, as plain data."""
+    fields = msgspec.to_builtins(point.variant)
+    for name in DISPLAY_FIELDS:
+        del fields[name]
+    fields["grids"] = {"base": point.base, "over": point.over}
+    return json.loads(json.dumps(fields))
