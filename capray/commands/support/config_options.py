@@ -75,6 +75,10 @@ def sweep_from_config(files: Sequence[Path], raw: dict[str, Any]) -> dict[str, A
         own | variant | {"settings": config.scenario(**variant)["settings"]} if is_own else variant
         for variant, is_own in zip(variants, applies)
     ]
+    base = raw.get("base")
+    if isinstance(base, dict) and "faults" in base and all(applies):
+        deployed = config.scenario(faults=base["faults"])["faults"]
+        raw = raw | {"base": base | {"faults": deployed}}
     return raw | {"variants": merged, "grids": [{"nodes": [config.nodes]} | grid for grid in grids]}
 
 
