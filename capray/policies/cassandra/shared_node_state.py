@@ -149,10 +149,11 @@ class Server(Replica):
         if self.dc_of[node] != self.dc_of[self.node]:
             return 2
         settings = self.settings
-        peer_rack, own_rack = (
-            ring.rack(n, settings.centres, settings.racks) for n in (node, self.node)
-        )
-        return int(settings.strategy != "simple" and peer_rack != own_rack)
+        if settings.strategy == "simple":
+            return 0
+        centres = settings.centres
+        own_rack = ring.rack(self.node, centres, settings.racks)
+        return int(ring.rack(node, centres, settings.racks) != own_rack)
 
     def peek(self, key: str) -> Any:
         """Return this node's value of `key`, or None if the key is missing or deleted."""
