@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import sys
 from argparse import Namespace
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -112,7 +112,7 @@ def _run_real_trials(given: Namespace) -> None:
 
 
 def _write_disagreements(
-    folder: Path, manifest: dict[str, Any], verdicts: Sequence[ScheduleVerdict]
+    folder: Path, manifest: Mapping[str, Any], verdicts: Sequence[ScheduleVerdict]
 ) -> None:
     """Write a scenario file for each schedule that differs, and remove those of the others."""
     for verdict in verdicts:

@@ -125,7 +125,7 @@ def study_named(name: str) -> Study:
     return study
 
 
-def backfill_study_columns(study: Study, manifest: dict[str, Any], row: Row) -> Row:
+def backfill_study_columns(study: Study, manifest: Mapping[str, Any], row: Row) -> Row:
     """Rerun the trial of `row` to add the study's columns that the stored row lacks.
 
     The columns are None if the trial can no longer be reproduced.
@@ -140,7 +140,7 @@ class StudyResults(NamedTuple):
     """The contents of a study's results directory, with the answers and report derived from it."""
 
     study: Study
-    manifest: dict[str, Any]
+    manifest: Mapping[str, Any]
     rows: Sequence[Row]
     answers: list[Answer]
     page: Page
