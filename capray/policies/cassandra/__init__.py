@@ -12,5 +12,6 @@ Start reading at `replica.py`, which dispatches requests and messages to these p
     repair.py                      anti-entropy repair
     bootstrap_and_decommission.py  nodes that join and leave
     drain.py                       the clean stop, and the reaction to a full disk
+    recovery.py                    the reasons why a node has not settled after a fault
     topology.py                    a node's view of the token ring
 """

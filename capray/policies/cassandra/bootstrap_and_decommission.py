@@ -181,7 +181,8 @@ class Membership:
     # ---- joining ---------------------------------------------------------------------------------
     def join(self) -> None:
         """Start to bootstrap this node, by connecting to the peers and waiting for the schema."""
-        host, topology = self.host, self.host.topology
+        host = self.host
+        topology = self.host.topology
         self.joined = False
         topology.normal = {at: node for at, node in topology.normal.items() if node != host.node}
         for peer in host.gossiper.peers:
@@ -196,7 +197,8 @@ class Membership:
 
     def announce(self) -> None:
         """Gossip that this node is joining, or give up if another node is joining or leaving."""
-        host, topology = self.host, self.host.topology
+        host = self.host
+        topology = self.host.topology
         if host.node not in self.orders:  # The node does not know yet whether it is a replacement.
             host.later(SCHEMA_US, self.announce)
             return
@@ -243,7 +245,8 @@ class Membership:
 
         Nothing is requested if any of the ranges has no usable source.
         """
-        host, topology = self.host, self.host.topology
+        host = self.host
+        topology = self.host.topology
         host.later(self.delay_us, self.fetch)
         wanted: dict[int, list[int]] = {}
         takers = topology.heirs if self.joined else topology.pending
@@ -256,14 +259,15 @@ class Membership:
         self.awaited = {source: set(places) for source, places in wanted.items()}
         for source, places in wanted.items():
             host.send(source, RangeRequest(tuple(places)))
-        self._if_complete()
+        self._finish_if_streamed()
 
     def _source(self, place: int) -> int:
         """Return the replica to stream the range at `place` from, or -1 if there is none.
 
         A bootstrap fails in that case (RangeStreamer.calculateRangesToFetchWithPreferredEndpoints).
         """
-        host, topology = self.host, self.host.topology
+        host = self.host
+        topology = self.host.topology
         alive = host.gossiper.alive
         holders = [n for n in topology.natural(place) if n != self.replaces]
         losing = [n for n in holders if n not in topology.later(place)]
@@ -285,17 +289,18 @@ class Membership:
             self.host.apply(key, cell)
         self.host.received(message.size)
         self.host.send(src, RangeDone(message.places))
-        self.host.when_synced(self._tick_off, src, message.places)
+        self.host.when_synced(self._mark_streamed, src, message.places)
 
-    def _tick_off(self, peer: int, places: tuple[int, ...]) -> None:
+    def _mark_streamed(self, peer: int, places: tuple[int, ...]) -> None:
+        """Record that the ranges at `places` have been streamed to or from `peer`."""
         if peer not in self.awaited:
             return
         self.awaited[peer].difference_update(places)
         if not self.awaited[peer]:
             del self.awaited[peer]
-        self._if_complete()
+        self._finish_if_streamed()
 
-    def _if_complete(self) -> None:
+    def _finish_if_streamed(self) -> None:
         """Finish the join, the decommission or the removal, if no streamed range is outstanding."""
         host = self.host
         if self.awaited:
@@ -345,7 +350,8 @@ class Membership:
 
     def _decommission(self, change: Change) -> None:
         """Begin to leave the ring, or report why this node cannot leave."""
-        host, topology = self.host, self.host.topology
+        host = self.host
+        topology = self.host.topology
         members = len(topology.normal)
         least = max(SYSTEM_REPLICAS, topology.settings.factors(host.nodes)[0])
         if members <= least:
@@ -365,7 +371,8 @@ class Membership:
 
     def give(self) -> None:
         """Stream each of this leaving node's token ranges to the range's new replicas."""
-        host, topology = self.host, self.host.topology
+        host = self.host
+        topology = self.host.topology
         self.awaited = {}
         for place in range(topology.places):
             if host.node in topology.natural(place):
@@ -374,7 +381,7 @@ class Membership:
         for heir, places in self.awaited.items():
             host.send(heir, RangeRows(tuple(host.rows(places)), tuple(sorted(places))))
         host.later(self.delay_us, self.give)
-        self._if_complete()
+        self._finish_if_streamed()
 
     def on_range_request(self, src: int, message: RangeRequest) -> None:
         """Stream the rows of the requested token ranges to the node that asked for them."""
@@ -384,10 +391,10 @@ class Membership:
     def on_range_done(self, src: int, message: RangeDone) -> None:
         """Handle a peer's confirmation that it has received its streamed token ranges."""
         if src in self.awaited:
-            self._tick_off(src, message.places)
+            self._mark_streamed(src, message.places)
         elif src in self.heirs:
             self.heirs.discard(src)
-            self._if_complete()
+            self._finish_if_streamed()
 
     # ---- removing a node that is down ------------------------------------------------------------
     def convicted(self, peer: int) -> None:
@@ -426,12 +433,14 @@ class Membership:
             host.gossiper.move(peer, HAS_LEFT)
 
     def _remove(self, change: Change) -> None:
-        host, node = self.host, change.node
+        """Begin to remove a node that is down, as `nodetool removenode` does."""
+        host = self.host
+        node = change.node
         host.changed(change)
         self.heirs = {node}  # This placeholder keeps the removal open until the heirs are known.
         host.gossiper.move(node, (LEAVING, self.host.topology.slot_of(node), host.node))
         self._await_heirs()
-        self._if_complete()
+        self._finish_if_streamed()
 
     def _await_heirs(self) -> None:
         """Begin to wait for the other nodes that take over the ranges of a removed node."""
@@ -481,7 +490,8 @@ class Membership:
         """Update and persist the ring after a node's status has changed, and react to the
         change.
         """
-        host, topology = self.host, self.host.topology
+        host = self.host
+        topology = self.host.topology
         gone = topology.learn(node, status)
         if node != host.node and node in self.orders:
             is_leaving = status[0] in (LEAVING, LEFT)

@@ -85,7 +85,8 @@ class Drain:
         return True
 
     def _close_port(self) -> None:
-        self.host.serves, self.awaits_clients = False, True
+        self.host.serves = False
+        self.awaits_clients = True
         # The port may close in the middle of a handler, whose request is not yet counted as open.
         self.host.later(0, self._await_clients, self.host.elapsed + OPEN_REQUESTS_US)
 

@@ -106,24 +106,28 @@ class Hints:
         The open file counts, but the buffer and the file that is being sent do not.
         """
         store = self.stores.get(target)
-        waiting = store.files[0 if store.dispatch is None else 1 :] if store else []
+        if store is None:
+            return None
+        waiting = store.files if store.dispatch is None else store.files[1:]
         return self.opened[waiting[0][0]] if waiting else None
 
     def write(self, target: int, key: str, cell: Cell) -> None:
         """Store a hint for `target` in the memory buffer, where it stays until the next flush."""
         if not self.buffer:
             period = self.host.settings.hints_flush_period_us
-            self.host.later(self._until(period, self.flush_phase), self.flush)
+            self.host.later(self._time_to_next_run(period, self.flush_phase), self.flush)
         self.buffer.append((target, (key, cell, self.host.now)))
 
-    def _until(self, period: int, phase: int) -> int:
+    def _time_to_next_run(self, period: int, phase: int) -> int:
+        """Return the microseconds until the next run of a periodic task."""
         return int(period - (self.host.elapsed + phase) % period)
 
     def flush(self) -> None:
         """Append the buffered hints to their open files. A file is synced only when it is
         closed.
         """
-        buffer, self.buffer = self.buffer, []
+        buffer = self.buffer
+        self.buffer = []
         for target, hint in buffer:
             store = self.stores.get(target)
             if store is None:
@@ -135,12 +139,13 @@ class Hints:
             store.writer.append(hint)
             number = store.files[-1][0]
             self.host.persist(("hint", target, number, *hint, self.opened[number]), sync=False)
-        self._tick_on()
+        self._schedule_trigger()
 
-    def _tick_on(self) -> None:
+    def _schedule_trigger(self) -> None:
+        """Schedule the next periodic run of `trigger`, unless it is already scheduled."""
         if not self.ticking:
             self.ticking = True
-            self.host.later(self._until(DISPATCH_US, self.dispatch_phase), self.trigger)
+            self.host.later(self._time_to_next_run(DISPATCH_US, self.dispatch_phase), self.trigger)
 
     def recover(self, journal: list[Any]) -> None:
         """Restore the hint files after a restart. A partly sent file is sent again from its
@@ -159,7 +164,7 @@ class Hints:
             self.stores.setdefault(target, Store()).files.append((number, hints))
             self.next_file = max(self.next_file, number)
         if files:
-            self._tick_on()
+            self._schedule_trigger()
 
     # ---- sending ---------------------------------------------------------------------------------
     def trigger(self) -> None:
@@ -172,7 +177,7 @@ class Hints:
         for target in sorted(self.stores):
             store = self.stores[target]
             if store.files:
-                self._tick_on()
+                self._schedule_trigger()
             if store.dispatch is not None or target in self.line or not self.alive[target]:
                 continue
             if len(store.files) > (1 if store.writer else 0):
@@ -187,10 +192,8 @@ class Hints:
     def _dispatch_next(self) -> None:
         """Start to send hints to the next waiting targets while a delivery thread is free."""
         while self.line:
-            if (
-                sum(store.dispatch is not None for store in self.stores.values())
-                >= DELIVERY_THREADS
-            ):
+            busy_threads = sum(store.dispatch is not None for store in self.stores.values())
+            if busy_threads >= DELIVERY_THREADS:
                 return
             target = self.line.pop(0)
             store = self.stores[target]
@@ -198,6 +201,7 @@ class Hints:
             self._send_page(target, store)
 
     def _send_page(self, target: int, store: Store) -> None:
+        """Send the next page of hints, unless `target` is down or this node is draining."""
         dispatch = store.dispatch
         assert dispatch is not None
         if self.is_paused or not self.alive[target]:
@@ -235,6 +239,7 @@ class Hints:
             self._page_done(target, store)
 
     def _page_done(self, target: int, store: Store) -> None:
+        """Advance past an acknowledged page of hints, and delete its file after the last page."""
         dispatch = store.dispatch
         assert dispatch is not None
         number, hints = store.files[0]
@@ -249,21 +254,20 @@ class Hints:
                 self.host.never(self._page_due, target)
                 self._dispatch_next()
                 return
-        pause = self._throttled(sent_bytes) - (self.host.elapsed - dispatch.started)
+        pause = self._throttled_duration_us(sent_bytes) - (self.host.elapsed - dispatch.started)
         if pause > 0:
             dispatch.page = 0
             self.host.later(pause, self._page_due, target)
         else:
             self._send_page(target, store)
 
-    def _throttled(self, sent_bytes: int) -> int:
+    def _throttled_duration_us(self, sent_bytes: int) -> int:
         """Return the microseconds that sending `sent_bytes` must take under the hint throttle."""
         throttle = self.host.settings.hinted_handoff_throttle_bytes
-        return (
-            0
-            if not throttle
-            else int(sent_bytes * 1_000_000 * max(1, self.host.nodes - 1) // throttle)
-        )
+        if not throttle:
+            return 0
+        senders = max(1, self.host.nodes - 1)
+        return sent_bytes * 1_000_000 * senders // throttle
 
     def _page_due(self, target: int) -> None:
         """Give up on a page of hints that timed out, or send the next page after the throttle's

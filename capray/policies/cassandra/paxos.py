@@ -97,7 +97,8 @@ class Paxos:
     def _register(self, key: str) -> Register:
         return self.registers.get(key, Register())
 
-    def _keep(self, key: str, register: Register) -> Register:
+    def _store_register(self, key: str, register: Register) -> Register:
+        """Store a key's Paxos state in memory and in the commit log, and return the state."""
         self.registers[key] = register
         self.host.persist(("paxos", key, *astuple(register)), sync=not self.host.periodic)
         return register
@@ -114,15 +115,15 @@ class Paxos:
         """
         if self.host.expired(m.created, self.timeout_us):
             return
-        r = self._register(m.key)
+        register = self._register(m.key)
         # Ballots are compared by time alone (Commit.isAfter), because that time becomes the cell's
         # timestamp.
-        promised = m.ballot[0] > max(r.promised[0], r.committed[0])
+        promised = m.ballot[0] > max(register.promised[0], register.committed[0])
         if promised:
             # The promise is logged before the response, because an acceptor that forgot it could
             # accept an older proposal. With a periodic commit log, a host crash can still lose it.
-            r = self._keep(m.key, replace(r, promised=m.ballot))
-        self.host.send(src, Promise(m.id, promised, r))
+            register = self._store_register(m.key, replace(register, promised=m.ballot))
+        self.host.send(src, Promise(m.id, promised, register))
 
     def on_propose(self, src: int, m: Propose) -> None:
         """Accept a proposal unless a newer ballot is promised or committed, and report the vote.
@@ -131,12 +132,12 @@ class Paxos:
         """
         if self.host.expired(m.created, self.timeout_us):
             return
-        r = self._register(m.key)
-        latest = max(r.promised, r.committed)
+        register = self._register(m.key)
+        latest = max(register.promised, register.committed)
         accepted = m.ballot == latest or m.ballot[0] > latest[0]
         if accepted:
-            self._keep(
-                m.key, replace(r, promised=m.ballot, accepted=m.ballot, accepted_cell=m.cell)
+            self._store_register(
+                m.key, replace(register, promised=m.ballot, accepted=m.ballot, accepted_cell=m.cell)
             )
         self.host.send(src, Accepted(m.id, accepted))
 
@@ -147,14 +148,14 @@ class Paxos:
         """
         if self.host.expired(m.created, self.timeout_us):
             return
-        r = self._register(m.key)
+        register = self._register(m.key)
         # A late commit must not replace a newer one. Its cell can be applied anyway, because the
         # cell's timestamp decides whether it wins.
-        if m.ballot > r.committed:
-            r = replace(r, committed=m.ballot, committed_cell=m.cell)
-            if r.accepted <= m.ballot:
-                r = replace(r, accepted=NONE, accepted_cell=NOTHING)
-            self._keep(m.key, r)
+        if m.ballot > register.committed:
+            register = replace(register, committed=m.ballot, committed_cell=m.cell)
+            if register.accepted <= m.ballot:
+                register = replace(register, accepted=NONE, accepted_cell=NOTHING)
+            self._store_register(m.key, register)
         if m.cell[0] >= 0:
             self.host.apply(m.key, m.cell)
         if m.id:
@@ -184,7 +185,7 @@ class Paxos:
         participants += pending
         living = [n for n in participants if host.gossiper.alive[n]]
         needs = ((local_dc if local else EVERY, majority(len(participants))),)
-        t = Transaction(
+        txn = Transaction(
             host.new_id(),
             request,
             key,
@@ -197,40 +198,43 @@ class Paxos:
             needs,
             needs if commit is None else self.writes.with_pending(commit, host.pending(key)),
         )
-        self.open[t.id] = t
-        if len(living) < self._quorum(t) or len(pending) > 1:
-            self._finish(t, "fail", None, "UNAVAILABLE")
+        self.open[txn.id] = txn
+        if len(living) < self._quorum(txn) or len(pending) > 1:
+            self._finish(txn, "fail", None, "UNAVAILABLE")
         else:
-            self._prepare(t)
+            self._prepare(txn)
 
-    def _quorum(self, t: Transaction) -> int:
-        return majority(len(t.participants))
+    def _quorum(self, txn: Transaction) -> int:
+        return majority(len(txn.participants))
 
-    def _next_phase(self, t: Transaction, phase: int) -> None:
+    def _next_phase(self, txn: Transaction, phase: int) -> None:
         """Move a transaction to `phase` under a new id, so that late responses are ignored.
 
         Every phase except the read ends at the write timeout, counted from the client's request
         (RequestTime.computeTimeout).
         """
-        self.open.pop(t.id, None)
-        self.host.never(self._timed_out, t.id)
-        t.id = self.host.new_id()
-        self.open[t.id] = t
-        t.phase = phase
-        t.promises, t.votes, t.refused = {}, set(), 0
+        self.open.pop(txn.id, None)
+        self.host.never(self._timed_out, txn.id)
+        txn.id = self.host.new_id()
+        self.open[txn.id] = txn
+        txn.phase = phase
+        txn.promises = {}
+        txn.votes = set()
+        txn.refused = 0
         if phase != READING:
-            left = t.started + self.timeout_us - self.host.elapsed
-            self.host.later(max(0, left), self._timed_out, t.id)
+            remaining_us = txn.started + self.timeout_us - self.host.elapsed
+            self.host.later(max(0, remaining_us), self._timed_out, txn.id)
 
-    def _prepare(self, t: Transaction) -> None:
-        self._next_phase(t, PREPARE)
-        t.ballot = (
-            self._ballot_time(t.least),
+    def _prepare(self, txn: Transaction) -> None:
+        """Choose a new ballot, and ask the transaction's replicas to promise it."""
+        self._next_phase(txn, PREPARE)
+        txn.ballot = (
+            self._ballot_time(txn.least),
             # The node's number keeps the ballots of two coordinators distinct at equal times.
             self.host.new_id() % IDS_PER_PROCESS * self.host.nodes + self.host.node,
         )
-        for node in t.replicas:
-            self.host.send(node, Prepare(t.id, t.key, t.ballot, self.host.now))
+        for node in txn.replicas:
+            self.host.send(node, Prepare(txn.id, txn.key, txn.ballot, self.host.now))
 
     def _ballot_time(self, least: int) -> int:
         """Return the time for a new ballot, which is at least `least` (getTimestampForPaxos).
@@ -248,84 +252,87 @@ class Paxos:
 
     def on_promise(self, src: int, m: Promise) -> None:
         """Count a response to a prepare. A single refusal restarts with a higher ballot."""
-        t = self.open.get(m.id)
-        if t is None or t.phase != PREPARE:
+        txn = self.open.get(m.id)
+        if txn is None or txn.phase != PREPARE:
             return
         if not m.promised:
-            self._contended(t, m.register.promised[0] + 1)
+            self._contended(txn, m.register.promised[0] + 1)
             return
-        t.promises[src] = m.register
-        if len(t.promises) == self._quorum(t):
-            self._promised(t)
+        txn.promises[src] = m.register
+        if len(txn.promises) == self._quorum(txn):
+            self._promised(txn)
 
-    def _promised(self, t: Transaction) -> None:
+    def _promised(self, txn: Transaction) -> None:
         """Continue a transaction after a quorum has promised (beginAndRepairPaxos).
 
         The coordinator first finishes a non-empty proposal that was accepted but not committed, and
         sends the newest commit to the replicas that lack it.
         """
-        promises = list(t.promises.values())
-        last = max(promises, key=lambda p: p.committed)
-        pending = max(promises, key=lambda p: p.accepted)
-        t.least = pending.accepted[0] + 1
+        promises = list(txn.promises.values())
+        last = max(promises, key=lambda promise: promise.committed)
+        pending = max(promises, key=lambda promise: promise.accepted)
+        txn.least = pending.accepted[0] + 1
         # A quorum may have accepted that proposal, so it may already be decided. Proposing anything
         # else first could decide two values.
         if pending.accepted > last.committed and pending.accepted_cell[0] >= 0:
-            t.repairing = True
-            self._propose(t, pending.accepted_cell)
+            txn.repairing = True
+            self._propose(txn, pending.accepted_cell)
             return
         # An acceptor remembers only one proposal. The last commit must therefore be on a quorum
         # before a new proposal replaces it, or the read of the row could miss it.
-        missing = [src for src, p in t.promises.items() if p.committed < last.committed]
+        missing = [
+            src for src, promise in txn.promises.items() if promise.committed < last.committed
+        ]
         for node in missing:
             self.host.send(
-                node, Commit(0, t.key, last.committed, last.committed_cell, self.host.now)
+                node, Commit(0, txn.key, last.committed, last.committed_cell, self.host.now)
             )
         if missing:
-            self._again(t.id)
-        elif t.read:
-            self._propose(t, NOTHING)
+            self._prepare_again(txn.id)
+        elif txn.read:
+            self._propose(txn, NOTHING)
         else:
-            self._read_row(t)
+            self._read_row(txn)
 
-    def _read_row(self, t: Transaction) -> None:
+    def _read_row(self, txn: Transaction) -> None:
         """Read the row at QUORUM or LOCAL_QUORUM, for the condition or for a serial read's
         result.
 
         Paxos needs a majority of the replicas that exist (ReplicaPlans.forPaxos). This read counts
         from the replication factor, so it needs more if the factor exceeds the number of nodes.
         """
-        self._next_phase(t, READING)
-        level = "QUORUM" if t.needs[0][0] == EVERY else "LOCAL_QUORUM"
-        needs = max(t.needs, self.host.needs_at(level))
-        self.reads.begin(t.id, t.key, needs, t.started, not t.read, self.on_row)
+        self._next_phase(txn, READING)
+        level = "QUORUM" if txn.needs[0][0] == EVERY else "LOCAL_QUORUM"
+        needs = max(txn.needs, self.host.needs_at(level))
+        self.reads.begin(txn.id, txn.key, needs, txn.started, not txn.read, self.on_row)
 
     def on_row(self, number: int, cell: Cell, error: str = "") -> None:
         """Continue a transaction with the row that it read, or end it with the read's error."""
-        t = self.open.get(number)
-        if t is None or t.phase != READING:
+        txn = self.open.get(number)
+        if txn is None or txn.phase != READING:
             return
         now = self.host.now
-        t.unmet = t.condition is not None and not t.condition.holds(cell[1], now)
+        txn.unmet = txn.condition is not None and not txn.condition.holds(cell[1], now)
         if error:
-            self._finish(t, "fail" if t.read or error == "UNAVAILABLE" else "info", None, error)
-        elif t.read:
-            self._finish(t, "ok", cell[1], None)
-        elif t.unmet:  # The client gets [applied] = false after an empty update is accepted.
-            self._propose(t, NOTHING)
+            self._finish(txn, "fail" if txn.read or error == "UNAVAILABLE" else "info", None, error)
+        elif txn.read:
+            self._finish(txn, "ok", cell[1], None)
+        elif txn.unmet:  # The client gets [applied] = false after an empty update is accepted.
+            self._propose(txn, NOTHING)
         else:
-            value = t.value if t.condition is None else t.condition.value(now)
-            self._propose(t, (t.ballot[0], value, now if value is None else 0))
+            value = txn.value if txn.condition is None else txn.condition.value(now)
+            self._propose(txn, (txn.ballot[0], value, now if value is None else 0))
 
-    def _propose(self, t: Transaction, cell: Cell) -> None:
-        self._next_phase(t, PROPOSE)
+    def _propose(self, txn: Transaction, cell: Cell) -> None:
+        """Ask the transaction's replicas to accept `cell` under the current ballot."""
+        self._next_phase(txn, PROPOSE)
         if cell[0] >= 0:
             # The cell takes the ballot's time, even if it comes from an earlier proposal.
             # Last-write-wins then orders the cells as Paxos decided them.
-            cell = (t.ballot[0], cell[1], cell[2])
-        t.cell = cell
-        for node in t.replicas:
-            self.host.send(node, Propose(t.id, t.key, t.ballot, cell, self.host.now))
+            cell = (txn.ballot[0], cell[1], cell[2])
+        txn.cell = cell
+        for node in txn.replicas:
+            self.host.send(node, Propose(txn.id, txn.key, txn.ballot, cell, self.host.now))
 
     def on_accepted(self, src: int, m: Accepted) -> None:
         """Count a vote on a proposal, and continue the transaction once a quorum has accepted.
@@ -336,100 +343,107 @@ class Paxos:
         backoffIfPartial). A transaction that is finishing an earlier proposal instead restarts as
         soon as no quorum is possible.
         """
-        t = self.open.get(m.id)
-        if t is None or t.phase != PROPOSE:
+        txn = self.open.get(m.id)
+        if txn is None or txn.phase != PROPOSE:
             return
         if m.accepted:
-            t.votes.add(src)
+            txn.votes.add(src)
         else:
-            t.refused += 1
-        if len(t.votes) >= self._quorum(t):
-            if t.read and not t.repairing:
-                self._read_row(t)
-            elif t.unmet and not t.repairing:
-                self._finish(t, "fail", None, t.condition.refusal if t.condition else "")
+            txn.refused += 1
+        if len(txn.votes) >= self._quorum(txn):
+            if txn.read and not txn.repairing:
+                self._read_row(txn)
+            elif txn.unmet and not txn.repairing:
+                self._finish(txn, "fail", None, txn.condition.refusal if txn.condition else "")
             else:
-                self._commit(t)
-        elif t.repairing and len(t.replicas) - t.refused < self._quorum(t):
-            self._contended(t, t.least)
-        elif len(t.votes) + t.refused == len(t.replicas):
-            if t.votes:
-                self._fail(t, "CasWriteUnknown")
+                self._commit(txn)
+        elif txn.repairing and len(txn.replicas) - txn.refused < self._quorum(txn):
+            self._contended(txn, txn.least)
+        elif len(txn.votes) + txn.refused == len(txn.replicas):
+            if txn.votes:
+                self._fail(txn, "CasWriteUnknown")
             else:
-                self._contended(t, 0)
+                self._contended(txn, 0)
 
-    def _commit(self, t: Transaction) -> None:
+    def _commit(self, txn: Transaction) -> None:
         """Send the commit to all live replicas, and store hints for the replicas that are down.
 
         A commit that finishes an earlier transaction stores no such hints (allowHints). A replica
         that stays silent gets a hint later, as for any write.
         """
-        self._next_phase(t, COMMIT)
-        host, waiting = self.host, []
-        for node in host.replicas(t.key) + host.pending(t.key):
+        self._next_phase(txn, COMMIT)
+        host = self.host
+        waiting = []
+        for node in host.replicas(txn.key) + host.pending(txn.key):
             if host.gossiper.alive[node]:
-                host.send(node, Commit(t.id, t.key, t.ballot, t.cell, host.now))
+                host.send(node, Commit(txn.id, txn.key, txn.ballot, txn.cell, host.now))
                 waiting.append(node)
-            elif not t.repairing and host.hints.should_hint(node):
-                host.hints.write(node, t.key, t.cell)
-        self.writes.follow(t.id, t.key, t.cell, [node for node in waiting if node != host.node])
-        t.missing = list(map(list, t.commit))
-        if not t.missing:
-            self._committed(t)
+            elif not txn.repairing and host.hints.should_hint(node):
+                host.hints.write(node, txn.key, txn.cell)
+        self.writes.follow(
+            txn.id, txn.key, txn.cell, [node for node in waiting if node != host.node]
+        )
+        txn.missing = list(map(list, txn.commit))
+        if not txn.missing:
+            self._committed(txn)
 
     def on_committed(self, src: int, m: Committed) -> None:
         """Count a replica's acknowledgement of a commit."""
         self.writes.on_ack(src, m.id)
-        t = self.open.get(m.id)
-        if t is not None and t.phase == COMMIT and count_answer(t.missing, self.host.dc_of[src]):
-            self._committed(t)
+        txn = self.open.get(m.id)
+        if (
+            txn is not None
+            and txn.phase == COMMIT
+            and count_answer(txn.missing, self.host.dc_of[src])
+        ):
+            self._committed(txn)
 
-    def _committed(self, t: Transaction) -> None:
+    def _committed(self, txn: Transaction) -> None:
         """Tell the client that its write succeeded, or restart after finishing an earlier
         proposal.
         """
-        if t.repairing:
-            t.repairing = False
-            self._again(t.id)
+        if txn.repairing:
+            txn.repairing = False
+            self._prepare_again(txn.id)
         else:
-            self._finish(t, "ok", None, None)
+            self._finish(txn, "ok", None, None)
 
-    def _contended(self, t: Transaction, least: int) -> None:
+    def _contended(self, txn: Transaction, least: int) -> None:
         """Retry after a random pause of up to 100 ms, with a ballot time of at least `least`."""
-        t.least = least
-        t.repairing = False
-        self._next_phase(t, PREPARE)
+        txn.least = least
+        txn.repairing = False
+        self._next_phase(txn, PREPARE)
         # Two coordinators that retried at once would keep invalidating each other's promises.
-        self.host.later(self.host.stream.below(CONTENTION_SLEEP_US), self._again, t.id)
-        self.host.never(self._timed_out, t.id)
+        self.host.later(self.host.stream.below(CONTENTION_SLEEP_US), self._prepare_again, txn.id)
+        self.host.never(self._timed_out, txn.id)
 
-    def _again(self, number: int) -> None:
+    def _prepare_again(self, number: int) -> None:
         """Prepare a transaction again, or fail it if `cas_contention_timeout` has passed."""
-        t = self.open.get(number)
-        if t is None:
+        txn = self.open.get(number)
+        if txn is None:
             return
-        if self.host.elapsed < t.started + self.host.settings.cas_contention_timeout_us:
-            self._prepare(t)
+        if self.host.elapsed < txn.started + self.host.settings.cas_contention_timeout_us:
+            self._prepare(txn)
         else:
-            self._fail(t, "CasWriteTimeout (contention)")
+            self._fail(txn, "CasWriteTimeout (contention)")
 
     def _timed_out(self, number: int) -> None:
         """Fail a transaction whose current phase got no quorum in time."""
-        t = self.open.get(number)
-        if t is not None:
-            self._fail(t, "ReadTimeout (SERIAL)" if t.read else "CasWriteTimeout")
+        txn = self.open.get(number)
+        if txn is not None:
+            self._fail(txn, "ReadTimeout (SERIAL)" if txn.read else "CasWriteTimeout")
 
-    def _fail(self, t: Transaction, error: str) -> None:
+    def _fail(self, txn: Transaction, error: str) -> None:
         """End a transaction with an error. A write's outcome is unknown, as it may still be
         finished.
         """
-        self._finish(t, "fail" if t.read else "info", None, error)
+        self._finish(txn, "fail" if txn.read else "info", None, error)
 
-    def _finish(self, t: Transaction, outcome: str, result: Any, error: str | None) -> None:
+    def _finish(self, txn: Transaction, outcome: str, result: Any, error: str | None) -> None:
         host = self.host
-        del self.open[t.id]
-        host.never(self._timed_out, t.id)
-        if t.read:
+        del self.open[txn.id]
+        host.never(self._timed_out, txn.id)
+        if txn.read:
             # In legacyReadWithPaxos, the whole transaction counts as read latency.
-            self.reads.percentile.add(host.elapsed, max(1, host.elapsed - t.started))
-        host.reply(t.request, outcome, unexpired_value(result, host.now), error)
+            self.reads.percentile.add(host.elapsed, max(1, host.elapsed - txn.started))
+        host.reply(txn.request, outcome, unexpired_value(result, host.now), error)

@@ -80,7 +80,8 @@ class Reads:
     """The reads that one node coordinates."""
 
     def __init__(self, host: Server, writes: Writes) -> None:
-        settings, below = host.settings, host.stream.below
+        settings = host.settings
+        below = host.stream.below
         self.writes = writes
         self.host = host
         host.reapers.append(self.reap)
@@ -111,7 +112,11 @@ class Reads:
         self.asks_all = settings.reads_sent_to == "all"
         self.always_speculates = settings.speculative_retry == "always"
         # The number of replicas that are asked for the full row. The others send a digest.
-        self.rows = host.nodes if self.asks_all else 2 if self.always_speculates else 1
+        self.rows = 1
+        if self.asks_all:
+            self.rows = host.nodes
+        elif self.always_speculates:
+            self.rows = 2
 
     def driver_connects(self) -> None:
         """Give the dynamic snitch the local latencies of a connecting driver's system table
@@ -136,7 +141,8 @@ class Reads:
         enters the latency histogram. `answer` is a transaction's callback, which then gets the row
         instead of a client.
         """
-        host, now = self.host, self.host.elapsed
+        host = self.host
+        now = self.host.elapsed
         replicas = host.replicas(key)
         candidates = host.living(replicas)
         if len(needs) == 1 and needs[0][0] != EVERY:
@@ -150,11 +156,11 @@ class Reads:
         if not enough:
             if counted:
                 self.percentile.add(now, 1)
-            self._tell(read, ABSENT, "UNAVAILABLE")
+            self._deliver_result(read, ABSENT, "UNAVAILABLE")
             return
         self.pending[read.id] = read
         self._ask_first(read)
-        self._await(read)
+        self._set_deadlines(read)
 
     def _ask_first(self, read: PendingRead) -> None:
         """Choose the replicas for a read's first round, and send them the requests."""
@@ -163,14 +169,14 @@ class Reads:
 
     def _ask(self, read: PendingRead, rows: int) -> None:
         """Ask the first `rows` contacts for the row and the others for a digest, this node last."""
-        here = -1
+        own_index = -1
         for index, node in enumerate(read.contacts):
             if node == self.host.node:
-                here = index
+                own_index = index
             else:
                 self._send(read, node, index >= rows)
-        if here >= 0:
-            self._read_here(read, here >= rows)
+        if own_index >= 0:
+            self._read_here(read, own_index >= rows)
 
     def _contacts(self, read: PendingRead) -> list[int]:
         """Return the best candidates that satisfy the consistency level in each data centre.
@@ -178,12 +184,13 @@ class Reads:
         With `speculative_retry=always`, one more candidate is added.
         """
         if len(read.needs) == 1:  # All candidates are in the required data centre.
-            return read.candidates[: read.needs[0][1] + self.always_speculates]
+            needed = read.needs[0][1]
+            return read.candidates[: needed + 1 if self.always_speculates else needed]
         chosen: list[int] = []
-        left = [list(need) for need in read.missing]
+        still_needed = [list(need) for need in read.missing]
         for node in read.candidates:
             dc = self.host.dc_of[node]
-            for need in left:
+            for need in still_needed:
                 if need[0] in (EVERY, dc) and need[1] > 0:
                     need[1] -= 1
                     chosen.append(node)
@@ -204,20 +211,22 @@ class Reads:
         """Read the coordinator's own replica without a message, and report the latency to the
         snitch.
         """
-        host, now = self.host, self.host.elapsed
+        host = self.host
+        now = self.host.elapsed
         cell = host.cells.get(read.key, ABSENT)
         latency_us = now + self._stage_latency(self.settings.local_stage_latency_us) - read.started
         self.snitch.sample(now, host.node, latency_us // 1000)
         if only_digest:
-            self._answer(read, host.node, digest(cell), None)
+            self._count_response(read, host.node, digest(cell), None)
         else:
-            self._answer(read, host.node, 0, cell)
+            self._count_response(read, host.node, 0, cell)
 
-    def _await(self, read: PendingRead) -> None:
+    def _set_deadlines(self, read: PendingRead) -> None:
         """Schedule the timeout and the speculative retry of a read that has not finished at
         once.
         """
-        host, timeout = self.host, self.timeout_us
+        host = self.host
+        timeout = self.timeout_us
         if read.stage == DONE:
             if read.sent:
                 host.arm_reaper()
@@ -238,7 +247,8 @@ class Reads:
         that needs at least a quorum does (AbstractReadRepair.shouldSpeculate,
         ConsistencyLevel.satisfies).
         """
-        settings, host = self.settings, self.host
+        settings = self.settings
+        host = self.host
         if settings.speculative_retry == "never" or (
             settings.read_consistency == "EACH_QUORUM" and read.needs is host.read_needs
         ):
@@ -260,7 +270,7 @@ class Reads:
         read.sent.remove(src)
         self.snitch.sample(now, src, self._remote_latency(read, src, now))
         if read.stage == DIGESTS or read.stage == ROWS:
-            self._answer(read, src, its_digest, cell)
+            self._count_response(read, src, its_digest, cell)
         elif not read.sent and read.stage == DONE:
             del self.pending[read_id]
 
@@ -294,7 +304,10 @@ class Reads:
         heads = (tail & -tail).bit_length() - 1
         return mean // 2 + ((heads << 16) + (word >> 45 & 0xFFFF)) * mean * 333 // (1000 << 16)
 
-    def _answer(self, read: PendingRead, node: int, its_digest: int, cell: Cell | None) -> None:
+    def _count_response(
+        self, read: PendingRead, node: int, its_digest: int, cell: Cell | None
+    ) -> None:
+        """Count a replica's row or digest, and continue the read once it has enough responses."""
         read.answers[node] = (its_digest, cell)
         if read.row is None:
             read.row = cell
@@ -313,11 +326,11 @@ class Reads:
         if read.stage != REPAIRS:
             self._count(read)
         read.stage = DONE
-        self._tell(read, cell, error)
+        self._deliver_result(read, cell, error)
         if not read.sent:
             self.pending.pop(read.id, None)
 
-    def _tell(self, read: PendingRead, cell: Cell, error: str) -> None:
+    def _deliver_result(self, read: PendingRead, cell: Cell, error: str) -> None:
         """Deliver a read's result to the client, or to the transaction that needs the row."""
         if read.answer is not None:
             read.answer(read.request, cell, error)
@@ -357,7 +370,7 @@ class Reads:
             self.pending.pop(digests.id, None)
         self.pending[read.id] = read
         self._ask(read, self.host.nodes)
-        self._await(read)
+        self._set_deadlines(read)
 
     def _merge(self, read: PendingRead) -> None:
         """Pick the newest row, and repair the stale replicas if read repair is on
@@ -388,15 +401,15 @@ class Reads:
         host = self.host
         self._count(read)
         read.stage = REPAIRS
-        unneeded = len(read.answers) - len(read.stale)
-        block = max(0, sum(count for _, count in read.needs) - unneeded)
-        read.missing = [[EVERY, block]]
+        up_to_date = len(read.answers) - len(read.stale)
+        awaited = max(0, sum(count for _, count in read.needs) - up_to_date)
+        read.missing = [[EVERY, awaited]]
         message = ReadRepair(read.id, read.key, read.best, host.now)
-        here = host.applies_at_once() and host.node in read.stale
+        repairs_itself = host.applies_at_once() and host.node in read.stale
         for node in read.stale:
-            if node != host.node or not here:
+            if node != host.node or not repairs_itself:
                 host.send(node, message)
-        if here:
+        if repairs_itself:
             host.apply(read.key, read.best)
             read.missing[0][1] -= 1
         if read.missing[0][1] <= 0:
@@ -456,7 +469,8 @@ class Reads:
         The dynamic snitch records the whole timeout as the latency of each replica that stayed
         silent.
         """
-        timeout, until = self.timeout_us, NEVER_US
+        timeout = self.timeout_us
+        until = NEVER_US
         for read in list(self.pending.values()):
             if read.started + timeout >= now:
                 until = min(until, read.started + timeout)

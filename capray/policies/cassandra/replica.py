@@ -98,7 +98,7 @@ class Cassandra(Server):
 
     # ---- Placement and status --------------------------------------------------------------------
     @classmethod
-    def needs(cls, nodes: int, settings: Any) -> tuple[int | str, int | str] | None:
+    def needs(cls, nodes: int, settings: CassandraSettings) -> tuple[int | str, int | str] | None:
         levels = settings.read_consistency, settings.write_consistency
         if settings.datacenters > 1 or "EACH_QUORUM" in levels or "LOCAL_SERIAL" in levels:
             return None
@@ -110,11 +110,11 @@ class Cassandra(Server):
         return read, write
 
     @classmethod
-    def user_timeout_us(cls, settings: Any) -> int:
+    def user_timeout_us(cls, settings: CassandraSettings) -> int:
         return int(settings.internode_tcp_user_timeout_us)
 
     @classmethod
-    def deletes(cls, settings: Any) -> str:
+    def deletes(cls, settings: CassandraSettings) -> str:
         return "delete"
 
     def doing(self) -> Doing:
@@ -223,11 +223,11 @@ class Cassandra(Server):
         self.drain.fail()
 
     @classmethod
-    def answers(cls, settings: Any) -> tuple[str, ...]:
+    def answers(cls, settings: CassandraSettings) -> tuple[str, ...]:
         return "cas", "write-for", "acquire", "release"
 
     @classmethod
-    def levels(cls, settings: Any) -> tuple[str, ...]:
+    def levels(cls, settings: CassandraSettings) -> tuple[str, ...]:
         return tuple(level for level in get_args(ReadLevel) if level != "EACH_QUORUM")
 
     def on_change(self, change: Change) -> None:
@@ -241,7 +241,8 @@ class Cassandra(Server):
 
     def on_request(self, request: Request) -> None:
         """Coordinate a client's request. A write of None is a delete, which stores a tombstone."""
-        is_read, request_level = request.f == "read", request.level
+        is_read = request.f == "read"
+        request_level = request.level
         settings = self.settings
         level = request_level or (
             settings.read_consistency if is_read else settings.write_consistency
@@ -252,7 +253,8 @@ class Cassandra(Server):
             )
         elif request.f in CONDITIONS:
             condition = CONDITIONS[request.f](request.value)
-            local, commit = self._is_local_serial(request_level), self._commit_needs(request_level)
+            local = self._is_local_serial(request_level)
+            commit = self._commit_needs(request_level)
             self.paxos.begin(request.id, request.key, None, False, local, condition, commit)
         elif level in SERIAL_LEVELS and request.f != "write-for":
             local = level == "LOCAL_SERIAL"
@@ -274,14 +276,14 @@ class Cassandra(Server):
         else:
             self.on_request(request)
 
-    def _is_local_serial(self, own: str) -> bool:
+    def _is_local_serial(self, request_level: str) -> bool:
         """Return whether a conditional write or a lock runs Paxos in the local data centre only.
 
-        The serial consistency level is the request's level `own` if that is a serial level.
+        The serial consistency level is `request_level` if that is a serial level.
         Otherwise it is `write_consistency`, and SERIAL if that is no serial level either
         (consistencyForPaxos in StorageProxy.cas).
         """
-        level = own if own in SERIAL_LEVELS else self.settings.write_consistency
+        level = request_level if request_level in SERIAL_LEVELS else self.settings.write_consistency
         return bool(level == "LOCAL_SERIAL")
 
     def _commit_needs(self, request_level: str) -> ring.Needs:
@@ -316,34 +318,34 @@ class Cassandra(Server):
         self.membership.on_disconnected(peer)
 
     # ---- Requests from coordinators --------------------------------------------------------------
-    def _on_mutation(self, src: int, m: verb.Mutation) -> None:
-        if not self.expired(m.created, self.settings.write_request_timeout_us):
-            self.apply(m.key, m.cell)
-            self.send(src, verb.MutationAck(m.id))
+    def _on_mutation(self, src: int, message: verb.Mutation) -> None:
+        if not self.expired(message.created, self.settings.write_request_timeout_us):
+            self.apply(message.key, message.cell)
+            self.send(src, verb.MutationAck(message.id))
 
-    def _on_read(self, src: int, m: verb.ReadRequest) -> None:
-        if self.expired(m.created, self.settings.read_request_timeout_us):
+    def _on_read(self, src: int, message: verb.ReadRequest) -> None:
+        if self.expired(message.created, self.settings.read_request_timeout_us):
             return
-        cell = self.cells.get(m.key, ABSENT)
-        if m.digest:
-            self.send(src, verb.ReadDigest(m.id, lww_cells.digest(cell)))
+        cell = self.cells.get(message.key, ABSENT)
+        if message.digest:
+            self.send(src, verb.ReadDigest(message.id, lww_cells.digest(cell)))
         else:
-            self.send(src, verb.ReadData(m.id, cell))
+            self.send(src, verb.ReadData(message.id, cell))
 
-    def _on_repair(self, src: int, m: verb.ReadRepair) -> None:
-        if not self.expired(m.created, self.settings.write_request_timeout_us):
-            self.apply(m.key, m.cell)
-            self.send(src, verb.ReadRepairAck(m.id))
+    def _on_repair(self, src: int, message: verb.ReadRepair) -> None:
+        if not self.expired(message.created, self.settings.write_request_timeout_us):
+            self.apply(message.key, message.cell)
+            self.send(src, verb.ReadRepairAck(message.id))
 
-    def _on_echo(self, src: int, m: verb.Echo) -> None:
+    def _on_echo(self, src: int, message: verb.Echo) -> None:
         if not self.drain.is_stopping:  # service.EchoVerbHandler
             self.send(src, verb.EchoReply())
 
-    def _on_hint(self, src: int, m: verb.HintMessage) -> None:
-        if not self.expired(m.created, self.settings.write_request_timeout_us):
-            if self.now - m.hinted < self.settings.gc_grace_us:
-                self.apply(m.key, m.cell)
-            self.send(src, verb.HintAck(m.page, m.index))
+    def _on_hint(self, src: int, message: verb.HintMessage) -> None:
+        if not self.expired(message.created, self.settings.write_request_timeout_us):
+            if self.now - message.hinted < self.settings.gc_grace_us:
+                self.apply(message.key, message.cell)
+            self.send(src, verb.HintAck(message.page, message.index))
 
 
 Cassandra.HANDLERS = {

@@ -300,7 +300,8 @@ class CassandraSettings(Settings, frozen=True):
         contradiction = self._contradiction(nodes)
         if contradiction:
             return [contradiction]
-        factors, problems = self.factors(nodes), []
+        factors = self.factors(nodes)
+        problems = []
         for field in ("read_consistency", "write_consistency", "commit_consistency"):
             level = getattr(self, field)
             for dc, count in requirements(level, factors, 0):
@@ -316,7 +317,8 @@ class CassandraSettings(Settings, frozen=True):
         """Return the error for the first setting that contradicts the cluster, or an empty
         string.
         """
-        on_ring, past = self.ring_nodes(nodes), self.past_read_timeouts
+        on_ring = self.ring_nodes(nodes)
+        past = self.past_read_timeouts
         if on_ring < 1:
             return (
                 f"coordinator_only: {self.coordinator_only} is not accepted with {nodes} nodes; "
@@ -345,7 +347,8 @@ class CassandraSettings(Settings, frozen=True):
 
         The note names the configured consistency levels that can then never be met.
         """
-        factors, sizes = self.factors(nodes), self.sizes(nodes)
+        factors = self.factors(nodes)
+        sizes = self.sizes(nodes)
         if self.replication_factor <= min(sizes):
             return
         stored = tuple(map(min, factors, sizes))

@@ -59,12 +59,13 @@ def count_answer(missing: list[list[int]], dc: int) -> bool:
 class Server(Replica):
     """The base class of a Cassandra node, with the storage and services that coordinators share."""
 
+    settings: CassandraSettings
+
     def __init__(self, node: int, nodes: int, settings: CassandraSettings, stream: Stream) -> None:
         super().__init__(node, nodes, settings, stream)
-        s = settings
         self.cells: dict[str, Cell] = {}
         self.placed: dict[str, tuple[int, ...]] = {}
-        self.topology = Topology(s, nodes, range(nodes))  # the ring as this node knows it
+        self.topology = Topology(settings, nodes, range(nodes))  # the ring as this node knows it
         # a heap of (time, sequence number, pending requests, callback, request number)
         self.deadlines: list[tuple[int, int, dict[int, Any], Callable[[int], None], int]] = []
         self.deadline_count = 0
@@ -75,15 +76,19 @@ class Server(Replica):
         self.reaper_armed = False
         self.next_id = 0
         self.unsynced = False
-        read, write = s.read_request_timeout_us, s.write_request_timeout_us
+        read = settings.read_request_timeout_us
+        write = settings.write_request_timeout_us
         # message kind -> how long such a message stays valid
         self.lasts_us = {WRITE: write, ACK: write, READ: read, RESPONSE: read, CONTROL: NEVER_US}
         # The data centre of each node. SimpleStrategy sees only one data centre.
         self.dc_of = [
-            0 if s.strategy == "simple" else ring.datacenter(n, s.centres) for n in range(nodes)
+            0 if settings.strategy == "simple" else ring.datacenter(n, settings.centres)
+            for n in range(nodes)
         ]
-        self.read_needs = ring.requirements(s.read_consistency, s.factors(nodes), self.dc_of[node])
-        self.gossiper = Gossiper(self, nodes, stream, s)
+        self.read_needs = ring.requirements(
+            settings.read_consistency, settings.factors(nodes), self.dc_of[node]
+        )
+        self.gossiper = Gossiper(self, nodes, stream, settings)
         self.held = self.gossiper.held  # for each peer, the messages that wait for a connection
         below = stream.below
         # A server starts the dispatch and the flush of hints seconds apart, and a cluster's nodes
@@ -96,18 +101,18 @@ class Server(Replica):
         )
         self.serves = True  # whether its port for clients is open
         self.is_halted = False  # whether its commit log has failed or has been shut down
-        self.periodic = s.commitlog_sync == "periodic"
+        self.periodic = settings.commitlog_sync == "periodic"
         self.reap_period = min(read, write) // 2
         self.reap_phase = below(self.reap_period)
 
     @classmethod
-    def placement(cls, key: str, nodes: int, settings: Any) -> tuple[int, ...]:
+    def placement(cls, key: str, nodes: int, settings: CassandraSettings) -> tuple[int, ...]:
         """Return the replicas of `key`, with the owner of its token range first."""
         return cls.placement_after(key, nodes, settings, {node: node for node in range(nodes)})
 
     @classmethod
     def placement_after(
-        cls, key: str, nodes: int, settings: Any, places: dict[int, int]
+        cls, key: str, nodes: int, settings: CassandraSettings, places: dict[int, int]
     ) -> tuple[int, ...]:
         topology = Topology(settings, nodes, ())
         topology.normal = places
@@ -215,7 +220,8 @@ class Server(Replica):
         """Run the callbacks of expired deadlines, and set the timer for the next pending
         request.
         """
-        deadlines, elapsed = self.deadlines, self.elapsed
+        deadlines = self.deadlines
+        elapsed = self.elapsed
         while deadlines:
             at, _, pending, method, number = deadlines[0]
             if number in pending:

@@ -110,14 +110,17 @@ class Reservoir:
 
         The previous median is checked first, because the median rarely changes.
         """
-        weights, total, middle = self.weights, self.total, self.middle
+        weights = self.weights
+        total = self.total
+        middle = self.middle
         if 2 * self.below <= total < 2 * (self.below + weights.get(middle, 0)):
             return middle
         reached = 0
         for value in sorted(weights):
             weight = weights[value]
             if 2 * (reached + weight) > total:
-                self.middle, self.below = value, reached
+                self.middle = value
+                self.below = reached
                 return value
             reached += weight
         return max(weights)

@@ -68,7 +68,9 @@ class Writes:
         """Send a write or delete to the live replicas, or reject it as UNAVAILABLE if too few are
         alive.
         """
-        host, now, started = self.host, self.host.now, self.host.elapsed
+        host = self.host
+        now = self.host.now
+        started = self.host.elapsed
         replicas = host.replicas(request.key)
         pending = host.pending(request.key)
         if pending:
@@ -168,7 +170,8 @@ class Writes:
         write = self.pending[number]
         if write.answered:
             return
-        host, now = self.host, self.host.elapsed
+        host = self.host
+        now = self.host.elapsed
         write.answered = True
         self.percentile.add(now, now - write.started)
         others = [n for n in host.replicas(write.key) if n != host.node] if write.at_any else []

@@ -6,8 +6,6 @@ Versions with concurrent vector clocks are kept side by side as siblings.
 
 from __future__ import annotations
 
-from typing import Any
-
 from capray.policies.common import ring, vector_clock
 from capray.policies.common.vector_clock import Version
 from capray.policies.dynamo.failure_detector import Membership
@@ -17,6 +15,8 @@ from capray.replica import Replica, Stream
 
 class Server(Replica):
     """The base class of a Dynamo node, which stores versions and owns the failure detector."""
+
+    settings: DynamoSettings
 
     def __init__(self, node: int, nodes: int, settings: DynamoSettings, stream: Stream) -> None:
         super().__init__(node, nodes, settings, stream)
@@ -32,7 +32,7 @@ class Server(Replica):
         """Handle a new suspicion of `peer`. The subclass overrides this hook."""
 
     @classmethod
-    def placement(cls, key: str, nodes: int, settings: Any) -> tuple[int, ...]:
+    def placement(cls, key: str, nodes: int, settings: DynamoSettings) -> tuple[int, ...]:
         """Return the replicas of `key`, which are its owner and the next n - 1 nodes on the
         ring.
         """

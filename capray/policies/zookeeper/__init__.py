@@ -11,5 +11,6 @@ followers and observers are learners, and the code calls its own server `peer`.
     zab_observer.py             servers that serve clients without voting
     client_sessions.py          client sessions and locks
     dynamic_reconfiguration.py  servers that join and leave
+    recovery.py                 the reasons why a server has not settled after a fault
     jvm_process.py              the start and the clean stop of the process
 """

@@ -81,7 +81,7 @@ class Session:
     def __init__(self, client: int = OWN, starting: bool = False) -> None:
         self.client = client  # the client's host number, or OWN
         self.id = 0  # 0 before the session is created and after it has expired
-        self.asked_us: int | None = None  # the timeout that the client requested
+        self.requested_timeout_us: int | None = None  # the timeout that the client requested
         self.state = DOWN
         self.queue: deque[QueuedOperation] = deque()
         self.starting = starting  # true until the first connection
@@ -95,9 +95,11 @@ class Clients:
     def __init__(self, peer: ZooKeeper, starting: bool) -> None:
         settings = peer.settings
         self.peer = peer
-        own = 2 if settings.sessions == "split" else 1
-        self.sessions = [Session(OWN, starting) for _ in range(own)]
-        self.visitors: dict[int, Session] = {}  # a remote client's host number -> its session
+        local_count = 2 if settings.sessions == "split" else 1
+        self.sessions = [Session(OWN, starting) for _ in range(local_count)]
+        self.remote_sessions: dict[
+            int, Session
+        ] = {}  # a remote client's host number -> its session
         self.syncs = settings.read_mode == "sync"
         # request id -> a request that waits for the leader
         self.entries: dict[int, QueuedOperation] = {}
@@ -105,39 +107,42 @@ class Clients:
         self.opening: dict[int, Session] = {}
         # remote sessions that were active since the leader's last ping
         self.heard: set[int] = set()
-        self.in_line: dict[tuple[int, str], int] = {}  # (session, lock) -> the waiting request
+        self.lock_requests: dict[
+            tuple[int, str], int
+        ] = {}  # (session, lock) -> the waiting request
         self.leader = -1
 
     # ---- operations ------------------------------------------------------------------------------
-    def ask(self, request: Request) -> None:
+    def on_local_request(self, request: Request) -> None:
         """Handle a request from the client on this server's own node."""
-        reads = request.f == "read"
-        session = self.sessions[0 if reads else -1]
+        is_read = request.f == "read"
+        session = self.sessions[0 if is_read else -1]
         if session.state == CONNECTED:
-            self.serve(session, request, None if reads else SET)
+            self.serve(session, request, None if is_read else SET)
         elif session.starting:
             session.waiting.append(request)
         else:
             self.peer.reply(request.id, "fail", None, NOT_SERVING)
 
-    def call(self, client: int, request: Request) -> None:
+    def on_remote_request(self, client: int, request: Request) -> None:
         """Handle a request from the remote client `client`."""
-        peer, session = self.peer, self.visitors.get(client)
+        peer = self.peer
+        session = self.remote_sessions.get(client)
         if not peer.serving:
             peer.close(client)
         elif request.f == "connect":
-            session = self.visitors[client] = Session(client)
+            session = self.remote_sessions[client] = Session(client)
             if isinstance(request.value, int):
                 session.id = request.value
             else:
-                session.id, session.asked_us = request.value
+                session.id, session.requested_timeout_us = request.value
             self._connect(request.id, session)
         elif session is None or session.state != CONNECTED:
             peer.reply(request.id, "fail", None, LOST)
         else:
             self.heard.add(session.id)
             if request.f == "acquire":
-                self.in_line[session.id, request.key] = request.id
+                self.lock_requests[session.id, request.key] = request.id
                 update = Forward(request.id, ACQUIRE, request.key, None, session.id)
                 peer.send(self.leader, update)
             elif request.f in ("read", "ping") or request.f in UPDATES:
@@ -184,7 +189,8 @@ class Clients:
         entry = self.entries.pop(request, None)
         if entry is None:
             return
-        entry.done, entry.error = True, error
+        entry.done = True
+        entry.error = error
         queue = entry.session.queue
         while queue and queue[0].done:
             self._answer(queue.popleft())
@@ -216,27 +222,31 @@ class Clients:
         if session.id:
             self.peer.send(self.leader, Revalidate(session.id))
         else:
-            self.peer.send(self.leader, Forward(request, CREATE_SESSION, "", session.asked_us, 0))
+            self.peer.send(
+                self.leader, Forward(request, CREATE_SESSION, "", session.requested_timeout_us, 0)
+            )
 
-    def _greet(self, request: int, session: Session, session_id: int) -> None:
+    def _respond_to_connect(self, request: int, session: Session, session_id: int) -> None:
         """Respond to a remote client's `connect` request with its session id."""
-        if session.asked_us is None:
+        if session.requested_timeout_us is None:
             self.peer.reply(request, "ok", session_id)
         else:
-            granted = self.peer.settings.granted_session_timeout_us(session.asked_us)
+            granted = self.peer.settings.granted_session_timeout_us(session.requested_timeout_us)
             self.peer.reply(request, "ok", [session_id, granted])
 
     def _connected(self, request: int, session: Session) -> None:
+        """Mark a session as connected, and respond to the requests that waited for that."""
         del self.opening[request]
         session.state = CONNECTED
         if session.client != OWN:
             self.heard.add(session.id)
-            self._greet(request, session, session.id)
+            self._respond_to_connect(request, session, session.id)
             return
         session.starting = False
-        waiting, session.waiting = session.waiting, []
+        waiting = session.waiting
+        session.waiting = []
         for queued_request in waiting:
-            self.ask(queued_request)
+            self.on_local_request(queued_request)
 
     def revalidated(self, session_id: int, valid: bool) -> None:
         """Complete a reconnection after the leader has said whether the session is still alive."""
@@ -250,7 +260,7 @@ class Clients:
                 self._connect(request, session)
             else:
                 del self.opening[request]
-                self._greet(request, session, 0)
+                self._respond_to_connect(request, session, 0)
 
     def applied(self, txn: Proposal, grants: list[Grant]) -> None:
         """Notify this server's clients of an applied transaction that is not a plain write.
@@ -259,7 +269,7 @@ class Clients:
         error. `grants` lists the locks that the transaction has granted.
         """
         if txn.op == CLOSE_SESSION:
-            self._expired(txn.session)
+            self._close_expired_session(txn.session)
         elif txn.node == self.peer.node and txn.op == RELEASE:
             self.finished(txn.id)
         elif txn.node == self.peer.node and txn.op == ERROR:
@@ -270,7 +280,7 @@ class Clients:
                 session.id = txn.zxid
                 self._connected(txn.id, session)
         for grant in grants:
-            request = self.in_line.pop((grant.owner, grant.key), None)
+            request = self.lock_requests.pop((grant.owner, grant.key), None)
             if request is not None:
                 self.peer.reply(request, "ok", grant.token)
 
@@ -278,13 +288,14 @@ class Clients:
         """Report an error transaction to its client. A lock request is not in the session's
         queue.
         """
-        if self.in_line.get((txn.session, txn.key)) == txn.id:
-            del self.in_line[txn.session, txn.key]
+        if self.lock_requests.get((txn.session, txn.key)) == txn.id:
+            del self.lock_requests[txn.session, txn.key]
             self.peer.reply(txn.id, "fail", None, txn.value)
         else:
             self.finished(txn.id, txn.value)
 
-    def _expired(self, session_id: int) -> None:
+    def _close_expired_session(self, session_id: int) -> None:
+        """Disconnect the client of an expired session. A local client opens a new session."""
         for slot, session in enumerate(self.sessions):
             if session.id == session_id:
                 session.id = 0
@@ -292,26 +303,30 @@ class Clients:
                     self._drop(session, EXPIRED)
                     self._connect(slot, session)
                     self.start()
-        for client in [host for host, remote in self.visitors.items() if remote.id == session_id]:
+        for client in [
+            host for host, remote in self.remote_sessions.items() if remote.id == session_id
+        ]:
             self.peer.close(client)
-            self.left(client)
+            self.on_hang_up(client)
 
     def disconnect(self) -> None:
         """Close all client connections, because this server has stopped serving."""
         for session in self.sessions:
             self._drop(session, LOST)
         self.start()
-        for client in list(self.visitors):
+        for client in list(self.remote_sessions):
             self.peer.close(client)
-            self.left(client)
+            self.on_hang_up(client)
 
-    def left(self, client: int) -> None:
+    def on_hang_up(self, client: int) -> None:
         """Forget a remote client's closed connection. Its session stays alive on the leader."""
-        session = self.visitors.pop(client, None)
+        session = self.remote_sessions.pop(client, None)
         if session is not None:
             self._drop(session, "")
-            self.in_line = {
-                lock: request for lock, request in self.in_line.items() if lock[0] != session.id
+            self.lock_requests = {
+                lock: request
+                for lock, request in self.lock_requests.items()
+                if lock[0] != session.id
             }
 
     def _drop(self, session: Session, why: str) -> None:
@@ -324,7 +339,8 @@ class Clients:
         self.opening = {
             request: opening for request, opening in self.opening.items() if opening is not session
         }
-        queue, session.queue = session.queue, deque()
+        queue = session.queue
+        session.queue = deque()
         for entry in queue:
             self.entries.pop(entry.request.id, None)
             if why:
@@ -335,6 +351,7 @@ class Clients:
         """Return the connected local sessions and the remote sessions active since the last
         call.
         """
-        heard, self.heard = self.heard, set()
+        heard = self.heard
+        self.heard = set()
         own = [session.id for session in self.sessions if session.state == CONNECTED]
         return (*own, *sorted(heard))

@@ -125,7 +125,8 @@ class Members:
 
     def ask_anew(self) -> None:
         """Begin to ask for the oldest requested change, with a full number of tries."""
-        self.tries, self.refusal = 0, NO_LEADER
+        self.tries = 0
+        self.refusal = NO_LEADER
         self.ask()
 
     def ask(self) -> None:

@@ -67,6 +67,7 @@ class JvmProcess:
         peer = self.peer
         peer.is_inactive = False
         peer.boot()
-        postponed, self.postponed = self.postponed, {}
+        postponed = self.postponed
+        self.postponed = {}
         for (src, _), message in postponed.items():
             peer.on_message(src, message)

@@ -121,21 +121,32 @@ class ZooKeeperSettings(Settings, frozen=True):
             yield f"voters {self.voters} exceeds the number of nodes ({nodes}), so all nodes vote"
 
     def problems(self, nodes: int) -> list[str]:
-        tick, phase, width = self.tick_time_us, self.tick_phase_us, self.tick_phase_width_us
-        most, least = self.max_notification_us, self.min_notification_us
-        longest, shortest = self.client_retry_max_us, self.client_retry_min_us
-        longer = f"at least client_retry_min, which is {show_us(shortest)}"
-        below = f"a duration below tick_time, which is {show_us(tick)}"
+        tick_us = self.tick_time_us
         checks = [
             (
                 "max_notification_us",
-                most,
-                most >= least,
-                f"at least min_notification, which is {show_us(least)}",
+                self.max_notification_us,
+                self.max_notification_us >= self.min_notification_us,
+                f"at least min_notification, which is {show_us(self.min_notification_us)}",
             ),
-            ("client_retry_max_us", longest, longest >= shortest, longer),
-            ("tick_phase_us", phase, phase is None or 0 <= phase < tick, below),
-            ("tick_phase_width_us", width, 0 <= width <= tick, below.replace("below", "up to")),
+            (
+                "client_retry_max_us",
+                self.client_retry_max_us,
+                self.client_retry_max_us >= self.client_retry_min_us,
+                f"at least client_retry_min, which is {show_us(self.client_retry_min_us)}",
+            ),
+            (
+                "tick_phase_us",
+                self.tick_phase_us,
+                self.tick_phase_us is None or 0 <= self.tick_phase_us < tick_us,
+                f"a duration below tick_time, which is {show_us(tick_us)}",
+            ),
+            (
+                "tick_phase_width_us",
+                self.tick_phase_width_us,
+                0 <= self.tick_phase_width_us <= tick_us,
+                f"a duration up to tick_time, which is {show_us(tick_us)}",
+            ),
         ]
         return describe_failed_checks(checks)
 

@@ -94,7 +94,8 @@ class Channels:
 
     def on_connected(self, to: int) -> None:
         """Resend the last vote on a new connection, in case the peer missed it (SendWorker)."""
-        self.up[to], self.dialling[to] = True, False
+        self.up[to] = True
+        self.dialling[to] = False
         self.peer.never(self.give_up, to)
         last = self.last[to]
         if last is not None:
@@ -106,7 +107,9 @@ class Channels:
         A looking server reconnects at once if the connection was open, and otherwise with its next
         vote.
         """
-        was_up, self.up[to], self.dialling[to] = self.up[to], False, False
+        was_up = self.up[to]
+        self.up[to] = False
+        self.dialling[to] = False
         self.peer.never(self.give_up, to)
         last = self.last[to]
         if was_up and self.peer.state == LOOKING and last is not None:
@@ -140,7 +143,7 @@ class Election:
         self.outside.clear()
         self.finalizing = False
         self.pause_us = self.peer.settings.min_notification_us
-        self._propose(self._own())
+        self._propose(self._initial_vote())
         if not self.finalizing:
             self.peer.later(self.pause_us, self.on_timer)
 
@@ -223,7 +226,9 @@ class Election:
         """Send an observer the last election's result, with this server's round and state."""
         vote = self.vote
         if self.peer.state == LOOKING:
-            vote = replace(self.last_result or self._own(), round=self.round, state=LOOKING)
+            vote = replace(
+                self.last_result or self._initial_vote(), round=self.round, state=LOOKING
+            )
         self.channels.tell(observer, vote)
 
     def better(self, a: Notification, b: Notification) -> bool:
@@ -239,7 +244,8 @@ class Election:
         return supporters_mask(self.vote, self.received)
 
     # ---- Counting votes --------------------------------------------------------------------------
-    def _own(self) -> Notification:
+    def _initial_vote(self) -> Notification:
+        """Return the vote with which this server begins a round."""
         peer = self.peer
         if peer.is_observer(peer.node):  # Every voter's vote beats this one (getInitId).
             return Notification(-1, -1, -1, self.round, LOOKING)
@@ -257,12 +263,13 @@ class Election:
         self._record(self.peer.node, self.vote)
 
     def _count(self, src: int, n: Notification) -> None:
+        """Count a looking server's vote, and adopt its round or candidate if that is ahead."""
         if n.round > self.round:
             self.round = n.round
             self.received.clear()
             # The vote adopted in the old round may name a server that has since failed, so the new
             # round starts again from this server's own history.
-            own = self._own()
+            own = self._initial_vote()
             self._propose(n if self.better(n, own) else own)
         elif n.round < self.round:
             return
@@ -311,6 +318,7 @@ class Election:
         return leads and self.peer.is_quorum(supporters_mask(n, votes))
 
     def _decide(self, n: Notification) -> None:
+        """End the election, and take the role that follows from the winning vote `n`."""
         self.finalizing = False
         self.peer.never(self.on_timer)
         state = LEADING if n.leader == self.peer.node else FOLLOWING

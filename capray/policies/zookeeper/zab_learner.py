@@ -78,10 +78,10 @@ class Socket:
         """Return whether the connection was silent for the whole limit, or else restart the
         timer.
         """
-        left = self.heard + self.limit_us - self.peer.elapsed
-        if left > 0:
-            self.peer.later(left, self.method, *self.about)
-        return left <= 0
+        remaining_us = self.heard + self.limit_us - self.peer.elapsed
+        if remaining_us > 0:
+            self.peer.later(remaining_us, self.method, *self.about)
+        return remaining_us <= 0
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
@@ -95,7 +95,7 @@ class Learner:
         self.epoch = 0
         self.tries = 0
         self.socket = Socket(peer, self.on_timer)
-        self.aside: list[Proposal | Commit] = []
+        self.buffered: list[Proposal | Commit] = []
         self.covered = 0  # how many transactions of the log NEWLEADER covers
         self.handlers: dict[type[Message], Callable[[Any], None]] = {
             NotLeading: self.on_not_leading,
@@ -177,7 +177,8 @@ class Learner:
         self.epoch = message.epoch
         # A repeated acceptance reports -1, so that this server counts towards only one leader's
         # quorum for the epoch.
-        current, zxid = -1, peer.db.last_zxid()
+        current = -1
+        zxid = peer.db.last_zxid()
         if message.epoch > peer.accepted:
             current = peer.current
             peer.accept_epoch(message.epoch)
@@ -203,6 +204,7 @@ class Learner:
             self.peer.persist(message, sync=False)
 
     def _synchronizes(self, epoch: int) -> bool:
+        """Enter the synchronization stage, or return False if the leader's message is outdated."""
         if self.stage != ACCEPTED or epoch != self.epoch:
             return False
         self.stage = SYNCHRONIZING
@@ -230,8 +232,8 @@ class Learner:
         # old history would otherwise win elections and lose committed transactions.
         peer.enter_epoch(self.epoch)
         peer.send(self.leader, Ack(make_zxid(self.epoch)))
-        outstanding = [packet for packet in self.aside if type(packet) is Proposal]
-        self.aside = [packet for packet in self.aside if type(packet) is Commit]
+        outstanding = [packet for packet in self.buffered if type(packet) is Proposal]
+        self.buffered = [packet for packet in self.buffered if type(packet) is Commit]
         for txn in outstanding:
             if not peer.db.follows(txn.zxid):
                 peer.look()
@@ -258,9 +260,10 @@ class Learner:
         # it.
         peer.db.commit_up_to(self.covered)
         peer.serve(self.epoch)
-        aside, self.aside = self.aside, []
-        logged = [packet for packet in aside if type(packet) is Proposal]
-        for packet in aside:
+        buffered = self.buffered
+        self.buffered = []
+        logged = [packet for packet in buffered if type(packet) is Proposal]
+        for packet in buffered:
             if type(packet) is Commit:
                 self.on_commit(packet)
             elif peer.db.follows(packet.zxid) and type(packet) is Proposal:
@@ -284,7 +287,7 @@ class Learner:
             else:
                 peer.look()
         elif self.stage >= SYNCHRONIZING:
-            self.aside.append(message)
+            self.buffered.append(message)
 
     def on_commit(self, message: Commit) -> None:
         """Apply a committed transaction, or buffer the commit while this follower is synchronizing.
@@ -302,11 +305,11 @@ class Learner:
         elif (
             self.stage == IN_STEP
             and peer.settings.fails_on_early_commit
-            and not any(type(packet) is Proposal for packet in self.aside)
+            and not any(type(packet) is Proposal for packet in self.buffered)
         ):
             peer.look()
         elif self.stage >= SYNCHRONIZING:
-            self.aside.append(message)
+            self.buffered.append(message)
 
     # ---- liveness and clients --------------------------------------------------------------------
     def on_ping(self, message: Ping) -> None:

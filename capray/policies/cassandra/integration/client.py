@@ -117,7 +117,8 @@ class CassandraDriver(RenewedLocks):
 
     def _by_distance(self) -> tuple[list[int], list[int]]:
         """Return the nodes of the local data centre, and the remote nodes that may be used."""
-        centres, settings = self.centres, self.settings
+        centres = self.centres
+        settings = self.settings
         own = settings.local or [n for n in self.servers if centres.get(n, self.home) == self.home]
         elsewhere: dict[int, list[int]] = {}
         for node in self.servers:
@@ -161,7 +162,8 @@ class CassandraDriver(RenewedLocks):
 
     def _end_of_beat(self) -> None:
         """Close the connections whose heartbeat timed out, and schedule the next heartbeat."""
-        silent, self.tested = sorted(self.tested), set()
+        silent = sorted(self.tested)
+        self.tested = set()
         for server in silent:
             self._hang_up(server)
         settings = self.settings
@@ -202,7 +204,9 @@ class CassandraDriver(RenewedLocks):
 
     def on_answer(self, server: int, request: Request, answer: Answer) -> None:
         if answer.error == REFUSED:
-            self.unsent.update(number for number, asked in self.asked.items() if asked == server)
+            self.unsent.update(
+                number for number, recipient in self.asked.items() if recipient == server
+            )
             self._hang_up(server)
         elif answer.error == SHUTTING_DOWN:
             self._next(request)

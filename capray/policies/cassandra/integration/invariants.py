@@ -64,7 +64,8 @@ class DurableWhenAcknowledged(storage.DurableWhenAcknowledged):
         return is_plain and is_synced and not storage.uses_request_levels(self.scenario)
 
     def copies(self) -> int:
-        level, factors = self.settings.write_consistency, self.settings.factors(self.scenario.nodes)
+        level = self.settings.write_consistency
+        factors = self.settings.factors(self.scenario.nodes)
         return block_for(level, factors) if len(factors) == 1 else 1
 
     def writes_in(self, record: Any) -> Iterable[tuple[str, Any]]:

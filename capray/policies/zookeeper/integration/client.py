@@ -69,8 +69,8 @@ class Kazoo(Library):
         self.round: list[int] = []  # servers still to be tried in this round
         self.server = -1  # the server to which the client is connected or connecting
         self.session = 0
-        self.asked_us: int = self.settings.session_timeout_us or TIMEOUT_US
-        self.granted_us = self.asked_us  # the session timeout that the server granted
+        self.requested_timeout_us: int = self.settings.session_timeout_us or TIMEOUT_US
+        self.granted_us = self.requested_timeout_us  # the session timeout that the server granted
         self.in_session = False
         self.pinged = False
         self.pause_us = FIRST_PAUSE_US
@@ -103,7 +103,7 @@ class Kazoo(Library):
             self._greet()
         else:
             self.connect(self.server)
-            self.later(self.asked_us, self._on_silence)
+            self.later(self.requested_timeout_us, self._on_silence)
 
     def _jittered(self, pause_us: int) -> int:
         """Return `pause_us` with up to 40% of random jitter, as KazooRetry does."""
@@ -118,7 +118,7 @@ class Kazoo(Library):
         """Send the handshake that opens a new ZooKeeper session or resumes the existing session."""
         handshake = [self.session, self.settings.session_timeout_us or 0]
         self.ask(self.server, "connect", self._greeted, handshake)
-        self.later(self.asked_us // len(self.servers), self._on_silence)
+        self.later(self.requested_timeout_us // len(self.servers), self._on_silence)
 
     def _leave(self) -> None:
         """Close the current connection, and continue as after a lost connection (`_lose`)."""
@@ -161,7 +161,8 @@ class Kazoo(Library):
             self.session, self.granted_us = granted
             if not self.settings.session_timeout_us:
                 self.granted_us = min(self.granted_us, TIMEOUT_US)
-            self.in_session, self.pinged = True, False
+            self.in_session = True
+            self.pinged = False
             self.pause_us = FIRST_PAUSE_US
             self._watch()
             self.regain_locks(self.suspended)

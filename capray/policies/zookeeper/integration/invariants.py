@@ -66,12 +66,14 @@ class TotalOrder(ZabHistory):
         self.successors: dict[int, tuple[int, Proposal]] = {}  # zxid -> node, the next transaction
 
     def check_state(self, replica: ZooKeeper, before: Any, now: Any) -> str:
-        node, db = replica.node, replica.db
+        node = replica.node
+        db = replica.db
         checked = before[0] if before and before[1] else 0
         if now[0] < checked:
             return f"node {node} had applied zxid {checked:#x}, and goes back to zxid {now[0]:#x}"
         for index in range(bisect_right(db.log, checked, 0, db.done, key=ZXID), db.done):
-            txn, previous = db.log[index], db.log[index - 1].zxid if index else db.floor
+            txn = db.log[index]
+            previous = db.log[index - 1].zxid if index else db.floor
             first, expected = self.successors.setdefault(previous, (node, txn))
             if txn != expected:
                 return (
@@ -87,9 +89,11 @@ class PrimaryOrder(ZabHistory):
     name = "primary-order"
 
     def check_state(self, replica: ZooKeeper, before: Any, now: Any) -> str:
-        db, checked = replica.db, before[2] if before else []
+        db = replica.db
+        checked = before[2] if before else []
         for index in reversed(range(len(db.log))):
-            txn, previous = db.log[index], db.log[index - 1].zxid if index else db.floor
+            txn = db.log[index]
+            previous = db.log[index - 1].zxid if index else db.floor
             if checked == [txn]:
                 break
             begins_epoch = epoch_of(txn.zxid) > max(epoch_of(previous), epoch_of(txn.zxid - 2))
