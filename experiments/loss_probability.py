@@ -50,6 +50,7 @@ def build_sweep(small: bool) -> capray.Sweep:
             for label, (shortest, longest) in ranges.items()
         ),
         seeds=1 if small else 16,
+        after="20s",
         base={"workload": {"rate": 5, "keys": 5}},  # The rate is in requests per second and node.
     )
 

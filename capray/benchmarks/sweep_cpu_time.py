@@ -194,7 +194,8 @@ def node_figures(nodes: tuple[int, ...] = NODES) -> Iterator[Figure]:
     for count in nodes:
         base = {"quiet_us": 2_000_000, "workload": {"rate": RATE / count, "keys": 5}}
         grid = Grid(nodes=(count,), durations=("5s",), labels=AT_ALL_SIZES, base=base)
-        jobs = jobs_of(Sweep(name="nodes", variants=VARIANTS, grids=(grid,), seeds=1))
+        variants = [replace(variant, base={}) for variant in VARIANTS]  # All get this workload.
+        jobs = jobs_of(Sweep(name="nodes", variants=variants, grids=(grid,), seeds=1))
         began, messages = time.process_time(), 0
         for _, scenario, seed in jobs:
             messages += build_default_row(scenario, simulate(scenario, seed))["messages"]

@@ -14,6 +14,7 @@ from capray.plain_data import Row
 from capray.policies.profiles import registered_profile
 from capray.report.curve_axes import DURATION, NODES, CurveAxis, Tick
 from capray.sweep.grid import build_trial_scenario, points, sweep_from_manifest
+from capray.sweep.partition_side_sizes import needs_zones
 from capray.theme import format_duration
 
 
@@ -35,7 +36,9 @@ def find_axis_marks(
             settings = build_trial_scenario(sweep, point, row["seed"]).policy_settings
         except InputError:  # Another version of capray stored settings that are unknown here.
             return
-        if axis.name == NODES and (text := profile.explain_cluster_size(settings, point.nodes)):
+        # Zones spread the replicas and votes, so node numbers do not decide the loss of a zone.
+        is_by_number = axis.name == NODES and not needs_zones(point.variant.shape)
+        if is_by_number and (text := profile.explain_cluster_size(settings, point.nodes)):
             yield Tick(point.nodes, text)
         if axis.name == DURATION and (timeout := profile.partition_timeout(settings)):
             label, duration_us = timeout

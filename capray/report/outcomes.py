@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from itertools import pairwise
-from statistics import fmean
 
 # Two groups of trials are distinct if the gap between them is wider than either group, and at least
 # `LEAST_GAP`. Fewer than `ENOUGH_TRIALS` trials often have such a gap by chance, so they need more.
@@ -37,8 +36,3 @@ def has_distinct_outcomes(values: Sequence[float], is_fraction: bool) -> bool:
         return split_outcomes(values) is not None
     largest = max(values)
     return not all(values) or split_outcomes([value / largest for value in values]) is not None
-
-
-def typical_value(values: Sequence[float], is_fraction: bool) -> float:
-    """Return the mean of the trials."""
-    return fmean(values)

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import math
 import re
+from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import cache
 from typing import Any, NamedTuple
@@ -22,6 +23,7 @@ from capray.sweep.user_measures import AXIS_PREFIX, is_user_measure_column
 
 OF_RESULT = "of result"  # the column that names a row's result in a comparison
 WORKLOAD = "workload in words"  # The column that describes a point's workload for captions.
+ZONES = "zone count"  # The column with the number of zones, if a point has zones.
 BROKE = "what broke"  # the column that describes a point's faults other than the partition
 DEFAULT_DEADLINE_US = 1_000_000  # capray.scenario.workload.Workload.deadline_us
 FOR_ALL_SIZES = {  # replacements for the node count in a name that covers several sizes
@@ -81,8 +83,8 @@ def sort_rows(rows: Iterable[Row], names: Sequence[str] = ()) -> list[Row]:
 def normalize_rows(rows: Iterable[Row]) -> list[Row]:
     """Return the result rows with defaults for any missing grid coordinates.
 
-    If a configuration ran with several partition topologies, the topology is appended to its label.
-    Its trials without a partition are then repeated for each topology.
+    If a configuration ran with several partition topologies at one cluster size, the topology is
+    appended to its label. Its trials without a partition are then repeated for each topology.
     """
     rows = [_filled(row) for row in rows]
     shapes: dict[str, list[str]] = {}
@@ -90,10 +92,13 @@ def normalize_rows(rows: Iterable[Row]) -> list[Row]:
         seen = shapes.setdefault(row["label"], [])
         if row["shape"] != "none" and row["shape"] not in seen:
             seen.append(row["shape"])
+    places = {(row["label"], row["nodes"], row["shape"]) for row in rows if row["shape"] != "none"}
+    shape_counts = Counter(place[:2] for place in places)
+    ambiguous = {label for (label, _), count in shape_counts.items() if count > 1}
     out = []
     for row in rows:
         several = shapes[row["label"]]
-        if len(several) < 2:
+        if row["label"] not in ambiguous:
             out.append(row)
             continue
         out += [

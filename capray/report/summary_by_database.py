@@ -24,6 +24,7 @@ from capray.report.applicability import (
 from capray.report.plot_series import (
     BROKE,
     WORKLOAD,
+    ZONES,
     Estimate,
     estimate,
     measure_value,
@@ -387,7 +388,7 @@ def _is_leader_in_minority(rows: Sequence[Row]) -> bool | None:
 
     Otherwise return False, or None if the trials have no leader metrics.
     """
-    if puts_leader_in_minority(str(rows[0]["shape"]), int(rows[0]["nodes"])):
+    if puts_leader_in_minority(str(rows[0]["shape"]), int(rows[0]["nodes"]), rows[0].get(ZONES, 0)):
         return True
     return None if _mean(rows, "no_leader_us") is None else False
 
@@ -434,7 +435,8 @@ def _sides(rows: Sequence[Row]) -> list[tuple[str, int]]:
 
     If there was no partition, or no side has its own columns, the whole cluster is the only side.
     """
-    nodes, sizes = int(rows[0]["nodes"]), side_sizes(str(rows[0]["shape"]), rows[0]["nodes"])
+    nodes = int(rows[0]["nodes"])
+    sizes = side_sizes(str(rows[0]["shape"]), nodes, rows[0].get(ZONES, 0))
     if not rows[0]["duration_us"] or not sizes:
         return [("", nodes)]
     if _mean(rows, "availability_during_minority") is not None:

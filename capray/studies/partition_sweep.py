@@ -32,23 +32,17 @@ RING = NOTES["cassandra ONE, RF 3"].as_built
 SET_UPS: tuple[Variant, ...] = _script.CONFIGURATIONS
 FURTHER: tuple[Variant, ...] = _script.FURTHER
 VARIANTS: tuple[Variant, ...] = _script.VARIANTS
-EVERY_NODE: dict[str, Any] = _script.EVERY_NODE
-MYSQL_FAILOVER: dict[str, Any] = _script.MYSQL_FAILOVER
-PATRONI: str = _script.PATRONI
-STANDBY_IN_MAJORITY: str = _script.STANDBY_IN_MAJORITY
+EVERY_NODE: dict[str, Any] = {"replication_factor": "nodes"}
+MYSQL_FAILOVER: dict[str, Any] = _script.MYSQL.settings
+PATRONI: str = _script.POSTGRES.label
+STANDBY_IN_MAJORITY: str = _script.POSTGRES_SYNC.label
 
 GRIDS: dict[str, tuple[Grid, ...]] = _script.GRIDS
 SEEDS: dict[str, int] = _script.SEEDS
-CLUSTER_RATE: int = _script.CLUSTER_RATE
-LARGE: tuple[str, ...] = _script.LARGE
-AT_ALL_SIZES: tuple[str, ...] = _script.AT_ALL_SIZES
 CORE: tuple[str, ...] = _script.CORE
-PLOTTED: tuple[str, ...] = _script.PLOTTED
-SLOW_TO_REACT: tuple[str, ...] = _script.SLOW_TO_REACT
-QUICK_TO_REACT: tuple[str, ...] = _script.QUICK_TO_REACT
-ALL_DURATIONS: tuple[str, ...] = _script.ALL_DURATIONS
-DENSE_EARLY: tuple[str, ...] = _script.DENSE_EARLY
-DENSE_LATE: tuple[str, ...] = _script.DENSE_LATE
+# The labels of the configurations that have curves, and of those that also run on 25 nodes.
+PLOTTED = tuple(dict.fromkeys(label for grid in GRIDS["default"] for label in grid.labels))
+AT_ALL_SIZES = tuple(GRIDS["full"][-1].labels)
 
 
 def build_partition_sweep(scale: str, seeds: int | None = None) -> Sweep:

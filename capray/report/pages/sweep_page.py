@@ -61,6 +61,7 @@ from capray.report.pages.trial_table import (
 from capray.report.plot_series import (
     BROKE,
     WORKLOAD,
+    ZONES,
     deadline_of,
     labels,
     normalize_rows,
@@ -76,7 +77,12 @@ from capray.report.summary_by_database import (
     default_size_and_duration,
     summarize_each_size,
 )
-from capray.sweep.grid import variant_display_names
+from capray.sweep.grid import (
+    build_scenario_dict,
+    points,
+    sweep_from_manifest,
+    variant_display_names,
+)
 from capray.theme import database_name
 
 DRAWN_FROM = (  # the columns that the report needs, besides the per-side columns
@@ -320,13 +326,14 @@ def summarize_default_and_sizes(
 
 
 def add_display_names(rows: Sequence[Row], manifest: Mapping[str, Any]) -> list[Row]:
-    """Add each row's display name, and descriptions of its workload and of its other faults.
+    """Add each row's display name, its zone count, and descriptions of its workload and other faults.
 
     A display name is left out if two configurations of the same cluster size would share it. The
     values of swept settings follow the name in words, as in `etcd (packet loss 10%)`.
     """
     names, faults = {}, describe_sweep_faults(manifest)
     workloads, swept = describe_sweep_workloads(manifest), describe_swept_values(rows)
+    zones = _count_zones(manifest)
     for nodes in {row.get("nodes") or 0 for row in rows}:
         # Only configurations that ran at this size can be confused with each other.
         present = {str(row.get("label")) for row in rows if (row.get("nodes") or 0) == nodes}
@@ -348,11 +355,24 @@ def add_display_names(rows: Sequence[Row], manifest: Mapping[str, Any]) -> list[
             "name": name,
             BROKE: faults.get(place),
             WORKLOAD: workloads.get(place),
+            ZONES: zones.get(place),
         }
         more = {column: text for column, text in words.items() if text}
         return row | more if more else row
 
     return list(map(named, rows))
+
+
+def _count_zones(manifest: Mapping[str, Any]) -> dict[tuple[str, int, str], int]:
+    """Return the number of zones at each point of a sweep."""
+    if manifest.get("kind") != "sweep":
+        return {}
+    sweep = sweep_from_manifest(dict(manifest))
+    counts = {}
+    for point in points(sweep):
+        scenario = build_scenario_dict(sweep, point, 0)
+        counts[point.variant.label, point.nodes, point.duration] = scenario.get("zones", 0)
+    return counts
 
 
 def _names(manifest: Mapping[str, Any], nodes: int) -> dict[str, str]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from typing import Any
 
 from capray.errors import InputError
@@ -11,7 +11,7 @@ from capray.plain_data import Row
 from capray.policies.profiles import registered_profile
 from capray.report.curve_axes import CurveAxis, line_label, point_of
 from capray.report.metric_titles import title_of
-from capray.report.plot_series import BROKE, WORKLOAD, describe_missing
+from capray.report.plot_series import BROKE, WORKLOAD, ZONES, describe_missing
 from capray.report.prose.unsettled_trials import describe_unsettled_trials
 from capray.sweep.partition_side_sizes import side_sizes
 from capray.theme import format_count, join_names
@@ -32,14 +32,29 @@ def describe_curves(
     sentences = [
         _describe_source(manifest, columns, rows),
         *_describe_fixed_values(axes),
-        _describe_partition(rows),
+        *_describe_each_dimension(axes, _describe_partition),
         "The trials also contain other faults." if any(BROKE in row for row in rows) else "",
-        _describe_workload(rows),
+        *_describe_each_dimension(axes, _describe_workload),
         _describe_seeds([len({row["seed"] for row in point}) for point in points], has_medians),
         *describe_missing_values(rows, columns),
         describe_unsettled_trials(rows, with_example=False),
     ]
     return " ".join(sentence for sentence in sentences if sentence)
+
+
+def _describe_each_dimension(
+    axes: Sequence[CurveAxis], describe: Callable[[Sequence[Row]], str]
+) -> list[str]:
+    """Describe the trials once, or for each horizontal dimension if the descriptions differ."""
+    by_noun: dict[str, list[Row]] = {}
+    for axis in axes:
+        by_noun.setdefault(axis.noun, []).extend(axis.rows)
+    sentences = {noun: text for noun, rows in by_noun.items() if (text := describe(rows))}
+    if len(set(sentences.values())) == 1:
+        return list(sentences.values())[:1]
+    return [
+        f"In the plots by {noun}, {text[0].lower()}{text[1:]}" for noun, text in sentences.items()
+    ]
 
 
 def describe_missing_values(
@@ -132,6 +147,9 @@ def _describe_partition(rows: Sequence[Row]) -> str:
     places = {(row["shape"], row["nodes"]) for row in partitioned}
     if not places:
         return ""
+    [zones, *other_counts] = {row.get(ZONES) for row in partitioned}
+    if zones and not other_counts and all(shape == "leader-zone" for shape, _ in places):
+        return f"The partition isolates one of {zones} zones, including any leader."
     if not all(_has_minority(*place) for place in places):
         shapes = sorted({shape for shape, _ in places})
         return f"The partition topology is {join_names(shapes, 'or')}."
@@ -155,7 +173,7 @@ def _has_minority(shape: str, nodes: int) -> bool:
 
 def _isolates_leader(shape: str, nodes: int) -> bool:
     first_side = shape.partition("|")[0].split(",")
-    return shape.startswith("leader-minority") or (
+    return shape.startswith(("leader-minority", "leader-random-minority")) or (
         "leader" in first_side and 2 * len(first_side) < nodes
     )
 

@@ -7,6 +7,7 @@ words and the configurations to cite. The numbers come from capray.report.summar
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Sequence
 
 from capray.report.outcomes import has_distinct_outcomes
@@ -89,8 +90,19 @@ def describe_cluster_and_workload(cut: PartitionSummary) -> str:
     if cut.workload:
         sentences.append(f"Workload: {cut.workload}.")
     elif has_workload:
-        sentences.append("The configurations have different workloads.")
+        sentences.append(_describe_different_workloads(cut.stores))
     return " ".join(sentences)
+
+
+def _describe_different_workloads(stores: Sequence[DatabaseSummary]) -> str:
+    """Give the usual workload and its exception, or else say only that the workloads differ."""
+    workloads = [text for text, _ in Counter(store.workload for store in stores).most_common()]
+    if len(workloads) > 2 or not all(workloads):
+        return "The configurations have different workloads."
+    usual, other = workloads
+    changes = [part for part in other.split(", ") if part not in usual.split(", ")]
+    names = join_names([store.name for store in stores if store.workload == other])
+    return f"Workload: {usual} ({', '.join(changes) or other} for {names})."
 
 
 def describe_other_sizes(cut: PartitionSummary) -> str:

@@ -574,3 +574,13 @@ def test_a_summary_counts_the_unsettled_trials_of_the_whole_sweep() -> None:
         "The cluster had not settled at the end of 1 of 3 trials, and slow could still have lost "
         "further writes. In one trial of slow, node 0 was still starting."
     )
+
+
+def test_the_loss_of_a_zone_has_two_sides_and_keeps_the_configurations_name() -> None:
+    by_zone = Grid(nodes=(9,), durations=("20s",), shape="leader-zone", base={"zones": 3})
+    grids = (Grid(nodes=(5,), durations=("20s",)), by_zone)
+    sweep = Sweep(name="zones", variants=(Variant(label="slow", policy="etcd"),), grids=grids)
+    rows = [SLOW | {"nodes": point.nodes, "shape": point.variant.shape} for point in points(sweep)]
+    _, sizes = summarize_default_and_sizes(rows, build_sweep_manifest(sweep, "local", ""))
+    assert [cut.sides for cut in sizes] == [(2, 3), (3, 6)]
+    assert [cut.stores[0].name for cut in sizes] == ["slow", "slow"]
