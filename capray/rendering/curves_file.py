@@ -312,7 +312,7 @@ def _read(results: ResultsSource) -> tuple[list[Row], Mapping[str, Any]]:
     is_returned = isinstance(results, tuple) and any(isinstance(it, LazyRows) for it in results)
     if is_returned or isinstance(results, str | Path | LazyRows):
         results = Results(results_directory(results, "results"))
-    manifest = results.manifest() if isinstance(results, Results) else {}
+    manifest: Mapping[str, Any] = results.manifest() if isinstance(results, Results) else {}
     rows: list[Any] = list(results.ordered() if isinstance(results, Results) else results)
     if not rows or not all(isinstance(row, dict) for row in rows):
         source = str(results.path) if isinstance(results, Results) else type(results).__name__

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import json
 import sys
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterator, Mapping
 from functools import cache
 from pathlib import Path
 from typing import Any
@@ -55,7 +55,7 @@ FIGURE_FILE_NAMES = {
 
 
 def replay_featured_trials(
-    manifest: dict[str, Any], rows: Collection[Row], known: dict[str, Record] | None = None
+    manifest: Mapping[str, Any], rows: Collection[Row], known: dict[str, Record] | None = None
 ) -> list[tuple[str, Record]]:
     """Replay the trial of each configuration that the report shows as a timeline.
 
@@ -68,7 +68,7 @@ def replay_featured_trials(
 
 
 def _chosen(
-    manifest: dict[str, Any],
+    manifest: Mapping[str, Any],
     rows: Collection[Row],
     known: dict[str, Record] | None,
     directory: Path | None = None,
@@ -109,7 +109,7 @@ def distance_from_featured(
     return not is_default, -duration_us, abs(nodes - 5)
 
 
-def _traced(manifest: dict[str, Any], row: Row) -> Record:
+def _traced(manifest: Mapping[str, Any], row: Row) -> Record:
     """Replay a row's trial with messages traced around the start of the first fault."""
     return replay(manifest, row, message_trace_window(scenario_of_row(manifest, row)))
 
@@ -281,7 +281,7 @@ def _lesson() -> str:
     )
 
 
-def _told_story(manifest: dict[str, Any]) -> StorySection | None:
+def _told_story(manifest: Mapping[str, Any]) -> StorySection | None:
     """Build the report section for the story that a trial ran, or return None without a story.
 
     The table of steps is omitted if the story has a busy workload.
@@ -393,7 +393,7 @@ def write_report(
     if manifest["kind"] == "recorded":
         trials = list(iter_first_record_per_label(manifest, directory))
 
-    def at_last() -> dict[str, Any]:
+    def at_last() -> Mapping[str, Any]:
         ended()
         return results.manifest()
 
