@@ -14,6 +14,18 @@ RENAMED_MEMBERS: dict[str, dict[str, dict[str, str]]] = {
         "Topology": {"place_for": "slot_for", "place_of": "slot_of"}
     },
     "capray.policies.zookeeper.dynamic_reconfiguration": {"Members": {"asked": "requested"}},
+    "capray.policies.zookeeper.client_sessions": {
+        "Clients": {
+            "ask": "on_local_request",
+            "call": "on_remote_request",
+            "in_line": "lock_requests",
+            "left": "on_hang_up",
+            "visitors": "remote_sessions",
+        },
+        "Session": {"asked_us": "requested_timeout_us"},
+    },
+    "capray.policies.zookeeper.integration.client": {"Kazoo": {"asked_us": "requested_timeout_us"}},
+    "capray.policies.zookeeper.zab_learner": {"Learner": {"aside": "buffered"}},
     "capray.policies.zookeeper.replica": {"ZooKeeper": {"voters": "voter_count"}},
     "capray.policies.zookeeper.zab_leader": {"Leader": {"voters": "completed_mask"}},
     "capray.engines.actors.channels": {
