@@ -146,15 +146,15 @@ def seconds(*values: int) -> tuple[str, ...]:
 def zone_loss(nodes: int, selected: tuple[str, ...]) -> capray.Grid:
     """Return the loss of the leader's zone, which holds a third of the nodes at every size.
 
-    Every size receives 25 requests per second in total, so that counts are comparable. With 24 keys,
-    each zone leads a third of Kafka's topic partitions. Every timeout has expired after 45 s.
+    Every size receives 25 requests per second in total, so that counts are comparable. With 21 keys,
+    each zone leads a third of Kafka's topic partitions. Every timeout has expired after 42 s.
     """
     return capray.Grid(
         nodes=(nodes,),
-        durations=("45s",),
+        durations=("42s",),
         shape="leader-zone",
         labels=selected,
-        base={"zones": 3, "workload": {"rate": 25 / nodes, "keys": 24}},
+        base={"zones": 3, "workload": {"rate": 25 / nodes, "keys": 21}},
         max_seeds=1,
     )
 
@@ -171,7 +171,7 @@ def default_grids() -> tuple[capray.Grid, ...]:
         grid((5,), *seconds(2, 4, 6, 8, 10, 12, 16, 20, 26, 32, 40), labels=quick, max_seeds=1),
         # TCP tries again after about 26 s, so 27 s keep connections silent for more than 30 s.
         grid((5,), *seconds(2, 6, 10, 12, 14, 16, 20, 26, 27, 32, 40), labels=slow, max_seeds=1),
-        *(zone_loss(nodes, quick + slow) for nodes in (3, 9, 24)),
+        *(zone_loss(nodes, quick + slow) for nodes in (3, 9, 21)),
         grid((5,), "60s"),  # This point has all seeds, because a failover has rare outcomes.
     )
 

@@ -22,6 +22,14 @@ def stale_reads_apply(rows: Sequence[Row]) -> bool:
     return not is_log or any(row.get(column) for row in rows for column in columns)
 
 
+def has_remote_clients(row: Row) -> bool:
+    """Return whether a trial had remote clients, to which the availability by side does not apply.
+
+    A side counts the requests that reached its servers, so it misses every failed connection.
+    """
+    return any(name.startswith("client_availability") and row[name] is not None for name in row)
+
+
 def has_lost_writes(row: Row) -> bool:
     """Return whether a trial lost an acknowledged write.
 

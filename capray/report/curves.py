@@ -16,7 +16,11 @@ from typing import Any, NamedTuple
 from capray.errors import invalid_value
 from capray.measures.measure import definition_of
 from capray.plain_data import Row
-from capray.report.applicability import is_loss_measurable, overwrites_conflicting_writes
+from capray.report.applicability import (
+    has_remote_clients,
+    is_loss_measurable,
+    overwrites_conflicting_writes,
+)
 from capray.report.configuration_styles import (
     PALETTE,
     assign_configuration_styles,
@@ -366,7 +370,7 @@ def _lost_write_metric(axis: CurveAxis) -> Metric:
 def _build_panel_by_side(axis: CurveAxis, statistic: str = "mean") -> Panel:
     """Return the availability of the minority and the majority, because no client sees their mean.
 
-    A line whose partition has no minority shows all clients and the worst node instead.
+    A line with remote clients or without a minority shows all clients and the worst node instead.
     """
     whole = build_panel(axis, AVAILABILITY, statistic)
     minority = build_panel(axis, MINORITY).points
@@ -374,6 +378,7 @@ def _build_panel_by_side(axis: CurveAxis, statistic: str = "mean") -> Panel:
         label
         for label, points in whole.points.items()
         if len(minority.get(label, ())) == len(points)
+        and not has_remote_clients(points[0].trials[0])
         # Without a partition, each side has the value of the whole cluster.
         and any(row["duration_us"] for row in _rows_of_configuration(axis, label))
     ]

@@ -34,7 +34,9 @@ FOR_ALL_SIZES = {  # replacements for the node count in a name that covers sever
 }
 _SERVED = "^(availability|stale_share|stale_share_ordered|operations|lost_writes)"
 MEMBERS = re.compile(_SERVED + r"_during_(n\d+)+")
-_ALWAYS_KEPT = re.compile(_SERVED + "(_worst_node)?_(before|during)|_censored$")
+_ALWAYS_KEPT = re.compile(
+    _SERVED + "(_worst_node)?_(before|during)|_censored$|^client_availability"
+)
 _NARROWED = re.compile(r"_during(?=_|$)(_(majority|minority|largest))?")
 
 

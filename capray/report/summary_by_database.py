@@ -17,6 +17,7 @@ from capray.errors import duration_us
 from capray.plain_data import Row
 from capray.report.applicability import (
     has_lost_writes,
+    has_remote_clients,
     is_loss_measurable,
     overwrites_conflicting_writes,
     stale_reads_apply,
@@ -122,6 +123,7 @@ class DatabaseSummary(NamedTuple):
     discarded_counts: tuple[float, ...] = ()  # The number of such writes in each trial.
     availabilities: tuple[float, ...] = ()  # The availability of all clients in each trial.
     lost_during: float | None = None  # The part of `lost_writes` from during the partition.
+    has_remote_clients: bool = False  # If so, `sides` has a single entry for all clients.
 
     @property
     def stale(self) -> float:
@@ -349,6 +351,7 @@ def _summarize_configuration(rows: Sequence[Row], name: str) -> DatabaseSummary:
         why=_explain(rows, sides, truth, lost) if len(sides) > 1 else "",
         broke=str(rows[0].get(BROKE, "")),
         lost_writes=lost_writes,
+        has_remote_clients=has_remote_clients(rows[0]),
         lost_during=_mean(rows, "lost_writes_during"),
         lost_time_us=_mean(rows, "lost_write_time_us"),
         trials=len(rows),
@@ -433,11 +436,12 @@ def _mean(rows: Sequence[Row], *columns: str) -> float | None:
 def _sides(rows: Sequence[Row]) -> list[tuple[str, int]]:
     """Return the column suffix and the node count of each side of the partition, smallest first.
 
-    If there was no partition, or no side has its own columns, the whole cluster is the only side.
+    The whole cluster is the only side if there was no partition, if the clients were remote, or if
+    no side has its own columns.
     """
     nodes = int(rows[0]["nodes"])
     sizes = side_sizes(str(rows[0]["shape"]), nodes, rows[0].get(ZONES, 0))
-    if not rows[0]["duration_us"] or not sizes:
+    if not rows[0]["duration_us"] or not sizes or has_remote_clients(rows[0]):
         return [("", nodes)]
     if _mean(rows, "availability_during_minority") is not None:
         few = nodes - sizes[-1] if len(sizes) > 1 else _minority_size(rows, nodes)

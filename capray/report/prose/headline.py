@@ -68,10 +68,14 @@ def describe_conditions(cut: PartitionSummary) -> str:
     """Return the faults as a phrase that follows "with": `2 of 5 nodes partitioned for 60 s`."""
     if not cut.length:
         return cut.broke or f"{format_count(cut.nodes, 'node')} and no faults"
-    whole = all(len(store.sides) == 1 for store in cut.stores)
-    what = describe_partition(() if whole else cut.sides or (cut.nodes,), cut.nodes)
+    what = describe_partition(() if _is_partial(cut) else cut.sides or (cut.nodes,), cut.nodes)
     partition = f"{what} for {format_partition_duration(cut.length)}"
     return f"{partition}, and {cut.broke}" if cut.broke else partition
+
+
+def _is_partial(cut: PartitionSummary) -> bool:
+    """Return whether the partition is known to have left the cluster without separate sides."""
+    return all(len(store.sides) == 1 and not store.has_remote_clients for store in cut.stores)
 
 
 def describe_cluster_and_workload(cut: PartitionSummary) -> str:
@@ -134,8 +138,7 @@ def _headline(cut: PartitionSummary) -> tuple[str, str]:
 
 def _describe_partition_period(cut: PartitionSummary) -> str:
     """Return a phrase such as `during a 60 s network partition`."""
-    partial = all(len(store.sides) == 1 for store in cut.stores)
-    noun = "partial network partition" if partial else "network partition"
+    noun = "partial network partition" if _is_partial(cut) else "network partition"
     length = format_partition_duration(cut.length)
     if _DURATION.fullmatch(cut.length):
         during = f"during {with_article(f'{length} {noun}')}"

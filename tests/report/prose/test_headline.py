@@ -584,3 +584,12 @@ def test_the_loss_of_a_zone_has_two_sides_and_keeps_the_configurations_name() ->
     _, sizes = summarize_default_and_sizes(rows, build_sweep_manifest(sweep, "local", ""))
     assert [cut.sides for cut in sizes] == [(2, 3), (3, 6)]
     assert [cut.stores[0].name for cut in sizes] == ["slow", "slow"]
+
+
+def test_remote_clients_are_summarized_together_because_sides_miss_failed_connections() -> None:
+    remote = MAGIC | {"availability_during": 0.7, "client_availability_during_app": 0.7}
+    cut, _ = summarize_default_and_sizes([remote], {})
+    assert headline(cut)[0] == (
+        "magic, with 5 nodes partitioned for 20 s: every trial was linearizable, but only 70% of "
+        "requests succeeded."
+    )
