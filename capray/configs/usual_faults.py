@@ -21,6 +21,7 @@ PAUSE_US = 10 * SECOND
 # A glitch outlasts the timeouts of 5 s that fixes propose, but not the usual defaults of 10 s or
 # more. It ends just before TCP's fifth retransmission at 6.2 s, because the next is at 12.6 s.
 GLITCH_US = 6 * SECOND
+TIMEOUT_MARGIN = 0.15  # Partitions are tried at least this fraction below and above each timeout.
 ROLLING = "the nodes restart one after another"
 LEADER_ALONE = "leader|rest"
 LAST_WRITE_US = 20_000  # This leaves time for a commit on a LAN.
@@ -106,11 +107,18 @@ def fault_length_us(scenario: Scenario) -> int:
 
 
 def critical_lengths_us(scenario: Scenario) -> tuple[int, ...]:
-    """Return the lengths of a partition that heals while the database is reacting to it."""
+    """Return the lengths of a partition that heals while the database is reacting to it.
+
+    Just before a timeout, TCP has backed off furthest while no failover has ended the outage. Just
+    after it, a leader may have begun to step down although no other node has taken over.
+    """
     lengths_us = set()
     for reaction in profile_of(scenario.policy).reactions(scenario.policy_settings):
-        middle_us = (reaction.configured_us + reaction.latest_us) // 2
-        lengths_us |= {reaction.configured_us, middle_us, reaction.latest_us}
+        timeout_us = reaction.configured_us
+        margin_us = round(timeout_us * TIMEOUT_MARGIN)
+        middle_us = (timeout_us + reaction.latest_us) // 2
+        after_us = max(middle_us, timeout_us + margin_us)
+        lengths_us |= {timeout_us - margin_us, timeout_us, after_us}
     whole_us = {-(-us // SECOND) * SECOND for us in lengths_us}
     return tuple(sorted(us for us in whole_us if 0 < us < fault_length_us(scenario)))
 
