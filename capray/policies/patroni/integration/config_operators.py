@@ -88,7 +88,8 @@ def read_cloudnativepg(resource: Cursor) -> list[Section]:
 def read_cloudnativepg_chart(values: Cursor) -> list[Section]:
     """Read the values of CloudNativePG's chart `cluster` in the same way."""
     [own] = cloudnativepg.CHART.read(values)
-    return [replace(_cloudnativepg(values, values["cluster"], own.nodes), refused=own.refused)]
+    section = _cloudnativepg(values, cloudnativepg.rendered_spec(values), own.nodes)
+    return [replace(section, refused=own.refused, notes=own.notes)]
 
 
 def _cloudnativepg(resource: Cursor, spec: Cursor, count: int) -> Section:
