@@ -16,7 +16,8 @@ administrator removes it first, as in "How to replace a failed member" in etcd's
 --command-timeout). The new process starts as soon as a member connects to it.
 
 An administrator outlives the member that received a command. The model therefore keeps unfinished
-commands in that member's journal, and takes the remaining steps once the member is healthy again.
+commands in that member's journal and in their log entries, and takes the remaining steps once the
+member is healthy again.
 
 A member that has lost its disk follows server.go (NewServer) and cluster_util.go
 (isMemberBootstrapped). With the initial cluster state `new`, it exits if another member reports
@@ -69,6 +70,7 @@ class Members:
         self.removed: set[int] = set()
         self.commands: dict[int, Change] = {}  # pending commands, by the index of their fault
         self.interrupted: dict[int, Change] = {}  # the commands that an earlier process left
+        self.recorded: set[int] = set()  # the faults of all commands in the journal
         self.dormant = False  # the disk is empty and the process has not started yet
         self.founds = False  # the member believes that it is bootstrapping a new cluster
         self.joins = False  # the member has not yet applied the entry that adds it
@@ -111,6 +113,7 @@ class Members:
     def _record(self, change: Change, is_finished: bool) -> None:
         # A real member writes no such record, so it must neither take time nor end the process.
         if not self.server.is_disk_full:
+            self.recorded.add(change.fault)
             self.server.persist(CommandRecord(change, is_finished), sync=False)
 
     def recover(self, journal: list[Any]) -> list[Any]:
@@ -119,7 +122,9 @@ class Members:
         for record in journal:
             if not isinstance(record, CommandRecord):
                 raft_records.append(record)
-            elif record.is_finished:
+                continue
+            self.recorded.add(record.change.fault)
+            if record.is_finished:
                 self.interrupted.pop(record.change.fault, None)
             else:
                 self.interrupted[record.change.fault] = record.change
@@ -144,7 +149,9 @@ class Members:
         self.interrupted.clear()
 
     def propose(self, fault: int, how: str, node: int) -> None:
-        entry = Entry(0, self.server.node, CONFIGURE, how, [node, fault])
+        change = self.commands.get(fault)
+        command = (change.what, change.node, change.by) if change else ()
+        entry = Entry(0, self.server.node, CONFIGURE, how, [node, fault, *command])
         self.server.propose(self.server.elapsed + COMMAND_US, entry)
 
     def may_add(self, node: int, learner: bool) -> str:
@@ -224,7 +231,10 @@ class Members:
     # ---- applying a change -----------------------------------------------------------------------
     def apply(self, entry: Entry) -> None:
         """Apply a committed membership change to Raft and to the peer connections."""
-        server, raft, how, (node, fault) = self.server, self.raft, entry.key, entry.value
+        server = self.server
+        raft = self.raft
+        how = entry.key
+        node, fault, *command = entry.value
         voters, learners = {*raft.voters} - {node}, {*raft.learners} - {node}
         if how != "promote":
             self.started.discard(node)
@@ -245,6 +255,15 @@ class Members:
             server.streams.add_peer(node)
         if entry.node == server.node and fault in self.commands:
             self.go_on(fault, how)
+        elif entry.node == server.node and command:
+            self._recover_from_log(Change(fault, *command))
+
+    def _recover_from_log(self, change: Change) -> None:
+        """Remember a command whose journal record was lost in a host crash or on a full disk."""
+        is_restarting = self.server.published >= 0 and not self.joins
+        if is_restarting and change.fault not in self.recorded:
+            self.interrupted[change.fault] = change
+            self._record(change, is_finished=False)
 
     def on_own_change(self, how: str) -> None:
         """Handle a membership change that concerns this member itself.

@@ -134,3 +134,33 @@ def test_a_rolling_restart_finishes_without_loss(settings: dict[str, Any]) -> No
     record, _ = run("32s", {"kind": "rolling-restart", "at": "1s", "settings": settings})
     assert record.faults[0].until and [fault.note for fault in record.faults] == [""] * 4
     assert measure(record)["lost_writes"] == 0 and longest_gap_s(record) < 2
+
+
+def test_without_a_controlled_shutdown_leadership_moves_when_the_session_expires() -> None:
+    record, _ = run("13s", stop("2s", 0), controlled_shutdown_enable=False)
+    [elected_at] = [at for at, node, role in record.roles or () if (node, role) == (1, "leader")]
+    assert times(record).exited < 3 * S
+    assert elected_at > 9 * S
+
+
+def test_a_new_controller_gives_a_crashed_and_fenced_broker_no_session() -> None:
+    crash = {"kind": "crash-process", "at": "1s", "nodes": [0]}
+    _, replicas = run("8s", crash, stop("6s", 4), nodes=5, broker_session_timeout="3s")
+    [active] = [it.controller for it in replicas[1:4] if it.controller.image is not None]
+    assert set(active.heard) == {1, 2, 3}
+
+
+def test_two_voters_elect_a_leader_after_the_resigned_controller_has_crashed() -> None:
+    crash = {"kind": "crash-process", "for": "5s"}
+    gone = {"kind": "crash-process", "at": "5s", "nodes": [0]}
+    crashes = {**crash, "at": "12s", "nodes": [1]}, {**crash, "at": "15.3s", "nodes": [2]}
+    _, replicas = run("32s", gone, *crashes)
+    assert sum(replica.controller.image is not None for replica in replicas[1:]) == 1
+
+
+@pytest.mark.parametrize(("acks", "is_pending"), [(1, True), ("all", False)])
+def test_the_preferred_election_is_pending_if_it_can_lose_records(
+    acks: int | str, is_pending: bool
+) -> None:
+    _, replicas = run("18s", stop("1s", 0, **{"for": "1s"}), acks=acks)
+    assert [bool(replica.pending_work()) for replica in replicas] == [False, is_pending, False]

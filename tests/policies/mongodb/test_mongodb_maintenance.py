@@ -79,3 +79,29 @@ def test_wiped_members_are_not_elected(wiped: list[int], arbiters: list[int]) ->
     elected = [at for at, _, role in record.roles or () if role == "leader" and at]
     assert min(elected) > 32 * S
     assert measure(record)["lost_writes"] == 0
+
+
+def test_a_secondary_whose_source_crashes_finds_another_before_its_next_heartbeat() -> None:
+    crash = {"kind": "crash-process", "nodes": [1], "at": "2s"}
+    record = run(
+        [crash],
+        4,
+        sync_sources=[0, 0, 1],
+        heartbeat_interval="1h",
+        election_timeout="2h",
+        w=1,
+        apply_time="700ms",
+    )
+    assert max(version.at for version in record.versions if version.node == 2) > 3.5 * S
+
+
+@pytest.mark.parametrize(("seconds", "waiting"), [(20, [0]), (75, [])])
+def test_a_priority_takeover_is_pending_until_it_happens(seconds: int, waiting: list[int]) -> None:
+    record = run(
+        [{"kind": "switchover", "at": "1s"}],
+        seconds,
+        rate=1,
+        priorities=[2, 1],
+        election_timeout="5s",
+    )
+    assert [work.node for work in record.unsettled] == waiting

@@ -1,0 +1,69 @@
+"""The place of MySQL's failover tool, and the states from which only an operator can recover."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from capray import InputError, Record, measure, simulate
+from capray.policies.mysql.profile import Profile
+
+ISOLATION = {"shape": "leader|rest", "at": "2s", "for": "8s"}
+CRASH = {"kind": "crash-process", "at": "2s", "for": "1s"}
+
+
+def run(fault: dict[str, Any], nodes: int = 3, **settings: Any) -> Record:
+    workload = {"rate": 0.5, "keys": 1, "read_share": 0}
+    return simulate(
+        {
+            "policy": "mysql",
+            "nodes": nodes,
+            "workload": workload,
+            "faults": [fault],
+            "settings": settings,
+        },
+        0,
+    )
+
+
+@pytest.mark.parametrize(("tool", "loses_writes"), [(-1, True), (2, True), (1, False)])
+def test_only_a_tool_that_cannot_reach_the_source_promotes(tool: int, loses_writes: bool) -> None:
+    record = run({**ISOLATION, "shape": "0,1|rest"}, 5, promote_after="3s", failover_tool_node=tool)
+    assert bool(measure(record)["lost_writes"]) == loses_writes
+
+
+@pytest.mark.parametrize("tool", [0, 1])
+def test_a_switchover_finds_the_tool(tool: int) -> None:
+    record = run({"kind": "switchover", "at": "2s"}, failover_tool_node=tool)
+    assert [node for _, node, role in record.roles or () if role == "leader"] == [0, 1]
+
+
+@pytest.mark.parametrize("tool", [-2, 3])
+def test_the_tool_must_be_on_a_node(tool: int) -> None:
+    with pytest.raises(InputError, match="failover_tool_node"):
+        run(ISOLATION, failover_tool_node=tool)
+
+
+@pytest.mark.parametrize("delay", [{"promote_after": "15s"}, {"promote_after_us": 15_000_000}])
+def test_the_display_name_has_the_promotion_delay(delay: dict[str, Any]) -> None:
+    assert Profile().display_name(delay, 3) == "MySQL async, promoted after 15 s"
+    assert Profile().display_name({**delay, "replication": "group"}, 3) == "MySQL Group Replication"
+
+
+@pytest.mark.parametrize(
+    ("fault", "settings", "node", "remedy"),
+    [
+        (ISOLATION, {"promote_after": "3s"}, 0, "rebuild it"),
+        ({**CRASH, "nodes": [0]}, {"source_retry_count": 1}, 1, "START REPLICA"),
+        ({**CRASH, "nodes": [1, 2]}, {"replication": "group"}, 0, "force_members"),
+        ({**CRASH, "nodes": [0, 1, 2]}, {"replication": "group"}, 0, "bootstrap the group"),
+    ],
+)
+def test_a_trial_names_the_remedy_without_waiting_for_its_limit(
+    fault: dict[str, Any], settings: dict[str, Any], node: int, remedy: str
+) -> None:
+    record = run(fault, **settings)
+    assert record.unsettled[0].node == node
+    assert remedy in record.unsettled[0].remedy
+    assert record.end < 120_000_000
