@@ -123,8 +123,8 @@ class Renewals:
         # A new leader keeps them waiting until it has applied all entries of earlier terms.
         if self.waiting and raft.lead != NONE and (self.lessor.counts or raft.state != LEADER):
             waiting, self.waiting = self.waiting, []
-            for asked in waiting:
-                self._renew_for(*asked)
+            for request in waiting:
+                self._renew_for(*request)
 
     def _is_unaware(self) -> bool:
         """Return whether a pending disk write hides a loss of leadership from the lessor (3.4)."""

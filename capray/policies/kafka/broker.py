@@ -218,14 +218,14 @@ class Broker:
             self._answer_fetch(src)
 
     def _answer_fetch(self, src: int) -> None:
-        asked = self.parked.pop(src)
-        parts = tuple(map(self._read, asked.positions))
-        self.owner.answer(src, asked, FetchAnswer, "", parts)
+        request = self.parked.pop(src)
+        parts = tuple(map(self._read, request.positions))
+        self.owner.answer(src, request, FetchAnswer, "", parts)
 
     def _answer_parked(self, name: str) -> None:
         """Respond to the delayed follower fetches that include the topic partition `name`."""
-        for src, asked in list(self.parked.items()):
-            if any(position.name == name for position in asked.positions):
+        for src, request in list(self.parked.items()):
+            if any(position.name == name for position in request.positions):
                 self._answer_fetch(src)
 
     # ---- producers -------------------------------------------------------------------------------
@@ -251,24 +251,28 @@ class Broker:
         elif asked.acks < 0:
             self._answer_committed(src, asked, replica, at)
 
-    def _may_append(self, asked: Produce) -> tuple[str, int]:
+    def _may_append(self, request: Produce) -> tuple[str, int]:
         """Return the error for a produce request ("" if none), and a duplicate's offset (or -1)."""
-        replica = self.partitions.get(asked.name)
+        replica = self.partitions.get(request.name)
         if replica is None or not replica.leads:
             return NOT_LEADER, -1
-        if asked.acks < 0 and replica.lacks_replicas:
+        if request.acks < 0 and replica.lacks_replicas:
             return TOO_FEW, -1
-        return ("", -1) if asked.batch.producer == NO_PRODUCER else replica.log.check(asked.batch)
+        return (
+            ("", -1) if request.batch.producer == NO_PRODUCER else replica.log.check(request.batch)
+        )
 
-    def _refuse(self, src: int, asked: Produce, error: str) -> None:
+    def _refuse(self, src: int, request: Produce, error: str) -> None:
         """Reject a produce request and name the current leader, or disconnect if acks=0."""
-        if asked.acks:
-            self.owner.answer(src, asked, Produced, error, -1, *self.image.leader_of(asked.name))
+        if request.acks:
+            self.owner.answer(
+                src, request, Produced, error, -1, *self.image.leader_of(request.name)
+            )
         else:
-            self.owner.hang_up(src, asked)
+            self.owner.hang_up(src, request)
 
     def _answer_committed(
-        self, src: int, asked: Produce, replica: PartitionReplica, at: int
+        self, src: int, request: Produce, replica: PartitionReplica, at: int
     ) -> None:
         """Respond to an acks=all request once the ISR has the batch, or on timeout
         (DelayedProduce).
@@ -278,11 +282,11 @@ class Broker:
             if not error and replica.lacks_replicas:
                 error = TOO_FEW_AFTER
             if error:
-                self._refuse(src, asked, error)
+                self._refuse(src, request, error)
             else:
-                self.owner.answer(src, asked, Produced, "", at)
+                self.owner.answer(src, request, Produced, "", at)
 
-        self._wait(replica, at + len(asked.batch.values), then, asked.timeout, TIMED_OUT)
+        self._wait(replica, at + len(request.batch.values), then, request.timeout, TIMED_OUT)
 
     def _wait(
         self, replica: PartitionReplica, end: int, then: Callable[[str], None], us: int, error: str
@@ -323,9 +327,9 @@ class Broker:
 
         self._wait(replica, asked.offset + 1, then, asked.wait, TIMED_OUT)
 
-    def _refuse_consumer(self, src: int, asked: Consume, error: str) -> None:
-        leader = self.image.leader_of(asked.name)
-        self.owner.answer(src, asked, Consumed, error, 0, (), *leader)
+    def _refuse_consumer(self, src: int, request: Consume, error: str) -> None:
+        leader = self.image.leader_of(request.name)
+        self.owner.answer(src, request, Consumed, error, 0, (), *leader)
 
     def on_epoch_end(self, src: int, asked: AskEpochEnd) -> None:
         replica = self.partitions.get(asked.name)

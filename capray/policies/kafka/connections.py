@@ -151,16 +151,16 @@ class Connections:
         for link in self.links.values():
             if link.state == DIALLED:
                 yield link.tried + link.patience
-            for asked in islice(link.asked.values(), 1):
-                yield asked.at + self.timeout_us
+            for request in islice(link.asked.values(), 1):
+                yield request.at + self.timeout_us
 
     def _overdue(self, link: Link) -> bool:
         if link.state == DIALLED:
             return self._ms_since(link.tried) > link.patience // MS
-        asked = next(iter(link.asked.values()), None)
-        if asked is None:
+        request = next(iter(link.asked.values()), None)
+        if request is None:
             return False
-        return self._ms_since(asked.at) > self.timeout_us // MS
+        return self._ms_since(request.at) > self.timeout_us // MS
 
     def _ms_since(self, then: int) -> int:
         """Return the time since `then` as measured by a clock that counts whole milliseconds."""
@@ -274,9 +274,9 @@ class Connections:
 
     # ---- responses and connection events ---------------------------------------------------------
     def answered(self, node: int, answer: Answer) -> None:
-        asked = self.link(node).asked.pop(answer.number, None)
-        if asked is not None:
-            asked.then(answer)
+        request = self.link(node).asked.pop(answer.number, None)
+        if request is not None:
+            request.then(answer)
             self.act()
 
     def connected(self, node: int) -> None:
@@ -310,8 +310,8 @@ class Connections:
         link.not_before = link.tried + backoff(self.owner, self.reconnect_us, link.failures)
         link.failures += 1
         self.lost()
-        asked, link.asked = link.asked, {}
-        for request in asked.values():
+        failed, link.asked = link.asked, {}
+        for request in failed.values():
             request.then(None)
 
     def forget(self, node: int) -> None:

@@ -102,7 +102,7 @@ class Controller:
         self.quorum.append(records, then)
 
     def _answers(
-        self, src: int, asked: Question, kind: Any, *about: Any, refused: tuple[Any, ...] = ()
+        self, src: int, request: Question, kind: Any, *about: Any, refused: tuple[Any, ...] = ()
     ) -> Callable[[bool], None]:
         """Return a callback that responds to a request once the outcome of its write is known.
 
@@ -112,9 +112,9 @@ class Controller:
 
         def then(committed: bool) -> None:
             if committed:
-                self.server.answer(src, asked, kind, "", *about)
+                self.server.answer(src, request, kind, "", *about)
             else:
-                self.server.answer(src, asked, kind, NOT_CONTROLLER, *(refused or about))
+                self.server.answer(src, request, kind, NOT_CONTROLLER, *(refused or about))
 
         return then
 
@@ -174,7 +174,7 @@ class Controller:
         else:
             self.server.answer(src, asked, HeartbeatHeard, "", broker.fenced)
 
-    def _shut_down(self, broker: Broker, asked: BrokerHeartbeat) -> None:
+    def _shut_down(self, broker: Broker, request: BrokerHeartbeat) -> None:
         """Take the next step of a controlled shutdown (calculateNextBrokerState).
 
         A broker that leads something first loses its leaderships and its places in the ISRs. It
@@ -186,12 +186,12 @@ class Controller:
         if node in self.shutdown_offsets and not broker.fenced:
             active = [other for other in image.alive() if other not in self.shutdown_offsets]
             if any(self.offsets.get(other, -1) < self.shutdown_offsets[node] for other in active):
-                self.server.answer(node, asked, HeartbeatHeard, "", False)
+                self.server.answer(node, request, HeartbeatHeard, "", False)
                 return
         may_stop = all(partition.leader != node for partition in image.partitions.values())
         records = [replace(broker, fenced=may_stop, shuts_down=True), *self._changes(node)]
         self.shutdown_offsets[node] = self.quorum.log.end + len(records)
-        answer = self._answers(node, asked, HeartbeatHeard, may_stop, may_stop, refused=(True,))
+        answer = self._answers(node, request, HeartbeatHeard, may_stop, may_stop, refused=(True,))
         self._write(records, answer)
 
     def _fence_silent(self) -> None:
@@ -263,26 +263,26 @@ class Controller:
             answer = self._answers(src, asked, PartitionAltered, new, refused=(None,))
             self._write([new], answer)
 
-    def _wrong(self, src: int, asked: AlterPartition) -> str:
+    def _wrong(self, src: int, request: AlterPartition) -> str:
         """Return the error for an ISR change request, or "" if valid
         (validateAlterPartitionData).
         """
         if self.image is None:
             return NOT_CONTROLLER
-        broker, old = self.image.brokers.get(src), self.image.partitions.get(asked.partition)
-        if broker is None or broker.epoch != asked.broker_epoch:
+        broker, old = self.image.brokers.get(src), self.image.partitions.get(request.partition)
+        if broker is None or broker.epoch != request.broker_epoch:
             return STALE_BROKER
         if old is None:
             return UNKNOWN_PARTITION
-        if asked.leader_epoch > old.leader_epoch or asked.epoch > old.epoch:
+        if request.leader_epoch > old.leader_epoch or request.epoch > old.epoch:
             return NOT_CONTROLLER
-        if asked.leader_epoch < old.leader_epoch:
+        if request.leader_epoch < old.leader_epoch:
             return FENCED_EPOCH
-        if src != old.leader or src not in asked.isr:
+        if src != old.leader or src not in request.isr:
             return INVALID_REQUEST
-        if asked.epoch < old.epoch:
+        if request.epoch < old.epoch:
             return INVALID_VERSION
-        epochs = zip(asked.isr, asked.broker_epochs)
+        epochs = zip(request.isr, request.broker_epochs)
         known = self.image.brokers
         all_eligible = all(
             self.image.lives(node) and known[node].epoch == epoch for node, epoch in epochs
@@ -310,31 +310,31 @@ class Controller:
         return records
 
     # ---- an operator's requests ------------------------------------------------------------------
-    def on_reassign(self, src: int, asked: Reassign) -> None:
+    def on_reassign(self, src: int, request: Reassign) -> None:
         """Put the named replicas first, which moves no leadership (changePartitionReassignment)."""
         if self.image is None:
-            self.server.answer(src, asked, AdminResult, NOT_CONTROLLER)
+            self.server.answer(src, request, AdminResult, NOT_CONTROLLER)
             return
         records: list[Record] = []
-        for name, first in asked.preferred.items():
+        for name, first in request.preferred.items():
             old = self.image.partitions[name]
             replicas = (first, *(node for node in old.replicas if node != first))
             records.append(replace(old, replicas=replicas, epoch=old.epoch + 1))
-        self._write(records, self._answers(src, asked, AdminResult))
+        self._write(records, self._answers(src, request, AdminResult))
 
-    def on_elect(self, src: int, asked: ElectLeaders) -> None:
+    def on_elect(self, src: int, request: ElectLeaders) -> None:
         """Hold a preferred election, which fails if a replica is not in sync (electLeader)."""
         image = self.image
         if image is None:
-            self.server.answer(src, asked, AdminResult, NOT_CONTROLLER)
+            self.server.answer(src, request, AdminResult, NOT_CONTROLLER)
             return
 
         def then(committed: bool) -> None:
-            partitions = [image.partitions[name] for name in asked.names]
+            partitions = [image.partitions[name] for name in request.names]
             error = "" if all(p.leader == p.replicas[0] for p in partitions) else NOT_PREFERRED
-            self.server.answer(src, asked, AdminResult, error if committed else NOT_CONTROLLER)
+            self.server.answer(src, request, AdminResult, error if committed else NOT_CONTROLLER)
 
-        if records := self._elect_preferred(image.partitions[name] for name in asked.names):
+        if records := self._elect_preferred(image.partitions[name] for name in request.names):
             self._write(records, then)
         else:
             then(True)

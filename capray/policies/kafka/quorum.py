@@ -305,15 +305,15 @@ class Quorum:
             if answer.epoch > self.epoch:
                 self._hear(answer.epoch, answer.leader)
 
-    def on_end(self, src: int, asked: EndQuorumEpoch) -> None:
+    def on_end(self, src: int, request: EndQuorumEpoch) -> None:
         """Shorten the fetch timeout, because the leader has resigned (endEpochElectionBackoff)."""
-        if asked.epoch >= self.epoch:
-            self._hear(asked.epoch, src)
-        if self.state == FOLLOWER and (self.epoch, self.leader) == (asked.epoch, src):
-            position = asked.successors.index(self.owner.node)
+        if request.epoch >= self.epoch:
+            self._hear(request.epoch, src)
+        if self.state == FOLLOWER and (self.epoch, self.leader) == (request.epoch, src):
+            position = request.successors.index(self.owner.node)
             most_us = self.settings.controller_quorum_election_backoff_max_us
-            self._wait(most_us >> (len(asked.successors) - position) if position else 0)
-        self.server.answer(src, asked, QuorumEpochBegun, "", self.epoch, self.leader)
+            self._wait(most_us >> (len(request.successors) - position) if position else 0)
+        self.server.answer(src, request, QuorumEpochBegun, "", self.epoch, self.leader)
 
     # ---- outgoing requests -----------------------------------------------------------------------
     def act(self) -> None:
@@ -457,10 +457,10 @@ class Quorum:
             self.parked[src] = asked
             self.owner.later(FETCH_WAIT_US, self._stop_waiting, src, asked.number)
 
-    def _parts(self, asked: FetchMetadata) -> tuple[int, int] | None:
-        return self.log.epochs.parts(asked.last_epoch, asked.end, self.log.end)
+    def _parts(self, request: FetchMetadata) -> tuple[int, int] | None:
+        return self.log.epochs.parts(request.last_epoch, request.end, self.log.end)
 
-    def _hear_voter(self, src: int, asked: FetchMetadata) -> None:
+    def _hear_voter(self, src: int, request: FetchMetadata) -> None:
         self.heard.add(src)
         # The leader itself completes the majority.
         if len(self.heard) >= self.majority - 1:
@@ -468,28 +468,28 @@ class Quorum:
             self._wait(self._check_us())
         # A fetch offset acknowledges the records before it only if the voter's log has not
         # diverged.
-        if not self._parts(asked):
-            self.ends[src] = asked.end
+        if not self._parts(request):
+            self.ends[src] = request.end
             self._maybe_commit()
 
     def _stop_waiting(self, src: int, number: int) -> None:
-        asked = self.parked.get(src)
-        if asked is not None and asked.number == number:
+        request = self.parked.get(src)
+        if request is not None and request.number == number:
             self._answer_fetch(src, self.parked.pop(src))
 
     def _answer_parked(self) -> None:
         for src in list(self.parked):
             self._answer_fetch(src, self.parked.pop(src))
 
-    def _answer_fetch(self, src: int, asked: FetchMetadata) -> None:
-        parts = self._parts(asked)
-        entries = () if parts else tuple(self.log.entries[asked.end :])
+    def _answer_fetch(self, src: int, request: FetchMetadata) -> None:
+        parts = self._parts(request)
+        entries = () if parts else tuple(self.log.entries[request.end :])
         about = self.epoch, self.leader, self.commit, parts, entries
-        self.server.answer(src, asked, FetchedMetadata, "", *about)
+        self.server.answer(src, request, FetchedMetadata, "", *about)
 
-    def _refuse_fetch(self, src: int, asked: FetchMetadata) -> None:
+    def _refuse_fetch(self, src: int, request: FetchMetadata) -> None:
         about = self.epoch, self.leader, 0, None, ()
-        self.server.answer(src, asked, FetchedMetadata, FENCED_EPOCH, *about)
+        self.server.answer(src, request, FetchedMetadata, FENCED_EPOCH, *about)
 
     def _fetched(self, end: int, answer: FetchedMetadata | None) -> None:
         """Append the fetched metadata entries, or truncate the log where it diverges."""

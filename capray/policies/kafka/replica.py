@@ -140,7 +140,7 @@ class Kafka(Replica):
     def _handlers(self) -> dict[type[Message], Callable[[int, Any], None]]:
         """Return the handler for each type of request that this node serves."""
         handlers: dict[type[Message], Callable[[int, Any], None]] = {
-            AskVersions: lambda src, asked: self.answer(src, asked, Versions, ""),
+            AskVersions: lambda src, request: self.answer(src, request, Versions, ""),
             Vote: self.quorum.on_vote,
             BeginQuorumEpoch: self.quorum.on_begin,
             EndQuorumEpoch: self.quorum.on_end,
@@ -163,13 +163,12 @@ class Kafka(Replica):
         return handlers
 
     @classmethod
-    def keeps_logs(cls, settings: Any) -> bool:
+    def keeps_logs(cls, settings: KafkaSettings) -> bool:
         return True
 
     @classmethod
-    def placement(cls, key: str, nodes: int, settings: Any) -> tuple[int, ...]:
-        replicas: tuple[int, ...] = settings.replicas(key, nodes)
-        return replicas
+    def placement(cls, key: str, nodes: int, settings: KafkaSettings) -> tuple[int, ...]:
+        return settings.replicas(key, nodes)
 
     def peek(self, key: str) -> Any:
         """Return the values in this broker's log of the topic partition `key`, or None."""
@@ -229,9 +228,8 @@ class Kafka(Replica):
             markers = [record[1] for record in self.stored if record[0] == CLEAN_SHUTDOWN]
             if markers and markers[-1] != NOBODY:
                 self.broker.life.previous_epoch = markers[-1]
-                self.persist(
-                    (CLEAN_SHUTDOWN, NOBODY), sync=False
-                )  # LogManager.loadLogs deletes it.
+                # LogManager.loadLogs deletes the marker.
+                self.persist((CLEAN_SHUTDOWN, NOBODY), sync=False)
             self.broker.life.register()
 
     def accepts_clients(self) -> bool:

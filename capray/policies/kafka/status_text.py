@@ -58,5 +58,5 @@ def _waits(replica: PartitionReplica) -> Doing:
         if node in replica.counted and follower.end < replica.log.end
     ]
     names = " and ".join(map(node_placeholder, behind))
-    says = "too few are in sync" if replica.lacks_replicas or not behind else f"waits for {names}"
-    return Doing(f"leads {replica.name}: {says}", tuple(behind))
+    text = "too few are in sync" if replica.lacks_replicas or not behind else f"waits for {names}"
+    return Doing(f"leads {replica.name}: {text}", tuple(behind))

@@ -74,9 +74,11 @@ class Watcher:
     def greet(self) -> None:
         """Send this member's state to the driver, and schedule the next periodic response."""
         me = self.commands.me
-        state = PRIMARY if me.accepts_writes else SECONDARY if me.state == PRIMARY else me.state
+        state = me.state
         if me.maintenance.is_quiescing:
             state = QUIESCING
+        elif state == PRIMARY and not me.accepts_writes:
+            state = SECONDARY
         about = state, me.term, self.commands.version, me.oplog.applied[1]
         me.answer(self.client, self.asked, Greeting, *about)
         self.idle.set(self.asked.every_us)
@@ -169,26 +171,26 @@ class Commands:
             me.later(limit_us, self._on_wtimeout, (w, j), src, asked.number)
         self._wait(ConcernWaiter(me.oplog.last, src, asked, value, refusal), (w, j))
 
-    def _write(self, asked: Write) -> tuple[Any, str | None]:
+    def _write(self, request: Write) -> tuple[Any, str | None]:
         """Apply a write to its document, unless it is a retry of a write that is already applied.
 
         Return the result and None, or None and the reason why the write was rejected.
         """
         oplog = self.me.oplog
-        done = None if asked.write is None else oplog.writes.get(asked.write)
+        done = None if request.write is None else oplog.writes.get(request.write)
         if done is not None:
-            return done.value if asked.f == "increment" else None, None
-        held, value = oplog.read(asked.key, oplog.applied), asked.value
-        if asked.f == "cas":
+            return done.value if request.f == "increment" else None, None
+        held, value = oplog.read(request.key, oplog.applied), request.value
+        if request.f == "cas":
             if held != value[0]:
                 return None, DIFFERS
             value = value[1]
-        elif asked.f == "increment":
+        elif request.f == "increment":
             if isinstance(held, str):
                 return None, NO_NUMBER
             value = (held or 0) + value
-        self.me.log(asked.key, value, asked.write)
-        return value if asked.f == "increment" else None, None
+        self.me.log(request.key, value, request.write)
+        return value if request.f == "increment" else None, None
 
     # ---- waiting for write concerns --------------------------------------------------------------
     def _wait(self, waiter: ConcernWaiter, concern: Concern) -> None:
@@ -227,8 +229,8 @@ class Commands:
                     waiter.client, waiter.asked, outcome, waiter.value, waiter.refusal, waiter.at[1]
                 )
         held, self.held = self.held, []
-        for client, asked in held:
-            self.on_read(client, asked)
+        for client, request in held:
+            self.on_read(client, request)
 
     def _on_wtimeout(self, concern: Concern, client: int, number: int) -> None:
         """Return a write concern error for a write that is still waiting when its `wtimeout`
@@ -243,10 +245,10 @@ class Commands:
     def _answer(
         self,
         client: int,
-        asked: Read | Write,
+        request: Read | Write,
         outcome: str,
         value: Any = None,
         error: str | None = None,
         time: int = 0,
     ) -> None:
-        self.me.answer(client, asked, Result, outcome, value, error, time, self.version)
+        self.me.answer(client, request, Result, outcome, value, error, time, self.version)

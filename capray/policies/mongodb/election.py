@@ -351,10 +351,10 @@ class Election:
             me.become_secondary()
             me.lines.to(successor, "step up").ask(lambda _: None, HAND_OVER_US, StepUp, me.term)
 
-    def on_freeze(self, src: int, asked: Freeze) -> None:
+    def on_freeze(self, src: int, request: Freeze) -> None:
         """Call no election for the requested time, or end such a period (replSetFreeze)."""
-        until = max(self.frozen_until, self.me.elapsed + asked.for_us)
-        self.frozen_until = until if asked.for_us else LONG_AGO_US
+        until = max(self.frozen_until, self.me.elapsed + request.for_us)
+        self.frozen_until = until if request.for_us else LONG_AGO_US
 
     def on_step_up(self, src: int, asked: StepUp) -> None:
         """Call an election without a dry run, as a primary that is stepping down has requested."""

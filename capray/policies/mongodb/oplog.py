@@ -23,6 +23,10 @@ from capray.policies.mongodb.messages import FIRST, Entry, Position
 from capray.replica import Replica
 
 JOURNAL_US = 100_000  # storage.journal.commitIntervalMs
+# The kinds of journal record.
+WRITE = "write"
+ROLL_BACK = "roll back"
+FLUSH = "flush"
 AT = attrgetter("at")
 
 
@@ -81,7 +85,7 @@ class Oplog:
     def write(self, entries: tuple[Entry, ...]) -> None:
         self.entries += entries
         self.last = entries[-1].at
-        self.owner.persist(("write", entries), sync=False)
+        self.owner.persist((WRITE, entries), sync=False)
 
     def apply(self, up_to: Position) -> None:
         """Apply the written entries up to position `up_to`, which makes them visible to reads."""
@@ -109,7 +113,7 @@ class Oplog:
         """Roll back all entries after position `common`, and record the discarded writes."""
         for entry in self._undo(common):
             self.owner.discarded(str(entry.key), entry.value, entry.at)
-        self.owner.persist(("roll back", common), sync=False)
+        self.owner.persist((ROLL_BACK, common), sync=False)
 
     def _undo(self, common: Position) -> list[Entry]:
         """Remove the entries after `common`, and return the applied writes among them, newest
@@ -149,7 +153,7 @@ class Oplog:
 
     def _flush(self) -> None:
         self.flushing, self.is_wanted = self.last, False
-        self.owner.persist(("flush", None))
+        self.owner.persist((FLUSH, None))
         self.owner.when_synced(self._is_flushed)
 
     def _is_flushed(self) -> None:
@@ -161,11 +165,11 @@ class Oplog:
     def recover(self, journal: Sequence[tuple[str, Any]]) -> None:
         """Rebuild the oplog from the journal after a restart, and record the recovered writes."""
         for what, body in journal:
-            if what == "write":
+            if what == WRITE:
                 self.entries += body
                 for entry in body:
                     self._apply(entry)
-            elif what == "roll back":
+            elif what == ROLL_BACK:
                 self._undo(body)
         self.last = self.applied
         for key, versions in self.versions.items():

@@ -165,20 +165,19 @@ class MongoDB(Replica):
         return self.is_writable and not self.election.is_handing_over
 
     @classmethod
-    def placement(cls, key: str, nodes: int, settings: Any) -> tuple[int, ...]:
-        holders: tuple[int, ...] = settings.holders(nodes)
-        return holders
+    def placement(cls, key: str, nodes: int, settings: MongoSettings) -> tuple[int, ...]:
+        return settings.holders(nodes)
 
     @classmethod
-    def deletes(cls, settings: Any) -> str:
+    def deletes(cls, settings: MongoSettings) -> str:
         return "delete"
 
     @classmethod
-    def answers(cls, settings: Any) -> tuple[str, ...]:
+    def answers(cls, settings: MongoSettings) -> tuple[str, ...]:
         return "cas", "increment"
 
     @classmethod
-    def levels(cls, settings: Any) -> tuple[str, ...]:
+    def levels(cls, settings: MongoSettings) -> tuple[str, ...]:
         return tuple(LEVELS)
 
     def peek(self, key: str) -> Any:

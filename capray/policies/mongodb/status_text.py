@@ -26,16 +26,16 @@ def describe_status(me: MongoDB) -> Doing:
         silent = tuple(peer.node for peer in me.peers.values() if not peer.has_answered)
         return Doing("is elected, and takes no write until it has asked all for newer ones", silent)
     if election.votes is not None:
-        says = f"wants to lead: {election.needed} must vote for it"
-        return Doing(says, tuple(sorted(election.asked)), needs=election.needed, lacks=LEADERLESS)
+        text = f"wants to lead: {election.needed} must vote for it"
+        return Doing(text, tuple(sorted(election.asked)), needs=election.needed, lacks=LEADERLESS)
     if me.state == ARBITER:
         return Doing("votes, and keeps no copy")
     if me.state in (STARTUP, STARTUP2):
         return Doing("has an empty disk, and waits for a member to copy from")
     if me.primary == NOBODY:
         voters = tuple(peer.node for peer in election.voters)
-        says = f"{LEADERLESS}: one needs {election.needed} votes"
-        return Doing(says, voters, needs=election.needed, lacks=LEADERLESS)
+        text = f"{LEADERLESS}: one needs {election.needed} votes"
+        return Doing(text, voters, needs=election.needed, lacks=LEADERLESS)
     undone = len(me.oplog.rollback_file)
     aside = f"; {undone} of its own documents went into a rollback file" if undone else ""
     return Doing(f"follows {node_placeholder(me.primary)}{aside}", (me.primary,))
@@ -53,5 +53,5 @@ def _describe_primary(me: MongoDB) -> Doing:
             return Doing(f"leads: {copies(w)} must have the write", behind, needs=copies(w))
     writes = copies(me.default_w)
     reads = me.write_majority if me.settings.read_concern == "linearizable" else 1
-    says = "confirms writes alone" if writes == 1 else f"a write needs {writes} machines"
-    return Doing(f"leads: {says}", reads=reads, writes=writes)
+    text = "confirms writes alone" if writes == 1 else f"a write needs {writes} machines"
+    return Doing(f"leads: {text}", reads=reads, writes=writes)

@@ -109,6 +109,7 @@ class MySql(Replica):
     start_times_us = tuple(1000 * ms for ms in (1040, 1530, 1530, 1630, 2010, 2170, 2340, 4030))
     start_time_us = median_us(start_times_us)
     Settings = MySqlSettings
+    settings: MySqlSettings
     MESSAGES = (Select, Update, Result, Cancel, Startup, Ready, *messages.MESSAGES)
     SERVERS: ClassVar[dict[str, type[Server]]] = {
         "none": Server,
@@ -135,11 +136,11 @@ class MySql(Replica):
         }
 
     @classmethod
-    def placement(cls, key: str, nodes: int, settings: Any) -> tuple[int, ...]:
+    def placement(cls, key: str, nodes: int, settings: MySqlSettings) -> tuple[int, ...]:
         return (0,) if settings.replication == "none" else tuple(range(nodes))
 
     @classmethod
-    def deletes(cls, settings: Any) -> str:
+    def deletes(cls, settings: MySqlSettings) -> str:
         return "delete"
 
     def peek(self, key: str) -> Any:
