@@ -19,6 +19,7 @@ from capray.errors import warn_input
 
 if TYPE_CHECKING:
     from capray.commands.support.sweep_axes import SweepAxes
+    from capray.engines.engine import EngineConfig
     from capray.sweep.grid import Sweep
 
 CHECK_HELP = (
@@ -90,12 +91,19 @@ def sweep(
     if engine == "real" and out is None:  # Keep the simulated results of the same sweep.
         directory = directory.with_name(f"{directory.name}-real")
     if check:
-        from capray.commands.reproduce import check_stored_sweep
-
-        if open_:
-            warn_input("--open has no effect, because --check writes no report")
-        raise typer.Exit(check_stored_sweep(wanted, directory, where, json_, fresh))
+        _check_and_exit(wanted, directory, where, json_, fresh, open_)
     sweep_and_report(wanted, directory, where, json_, command_line(), open_, fresh, all_)
+
+
+def _check_and_exit(
+    wanted: Sweep, directory: Path, where: EngineConfig, json_: bool, fresh: bool, open_: bool
+) -> None:
+    """Check the stored results of a sweep for `--check`, and end the command."""
+    from capray.commands.reproduce import check_stored_sweep
+
+    if open_:
+        warn_input("--open has no effect, because --check writes no report")
+    raise typer.Exit(check_stored_sweep(wanted, directory, where, json_, fresh))
 
 
 def _load_sweep(

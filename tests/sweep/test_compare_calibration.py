@@ -95,6 +95,7 @@ def simulate(directory, configurations, grid, seeds):
 
 
 @long_form
+@pytest.mark.timeout(900)
 def test_simulated_sweeps_that_differ_only_in_their_seeds_rarely_fail(tmp_path):
     redis = [("redis", {"down_after": timeout}) for timeout in ("3s", "12s")]
     grid = capray.Grid(nodes=(3, 5), durations=("10s", "20s"))
