@@ -49,6 +49,7 @@ class Operator:
         self.plane = plane
         self.owner = plane.owner
         self.is_due = False  # whether an object has changed since the current pass began
+        self.lacks_quorum = False  # whether the latest pass has stopped at the quorum check
         self.failing_since: int | None = None
 
     def wake(self) -> None:
@@ -74,6 +75,7 @@ class Operator:
             plane.update()
         if target == current == before.endpoint:
             self.failing_since = None
+            self.lacks_quorum = False
             return FOREVER  # No status could cause a failover, so the model asks for none.
         statuses = yield from self.read_statuses()
         if (plane.state.current, plane.state.target) != (current, target):
@@ -97,6 +99,7 @@ class Operator:
     def _choose_target(self, statuses: dict[int, InstanceStatus]) -> int:
         """Take the next step of a failover if one is due, and return the time until the next."""
         plane, state, best = self.plane, self.plane.state, most_advanced(statuses)
+        self.lacks_quorum = False
         if best not in state.ready or plane.restarts_in_place or plane.full - plane.deleted:
             return LATER_US
         if state.current in state.ready and state.current not in statuses:
@@ -110,6 +113,7 @@ class Operator:
         if self.owner.elapsed - self.failing_since < self.owner.settings.failover_delay_us:
             return SOON_US
         if self.owner.settings.failover_quorum and not self.has_quorum(statuses):
+            self.lacks_quorum = True
             if state.target != state.current:
                 plane.update(target=state.current)
             return SOON_US

@@ -50,6 +50,7 @@ from capray.policies.cloudnativepg.instance_manager import CHANGED, InstanceMana
 from capray.policies.cloudnativepg.kubelet import REPORT_PERIOD_US, Kubelet
 from capray.policies.cloudnativepg.operator import STATUS_TIMEOUT_US, most_advanced
 from capray.policies.cloudnativepg.pod_server import PodServer
+from capray.policies.cloudnativepg.recovery import node_work
 from capray.policies.cloudnativepg.service import ServiceDriver, ServiceReceiver
 from capray.policies.cloudnativepg.settings import CloudNativePgSettings
 from capray.policies.common.generator_threads import Thread, Threads, Wait
@@ -57,7 +58,7 @@ from capray.policies.common.sql_driver import REFUSED, Ready, Result
 from capray.policies.postgres.backup import Backup, Fetch, Part, backup_connection_name
 from capray.policies.postgres.receiver import IDLE
 from capray.policies.postgres.server import MESSAGES, READ_WRITE, STANDBY, STOPPED
-from capray.replica import Action, Doing, Message, Replica, Request, Stream
+from capray.replica import Action, Doing, Message, PendingWork, Replica, Request, Stream
 from capray.replica.actions import SWITCHOVER
 from capray.replica.status_text import node_placeholder
 
@@ -119,12 +120,11 @@ class CloudNativePg(Replica):
         }
 
     @classmethod
-    def placement(cls, key: str, nodes: int, settings: Any) -> tuple[int, ...]:
-        servers: tuple[int, ...] = settings.servers(nodes)
-        return servers
+    def placement(cls, key: str, nodes: int, settings: CloudNativePgSettings) -> tuple[int, ...]:
+        return settings.servers(nodes)
 
     @classmethod
-    def deletes(cls, settings: Any) -> str:
+    def deletes(cls, settings: CloudNativePgSettings) -> str:
         return "delete"
 
     def peek(self, key: str) -> Any:
@@ -207,6 +207,9 @@ class CloudNativePg(Replica):
     def has_caught_up(self) -> bool:
         """Return whether the pod is ready, which is all that a rolling update waits for."""
         return self.node in self.state.ready or self.node not in self.servers
+
+    def pending_work(self) -> PendingWork | None:
+        return node_work(self)
 
     def on_action(self, action: Action) -> None:
         if self.threads.alive("switchover"):

@@ -260,8 +260,8 @@ class Agent:
     def is_most_advanced(self, rivals: set[int]) -> Thread[bool]:
         """Return whether none of `rivals` is a primary or is ahead (_is_healthiest_node)."""
         mine = self.instance.log.lsn
-        asked = [node for node in rivals - {self.owner.node} if self.synchronous.may_race(node)]
-        for node, other in (yield from self.members.ask(asked)).items():
+        eligible = [node for node in rivals - {self.owner.node} if self.synchronous.may_race(node)]
+        for node, other in (yield from self.members.ask(eligible)).items():
             if other.primary or (other.lsn > mine and not self.synchronous.led(node)):
                 return False
         return True
@@ -396,10 +396,10 @@ class Agent:
         With `lsn`, the member must have the WAL up to there. If a switchover names a candidate,
         only the candidate is eligible, or all other members are if `asks_candidate` is false.
         """
-        asked = [node for node in self.members.others if self.synchronous.may_race(node)]
+        eligible = [node for node in self.members.others if self.synchronous.may_race(node)]
         if (request := self.handover.request) and request[1] >= 0:
-            asked = [node for node in asked if (node == request[1]) == asks_candidate]
-        answers = yield from self.members.ask(asked)
+            eligible = [node for node in eligible if (node == request[1]) == asks_candidate]
+        answers = yield from self.members.ask(eligible)
         return any(
             other.serves and other.lsn >= lsn and not self.lags(other.lsn)
             for other in answers.values()

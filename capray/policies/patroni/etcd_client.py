@@ -76,6 +76,7 @@ class Client:
         self.number = 0
         self.watch = 0  # the ID of the current watch
         self.ready = False
+        self.is_failing = False  # whether the latest attempt to write or to renew has timed out
         self.refusals = 0  # how many members have refused a watch since the last update
         self.term = 0  # the latest Raft term that a member has reported (4.1.5)
         self.cells: dict[str, Cell] = {}
@@ -211,6 +212,7 @@ class Client:
             for member in order[:count]:
                 for _ in range(tries):
                     answer = yield from self._attempt(member, ask(self._next_number()), attempt_us)
+                    self.is_failing = answer is None
                     if answer is None:
                         continue
                     if member != self.base:
@@ -271,7 +273,7 @@ class Client:
             if not (yield from self.call(lambda number: Renew(number, lease), until)):
                 self.lease = 0
         if not self.lease:
-            lease = self.owner.now * 64 + self.owner.node + 1
+            lease = self.owner.now * max(64, self.owner.nodes) + self.owner.node + 1
             yield from self.submit(Grant(lease, self.settings.ttl_us), until)
             self.lease = lease
         self.renewed_at = self.owner.now

@@ -106,7 +106,7 @@ class EtcdMember(Etcd):
         self.calls: dict[int, tuple[int, int]] = {}
         self.taken = 0
         self.watchers: dict[int, int] = {}  # client node -> the ID of its latest watch
-        self.asked: dict[type[Message], Callable[[int, Any], None]] = {
+        self.call_handlers: dict[type[Message], Callable[[int, Any], None]] = {
             Submit: self._on_submit,
             Renew: self._on_renew,
             Watch: self._on_watch,
@@ -142,13 +142,13 @@ class EtcdMember(Etcd):
         handler(*arguments)
 
     def on_message(self, src: int, message: Any) -> None:
-        asked = self.asked.get(type(message))
-        if asked is None:
+        handler = self.call_handlers.get(type(message))
+        if handler is None:
             super().on_message(src, message)
         elif self.handover.is_stopping:  # The client port is closed.
             self.owner.close_named(src, f"{message.channel} of {src}")
         else:
-            asked(src, message)
+            handler(src, message)
 
     # ---- effects, forwarded to the node ----------------------------------------------------------
     def set_timer(self, name: Any, delay_us: int) -> None:

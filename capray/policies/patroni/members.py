@@ -95,7 +95,7 @@ class Members:
         self.owner = agent.owner
         self.known: set[int] = set()  # the members when the cluster last had a leader
         self.seen_at: dict[int, int] = {}  # when each member's key was last seen
-        self.asked = 0
+        self.request_id = 0
         self.nosync = False  # whether this member sets the tag `nosync`
         # the sender and time of the latest failsafe request (ha.py, Failsafe)
         self.failsafe_leader, self.failsafe_at = -1, LONG_AGO_US
@@ -160,8 +160,8 @@ class Members:
             silent = sorted(set(nodes) - set(answers))
             if not silent:
                 break
-            self.asked += 1
-            number, until = self.asked, self.owner.elapsed + PATIENCE_US
+            self.request_id += 1
+            number, until = self.request_id, self.owner.elapsed + PATIENCE_US
             for node in silent:
                 self.owner.ask(node, Look(number, failsafe, with_log))
             while silent and (got := (yield Wait(("look", number), until - self.owner.elapsed))):
@@ -180,7 +180,7 @@ class Members:
 
     def refused(self, node: int) -> None:
         """End the wait for `node`, because its host has refused the connection."""
-        self.owner.threads.tell(("look", self.asked), (node, None))
+        self.owner.threads.tell(("look", self.request_id), (node, None))
 
     def on_look(self, src: int, message: Look) -> None:
         """Respond with the status of this member's server (do_GET_patroni, do_POST_failsafe)."""

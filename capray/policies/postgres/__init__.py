@@ -7,5 +7,6 @@ the database server, which the `patroni` policy uses too.
 - senders.py and standby_names.py are the primary's side of replication.
 - receiver.py and replay.py are the standby's side, and wal.py is the log that both sides share.
 - repmgr.py performs automatic failover, and backup.py creates new standbys.
+- recovery.py says whether a server has settled after a fault.
 - settings.py and server_settings.py hold the settings.
 """

@@ -38,6 +38,7 @@ class Receiver:
         self.state = IDLE
         self.primary = -1  # the server that this standby connects to or streams from
         self.heard = 0
+        self.is_on_other_branch = False  # whether the latest WAL contradicted this standby's own
         self.backlog_end = -1  # the last LSN of the connection's first message, or -1 before it
         self.failed_at = LONG_AGO_US  # when the standby last had no WAL source and began to connect
         self.dialled = 0  # when the current connection attempt began
@@ -46,6 +47,7 @@ class Receiver:
     def follow(self) -> None:
         """Restart streaming from the server's upstream, or just stop if there is no upstream."""
         self.stop()
+        self.is_on_other_branch = False
         if self.server.upstream >= 0:
             self.heard = self.owner.now
             self.owner.later(self.settings.wal_receiver_status_interval_us, self.check_silence)

@@ -45,6 +45,7 @@ from capray.policies.common.generator_threads import Thread, Threads, sleep
 from capray.policies.common.sql_driver import Driver, Ready, Result
 from capray.policies.postgres import backup, repmgr, switchover
 from capray.policies.postgres.backup import STOPPED_FOR_GOOD, Backup, Fetch, Part, Stop
+from capray.policies.postgres.recovery import server_work
 from capray.policies.postgres.repmgr import (
     REGISTERED,
     Follow,
@@ -64,7 +65,7 @@ from capray.policies.postgres.server import (
     Server,
 )
 from capray.policies.postgres.settings import PostgresSettings
-from capray.replica import Action, Change, Doing, Message, Replica, Request, Stream
+from capray.replica import Action, Change, Doing, Message, PendingWork, Replica, Request, Stream
 from capray.replica.actions import SWITCHOVER
 from capray.replica.status_text import node_placeholder
 
@@ -86,6 +87,7 @@ class Postgres(Replica):
     transport = "tcp"
     datagrams = False  # libpq and streaming replication are byte streams
     Settings = PostgresSettings
+    settings: PostgresSettings
     operator_actions = ("promote", SWITCHOVER)
     stop_rules = (
         "PostgreSQL makes a fast shutdown, in which connected standbys receive all WAL. A primary "
@@ -108,6 +110,7 @@ class Postgres(Replica):
         self.threads = Threads(self)
         self.manager = Manager(self)
         self.backup = Backup(self.server, self.threads)
+        self.has_no_source = False  # whether all other servers have declined a base backup
         self.switchover = switchover.Switchover(self)
         self.server.on_stopped = lambda: self.threads.tell("stopped")
         self.handlers: dict[type[Message], Any] = {
@@ -120,20 +123,20 @@ class Postgres(Replica):
             Register: self.manager.on_register,
             switchover.Promote: self.switchover.on_promote,
             Fetch: self.backup.on_fetch,
-            Part: self.backup.on_part,
+            Part: self._on_part,
             Stop: lambda src, message: self.exit(STOPPED_FOR_GOOD, removed=True),
         }
 
     @classmethod
-    def placement(cls, key: str, nodes: int, settings: Any) -> tuple[int, ...]:
+    def placement(cls, key: str, nodes: int, settings: PostgresSettings) -> tuple[int, ...]:
         return (settings.server, *settings.all_standbys)
 
     @classmethod
-    def deletes(cls, settings: Any) -> str:
+    def deletes(cls, settings: PostgresSettings) -> str:
         return "delete"
 
     @classmethod
-    def answers(cls, settings: Any) -> tuple[str, ...]:
+    def answers(cls, settings: PostgresSettings) -> tuple[str, ...]:
         return "increment", "acquire", "release"
 
     def peek(self, key: str) -> Any:
@@ -193,11 +196,14 @@ class Postgres(Replica):
         standby.
         """
         while True:
+            declined = 0
             for host in self.others:
                 if (yield from self.backup.copy(host)):
                     self.server.stand_by(host)
                     self.manager.register()
                     return
+                declined += self.backup.answered
+            self.has_no_source = declined == len(self.others)
             yield from sleep(COPY_AGAIN_US)
 
     def on_stop(self) -> None:
@@ -213,6 +219,18 @@ class Postgres(Replica):
 
     def has_caught_up(self) -> bool:
         return not self.others or self.server.has_caught_up
+
+    def pending_work(self) -> PendingWork | None:
+        settings = self.settings
+        is_promotion_due = (
+            settings.promotion == "automatic" or settings.promote_at_us > self.elapsed
+        )
+        if self.server.is_empty and self.has_no_source and not is_promotion_due:
+            what = "had no data, and no other server was a primary"
+            return PendingWork(what, "promote a standby, or restore a backup")
+        rewind_us = 2 * settings.monitor_interval_us if settings.rejoin == "rewind" else 0
+        rebuild = "rebuild it from a new base backup"
+        return self.manager.pending_work() or server_work(self.server, rebuild, rewind_us)
 
     # ---- membership changes ----------------------------------------------------------------------
     def on_change(self, change: Change) -> None:
@@ -295,6 +313,11 @@ class Postgres(Replica):
             self.server.lost(peer, name)
             self.server.look_whether_stopped()
 
+    def _on_part(self, src: int, message: Part) -> None:
+        if message.primary:
+            self.has_no_source = False
+        self.backup.on_part(src, message)
+
     def _on_ping(self, src: int, message: Ping) -> None:
         """Respond to another server's check.
 
@@ -307,6 +330,8 @@ class Postgres(Replica):
             return
         pong = Pong(message.id, server.state == PRIMARY, server.log.lsn, server.log.timeline)
         self.send_named(src, probe_connection_name(src), pong)
+        if message.primary and server.is_primary and message.timeline == server.log.timeline:
+            self.manager.rivals[src] = self.elapsed
         if (
             message.primary
             and server.state in (PRIMARY, STANDBY)

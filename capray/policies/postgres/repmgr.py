@@ -31,10 +31,11 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from capray.policies.common.generator_threads import Thread, Wait, sleep
+from capray.policies.postgres.recovery import background_work
 from capray.policies.postgres.server import PRIMARY, STANDBY
 from capray.policies.postgres.settings import PostgresSettings
 from capray.policies.postgres.wal import Fork
-from capray.replica import RESPONSE, Message, messages_in
+from capray.replica import RESPONSE, Message, PendingWork, messages_in
 
 if TYPE_CHECKING:
     from capray.policies.postgres.replica import Postgres
@@ -97,9 +98,12 @@ class Manager:
         self.threads = owner.threads
         self.registered: set[int] = set()  # the other servers that count in an election
         self.promotes = False  # whether this server is being promoted after an election
-        self.asked = 0  # the number of the latest check
-        self.asks = -1  # the node of the latest check
+        self.check_id = 0  # the number of the latest check
+        self.checked_node = -1  # the node of the latest check
         self.heard = dict.fromkeys(self.others, 0)  # when each server last sent a message
+        self.has_lost_primary = False  # whether the latest checks of the primary have failed
+        self.is_degraded = False  # whether an election since then has produced no primary
+        self.rivals: dict[int, int] = {}  # when each other primary on this timeline was last seen
 
     def count(self, members: tuple[int, ...]) -> None:
         """Register the other servers that are members at the start of the trial."""
@@ -109,6 +113,7 @@ class Manager:
         """Restart the monitoring threads to suit the role that the server has just taken."""
         state, settings = self.server.state, self.settings
         self.heard = dict.fromkeys(self.others, self.owner.elapsed)
+        self.has_lost_primary = self.is_degraded = False
         for name in ("standby", "primary", "notify"):
             self.threads.end(name)
         if state == STANDBY and settings.promotion == "automatic":
@@ -120,14 +125,46 @@ class Manager:
             self.promotes = False
             self.threads.start("notify", self.notify_followers())
 
+    def pending_work(self) -> PendingWork | None:
+        """Return the failover that is under way, or its outcome if that needs an operator."""
+        if self.server.is_primary:
+            return self._second_primary()
+        if self.server.state != STANDBY:
+            return None
+        if self.is_degraded:
+            return background_work(
+                "reached no primary, and repmgr could not elect one",
+                "restore its connection to a primary, or promote a standby by hand",
+            )
+        if self.has_lost_primary:
+            return PendingWork("had lost its primary, and repmgr had not completed a failover")
+        return None
+
+    def _second_primary(self) -> PendingWork | None:
+        """Describe another primary that nobody will rewind, if this primary knows of one."""
+        server = self.server
+        since = self.owner.elapsed - 2 * self.settings.monitor_interval_us
+        for node, seen_at in self.rivals.items():
+            if seen_at >= since:
+                what = f"and node {node} were both primaries on the same timeline"
+                remedy = "stop one of them and clone it from the other"
+                return PendingWork(what, remedy, can_cause_outage=False)
+        former = server.upstream  # A promoted server keeps its last upstream.
+        if self.settings.rejoin == "never" and former not in (-1, *server.senders.accepted):
+            what = f"had replaced node {former}, which remains a second primary whenever it runs"
+            remedy = f"stop node {former} and rejoin it with pg_rewind"
+            is_asynchronous = self.settings.names is None
+            return PendingWork(what, remedy, is_asynchronous, can_cause_outage=False)
+        return None
+
     # ---- checking another server -----------------------------------------------------------------
     def ask(self, peer: int) -> None:
         """Send a `Ping` to `peer` on a new connection, without waiting for the response."""
-        self.asked += 1
-        self.asks = peer
+        self.check_id += 1
+        self.checked_node = peer
         self.owner.close_named(peer, probe_connection_name(self.owner.node))
         log, leads = self.server.log, self.server.state == PRIMARY
-        self._tell(peer, Ping(self.asked, leads, log.timeline, log.forks))
+        self._tell(peer, Ping(self.check_id, leads, log.timeline, log.forks))
 
     def _tell(self, peer: int, message: Message) -> None:
         self.owner.send_named(peer, probe_connection_name(self.owner.node), message)
@@ -135,7 +172,7 @@ class Manager:
     def ping(self, peer: int) -> Thread[Pong | None]:
         """Check `peer` and return its response, or None after a refusal or a timeout."""
         self.ask(peer)
-        return (yield Wait(("pong", self.asked), self.settings.conninfo_timeout_us)) or None
+        return (yield Wait(("pong", self.check_id), self.settings.conninfo_timeout_us)) or None
 
     def answered(self, message: Pong) -> None:
         """Pass a server's `Pong` to the repmgrd thread that waits for it."""
@@ -143,13 +180,14 @@ class Manager:
 
     def refused(self, peer: int) -> None:
         """Fail the current check if `peer` has refused its connection."""
-        if peer == self.asks:
-            self.threads.tell(("pong", self.asked), False)
+        if peer == self.checked_node:
+            self.threads.tell(("pong", self.check_id), False)
 
     # ---- on a standby ----------------------------------------------------------------------------
     def watch_primary(self) -> Thread[None]:
         """Monitor the primary, and hold an election if it is lost (monitor_streaming_standby)."""
         while True:
+            self.has_lost_primary = self.is_degraded = False
             yield from sleep(self.settings.monitor_interval_us)
             primary = self.server.upstream
             if (yield from self.ping(primary)) or (yield from self.reconnects()):
@@ -167,6 +205,7 @@ class Manager:
         This follows try_primary_reconnect.
         """
         primary = self.server.upstream
+        self.has_lost_primary = True
         for attempt in range(self.settings.reconnect_attempts):
             if attempt:
                 yield from sleep(self.settings.reconnect_interval_us)
@@ -180,9 +219,12 @@ class Manager:
             yield from sleep(self.settings.monitor_interval_us)
             primary = self.server.upstream
             silence = self.owner.elapsed - self.heard[primary]
-            if silence >= self.settings.failover_timeout_us and (yield from self.wins()):
+            self.has_lost_primary = silence > 2 * self.settings.monitor_interval_us
+            is_overdue = silence >= self.settings.failover_timeout_us
+            if is_overdue and (yield from self.wins()):
                 self.promote()
                 return
+            self.is_degraded = is_overdue and self.server.upstream == primary
             self.ask(primary)
 
     def wins(self) -> Thread[bool | None]:
@@ -229,6 +271,7 @@ class Manager:
                 if answer is not None and self.can_follow(answer):
                     self.follow(node)
                     return
+            self.is_degraded = True
             yield from sleep(self.settings.monitor_interval_us)
 
     def follow(self, primary: int) -> None:
@@ -236,6 +279,7 @@ class Manager:
         if self.server.state == STANDBY and primary != self.server.upstream:
             self.registered.discard(self.server.upstream)
             self.heard[primary] = self.owner.elapsed
+            self.is_degraded = False
             self.server.follow(primary)
             self.threads.tell("follow")
 

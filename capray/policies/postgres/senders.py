@@ -11,7 +11,8 @@ Sources: walsender.c and syncrep.c of PostgreSQL 15, and manual 27.2.5, 27.2.8 a
 from __future__ import annotations
 
 from bisect import bisect_left
-from typing import TYPE_CHECKING
+from enum import Enum, auto
+from typing import TYPE_CHECKING, NamedTuple
 
 import msgspec
 
@@ -35,7 +36,9 @@ def next_silence_check_us(silence: int, limit: int) -> int:
     The peer is asked for a response after half of `limit`, and is disconnected at `limit`.
     """
     half = (limit + 1) // 2
-    return half - silence if silence < half else limit - silence if silence < limit else half
+    if silence < half:
+        return half - silence
+    return limit - silence if silence < limit else half
 
 
 class Sender(msgspec.Struct):
@@ -51,6 +54,22 @@ class Sender(msgspec.Struct):
     apply: int = 0
 
 
+class Obstacle(Enum):
+    """The reason why a running server cannot stream to a standby."""
+
+    DIVERGED = auto()
+    WAL_REMOVED = auto()
+    NOT_PRIMARY = auto()
+
+
+class Rejection(NamedTuple):
+    """A series of rejected requests from one standby, with the times of the first and the last."""
+
+    obstacle: Obstacle
+    first_at: int
+    last_at: int
+
+
 class Senders:
     """The WAL senders for all standbys that are connected to this server."""
 
@@ -61,6 +80,8 @@ class Senders:
         self.log = server.log
         self.names: Names | None = None  # the current synchronous_standby_names
         self.connected: dict[int, Sender] = {}
+        self.accepted: set[int] = set()  # the standbys that have ever streamed from this process
+        self.rejections: dict[int, Rejection] = {}
         self.slotless: set[int] = set()  # standbys whose replication slot was dropped
         # standby -> the last LSN that was already removed when its slot was recreated
         self.kept_after: dict[int, int] = {}
@@ -92,14 +113,32 @@ class Senders:
         """
         log = self.log
         if message.timeline > log.timeline or message.lsn > log.kept(message.timeline):
+            self.note_rejection(src, Obstacle.DIVERGED)
             return False
         slots = self.settings.replication_slots
         gone = self.kept_after.get(src, 0) if slots else self._removed()
-        if src in self.slotless or message.lsn < gone:
+        if src in self.slotless:
             return False
+        if message.lsn < gone:
+            self.note_rejection(src, Obstacle.WAL_REMOVED)
+            return False
+        self.rejections.pop(src, None)
+        self.accepted.add(src)
         self.connected[src] = Sender(self.owner.now)
         self._send(src, message.lsn)
         return True
+
+    def note_rejection(self, node: int, obstacle: Obstacle) -> None:
+        """Remember why the standby on `node` cannot stream, for the report at a trial's end."""
+        now = self.owner.elapsed
+        earlier = self.current_rejections().get(node)
+        first_at = earlier.first_at if earlier and earlier.obstacle is obstacle else now
+        self.rejections[node] = Rejection(obstacle, first_at, now)
+
+    def current_rejections(self) -> dict[int, Rejection]:
+        """Return the rejections of the standbys that still keep trying to connect."""
+        since = self.owner.elapsed - 2 * self.settings.wal_retrieve_retry_interval_us
+        return {node: it for node, it in self.rejections.items() if it.last_at >= since}
 
     def keep_slots_but(self, slotless: set[int]) -> None:
         """Drop the replication slots of `slotless`, and make sure that all other standbys have one.

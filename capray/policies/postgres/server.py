@@ -35,7 +35,7 @@ from capray.policies.postgres.commit_path import CALLER, Sessions
 from capray.policies.postgres.receiver import IDLE, STREAMS, Receiver
 from capray.policies.postgres.replay import Replay
 from capray.policies.postgres.row_locks import Write
-from capray.policies.postgres.senders import Senders
+from capray.policies.postgres.senders import Obstacle, Senders
 from capray.policies.postgres.server_settings import ServerSettings
 from capray.policies.postgres.standby_names import Names
 from capray.policies.postgres.wal import (
@@ -129,6 +129,7 @@ class Server:
     def begin(self) -> None:
         """Announce the current role, and start to act as a primary or as a standby."""
         self.owner.role(self.state)
+        self.senders.rejections.clear()
         if self.state == PRIMARY:
             self._serve()
         else:
@@ -357,9 +358,10 @@ class Server:
         elif self.state == PRIMARY and request.f in ("acquire", "release") and not request.value:
             self.advisory.ask(client, request)
         elif self.state == PRIMARY and request.f != "read":
-            asked = Write(CALLER, request.id, request.key, request.value, client=client)
-            asked.adds, asked.keeps = request.f == "increment", request.f == "acquire"
-            self.sessions.ask_for_row(asked)
+            write = Write(CALLER, request.id, request.key, request.value, client=client)
+            write.adds = request.f == "increment"
+            write.keeps = request.f == "acquire"
+            self.sessions.ask_for_row(write)
         elif self.state == PRIMARY or (request.f == "read" and request.level != READ_WRITE):
             owner.reply(request.id, "ok", self.log.value(request.key))
         else:
@@ -458,8 +460,10 @@ class Server:
             self.receiver.dial()  # a record was lost on the way
             return
         if not log.agrees(message):  # "record with incorrect prev-link"
+            self.receiver.is_on_other_branch = True
             self.receiver.lost()
             return
+        self.receiver.is_on_other_branch = False
         if message.timeline > log.timeline:
             log.rewind(message.timeline, message.forks, self.replay.applied)
             forks = (message.forks, self.upstream)
@@ -482,6 +486,8 @@ class Server:
 
     # ---- replication -----------------------------------------------------------------------------
     def _on_start_replication(self, src: int, message: StartReplication) -> None:
+        if self.state == STANDBY:
+            self.senders.note_rejection(src, Obstacle.NOT_PRIMARY)
         if self.state != PRIMARY or not self.senders.start_replication(src, message):
             self.senders.hang_up(src)
             return
