@@ -12,6 +12,7 @@ from collections.abc import Sequence
 from functools import cached_property
 from typing import Any
 
+from capray.policies.rdbms.replica import RdbmsSettings
 from capray.real.database import SUBNET, ConnectionPool, Database, LogEntry
 
 PORT = 5432
@@ -37,6 +38,7 @@ class Postgres(Database):
 
     name = "PostgreSQL"
     policy = "rdbms"
+    settings: RdbmsSettings
     programs = ("postgres", "initdb")
     program_directories = ("/usr/lib/postgresql/*/bin",)
     conda_packages = ("postgresql=15.18",)
