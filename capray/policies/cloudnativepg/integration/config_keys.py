@@ -15,6 +15,7 @@ FILES: Files = {
         "smart_shutdown_timeout": "smartShutdownTimeout: {s}",
         "stop_delay": "stopDelay: {s}",
         "liveness_probe_timeout": "livenessProbeTimeout: {s}",
+        "liveness_grace_period": "probes.liveness.terminationGracePeriodSeconds: {s}",
         "lease_duration": "primaryLease.leaseDurationSeconds: {s}",
         "lease_retry_period": "primaryLease.retryPeriodSeconds: {s}",
         "isolation_check": "probes.liveness.isolationCheck.enabled: {}",
