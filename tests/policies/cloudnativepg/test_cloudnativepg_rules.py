@@ -197,3 +197,54 @@ def test_a_response_to_the_previous_process_does_not_answer_a_request_of_the_new
 def test_settings_that_the_operator_rejects_are_rejected(settings):
     with pytest.raises(InputError, match=next(iter(settings))):
         Run(**settings)
+
+
+def test_no_standby_reconnects_during_a_smart_shutdown():
+    run = Run(isolate(**{"for": "35s"}), seconds=75, smart_shutdown_timeout="30s")
+    assert 20 + 30 - 1 <= run.metrics["lost_write_time_us"] / 1e6 <= 32 + 30
+
+
+def test_a_trial_that_ends_in_a_smart_shutdown_is_unsettled():
+    run = Run(isolate(**{"for": "35s"}), seconds=45)
+    [work] = [it for it in run.record.unsettled if "smart shutdown" in it.what]
+    assert work.can_lose_writes
+
+
+def test_the_grace_period_of_the_probe_ends_the_smart_shutdown():
+    [(at, _)] = Run(isolate(), seconds=40, liveness_grace_period="5s").changes("down")
+    assert 20 + 5 <= at <= 32 + 5
+
+
+def test_a_primary_with_a_full_disk_is_not_replaced():
+    run = Run(crash(0, "disk-full", **{"for": "20s"}), seconds=40)
+    assert [node for _, node in run.changes("leader")] == [0]
+    assert 20 <= run.outage <= 20 + 13  # The server starts, and passes its next readiness probe.
+    assert run.metrics["lost_writes"] == 0
+
+
+def test_the_full_disk_of_a_standby_delays_a_failover():
+    faults = crash(2, "disk-full", **{"for": "20s"}), crash(0, "crash-process", at="10s")
+    [(at, _)] = Run(*faults, seconds=40).changes("leader")
+    assert at >= 20
+
+
+def test_a_disabled_operator_does_not_fail_over():
+    run = Run(crash(0, "crash-process"), seconds=15, reconciliation_loop=False)
+    assert run.changes("leader") == []
+    assert "reconciliationLoop" in run.record.unsettled[0].remedy
+
+
+def test_clients_of_the_service_do_not_delay_the_stop_of_a_standby():
+    faults = [
+        {"kind": "switchover", "at": "2s", "settings": {"to": 2}},
+        {"kind": "rolling-restart", "at": "15s", "nodes": [1]},
+    ]
+    scenario = {"policy": "cloudnativepg", "nodes": 4, "faults": faults, "duration": "35s"}
+    record = simulate({**scenario, "clients": [{"count": 2}], "workload": {"rate": 1}})
+    assert measure(record)["restart_time_censored"] is False
+
+
+def test_a_one_off_request_needs_a_new_connection():
+    steps = "1s write x = 1 at B\n2s stop A\n3s write x = 2 at B"
+    record = simulate({"policy": "cloudnativepg", "nodes": 4, "story": "A stop", "steps": steps})
+    assert [op.type for op in record.history if op.f == "write"] == ["ok", "fail"]
