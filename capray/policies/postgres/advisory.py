@@ -19,7 +19,7 @@ class AdvisoryLocks:
         self.owner = owner
         self.locks = Locks()
         self.waiting: dict[tuple[int, str], int] = {}  # (client, lock) -> the request's number
-        self.asked = 0
+        self.request_count = 0
 
     def ask(self, client: int, request: Request) -> None:
         """Handle a client's request to acquire or release a lock."""
@@ -27,9 +27,9 @@ class AdvisoryLocks:
             self.owner.reply(request.id, "ok")
             self._grant(self.locks.release(request.key, client))
             return
-        self.asked += 1
+        self.request_count += 1
         self.waiting[client, request.key] = request.id
-        self._grant(self.locks.acquire(request.key, client, self.asked))
+        self._grant(self.locks.acquire(request.key, client, self.request_count))
 
     def left(self, client: int) -> None:
         """Release the locks and drop the waiting requests of a client whose connection

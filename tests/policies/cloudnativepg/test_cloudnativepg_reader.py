@@ -38,7 +38,7 @@ def liveness(**fields):
 def read(tmp_path, document):
     path = tmp_path / "values.yaml"
     path.write_text(json.dumps(document, indent=1))
-    return read_config([path])
+    return read_config(path)
 
 
 @pytest.mark.parametrize(

@@ -245,6 +245,7 @@ def test_clients_of_the_service_do_not_delay_the_stop_of_a_standby():
 
 
 def test_a_one_off_request_needs_a_new_connection():
-    steps = "1s write x = 1 at B\n2s stop A\n3s write x = 2 at B"
-    record = simulate({"policy": "cloudnativepg", "nodes": 4, "story": "A stop", "steps": steps})
+    writes = [{"at": f"{at}s", "node": 1, "f": "write", "key": "x", "value": at} for at in (1, 3)]
+    scenario = {"policy": "cloudnativepg", "nodes": 4, "workload": {"rate": 0}, "duration": "5s"}
+    record = simulate({**scenario, "requests": writes, "faults": [crash(0, "stop", at="2s")]})
     assert [op.type for op in record.history if op.f == "write"] == ["ok", "fail"]

@@ -50,15 +50,11 @@ def test_a_standby_does_not_follow_a_primary_on_an_older_timeline():
 
 
 def test_a_rewind_closes_idle_connections():
-    steps = "1s pause leader for 15s\n30s read x at A"
-    story = {
-        "policy": "postgres",
-        "nodes": 3,
-        "settings": REPMGR,
-        "story": "A pause",
-        "steps": steps,
-    }
-    assert simulate(story).history[0].type == "ok"
+    read = {"at": "30s", "node": 0, "f": "read", "key": "x"}
+    fields = {"workload": {"rate": 0}, "requests": [read], "duration": "32s"}
+    record = trial("postgres", REPMGR, fault("pause", 0, seconds=15), **fields)
+    assert promotions(record)
+    assert record.history[0].type == "ok"
 
 
 @pytest.mark.parametrize("change", [{"reconnect_attempts": 9}, {"failover_timeout_us": 30_000_000}])

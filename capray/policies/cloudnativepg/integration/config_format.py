@@ -103,8 +103,7 @@ def _read_annotations(section: Section, annotations: Cursor, spec: Cursor) -> No
     elif quorum.is_on():
         section.notes.append(f"{quorum.key} has no effect without postgresql.synchronous.")
     if pinger := annotations.child("alpha.cnpg.io/livenessPinger"):
-        section.entries += defaults(pinger.key, {PATHS["isolation_check"]: _is_enabled(pinger)})
-        section.homes.pop("isolation_check", None)
+        _override(section, spec, "isolation_check", pinger, _is_enabled(pinger))
         pinger.mark_inactive()
     loop = annotations.child("cnpg.io/reconciliationLoop")
     if loop.text == "disabled":
@@ -117,6 +116,15 @@ def _read_annotations(section: Section, annotations: Cursor, spec: Cursor) -> No
         section.refused = "a hibernated cluster (cnpg.io/hibernation)"
     if annotations.child("cnpg.io/fencedInstances").text.strip("[] "):
         section.refused = "a cluster with fenced instances (cnpg.io/fencedInstances)"
+
+
+def _override(section: Section, spec: Cursor, setting: str, source: Cursor, value: str) -> None:
+    """Give a setting the value that follows from `source`, and disregard the setting's own field."""
+    path = PATHS[setting]
+    spec[path].mark_inactive()
+    section.entries = [entry for entry in section.entries if entry.key != path]
+    section.entries += source.entry(path, value)
+    section.homes.pop(setting, None)
 
 
 def _is_enabled(pinger: Cursor) -> str:
@@ -139,9 +147,9 @@ def _read_liveness_timing(section: Section, spec: Cursor) -> None:
     period_s = period.count(0) or _PROBE_PERIOD_S
     needed_for_timeout = -(-spec["livenessProbeTimeout"].count(0) // period_s)
     failures = threshold.count(0) or needed_for_timeout or READINESS_FAILURES
-    timeout = {PATHS["liveness_probe_timeout"]: failures * period_s}
-    section.entries += defaults("the liveness probe's period and threshold", timeout)
-    section.homes.pop("liveness_probe_timeout")
+    _override(
+        section, spec, "liveness_probe_timeout", threshold or period, str(failures * period_s)
+    )
     if period_s != _PROBE_PERIOD_S:
         section.notes.append(
             f"The simulated liveness probe runs every {_PROBE_PERIOD_S} s instead of every "

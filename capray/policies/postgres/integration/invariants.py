@@ -16,7 +16,9 @@ from capray.replica.invariant import Invariant
 def records_in(record: Any) -> Iterable[Entry]:
     """Return the WAL records in a journal record."""
     what, _, body = record
-    return [body] if what == "wal" else body[1] if what == "copy" else ()
+    if what == "wal":
+        return [body]
+    return body[1] if what == "copy" else ()
 
 
 def _describe(entry: Entry) -> str:
