@@ -125,18 +125,19 @@ class Membership:
 
     # ---- The operator's orders -------------------------------------------------------------------
     def _keep_order(self, node: int, change: Change) -> None:
+        """Store the order for `node`. The operator's own copy must survive a power loss too."""
         self.orders[node] = change
-        self._store_orders()
+        self._store_orders(sync=node != self.host.node)
 
     def drop_order(self, node: int) -> None:
         """Forget the order for `node`, because it has taken effect or was refused."""
         if self.orders.pop(node, None) is not None:
-            self._store_orders()
+            self._store_orders(sync=False)
 
-    def _store_orders(self) -> None:
+    def _store_orders(self, sync: bool) -> None:
         if not self.host.is_disk_full:
             orders = [(node, astuple(change)) for node, change in self.orders.items()]
-            self.host.persist(("orders", orders), sync=False)
+            self.host.persist(("orders", orders), sync)
 
     def _forward(self, node: int, change: Change) -> None:
         """Connect to `node`, and send it an order as soon as the connection is open."""
@@ -325,14 +326,14 @@ class Membership:
         """Carry out an operator's membership change, or forward it to the node that it concerns."""
         host = self.host
         if change.newcomer >= 0:
+            self._forward(change.newcomer, change)
             if change.newcomer != host.node:
                 self._keep_order(change.newcomer, change)
-            self._forward(change.newcomer, change)
         elif change.node == host.node:
             self._decommission(change)
         elif host.gossiper.alive[change.node]:
-            self._keep_order(change.node, change)
             host.send(change.node, Order(change))
+            self._keep_order(change.node, change)
         else:
             self._remove(change)
 

@@ -91,10 +91,10 @@ class Members:
         """Return whether this server's configuration file lists other servers than it uses."""
         return self.planned not in (0, self.peer.ensemble)
 
-    def _store(self, name: str, value: object) -> None:
+    def _store(self, name: str, value: object, sync: bool = False) -> None:
         """Write a part of the operator's plan to disk. A full disk does not stop the server."""
         if not self.peer.is_disk_full:
-            self.peer.persist((name, value), sync=False)
+            self.peer.persist((name, value), sync)
 
     def _plan(self, ensemble: int, revision: int) -> None:
         """Put the bit mask `ensemble` into the configuration file for this server's next start."""
@@ -105,16 +105,17 @@ class Members:
 
     def on_change(self, change: Change) -> None:
         """Start an operator's membership change, as a transaction or as a rolling restart."""
-        if not self.peer.settings.reconfig_enabled:
+        if self.peer.settings.reconfig_enabled:
+            self.requested[change.fault] = change
+            self.ask_anew()
+        else:
             self.restart_all(change)
-            return
-        self.requested[change.fault] = change
-        self._store_requested()
-        self.ask_anew()
+        # The sync covers the new configuration file too, so the plan survives a power loss.
+        self._store_requested(sync=True)
 
     # ---- Reconfiguration by a transaction --------------------------------------------------------
-    def _store_requested(self) -> None:
-        self._store(REQUESTED, [astuple(change) for change in self.requested.values()])
+    def _store_requested(self, sync: bool = False) -> None:
+        self._store(REQUESTED, [astuple(change) for change in self.requested.values()], sync)
 
     def _finish(self, fault: int, refusal: str = "") -> None:
         """Report the outcome of the change numbered `fault`, and go on to the next change."""

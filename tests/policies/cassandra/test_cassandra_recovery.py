@@ -30,7 +30,7 @@ def final_members(record: Record) -> tuple[int, ...]:
     "crashes",
     [
         [fault("crash-process", 3, 10, 1)],
-        [fault("crash-host", 3, 10, 1)],
+        [fault("crash-host", 3, 4.1, 1), fault("crash-host", 0, 4.1, 1)],
         [fault("crash-host", 3, 2, 10)],
         [fault("crash-host", 3, 2, 10), fault("crash-process", 0, 5, 12)],
     ],
