@@ -47,6 +47,9 @@ class RemoteCallAdapter(Replica):
             self.disk_journal,
         )
         self.replica.trial_seed, self.replica.workload_keys = self.trial_seed, self.workload_keys
+        # A policy may find the IDs of an earlier process in its log or in late responses. A process
+        # takes less than one call per microsecond, so the clock gives it unused IDs.
+        self.taken = FIRST_CALL + max(0, self.elapsed)
         self.replica.is_scripted = self.is_scripted
         self.replica.follows_clean_stop = self.follows_clean_stop
         return self._awake()
