@@ -29,6 +29,11 @@ OTHER_COLUMNS = {
     *("name", "shape", "replay"),  # The report adds these to its rows.
     *("rank", "delay_us", "behind", "fresh", "beside_lost_writes"),  # Studies add these.
     "restart_time_censored",  # Only a trial with a rolling restart has this.
+    *(
+        "unsettled_loss",
+        "unsettled_outage",
+        "unsettled_remedy",
+    ),  # Only unsettled trials have these.
     "availability_during_1",  # A trial with several faults has a phase for each.
     *("allowed_availability_read", "allowed_availability_write"),  # Only sweeps have these.
     *(f"latency_{kind}_p{rank}_us" for kind in ("read", "write") for rank in (50, 99)),  # PACELC

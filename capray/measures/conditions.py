@@ -32,7 +32,7 @@ _COUNTS_LOSSES = re.compile(r"lost_write(?!s_provable|s_is_lower)|never_visible"
 # The columns that can still grow after a trial that ends with one of these flags.
 _CAN_GROW = {
     "unsettled_loss": re.compile(r"lost_write|never_visible|transfers_lost"),
-    "unsettled_outage": re.compile(r"(lasting_|client_)?gap|failover|failed_requests"),
+    "unsettled_outage": re.compile(r"(lasting_|client_)?gap|failed_requests"),
 }
 # An outage that lasts until the trial ends is recorded with its length so far. These flags show
 # that it did not end, if the row has no flag for the column itself, as in older results.

@@ -28,7 +28,9 @@ from capray.errors import (
 )
 from capray.policies import load, load_uncached
 from capray.policies.common.transactions.messages import MESSAGES as SESSIONS
+from capray.policies.profiles import profile_of
 from capray.replica.messages import Message, Settings
+from capray.replica.profile import DatabaseProfile
 from capray.replica.random_streams import Stream
 from capray.replica.recovery import median_us
 from capray.replica.replica import Replica
@@ -361,6 +363,11 @@ class Scenario(
     @cached_property
     def policy_class(self) -> type[Replica]:
         return (load_uncached if self.policy.startswith("__main__:") else load)(self.policy)
+
+    @property
+    def profile(self) -> DatabaseProfile:
+        """The facts about the policy's database, such as its reactions to a fault."""
+        return profile_of(self.policy_class)
 
     @cached_property
     def policy_settings(self) -> Settings:

@@ -128,7 +128,9 @@ def test_summary_explains_a_missing_failover(run):
 
 
 def test_summary_claims_no_data_loss_only_if_a_write_succeeded(run):
-    _, out, _ = run("run abd --nodes 2 --rate 0.01 --fault crash-two-hosts --at 0s --for 1h")
+    _, out, _ = run(
+        "run abd --nodes 2 --rate 0.01 --fault crash-two-hosts --at 0s --for 1h --after 20s"
+    )
     assert "no acknowledged write" not in out
 
 

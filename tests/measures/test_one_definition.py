@@ -12,7 +12,7 @@ from capray.choose.comparison_metrics import WHILE_CUT, WHOLE
 from capray.choose.constraints import parse_constraint
 from capray.commands.terminal.trial_summary import format_measure_value, format_whole_trial_rows
 from capray.commands.terminal.trial_text import list_key_metrics
-from capray.measures.conditions import NEVER, contradicting_column, missing_success
+from capray.measures.conditions import NEVER, contradicting_column, missing_success, why_unsettled
 from capray.measures.measure import DEFINITIONS, censoring_of, find_column
 from capray.measures.story_expectations import MeasuredRecord, judge
 from capray.policies import POLICIES
@@ -82,7 +82,10 @@ def test_conditions_summaries_and_comparisons_use_the_column_of_a_name(policy):
             assert judge(f"{name} <= {value}{unit}", seen).holds is False
             assert not censoring_of(column) or value_or_never(row, column) == NEVER
             continue
-        if not (contradicting_column(row, column) or missing_success(row, column)):
+        if why_unsettled(row, column):
+            assert required.why_unknown(row), name
+            assert not judge(f"{name} = {value!r}{unit}", seen).holds, name
+        elif not (contradicting_column(row, column) or missing_success(row, column)):
             assert required.value_in(row) == value and not required.why_unknown(row), name
             assert judge(f"{name} = {value!r}{unit}", seen).holds, name
         assert value_or_never(row, column) == point.values[column][0] == value, name

@@ -144,7 +144,8 @@ def test_a_paused_process_gets_the_signal_when_it_resumes():
 def test_the_start_time_is_a_setting_that_also_applies_to_crashes():
     assert stages(run({"kind": "stop", "for": "5s"}, start_time="7s")) == [(1, 10, 12, 22, 25)]
     crash = {"kind": "crash-host", "for": "5s"}
-    assert seconds(run(crash).faults[0].until) == (15,)
+    assert seconds(run(crash).faults[0].until) == (16,)
+    assert seconds(run(crash, start_time=0).faults[0].until) == (15,)
     record = run(crash, start_time="7s", workload={"rate": 5})
     assert seconds(record.faults[0].until) == (22,)
     errors = {op.error for op in record.history if op.node == 1 and 15e6 < op.invoke < 22e6}

@@ -39,8 +39,11 @@ def describe_trial_outcome(
     `has_stalls` says that the disks stall at times, which the record does not list as a fault.
     """
     outcome = _describe_requests(trial, name, record, has_stalls)
-    sentences = (describe_unsettled_end(record), describe_unfinished_restart(record), outcome)
-    return " ".join(filter(None, sentences))
+    unsettled = describe_unsettled_end(record)
+    restart = describe_unfinished_restart(record)
+    if restart and unsettled and record.unsettled[0].node is None:
+        unsettled = ""  # No node is to blame, and the sentence on the restart says more.
+    return " ".join(filter(None, (unsettled, restart, outcome)))
 
 
 def describe_unsettled_end(record: Record) -> str:

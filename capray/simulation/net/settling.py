@@ -16,11 +16,11 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from capray.policies.profiles import profile_of
 from capray.record.record import Unsettled
 from capray.replica import MINUTE, SECOND, PendingWork
 from capray.scenario.membership_changes import CHANGES
 from capray.scenario.scenario import DEFAULT_AFTER_US
+from capray.simulation.events import FAULT, push
 from capray.simulation.net.active_fault import KEEP_DOWN
 from capray.simulation.nodes.node_status import NodeStatus
 
@@ -31,6 +31,9 @@ STEP_US = 10 * SECOND
 LIMIT_US = 10 * MINUTE  # The workload ends this long after the last fault, settled or not.
 # The nodes report two microseconds before the workload ends, and the network decides in the next.
 LEAD_US = 2
+# These events come after the other fault events of their instant. Their number is fixed, because a
+# trial that forked from a longer one has counted more timers, but must predict the same events.
+SEQUENCE_NUMBER = 1 << 62
 
 
 def _unsettled_by(node: int, work: PendingWork) -> Unsettled:
@@ -68,8 +71,7 @@ class Settling:
         if not network.fault_windows:
             return
         times = network.fault_windows[0].at, self._calm_since()
-        for host in range(network.scenario.hosts):
-            network.queue_fault_event_for_node(t, host, "status", *times)
+        self._notify_hosts(t, "status", *times)
         network.timers.add(t + 1, "decide-end")
 
     def receive_status(self, host: int, encoded: str) -> None:
@@ -78,15 +80,18 @@ class Settling:
 
     def decide_end(self, t: int) -> None:
         """Note what is still under way, and extend the workload if waiting can help."""
-        network = self.network
-        scenario = network.scenario
+        scenario = self.network.scenario
         self.unsettled, can_improve = self._assess()
         latest_us = min(self._calm_since() + LIMIT_US, scenario.longest_load_us)
         if can_improve and scenario.runs_until_settled and self.load_us < latest_us:
             self.extension_us += STEP_US
-            for host in range(scenario.hosts):
-                network.queue_fault_event_for_node(t, host, "extend", self.load_us)
+            self._notify_hosts(t, "extend", self.load_us)
             self.schedule_check()
+
+    def _notify_hosts(self, t: int, what: str, *arguments: int) -> None:
+        """Queue the event `what` of NODE_FAULT_HANDLERS for every node and remote client."""
+        for host in range(self.network.scenario.hosts):
+            push(self.network.queue, (t, host, FAULT, -1, SEQUENCE_NUMBER, what, *arguments))
 
     def _assess(self) -> tuple[list[Unsettled], bool]:
         """Return what has not settled, most telling first, and whether waiting can change that."""
@@ -113,7 +118,7 @@ class Settling:
 
     def _slowest_reaction_us(self, symptoms: list[Unsettled]) -> int:
         scenario = self.network.scenario
-        profile = profile_of(scenario.policy_class)
+        profile = scenario.profile
         if not profile.name and any(it.can_lose_writes for it in symptoms):
             return LIMIT_US  # A policy without a profile may fail over at any time.
         reactions = profile.reactions(scenario.policy_settings)
