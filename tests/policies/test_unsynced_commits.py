@@ -15,6 +15,7 @@ def lost_keys(policy: str, settings: dict, kind: str) -> str:
     scenario = {
         "policy": policy,
         "nodes": 1,
+        "start_time": "0s",
         "settings": settings,
         "start_time": 0,
         "workload": {"rate": 0},
