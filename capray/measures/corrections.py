@@ -81,7 +81,8 @@ CORRECTIONS = (
             "gap",
             "lasting_gap",
         ),
-        "A write that only stopped servers have is now unavailable, and its loss is unknown.",
+        "A write that only stopped servers have is now unavailable, and its loss is unknown. "
+        "A final poll at a deposed leader no longer proves the loss of a record.",
     ),
 )
 REVISION = max(correction.revision for correction in CORRECTIONS)

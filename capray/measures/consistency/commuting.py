@@ -107,7 +107,7 @@ def build_visibility_witness(record: Record) -> dict[int, list[int]]:
     capray.checkers.weak.commuting verifies this witness. Reads whose result matches no state of the
     replica are omitted.
     """
-    asked = {
+    requests = {
         (op.key, canonical(op.value)): i for i, op in enumerate(record.history) if is_update(op)
     }
     back = restarts_of(record)
@@ -120,7 +120,7 @@ def build_visibility_witness(record: Record) -> dict[int, list[int]]:
             for (node, _), line in lines.items():
                 if node == version.node and version.at == at:
                     line.restart(at)
-        position = asked.get((version.key, canonical(version.value)))
+        position = requests.get((version.key, canonical(version.value)))
         if position is not None:
             lines.setdefault((version.node, version.key), _Line()).include(
                 version.at, position, version.value

@@ -167,11 +167,11 @@ def staleness_columns(
     row: Row = {}
     ops = with_columns(history)
     stale = None if found is None else {read.position: read for read in found}
-    for phase, side, meant, answered, stale_here in tally_reads_by_phase_and_side(
+    for phase, side, scheduled, answered, stale_here in tally_reads_by_phase_and_side(
         ops, calendar, stale
     ):
         ages, behind = [read.age_us for read in stale_here], [read.behind for read in stale_here]
-        row[metric_column_name("stale_reads", phase, side)] = len(stale_here) if meant else None
+        row[metric_column_name("stale_reads", phase, side)] = len(stale_here) if scheduled else None
         row[metric_column_name("stale_share", phase, side)] = share(len(stale_here), answered)
         row[metric_column_name("staleness_max_us", phase, side)] = max(ages, default=None)
         row[metric_column_name("versions_behind_max", phase, side)] = max(behind, default=None)

@@ -70,15 +70,15 @@ def _totals(history: Sequence[Operation]) -> Row:
             finals[op.key].append(op)
     last = {key: max(op.result or 0 for op in reads) for key, reads in finals.items()}
     since = {key: min(op.invoke for op in reads) for key, reads in finals.items()}
-    asked, done = dict.fromkeys(last, 0), dict.fromkeys(last, 0)
+    requested, done = dict.fromkeys(last, 0), dict.fromkeys(last, 0)
     for op in history:
         if op.f == "increment" and op.type != "fail" and op.key in last:
-            asked[op.key] += op.value
+            requested[op.key] += op.value
             if op.type == "ok" and op.complete is not None and op.complete < since[op.key]:
                 done[op.key] += op.value
     return {
         "lost_updates": sum(max(0, done[key] - last[key]) for key in last),
-        "increments_twice": sum(max(0, last[key] - asked[key]) for key in last),
+        "increments_twice": sum(max(0, last[key] - requested[key]) for key in last),
     }
 
 

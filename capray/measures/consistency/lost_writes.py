@@ -182,11 +182,11 @@ def lost_by_side(seen: TrialData, lost: Sequence[int] | None) -> Row:
     """
     ops = seen.history
     places, place = ops.places(seen.calendar)
-    meant = np.bincount(place[ops.of["write"]], minlength=len(places))
+    scheduled = np.bincount(place[ops.of["write"]], minlength=len(places))
     count = np.bincount(place[lost] if lost else (), minlength=len(places))
     return {
         metric_column_name("lost_writes", phase, side): int(count[fitting].sum())
-        if lost is not None and meant[fitting].any()
+        if lost is not None and scheduled[fitting].any()
         else None
         for (phase, side), fitting in seen.calendar.places(places).items()
         if phase == "during"

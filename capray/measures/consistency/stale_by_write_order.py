@@ -175,12 +175,14 @@ def stale_by_version_columns(
     The values are None if `ages` is None.
     """
     row: Row = {"stale_by": by}
-    for phase, side, meant, answered, own_ages in tally_reads_by_phase_and_side(
+    for phase, side, scheduled, answered, own_ages in tally_reads_by_phase_and_side(
         seen.history, seen.calendar, ages
     ):
         row[metric_column_name("stale_share_ordered", phase, side)] = share(len(own_ages), answered)
         if phase in PHASES and not side:
-            row[metric_column_name("stale_reads_ordered", phase)] = len(own_ages) if meant else None
+            row[metric_column_name("stale_reads_ordered", phase)] = (
+                len(own_ages) if scheduled else None
+            )
             row[metric_column_name("staleness_max_ordered_us", phase)] = max(own_ages, default=None)
     return row
 

@@ -290,10 +290,11 @@ def lost_writes_provable(ops: Sequence[Operation], initial: Any = None) -> int |
         return None
     completed = dict(completions)
     survived: dict[str | None, int] = {}
+    begun: dict[str | None, int] = {}
     for i in last:
+        begun[ops[i].key] = min(ops[i].invoke, begun.get(ops[i].key, FOREVER))
         if i in completed:
             survived[ops[i].key] = max(completed[i], survived.get(ops[i].key, -FOREVER))
-    begun = {key: min(ops[i].invoke for i in last if ops[i].key == key) for key in survived}
     return sum(
         op.f in OVERWRITES
         and op.type == "ok"

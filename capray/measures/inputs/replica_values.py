@@ -11,7 +11,13 @@ from typing import Any
 
 import msgspec
 
-from capray.measures.inputs.leadership_spans import leaders_at, records_by_shard
+from capray.checkers.value_equality import canonical
+from capray.measures.inputs.leadership_spans import (
+    leaders_at,
+    newest_leader_at,
+    promotions,
+    records_by_shard,
+)
 from capray.measures.inputs.phases import nodes_without_data
 from capray.measures.inputs.replica_version_intervals import Tombstone, build_key_versions
 from capray.measures.inputs.surviving_writes import replicas_that_may_return
@@ -118,6 +124,35 @@ def logs_at_end(record: Record, with_unavailable: bool = True) -> dict[str | Non
         key: {offset: value for offset, (_, value) in logs[str(key), node].items()}
         for key, (_, _, node) in furthest.items()
     }
+
+
+def logs_polled_at_a_deposed_leader(record: Record) -> set[str]:
+    """Return the logs whose final polls cannot show the end of the log, because of a split brain.
+
+    The newer of two leaders has appended a record to such a log, and no final poll has returned it.
+    """
+    polls = [op for op in record.history if op.final and op.type == "ok"]
+    if not polls:
+        return set()
+    polled_at = polls[0].invoke
+    promoted_at: dict[int, int] = {}
+    for shard in records_by_shard(record):
+        if len(leaders_at(shard, polled_at)) > 1:
+            newest = newest_leader_at(shard, polled_at)
+            promoted_at.update((node, at) for at, node in promotions(shard) if node == newest)
+    if not promoted_at:
+        return set()
+    known = {(op.key, canonical(value)) for op in polls for _, value in op.result}
+    missed = set()
+    for version in record.versions or ():
+        entry = version.key, canonical(version.value)
+        if (
+            entry not in known
+            and promoted_at.get(version.node, polled_at) <= version.at < polled_at
+        ):
+            missed.add(version.key)
+        known.add(entry)  # Only the leader's copy, which is the first, counts.
+    return missed
 
 
 def _returning_replicas_of_offline_logs(record: Record, down: set[int]) -> dict[str, set[int]]:

@@ -11,6 +11,7 @@ from functools import cached_property
 from typing import Any
 
 import numpy as np
+from msgspec.structs import replace
 
 from capray.checkers.append_only_logs import LOST, Partition, partitions
 from capray.checkers.linearizability.zones import ValueClusters
@@ -24,7 +25,7 @@ from capray.measures.consistency.staleness import (
 )
 from capray.measures.inputs.history_columns import HistoryColumns, with_columns
 from capray.measures.inputs.phases import FaultTimeline
-from capray.measures.inputs.replica_values import logs_at_end
+from capray.measures.inputs.replica_values import logs_at_end, logs_polled_at_a_deposed_leader
 from capray.measures.inputs.replica_version_intervals import (
     WRITES,
     KeyVersions,
@@ -99,10 +100,16 @@ class TrialData:
         evidence = functions if self.from_boot else functions & {"poll"}
         if not evidence or not functions <= LOG:
             return None  # a list-append workload, for example, is not a log
+        if self._record is None or not self._record.versions:
+            return partitions(self.history, {})
+        if outdated := logs_polled_at_a_deposed_leader(self.record):
+            history = [
+                replace(op, final=op.final and op.key not in outdated) for op in self.history
+            ]
+            return partitions(history, logs_at_end(self.record))
         final = self.history.final
         was_read = final.any() and self.history.said_ok[final].all()
-        known = self._record is not None and self._record.versions and not was_read
-        return partitions(self.history, logs_at_end(self.record) if known else {})
+        return partitions(self.history, {} if was_read else logs_at_end(self.record))
 
     @cached_property
     def keys(self) -> dict[str, KeyVersions] | None:
