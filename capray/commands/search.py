@@ -64,7 +64,7 @@ def search_and_print(
     where: EngineConfig,
     out: Path | None,
     as_json: bool,
-    **asked: Any,
+    **options: Any,
 ) -> None:
     """Search for violations in variations of a scenario, and print each one when it is found.
 
@@ -75,7 +75,7 @@ def search_and_print(
     with ignore_unused_setting_notes():
         story = story_from_dict(raw)
         fixed_fields = search_base_from_story(story)
-    asked |= {name: value for name, value in fixed_fields.items() if name != "policy"}
+    options |= {name: value for name, value in fixed_fields.items() if name != "policy"}
     claims = claims or ([story.claim] if story.claim else [])
     out = out or Path("results") / f"search-{policy.replace(':', '.')}"
     line = SearchProgress(policy)
@@ -100,7 +100,14 @@ def search_and_print(
     for file, status in () if as_json else recheck_counterexamples(out):
         print(f"The earlier counterexample {file} {status}", flush=True)
     finds = search(
-        policy, claims, budget, where=where, out=out, tell=line, found=print_counterexample, **asked
+        policy,
+        claims,
+        budget,
+        where=where,
+        out=out,
+        tell=line,
+        found=print_counterexample,
+        **options,
     )
     tried = "1 schedule" if line.tried == 1 else f"{line.tried} schedules"
     if finds:
@@ -110,7 +117,7 @@ def search_and_print(
         print(f"{policy}: no violation was found in {tried}.")
         if not claims and line.state is not None and line.state.judged:
             print(_describe_checked_claims(line.state.judged, line.tried))
-        for claim in (*claims, *asked.get("also", ())):
+        for claim in (*claims, *options.get("also", ())):
             stored = stored_claim(claim, load(policy))
             if line.state is not None and (decided := line.state.judged[stored]) < line.tried:
                 print(

@@ -8,16 +8,20 @@ tabulates the documented configurations. This interface is provisional.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any, ClassVar, NamedTuple
+from typing import Any, ClassVar, NamedTuple, TypeVar
 
 from capray.guarantees.documented import Claim, LadderConfig
 from capray.replica.profile import DatabaseProfile
 from capray.scenario.scenario import Scenario
 from capray.simulation.trial import Trial
 
+R = TypeVar("R")
+OTHER_FAULTS = ""  # The key of the guarantee under every fault that has no entry of its own.
 STRICTEST = Claim("linearizable", "what nobody says otherwise")
 # These claims hold only if some mechanism delivers the writes that a replica has missed.
 MENDED = ("eventual", "converges", "fresh-in-the-end")
+# These claims need a cluster that recovers, so a node that waits for an operator excuses them.
+LIVENESS = ("recovers", "answers", "answers-with-a-majority", *MENDED)
 # These claims say that no acknowledged write is lost.
 LOSSLESS = {"no-lost-writes", "keeps-acknowledged"}
 
@@ -34,7 +38,7 @@ class PromiseEntry(NamedTuple):
         hosts: The number of host crashes that can lose acknowledged writes. 0 means a majority.
         from_us: A fault before this time can lose writes.
         unclaimed_after_restart: The claims that these settings give up if a server restarts.
-        excluded_faults: The kinds of fault that a search does not inject by default.
+        excluded_faults: The kinds of fault after which a default search checks only recovery.
     """
 
     name: str
@@ -54,7 +58,7 @@ class DatabaseGuarantees:
         documented: The configurations whose guarantees the database's documentation states.
         short_timeouts: Settings that let a failover fit into a trial of a few seconds, and that the
             real database accepts too. Most schedules of a search use them.
-        excluded_faults: The kinds of fault that a search does not inject by default.
+        excluded_faults: The kinds of fault after which a default search checks only recovery.
         replica_claims: Claims about the replicas that hold under every fault. `one-order` says that
             replicas apply only committed writes.
         survives_minority_loss: Whether the database stays available while a majority is up.
@@ -100,6 +104,13 @@ def guarantees_of(profile: DatabaseProfile) -> DatabaseGuarantees:
     """Return a database's guarantees, which are the strictest ones if it states none."""
     part = profile.part("guarantees")
     return DatabaseGuarantees() if part is None else part.Guarantees()
+
+
+def running_replicas(trial: Trial, policy: type[R]) -> list[R]:
+    """Return the replicas of the class `policy` whose processes run at the end of a trial."""
+    # With remote clients, an adapter wraps the policy's replica.
+    replicas = [getattr(node.replica, "replica", node.replica) for node in trial.nodes if node.up]
+    return [replica for replica in replicas if isinstance(replica, policy)]
 
 
 def may_lose_writes(source: str) -> Claim:

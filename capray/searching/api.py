@@ -40,6 +40,8 @@ from capray.searching.generate import (
 )
 from capray.searching.guided_search import BATCH, Search
 from capray.searching.invariant_monitor import invariants_of
+from capray.searching.recovery_claim import RECOVERS
+from capray.searching.recovery_schedules import RECOVERY_PERIOD, modelled_kinds
 from capray.searching.setting_notes import note_unused_settings
 from capray.searching.story_conversion import humanize_durations
 from capray.sweep.trial_replay import format_toml
@@ -84,9 +86,9 @@ def search(
         budget: The wall-clock time for searching and minimizing.
         schedules: The maximum number of fault schedules to try. A number above 0 replaces the time
             limit in the argument `budget`.
-        faults: The kinds of fault to inject, among `partition`, `crash-process`, `crash-host`,
-            `crash-all-hosts`, `pause`, `slow`, `skew`, `link`, `disk-full` and `members`. The
-            default is every kind under which the policy guarantees some property, except `members`.
+        faults: The kinds of fault to inject, such as `partition`, `crash-host`, `stop` or `members`.
+            The default is every kind that the policy models. The procedures of operators then
+            occur only in the schedules that check the property `recovers`.
         also: Further properties to check, in addition to those that the argument `claims` selects.
         against: A baseline policy, such as your previous version. A violation counts only if the
             baseline passes the same schedule.
@@ -202,7 +204,8 @@ def _prepare_search(
     invariants_of(load(name))  # Reject a wrong entry before any trial runs.
     for claim in (*named, *also):
         claim_named(claim, load(name))
-    for_good = promises.for_good if not named else "answers-with-a-majority" in named
+    for_good = promises.for_good and named in ([], [RECOVERS])
+    for_good = for_good or "answers-with-a-majority" in named
     base_scenario = parse_scenario_quietly(base)
     has_locks, transacts = "acquire" in base_scenario.answers, promises.transacts
     loads = {
@@ -210,6 +213,8 @@ def _prepare_search(
         "transacts": _workload_period("transactions", transacts, transacts, claims),
     }
     plan = build_search_space(load(name), base, faults or promises.kinds, for_good, **loads)
+    recovery_kinds = faults or modelled_kinds(name)
+    plan = replace(plan, recovery=_recovery_period(base, claims), recovery_kinds=recovery_kinds)
     note_unused_settings(base_scenario, plan)
     if not (named or also or against):  # Other properties and policies may depend on any setting.
         plan = replace(plan, variants=harmless_settings(load(name)))
@@ -236,6 +241,17 @@ def _workload_period(
     if relevant:
         return 1 if named and relevant == [*named, *also] else 2
     return ONCE_IN if promised and not named else 0
+
+
+def _recovery_period(base: Raw, claims: tuple[list[str], list[str]]) -> int:
+    """Return N such that one in N schedules tests recovery, or 0 for none."""
+    named, also = claims
+    if base.get("until_settled") or (named == [RECOVERS] and not also):
+        return 1
+    if RECOVERS in (*named, *also):
+        return 2
+    has_fixed_length = base.keys() & {"duration_us", "until_settled"} or base.get("scripted")
+    return 0 if named or has_fixed_length else RECOVERY_PERIOD
 
 
 def _subject(claim: str) -> str:

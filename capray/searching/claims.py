@@ -55,12 +55,12 @@ from capray.replica.user_modules import import_user_module, name_functions
 from capray.report.prose.trial_violation import describe_level_violation, describe_trial_violation
 from capray.scenario.fault_kinds import kind_named
 from capray.scenario.links import disk_preset, link_preset
-from capray.scenario.membership_changes import CHANGES
 from capray.scenario.scenario import Scenario
 from capray.scenario.transaction_clients import weakest_isolation
 from capray.searching import lock_and_transaction_checks
 from capray.searching.finished_trial import FinishedTrial, Undecided
 from capray.searching.invariant_monitor import Checkable, invariants_of
+from capray.searching.recovery_claim import RECOVERS, check_recovery, excluded_nodes
 from capray.simulation.trial import Trial
 
 FUNCTIONS = {"read", "write", "delete"}  # The operations that every key-value policy supports.
@@ -167,6 +167,8 @@ def _lost(seen: TrialData, was: str) -> str:
             for value, write in held.number.items()
             if held.acked[write] is not None and write not in seen.kept[key]
         ]
+    if not lost and seen.unavailable_writes:
+        return Undecided("some writes are only on servers that are down at the end")
     more = f" and {len(lost) - 1} more" if len(lost) > 1 else ""
     return f"a write that was {was} is lost: {lost[0]}{more}" if lost else ""
 
@@ -283,7 +285,9 @@ def _duplicate_siblings(held: Any) -> str:
 
 def _format_peeked(held: Any) -> str:
     """Format the result of `peek`, which is one value, a list of siblings or None."""
-    values = held if isinstance(held, (list, tuple)) else [] if held is None else [held]
+    if held is None:
+        return _join_values([])
+    values = held if isinstance(held, (list, tuple)) else [held]
     return _join_values([canonical(value) for value in values])
 
 
@@ -383,17 +387,6 @@ def _answers_with_a_majority(ended: FinishedTrial) -> str:
     return _find_unresponsive_node(ended)
 
 
-def excluded_nodes(trial: Trial) -> set[int]:
-    """Return the nodes that are not required to respond at the end of a trial.
-
-    These are nodes with a permanent fault, non-members, and nodes named in a membership change,
-    which the policy may have rejected.
-    """
-    named = [fault.numbers for fault in trial.scenario.faults if fault.kind in CHANGES]
-    struck = [fault.nodes for fault in trial.network.fault_windows if fault.until is None]
-    return trial.network.non_members.union(*named, *struck)
-
-
 def _find_unresponsive_node(ended: FinishedTrial) -> str:
     """Describe a node that should respond but failed all its final reads, or return "".
 
@@ -449,6 +442,7 @@ CLAIMS: dict[str, Claim] = {
     "answers": _answers,
     "clocks-end-nothing": _clocks_end_nothing,
     "answers-with-a-majority": _answers_with_a_majority,
+    RECOVERS: check_recovery,
 }
 # These claims can be judged only after the cluster is quiescent.
 IN_THE_END = frozenset(
@@ -462,9 +456,10 @@ IN_THE_END = frozenset(
 def needs_quiescence(claim: str, keeps_logs: bool) -> bool:
     """Return whether a claim can be judged only after the cluster is quiescent.
 
-    For log stores that is every claim, because the final read defines the log's content.
+    For log stores that is every claim but `recovers`, because the final read defines the log's
+    content.
     """
-    return keeps_logs or claim in IN_THE_END
+    return claim in IN_THE_END or (keeps_logs and claim != RECOVERS)
 
 
 INVARIANTS: dict[str, Invariant] = {"one-leader-a-term": _one_leader_a_term}

@@ -46,6 +46,7 @@ from capray.searching.story_conversion import (
     make_requests_explicit,
     name_nodes_by_letter,
     story_of,
+    unscripted_fields,
 )
 from capray.simulation.trial import Trial
 from capray.sweep.trial_replay import format_toml
@@ -87,7 +88,9 @@ class Counterexample(msgspec.Struct, frozen=True, kw_only=True):
         if raw.get("requests"):
             sizes["request"] = len(raw["requests"])
         parts = [f"1 {noun}" if count == 1 else f"{count} {noun}s" for noun, count in sizes.items()]
-        if "request" not in sizes:
+        if raw.get("until_settled"):
+            parts.append("load until the cluster has settled")
+        elif "request" not in sizes:
             parts.append(f"{show_us(raw['duration_us'])} of load")
         violation = f"{self.policy}: {name_nodes_by_letter(self.complaint)}"
         return f"{violation}\n  Counterexample: {', '.join(parts)}, seed {self.seed}"
@@ -132,7 +135,7 @@ def minimize_counterexample(
         predicate.breaks,
         (drop_request_chunks, _replace_triggers_with_times),
     )
-    if claim != RUNS and predicate.in_time():
+    if claim != RUNS and not small.raw.get("until_settled") and predicate.in_time():
         small = _few_requests(small, predicate, predicate.complaint(small))
     complaint = predicate.complaint(small) or said
     return msgspec.structs.replace(
@@ -178,9 +181,9 @@ class ShrinkPredicate:
 
 def _last_activity_us(raw: Raw) -> int:
     """Return the time of a scenario's last fault ending or explicit request other than a read."""
-    asked = [event for event in raw.get("requests", ()) if event["f"] not in ("read", "poll")]
+    writes = [event for event in raw.get("requests", ()) if event["f"] not in ("read", "poll")]
     return max(
-        (event["at_us"] + event.get("for_us", 0) for event in (*raw["faults"], *asked)), default=0
+        (event["at_us"] + event.get("for_us", 0) for event in (*raw["faults"], *writes)), default=0
     )
 
 
@@ -200,11 +203,11 @@ def _rested(schedule: Schedule) -> Schedule:
     if raw["workload"].get("rate", 1):
         return schedule._replace(raw={**raw, "quiet_us": raw["quiet_us"] + more_us})
     last = _last_activity_us(raw) + SETTLED_US
-    asked = [
+    requests = [
         {**request, "at_us": request["at_us"] + more_us} if request["at_us"] >= last else request
         for request in raw["requests"]
     ]
-    longer = {"requests": asked, "duration_us": raw["duration_us"] + more_us}
+    longer = {"requests": requests, "duration_us": raw["duration_us"] + more_us}
     return schedule._replace(raw={**raw, **longer})
 
 
@@ -343,16 +346,17 @@ def recheck_counterexamples(folder: Path) -> Iterator[tuple[Path, str]]:
     for file in sorted(folder.glob("*-*.toml")):
         try:
             story = read_story(file)
-            asked = story.scenario(), story.seed or 0
+            scenario = story.scenario()
+            seed = story.seed or 0
             claim = story.claim or claims.get(file.stem.partition("-")[2], "")
             if claim != RUNS:
-                claim_named(claim, asked[0].policy_class)
+                claim_named(claim, scenario.policy_class)
         except InputError:  # The file no longer fits the policy, or is not a counterexample.
             continue
-        if claim != RUNS and (raised := run_and_check_claim(*asked, RUNS)):
+        if claim != RUNS and (raised := run_and_check_claim(scenario, seed, RUNS)):
             yield file, f"now raises an error: {raised}"
             continue
-        violation = run_and_check_claim(*asked, claim)
+        violation = run_and_check_claim(scenario, seed, claim)
         if isinstance(violation, Undecided) and not violation.is_vacuous:
             yield file, f"is now undecided, because {violation.reason}."
         else:
@@ -369,7 +373,9 @@ def _as_file_name(claim: str) -> str:
 def _scenario_toml(find: Counterexample, title: str, claim: str) -> str:
     """Format a counterexample as a TOML scenario without story steps."""
     own = {"story": title, "seed": find.seed, **({"claim": claim} if claim else {})}
-    return format_toml({**own, **humanize_durations(find.scenario)})
+    return format_toml(
+        {**own, **unscripted_fields(find.scenario), **humanize_durations(find.scenario)}
+    )
 
 
 def _decisive(claim: str, ended: FinishedTrial) -> int:
@@ -380,7 +386,7 @@ def _decisive(claim: str, ended: FinishedTrial) -> int:
     scenario = ended.trial.scenario
     if (invariant := claim_named(claim, scenario.policy_class)[1]) is not None:
         monitor = InvariantMonitor(Trial(scenario, ended.trial.seed), {claim: invariant})
-        monitor.advance(scenario.end_us)
+        monitor.run_to_end()
         return monitor.noticed_us.get(claim, last)
     if claim in LEVELS and claim in CLAIMS:
         evidence = check_consistency_level(ended, claim).evidence

@@ -12,7 +12,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from capray.errors import warn_input
-from capray.guarantees.database_guarantees import STRICTEST, PromiseEntry, guarantees_of
+from capray.guarantees.database_guarantees import LIVENESS, STRICTEST, PromiseEntry, guarantees_of
 from capray.guarantees.trial_levels import LEVELS
 from capray.policies.common.transactions.settings import SessionSettings
 from capray.policies.profiles import profile_of
@@ -26,6 +26,7 @@ from capray.scenario.transaction_clients import weakest_isolation
 from capray.searching.claims import CLAIMS
 from capray.searching.finished_trial import FinishedTrial
 from capray.searching.generate import FAULTS, WHERE_NAMED
+from capray.searching.recovery_claim import RECOVERS, work_for_an_operator
 
 BY_TIME = ("linearizable", "regular")  # A violation of these levels is a single stale read.
 ALWAYS = ("answers", "clocks-end-nothing", "tells-the-record")
@@ -58,7 +59,7 @@ class Promises:
 
     @property
     def kinds(self) -> tuple[str, ...]:
-        """The kinds of fault that a search injects by default for this policy."""
+        """The kinds of fault that ordinary schedules inject by default for this policy."""
         own = (*self.guarantees.excluded_faults, *self._default_entry.excluded_faults)
         excluded = {*WHERE_NAMED, *own}
         return tuple(kind for kind in FAULTS if kind not in excluded)
@@ -69,6 +70,8 @@ class Promises:
 
         The claims whose violations are most informative come first.
         """
+        if self.promises_only_recovery(scenario):
+            return (RECOVERS,)
         line = self._line(scenario.policy_settings, scenario.nodes)
         groups = _groups(scenario, line.hosts or majority(scenario.nodes))
         guarantees = [line.claims.get(group) or line.claims[""] for group in groups]
@@ -86,15 +89,26 @@ class Promises:
         held = (*level, *lossless, *agree) if weakest in BY_TIME else (*agree, *lossless, *level)
         majority_ = ("answers-with-a-majority",) if self.for_good else ()
         of_replicas = self.guarantees.replica_claims
-        claims = (*of_replicas, *held, *self._locks(scenario), *ALWAYS, *majority_)
+        recovery = (RECOVERS,) if scenario.until_settled else ()
+        claims = (*recovery, *of_replicas, *held, *self._locks(scenario), *ALWAYS, *majority_)
         claims = self.guarantees.revise_claims(claims, line, scenario)
         unclaimed = line.unclaimed
         if groups & {"crash", "power"}:
             unclaimed += line.unclaimed_after_restart
         return tuple(name for name in claims if name not in unclaimed)
 
+    def promises_only_recovery(self, scenario: Scenario) -> bool:
+        """Return whether a recovery schedule has a fault under which nothing else is guaranteed."""
+        if not scenario.until_settled:
+            return False
+        excluded = (*self.guarantees.excluded_faults, *self._default_entry.excluded_faults)
+        kinds = {kind for name in excluded for kind in FAULTS.get(name, ())}
+        return any(fault.kind in kinds or fault.what.erases_disk for fault in scenario.faults)
+
     def excuses(self, claim: str, ended: FinishedTrial) -> bool:
         """Return whether the real database would also violate the claim in this trial."""
+        if claim in LIVENESS and work_for_an_operator(ended.trial):
+            return True
         return self.guarantees.is_known_violation(claim, ended.trial)
 
     def _locks(self, scenario: Scenario) -> tuple[str, ...]:
@@ -113,7 +127,8 @@ class Promises:
     @property
     def for_good(self) -> bool:
         """Whether the policy stays available if a minority of nodes never recovers."""
-        return self.guarantees.survives_minority_loss
+        is_given_up = "answers-with-a-majority" in self._default_entry.unclaimed
+        return self.guarantees.survives_minority_loss and not is_given_up
 
 
 def _of_transactions(scenario: Scenario, level: str, lossless: bool) -> tuple[str, ...]:

@@ -115,12 +115,12 @@ def _choose_messages(
 def _as_bar(op: Operation, remark: str, record: Record) -> RequestBar:
     """Describe a request, which is drawn on its remote client if it reached no node."""
     node = record.nodes + (op.session or 0) if op.node is None else op.node
-    asked = f"{op.f} {op.key or ''}".rstrip()
+    label = f"{op.f} {op.key or ''}".rstrip()
     if op.value is not None and op.f != "poll":
-        asked += f" = {op.value}" if op.f == "write" else f" {op.value}"
+        label += f" = {op.value}" if op.f == "write" else f" {op.value}"
     outcome = "failed" if op.type == "fail" else "outcome unknown"
     if op.type == "ok" and (op.f in READS or op.result is not None and op.f not in WRITES):
         outcome = f"returned {'nothing' if op.result is None else op.result}"
     elif op.type == "ok":
         outcome = "acknowledged"
-    return RequestBar(node, op.invoke, op.complete, asked, outcome, op.type == "ok", remark)
+    return RequestBar(node, op.invoke, op.complete, label, outcome, op.type == "ok", remark)

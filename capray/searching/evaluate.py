@@ -1,7 +1,10 @@
 """The execution and checking of one schedule in a search.
 
 A trial runs until the cluster is quiescent, or for at most two virtual minutes after the workload,
-and its claims are then checked. A violation is confirmed by running the schedule again exactly as
+and its claims are then checked. In a schedule that tests recovery, the workload itself continues
+until the cluster has settled.
+
+A violation is confirmed by running the schedule again exactly as
 it will be saved. The outcome also lists the abstract states that the trial reached and the times at
 which another fault might do harm, which guide the choice of later schedules.
 """
@@ -26,13 +29,13 @@ from capray.searching.claims import (
     OWN,
     MissingMeasureError,
     claim_named,
-    excluded_nodes,
     needs_quiescence,
 )
 from capray.searching.default_claims import Promises
 from capray.searching.finished_trial import FinishedTrial, Undecided
 from capray.searching.generate import FaultOpportunity
 from capray.searching.invariant_monitor import Checkable, InvariantMonitor, promised_invariants
+from capray.searching.recovery_claim import excluded_nodes
 from capray.simulation.events import DELIVERY, FINAL, REQUEST, push
 from capray.simulation.trial import Trial
 
@@ -91,7 +94,9 @@ class ClaimChecker:
     def owed(self, scenario: Scenario) -> list[str]:
         """Return all claims that apply to a scenario, including those with a counterexample."""
         # Invariants come last, because a violation that a client has seen is easier to understand.
-        chosen = self.named or (*self.promises.of(scenario), *promised_invariants(scenario))
+        chosen = self.named or self.promises.of(scenario)
+        if not self.named and not self.promises.promises_only_recovery(scenario):
+            chosen = (*chosen, *promised_invariants(scenario))
         return list(dict.fromkeys((*chosen, *self.also)))
 
     def __call__(self, scenario: Scenario, record: Record) -> Outcome:
@@ -131,6 +136,9 @@ class ClaimChecker:
                     outcome.unmeasured[name] = (
                         f"claim: {name} could not be checked in any schedule, because {violation.reason}"
                     )
+                continue
+            is_promised = name not in (*self.named, *self.also)
+            if violation and is_promised and self.promises.excuses(name, ended):
                 continue
             outcome.judged += (name,)
             if violation:
@@ -181,7 +189,7 @@ def has_fault_after_load(ended: FinishedTrial) -> bool:
 
     Such a trial may not become quiescent, so its claims are not checked.
     """
-    load_us, record = ended.trial.scenario.load_us, ended.record
+    load_us, record = ended.load_us, ended.record
     is_late = any(fault.at > load_us + REST_US // 2 for fault in record.faults)
     return is_late or any(fault.at > load_us for fault in record.scheduled_faults)
 
@@ -196,8 +204,8 @@ def run(scenario: Scenario, seed: int, invariants: Invariants = NONE) -> Finishe
     trial = Trial(scenario, seed)
     monitor = InvariantMonitor(trial, invariants)
     with watch_for_stall(lambda: trial.now):
-        monitor.advance(scenario.end_us)
-    return FinishedTrial(trial, scenario.end_us, monitor.noticed)
+        monitor.run_to_end()
+    return FinishedTrial(trial, trial.end_us, monitor.noticed)
 
 
 def run_until_quiescent(
@@ -208,6 +216,8 @@ def run_until_quiescent(
     If `patient` is true, the replicas must also have converged. The abstract states in which the
     faults begin are added to `states`.
     """
+    if scenario.until_settled:
+        return run(msgspec.structs.replace(scenario, quiet_us=FIRST_REST_US), seed, invariants)
     scenario = msgspec.structs.replace(scenario, quiet_us=REST_US)
     trial = Trial(scenario, seed)
     monitor = InvariantMonitor(trial, invariants)
@@ -257,15 +267,17 @@ def _all_answer(monitor: InvariantMonitor) -> bool:
     trial = monitor.trial
     gone = excluded_nodes(trial)
     nodes = [node for node in trial.nodes[: trial.scenario.nodes] if node.id not in gone]
-    asked = trial.now + 1
+    read_at = trial.now + 1
     for node in nodes:
-        push(trial.node_events, (asked, node.id, REQUEST, node.id, 0, FINAL))
+        # A node ignores final reads until its quiet period is over, so that period ends now.
+        node.load_us = read_at - trial.scenario.quiet_us
+        push(trial.node_events, (read_at, node.id, REQUEST, node.id, 0, FINAL))
     for wait_us in (20_000, 200_000, trial.scenario.workload.deadline_us):
-        monitor.advance(asked + wait_us)
+        monitor.advance(read_at + wait_us)
         if not any(node.client.open for node in nodes):
             break
     return all(
-        any(op.type == "ok" and op.invoke == asked for op in node.client.history[-LAST:])
+        any(op.type == "ok" and op.invoke == read_at for op in node.client.history[-LAST:])
         for node in nodes
     )
 

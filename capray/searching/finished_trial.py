@@ -64,10 +64,15 @@ class FinishedTrial:
         return list({(op.node, op.key): op for op in self.record.history if op.final}.values())
 
     @property
+    def load_us(self) -> int:
+        """The time at which the workload ended, after any extension of the trial."""
+        return self.trial.scenario.load_us + self.record.extension_us
+
+    @property
     def quiet_us(self) -> int:
         """The time from the end of the workload to the final reads, which a search may send early."""
         scenario = self.trial.scenario
-        return self.last[0].invoke - scenario.load_us if self.last else scenario.quiet_us
+        return self.last[0].invoke - self.load_us if self.last else scenario.quiet_us
 
 
 def confirm_observed_writes(history: Sequence[Operation]) -> list[Operation]:

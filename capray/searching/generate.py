@@ -97,6 +97,8 @@ class SearchSpace(msgspec.Struct, frozen=True, kw_only=True):
     variants: tuple[Raw, ...] = ()  # Other values of settings, which weaken no guarantee.
     short: SearchSpace | None = None  # The same space with short timeouts, if the policy has any.
     processes: tuple[str, ...] = ()  # The processes that a fault can kill separately.
+    recovery: int = 0  # One in this many schedules tests recovery. 0 means none.
+    recovery_kinds: tuple[str, ...] = ()  # The keys of FAULTS that those schedules inject.
 
     def of(self, raw: Raw) -> SearchSpace:
         """Return the space that a scenario was sampled from: this one, or its `short` variant."""
@@ -232,16 +234,7 @@ def generate_schedule(dice: Stream, plan: SearchSpace, length_s: int) -> Schedul
     ):
         faults.append(_fault(dice, plan, raw, faults))
     if plan.for_good and nodes > 2 and not dice.below(4):
-        at_us, kind = (
-            _pick_start_ms(dice, raw, faults) * MS,
-            pick_random(dice, _crashes_among(plan.kinds)),
-        )
-        gone = {
-            "kind": kind,
-            "nodes": _sampler(dice, plan, nodes).targets()["nodes"][:1],
-            "at_us": at_us,
-            "for_us": 0,
-        }
+        gone = sample_permanent_crash(dice, plan, nodes, _pick_start_ms(dice, raw, faults) * MS)
         faults = [*faults[: MOST_FAULTS - 1], _clamp_to_load(gone, raw)]
     if locked:
         usual = {name: value for name, value in raw.items() if name not in ("link", "disk")}
@@ -313,13 +306,20 @@ def _fault(dice: Stream, plan: SearchSpace, raw: Raw, others: Sequence[Raw]) -> 
     """Sample a fault with its start, its duration and sometimes a triggering event."""
     what = _fault_kind(dice, plan, raw["nodes"])
     at_ms = _pick_start_ms(dice, raw, others)
-    fault = {"at_us": at_ms * MS, "for_us": _pick_duration_ms(dice, plan) * MS, **what}
+    fault = {"at_us": at_ms * MS, "for_us": pick_duration_ms(dice, plan) * MS, **what}
     if plan.events and not dice.below(4):
         fault |= {"on": pick_random(dice, plan.events), "nth": pick_random(dice, (1, 1, 2, 5))}
         if _can_move(fault) and dice.below(2):  # Hit the node that triggers it.
             fault["on_node"] = dice.below(raw["nodes"])
             fault["nodes"] = [fault["on_node"]]
     return _clamp_to_load(fault, raw)
+
+
+def sample_permanent_crash(dice: Stream, plan: SearchSpace, nodes: int, at_us: int) -> Raw:
+    """Sample the crash of one node that never restarts."""
+    kind = pick_random(dice, _crashes_among(plan.kinds))
+    struck = _sampler(dice, plan, nodes).targets()["nodes"][:1]
+    return {"kind": kind, "nodes": struck, "at_us": at_us, "for_us": 0}
 
 
 def _can_move(fault: Raw) -> bool:
@@ -359,7 +359,7 @@ def _leader_faults(dice: Stream, plan: SearchSpace, nodes: int) -> list[Raw]:
         elif number and dice.below(2):  # Inject any fault after the failover.
             blow = {**_fault_kind(dice, plan, nodes), "at_us": at_ms * MS}
             # A membership change is permanent, so it keeps its duration of 0.
-            blow.setdefault("for_us", _pick_duration_ms(dice, plan) * MS)
+            blow.setdefault("for_us", pick_duration_ms(dice, plan) * MS)
         blows.append(blow)
         at_ms += pick_random(dice, (plan.takeover_ms, lasts_ms)) + dice.below(
             plan.takeover_ms + 1_500
@@ -369,7 +369,12 @@ def _leader_faults(dice: Stream, plan: SearchSpace, nodes: int) -> list[Raw]:
 
 def _fault_kind(dice: Stream, plan: SearchSpace, nodes: int) -> Raw:
     """Sample the kind of a fault and the nodes that it affects."""
-    choices = list(_choices(pick_random(dice, plan.kinds)).items())
+    return sample_fault_kind(dice, plan, nodes, pick_random(dice, plan.kinds))
+
+
+def sample_fault_kind(dice: Stream, plan: SearchSpace, nodes: int, name: str) -> Raw:
+    """Sample the fields of a fault, without its timing, for the value `name` of `--fault`."""
+    choices = list(_choices(name).items())
     kind, choice = pick_random(dice, choices) if choices[1:] else choices[0]
     return _of_kind(kind, choice.draw(_sampler(dice, plan, nodes)))
 
@@ -393,7 +398,7 @@ def _pick_start_ms(dice: Stream, raw: Raw, others: Sequence[Raw]) -> int:
     return dice.between(BOOT_MS, max(BOOT_MS, end * 3 // 4))
 
 
-def _pick_duration_ms(dice: Stream, plan: SearchSpace) -> int:
+def pick_duration_ms(dice: Stream, plan: SearchSpace) -> int:
     """Sample a fault's duration in milliseconds.
 
     Half of the durations are between 0.5 and 3 times one of the policy's timeouts.
@@ -427,7 +432,7 @@ def _choices_of(kinds: Mapping[str, type[FaultKind]]) -> dict[str, dict[str, Sea
 
 
 FAULTS = _choices_of(KINDS)
-# These faults are injected only if the user names them.
+# Unless the user names these faults, only the schedules that test recovery inject them.
 WHERE_NAMED = tuple(
     name for name, kinds in FAULTS.items() if not any(it.weight for it in kinds.values())
 )
@@ -472,7 +477,7 @@ def mutate_schedule(
             others = [*faults[:at], *faults[at + 1 :]]
             moved = {"at_us": _pick_start_ms(dice, raw, others) * MS}
             if faults[at]["for_us"] and dice.below(2):  # A duration of 0 means a permanent fault.
-                moved = {"for_us": _pick_duration_ms(dice, plan) * MS}
+                moved = {"for_us": pick_duration_ms(dice, plan) * MS}
             faults[at] = _clamp_to_load({**faults[at], **moved}, raw)
         elif dice.below(2):
             faults.pop(dice.below(len(faults)))

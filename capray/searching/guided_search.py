@@ -26,6 +26,7 @@ from capray.searching.generate import (
     parse_scenario_quietly,
     vary_schedule,
 )
+from capray.searching.recovery_schedules import generate_recovery_schedule
 
 BATCH = 16
 MOST_LEADS = 200
@@ -73,6 +74,10 @@ class Search:
     def _next(self, number: int) -> Schedule:
         dice = Stream(self.seed, "search", number)
         variation = Stream(self.seed, "variation", number)
+        plan = self.plan
+        if plan.recovery and (number + 1) % plan.recovery == 0:
+            schedule = generate_recovery_schedule(dice, plan, number // plan.recovery)
+            return vary_schedule(variation, plan, schedule)
         for _ in range(DRAWS - 1):
             schedule = self._sample(dice, variation)
             if self.promised is None:
@@ -110,6 +115,8 @@ class Search:
     def take(self, schedules: Sequence[Schedule], outcomes: Sequence[Outcome]) -> None:
         """Update the coverage statistics and the corpus with the outcomes of a batch."""
         for schedule, outcome in zip(schedules, outcomes):
+            if schedule.raw.get("until_settled"):
+                continue  # Mutations would crowd a recovery schedule with faults, at a high cost.
             new = tuple(state for state in outcome.states if state not in self.seen)
             for state in outcome.states:
                 self.seen[state] = self.seen.get(state, 0) + 1

@@ -138,6 +138,11 @@ class InvariantMonitor:
                     arrived.append(event)
         trial.advance(until_us)
 
+    def run_to_end(self) -> None:
+        """Run and check all remaining events, including those of any extension of the trial."""
+        while self.trial.now < self.trial.end_us:
+            self.advance(self.trial.end_us)
+
     def _check_instant(self, changed: list[int], arrived: list[Entry]) -> None:
         """Check the nodes that handled an event in this instant, and the messages that arrived."""
         nodes, replicas = self.trial.nodes, self.replicas

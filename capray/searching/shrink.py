@@ -106,8 +106,8 @@ def _fewer_nodes(schedule: Schedule) -> Iterator[Schedule]:
             return
         smaller = {**fault, "nodes": named} if "nodes" in fault else fault
         faults.append({**smaller, "shape": shape} if shape else smaller)
-    asked = schedule.raw.get("requests", ())
-    if nodes > 1 and all(ask["node"] < nodes for ask in asked):
+    requests = schedule.raw.get("requests", ())
+    if nodes > 1 and all(ask["node"] < nodes for ask in requests):
         yield _with(schedule, nodes=nodes, faults=faults)
 
 

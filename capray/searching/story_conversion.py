@@ -16,6 +16,7 @@ import msgspec
 
 from capray.measures.inputs.trial_data import LOCKS
 from capray.plain_data import Raw
+from capray.policies import load as load_policy
 from capray.record.record import Operation
 from capray.report.prose.trial_violation import name_nodes
 from capray.scenario.fault_kinds import kind_named
@@ -81,6 +82,7 @@ def story_of(schedule: Schedule, said: str, expect: Sequence[str], claim: str = 
             others.append(fault)
     requests = raw.get("requests", ())
     setup = {name: value for name, value in raw.items() if name not in ("faults", "requests")}
+    setup |= unscripted_fields(raw)
     people = Story(setup=setup).people()
     if raw["workload"].get("rate", 1):
         if any(kind_named(kind).restarts_from_disk for kind in as_steps):
@@ -97,6 +99,12 @@ def story_of(schedule: Schedule, said: str, expect: Sequence[str], claim: str = 
         expect=tuple(expect),
         claim=claim,
     )
+
+
+def unscripted_fields(raw: Raw) -> Raw:
+    """Return the field that gives a story the timing of a search's trial, if the two can differ."""
+    can_differ = raw.get("until_settled") or load_policy(raw["policy"]).start_time_us
+    return {"scripted": raw.get("scripted", False)} if can_differ else {}
 
 
 def _without_the_usual(setup: Raw, events: Sequence[Raw]) -> Raw:
@@ -152,6 +160,8 @@ def _fault_lines(fault: Raw) -> Iterator[str]:
 
 
 def _name(node: int | str) -> str:
+    if node == LEADER:
+        return "leader"
     return LETTERS[node] if isinstance(node, int) else node
 
 
@@ -177,7 +187,7 @@ def _request_step(ask: Raw, nodes: int, people: Sequence[str]) -> Step:
         fields = {"do": "write", "value": value[0], "for_us": value[1]}
     return Step(
         at_us=ask["at_us"],
-        on=ANY if server is None else "leader" if server == LEADER else _name(server),
+        on=ANY if server is None else _name(server),
         key=ask["key"],
         who=people[node - nodes] if node >= nodes else "",
         level=ask.get("level", ""),
@@ -227,11 +237,13 @@ def make_requests_explicit(
     story steps cannot express some request.
     """
     raw = schedule.raw
-    asked = [op for op in history if key in (None, op.key) and op.f != "update"]
-    if any(op.f in LOCKS for op in asked):  # Client libraries repeat lock requests by themselves.
+    operations = [op for op in history if key in (None, op.key) and op.f != "update"]
+    if any(
+        op.f in LOCKS for op in operations
+    ):  # Client libraries repeat lock requests by themselves.
         requests = raw.get("requests", [])
-    elif all(op.f in ASKED_AGAIN for op in asked):
-        requests = [_request_of(op, raw["nodes"]) for op in asked]
+    elif all(op.f in ASKED_AGAIN for op in operations):
+        requests = [_request_of(op, raw["nodes"]) for op in operations]
     else:
         return None
     if not requests:
@@ -239,7 +251,9 @@ def make_requests_explicit(
     patience = {name: us for name, us in raw["workload"].items() if name == "deadline_us"}
     end = max(raw["duration_us"], *(request["at_us"] + AFTER_US for request in requests))
     load = {"rate": 0, "keys": 1, **patience}
-    quiet = {"quiet_us": 0} if any(op.final for op in asked) and end > raw["duration_us"] else {}
+    quiet = (
+        {"quiet_us": 0} if any(op.final for op in operations) and end > raw["duration_us"] else {}
+    )
     return schedule._replace(
         raw={**raw, "requests": requests, "workload": load, "duration_us": end, **quiet}
     )

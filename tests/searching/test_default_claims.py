@@ -17,7 +17,10 @@ FAULTS = {
 }
 # policy and settings | a fault | claims that are made, and with ! those that are not
 CASES = """
-kafka | crash | linearizable no-lost-writes
+kafka | crash | linearizable no-lost-writes answers answers-with-a-majority
+kafka default_replication_factor=1 | crash | !answers-with-a-majority
+cloudnativepg | cut | converges
+omnipaxos | crash | answers converges
 kafka acks=1 | crash | !linearizable !keeps-acknowledged
 kafka unclean_leader_election_enable=true | cut | !linearizable !keeps-acknowledged
 kafka enable_idempotence=false | cut | !linearizable keeps-acknowledged
@@ -42,9 +45,9 @@ dynamo anti_entropy_interval=0 | cut | no-lost-writes !converges
 mongodb | crash | keeps-acknowledged !linearizable
 mongodb version=4 | crash | !keeps-acknowledged
 mongodb read_concern=linearizable | cut | linearizable
-mysql replication=semisync | power | linearizable !converges
+mysql replication=semisync | power | linearizable converges answers
 mysql replication=semisync promote_after=5s | cut | !keeps-acknowledged
-mysql replication=group | cut | keeps-acknowledged !linearizable
+mysql replication=group | cut | keeps-acknowledged !linearizable answers converges
 mysql replication=group group_replication_consistency=BEFORE | power | linearizable
 mysql replication=group group_replication_consistency=BEFORE routing=local | cut | linearizable
 mysql replication=group group_replication_consistency=BEFORE routing=local | crash | !linearizable
@@ -88,8 +91,12 @@ def test_patroni_may_diverge_if_two_promotions_get_the_same_timeline_number() ->
     assert "x is 1 on node 0, nothing on node 1" in named and not promised
 
 
-def test_any_other_patroni_divergence_is_a_violation() -> None:
+def test_any_other_patroni_divergence_is_a_violation_unless_it_needs_an_operator(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     assert patroni_says("", rewinds=True) == ("", "")
+    assert not patroni_says("", rewinds=False)[1]
+    monkeypatch.setattr("capray.searching.default_claims.work_for_an_operator", lambda trial: {})
     named, promised = patroni_says("", rewinds=False)
     assert "replicas do not converge" in named and promised == named
 

@@ -82,7 +82,7 @@ def scenario_of(policy: type[Replica] | str, **fields):
 @pytest.mark.slow
 @pytest.mark.parametrize("row", VIOLATIONS, ids=lambda row: row.scenario["policy"].split(".")[-1])
 def test_a_broken_policy_violates_its_invariants(row: Violation) -> None:
-    scenario = parse_scenario_quietly(row.scenario)
+    scenario = parse_scenario_quietly({**row.scenario, "scripted": True})
     assert set(row.invariants) <= set(promised_invariants(scenario))
     stated = invariants_of(scenario.policy_class)
     trial = Trial(scenario, row.seed)

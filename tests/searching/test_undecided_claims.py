@@ -35,7 +35,14 @@ def undecided(ended: FinishedTrial) -> set[str]:
 
 def test_a_property_is_undecided_without_the_evidence_needed_for_its_check() -> None:
     history, untested = finished().record.history, undecided(finished())
-    assert untested == {"one-holder", "fenced", "keeps-the-money", "isolated", "clocks-end-nothing"}
+    assert untested == {
+        "one-holder",
+        "fenced",
+        "keeps-the-money",
+        "isolated",
+        "clocks-end-nothing",
+        "recovers",
+    }
     assert undecided(finished(history=[], versions=None)) == set(CLAIMS)
     early = [op for op in history if not op.final]
     of_final_reads = {"eventual", "fresh-in-the-end", "answers-with-a-majority"}

@@ -104,8 +104,8 @@ class Abd(Replica):
         newest = self.running[max(self.running)]
         asks = "store it" if newest.storing else "say what they hold"
         did = newest.answered.bit_count()
-        says = f"{newest.f}s {newest.key}: {needed} must {asks}, {did} did"
-        return Doing(says, self.peers, needs=most)
+        status = f"{newest.f}s {newest.key}: {needed} must {asks}, {did} did"
+        return Doing(status, self.peers, needs=most)
 
     def on_restart(self, journal: list[Any]) -> None:
         self.signature = (self.node, self.stream.below(1 << 32))

@@ -88,8 +88,8 @@ class Crdt(Replica):
         return None if state is None else self.lattice.read(state)
 
     def doing(self) -> Doing:
-        says = "answers alone, and tells the others by and by"
-        return Doing(says, tuple(p for p in self.peers if self.acked[p] < self.sequence))
+        status = "answers alone, and tells the others by and by"
+        return Doing(status, tuple(p for p in self.peers if self.acked[p] < self.sequence))
 
     # ---- Start and restart -----------------------------------------------------------------------
     def on_start(self) -> None:

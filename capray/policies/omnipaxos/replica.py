@@ -95,23 +95,23 @@ class OmniPaxos(Sessions):
             behind = tuple(n for n, p in paxos.peers.items() if p.accepted < len(self.log.entries))
             if paxos.phase != ACCEPT:
                 awaited = tuple(n for n, p in paxos.peers.items() if p.state == ASKED)
-                says = f"wants to lead: {needed} must promise to follow"
-                return Doing(says, awaited, needs=most, lacks=leaderless)
+                status = f"wants to lead: {needed} must promise to follow"
+                return Doing(status, awaited, needs=most, lacks=leaderless)
             if self.log.decided < len(self.log.entries):
                 have = self.nodes - len(behind)
-                says = f"leads: {needed} must write it down, {have} did"
-                return Doing(says, behind, needs=most)
+                status = f"leads: {needed} must write it down, {have} did"
+                return Doing(status, behind, needs=most)
             return Doing(f"leads: whatever it answers needs {needed}", reads=most, writes=most)
         leader = self.log.promise[1]
         if leader in (-1, self.node):
-            says = f"{leaderless}: one must reach {needed}"
-            return Doing(says, paxos.others, needs=most, lacks=leaderless)
-        says = (
+            status = f"{leaderless}: one must reach {needed}"
+            return Doing(status, paxos.others, needs=most, lacks=leaderless)
+        status = (
             f"has asked {node_placeholder(leader)}, and waits"
             if self.own
             else f"follows {node_placeholder(leader)}"
         )
-        return Doing(says, (leader,))
+        return Doing(status, (leader,))
 
     def pending_work(self) -> PendingWork | None:
         if not self.election.happy:

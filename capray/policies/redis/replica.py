@@ -224,12 +224,12 @@ class Redis(Replica):
         if master in down:
             votes = max(majority(self.nodes), self.settings.quorum)
             others = tuple(node for node in range(self.nodes) if node != self.node)
-            says = f"copied {node_placeholder(master)}: {votes} of {self.nodes} must vote for a new primary"
-            return Doing(says, others, alive, needs=votes, lacks="has no primary")
-        says = f"copies {node_placeholder(master)}"
+            status = f"copied {node_placeholder(master)}: {votes} of {self.nodes} must vote for a new primary"
+            return Doing(status, others, alive, needs=votes, lacks="has no primary")
+        status = f"copies {node_placeholder(master)}"
         if self.pools.pending:
-            says += ", and has asked it"
-        return Doing(says, (master,), alive)
+            status += ", and has asked it"
+        return Doing(status, (master,), alive)
 
     # ---- starting and restarting -----------------------------------------------------------------
     def on_start(self) -> None:

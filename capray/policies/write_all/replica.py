@@ -127,16 +127,16 @@ class WriteAll(Replica):
             missing = tuple(peer for peer in self.others if write.missing >> peer & 1)
             if write.phase == PREPARING:
                 agreed = self.nodes - len(missing)
-                says = f"writes {write.key}: all {self.nodes} nodes must agree, {agreed} did"
-                return Doing(says, missing, needs=self.nodes)
+                status = f"writes {write.key}: all {self.nodes} nodes must agree, {agreed} did"
+                return Doing(status, missing, needs=self.nodes)
             if write.phase == LOGGED:
                 return Doing(f"has committed {write.key}, and tells the others", missing)
         for tid, (key, _) in self.in_doubt.items():
             return Doing(
                 f"agreed to write {key}, and waits for {node_placeholder(tid[0])}'s word", (tid[0],)
             )
-        says = f"answers reads alone; a write needs all {self.nodes} nodes"
-        return Doing(says, reads=1, writes=self.nodes)
+        status = f"answers reads alone; a write needs all {self.nodes} nodes"
+        return Doing(status, reads=1, writes=self.nodes)
 
     def pending_work(self) -> PendingWork | None:
         # Every write is in doubt for a moment, so only a write that has outlasted both phases counts.

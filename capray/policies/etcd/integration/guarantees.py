@@ -48,6 +48,8 @@ DOCUMENTED = (
 
 class Guarantees(DatabaseGuarantees):
     documented = DOCUMENTED
+    # A forced cluster discards what its only member lacks (etcd documentation, Disaster recovery).
+    excluded_faults = ("force-new-cluster",)
     replica_claims = ("one-leader-a-term", "one-order")
     survives_minority_loss = True
     has_locks = True

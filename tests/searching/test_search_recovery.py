@@ -1,0 +1,107 @@
+"""The search checks that clusters recover, under every kind of fault that a policy models."""
+
+import pytest
+
+import capray
+from capray.policies import POLICIES
+from capray.policies.abd.replica import Abd
+from capray.replica import PendingWork
+from capray.replica.testing import withstands
+from capray.scenario.stories.story import read_story
+from capray.searching.counterexample import judge_story_claim
+from capray.searching.evaluate import run_and_check_claim
+from capray.searching.generate import FAULTS, parse_scenario_quietly
+from capray.searching.guided_search import Search
+from capray.searching.recovery_schedules import modelled_kinds
+
+SCHEDULES = 24
+CRASH = {"kind": "crash-process", "nodes": [1], "at": "5s", "for": "1s"}
+# These modes fail over or use quorums, so that they have the most to recover.
+MODES = {
+    "cassandra": [{"read_consistency": "QUORUM", "write_consistency": "QUORUM"}],
+    "mysql": [
+        {"replication": "group"},
+        {"replication": "semisync", "promote_after": "3s", "errant_transactions": "discard"},
+    ],
+    "patroni": [{"synchronous_mode": True}],
+    "postgres": [{"promotion": "automatic", "standbys": [1, 2, 3]}],
+}
+
+
+class ReadOnlyAfterRestart(Abd):
+    """A restarted node serves reads, so it looks responsive, but it rejects every write."""
+
+    is_read_only = False
+
+    def on_restart(self, journal):
+        super().on_restart(journal)
+        self.is_read_only = True
+
+    def on_request(self, request):
+        if self.is_read_only and request.f == "write":
+            self.reply(request.id, "fail", None, "read-only")
+        else:
+            super().on_request(request)
+
+
+class NeedsOperator(ReadOnlyAfterRestart):
+    """The policy states that a restarted node stays read-only by design."""
+
+    def pending_work(self):
+        return PendingWork("was read-only", "make it writable") if self.is_read_only else None
+
+
+class NeverCatchesUp(Abd):
+    """A rolling restart waits forever at its first node."""
+
+    def has_caught_up(self):
+        return False
+
+
+def check(policy, fault, claim="recovers", **fields):
+    name = policy if isinstance(policy, str) else f"{__name__}:{policy.__name__}"
+    raw = {"policy": name, "nodes": 3, "workload": {"rate": 1, "keys": 1}, "faults": [fault]}
+    return run_and_check_claim(parse_scenario_quietly({**raw, **fields}), 1, claim)
+
+
+def test_writes_must_succeed_again_unless_the_policy_asks_for_an_operator():
+    assert "node 1" in check(ReadOnlyAfterRestart, CRASH)
+    assert check(NeedsOperator, CRASH).is_vacuous
+
+
+def test_a_procedure_must_finish():
+    assert "rolling restart" in check(NeverCatchesUp, {"kind": "rolling-restart", "at": "2s"})
+
+
+def test_a_running_majority_must_accept_writes():
+    crash = {**CRASH, "for": "0s"}
+    assert "majority" in check("write-all", crash, duration="130s", until_settled=True)
+    assert not check("abd", crash, duration="130s", until_settled=True)
+
+
+@pytest.mark.extended
+def test_the_default_search_saves_a_failure_to_recover_that_can_be_replayed(tmp_path):
+    [find] = capray.search(ReadOnlyAfterRestart, schedules=24, out=tmp_path)
+    assert find.claim == "recovers"
+    assert len(find.scenario["faults"]) == 1
+    replay = judge_story_claim(read_story(find.story), find.seed)
+    assert "does not recover" in replay.found
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize(
+    ("policy", "settings"), [(name, mode) for name in POLICIES for mode in MODES.get(name, [{}])]
+)
+def test_every_policy_recovers_from_a_sample_of_all_its_faults(policy, settings):
+    states = []
+    withstands(
+        policy,
+        schedules=SCHEDULES,
+        settings=settings,
+        until_settled=True,
+        tell=lambda _, state: states.append(state),
+    )
+    assert states[-1].judged["recovers"] >= SCHEDULES // 3
+    sample = [Search(states[-1].plan)._next(number) for number in range(SCHEDULES)]
+    injected = {fault.kind for it in sample for fault in parse_scenario_quietly(it.raw).faults}
+    assert injected == {kind for name in modelled_kinds(policy) for kind in FAULTS[name]}
