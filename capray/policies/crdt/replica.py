@@ -76,11 +76,11 @@ class Crdt(Replica):
         self.acked = [0] * nodes
 
     @classmethod
-    def needs(cls, nodes: int, settings: Any) -> tuple[int | str, int | str] | None:
+    def needs(cls, nodes: int, settings: CrdtSettings) -> tuple[int | str, int | str] | None:
         return 1, 1
 
     @classmethod
-    def deletes(cls, settings: Any) -> str:
+    def deletes(cls, settings: CrdtSettings) -> str:
         return {"or-set": "remove", "pn-counter": "subtract"}.get(settings.type, "")
 
     def peek(self, key: str) -> Any:

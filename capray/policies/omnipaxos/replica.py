@@ -64,7 +64,7 @@ class OmniPaxos(Sessions):
     MESSAGES = MESSAGES
     PAXOS: type[SequencePaxos] = SequencePaxos  # A subclass may replace the replication protocol.
 
-    def __init__(self, node: int, nodes: int, settings: Any, stream: Any) -> None:
+    def __init__(self, node: int, nodes: int, settings: OmniPaxosSettings, stream: Any) -> None:
         super().__init__(node, nodes, settings, stream)
         self.store: dict[str, tuple[Any, int]] = {}  # key -> (value, position in the log)
         self.applied_to = 0
@@ -82,7 +82,7 @@ class OmniPaxos(Sessions):
         self.election = election(self.node, self.nodes, log.promise)
 
     @classmethod
-    def deletes(cls, settings: Any) -> str:
+    def deletes(cls, settings: OmniPaxosSettings) -> str:
         return "delete"
 
     def peek(self, key: str) -> Any:

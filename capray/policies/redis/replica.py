@@ -197,15 +197,15 @@ class Redis(Replica):
             self.send_named(src, message.connection, Result(message.id, "fail", None, REFUSED))
 
     @classmethod
-    def placement(cls, key: str, nodes: int, settings: Any) -> tuple[int, ...]:
+    def placement(cls, key: str, nodes: int, settings: RedisSettings) -> tuple[int, ...]:
         return tuple(node for node in range(nodes) if node not in settings.sentinel_only)
 
     @classmethod
-    def deletes(cls, settings: Any) -> str:
+    def deletes(cls, settings: RedisSettings) -> str:
         return "delete"
 
     @classmethod
-    def answers(cls, settings: Any) -> tuple[str, ...]:
+    def answers(cls, settings: RedisSettings) -> tuple[str, ...]:
         return "cas", "increment", "write-for", "acquire", "release"
 
     def peek(self, key: str) -> Any:
