@@ -27,6 +27,8 @@ def member_work(agent: Agent) -> PendingWork | None:
         return PendingWork("had lost the leader key, but had not been demoted yet")
     if has_key and not instance.leads:
         return PendingWork("held the leader key, but was not the primary yet")
+    if instance.process and not has_key and not agent.synchronous.is_standby(agent.owner.node):
+        return background_work("had not started as a standby yet")
     if settings.use_pg_rewind:  # One cycle notices the new leader, and the next one rewinds.
         return server_work(instance, REBUILD, rewind_us=2 * settings.loop_wait_us)
     return server_work(instance, f"{REBUILD}, because use_pg_rewind is off")
