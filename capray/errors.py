@@ -33,7 +33,7 @@ UNITS_US = {
 }
 # An error lists all accepted names if there are this few. The second limit applies if no name is
 # similar to what the user typed.
-FEW_NAMES, MOST_NAMES = 10, 25
+FEW_NAMES, MOST_NAMES = 10, 20
 _DURATION = re.compile(r"\s*([0-9]+(?:\.[0-9]+)?)\s*(us|ms|s|min|h|d)\s*")
 
 

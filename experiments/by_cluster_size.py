@@ -1,90 +1,262 @@
-"""How do availability, stale reads and message cost change from 3 to 100 nodes?
+"""Does a larger cluster survive a partition better?
 
     python experiments/by_cluster_size.py
 
-The script isolates just under half of the nodes, including the leader if there is one, for 20 s.
-The cluster as a whole receives 25 requests per second at every size, so that only the number of
-nodes changes. Every node of etcd and ZooKeeper votes, which real deployments avoid above 7 nodes.
+Each database grows as it does in production, in three availability zones. MySQL and Patroni get
+more replicas, ZooKeeper more observers, Kafka more brokers, and Cassandra a larger ring. The script
+partitions either the leader's zone or a random third of the nodes that includes the leader, and
+plots the writes that succeed on each side. The application stays the same at every size.
 
-The script's default engine is `actors`, so every trial runs with one Ray actor for each node, and
-all messages pass through a network actor, which applies the partition. Every engine gives identical
-results, and `--engine local` needs no Ray.
+By default, the clusters have up to 30 nodes. `--scale full` goes up to 99 nodes, and to 300 for
+Cassandra and Kafka. The first seed of every point with up to 99 nodes runs with one Ray actor for
+each node, which then needs 7 GB of memory. `--engine local` gives the same results without Ray.
 """
+
+import sys
+from math import comb
 
 import polars as pl
 
 import capray
+from capray.report.configuration_styles import COLOURS
+from capray.report.curve_axes import NODES, CurveAxis, Tick
+from capray.report.curves import (
+    CurveLine,
+    Curves,
+    Metric,
+    Panel,
+    build_lines,
+    build_panel,
+    curves_as_csv,
+)
+from capray.report.figures.interactive.style import LineStyle
+from capray.report.figures.static.curves_svg import draw_curves_svg
+from capray.report.pages.curves_html import curves_as_page
+from capray.report.plot_series import Estimate
+from capray.theme import format_count
 
-REQUESTS_PER_SECOND = 25
-TITLE = "Availability, stale reads and message cost by cluster size"
-METRICS = [
-    "availability_during_majority",
-    "availability_during_minority",
-    "stale_share_ordered_during",
-    "messages_per_op",
-]
+TITLE = "Successful writes during a partition, by cluster size"
+ZONE = "Leader's zone"
+RANDOM = "Random third"
+FEW_HOSTS = "Leader's zone, driver lists 3 hosts"
+SHAPES = {ZONE: "leader-zone", RANDOM: "leader-random-minority:1/3"}
+SIDES = ("majority", "minority")
+SEEDS = {"ci": 1, "default": 8, "full": 8}
+SIZES = {"ci": (3, 6), "default": (3, 9, 30), "full": (3, 9, 30, 99, 300)}
+MOST_REPLICAS = 99  # Only a database that shards its data grows beyond this size.
+SHARDED = ("cassandra", "kafka")
+KEYS = 100  # A database that has every key on every node needs only one key.
 
+# These databases get one remote client on each side, because their drivers must find the leader. A
+# client on every node would send ever fewer requests in a larger cluster, and so find it ever later.
+WITH_DRIVER = ("mysql", "patroni", "kafka")
+CLIENTS = [{"name": side, "beside": side, "rate": 3} for side in SIDES]
+# The other databases accept writes on every node, and share this many per second among the nodes.
+CLUSTER_RATES = {"zookeeper": 6, "cassandra": 100}
+FAILOVER_PARTITION = "45s"  # This outlasts the slowest failover, which is Patroni's.
+RING_PARTITION = "5s"  # Cassandra has no failover to wait for.
+# With the usual timeout of 1 s, TCP would deliver the last writes of that short partition after it.
+RING_DEADLINE_US = 100_000
+RING = {"strategy": "network_topology", "num_tokens": 16}
+REPLICAS = 3
+REPLICAS_NEEDED = {"Cassandra ONE, RF=3": 1, "Cassandra QUORUM, RF=3": 2}
 
-def cassandra(level: str) -> capray.Variant:
-    """Return Cassandra with a replica on every node, reading and writing at `level`."""
-    settings = {
-        "replication_factor": "nodes",
-        "read_consistency": level,
-        "write_consistency": level,
-    }
-    return capray.Variant(label=f"Cassandra {level}, RF=n", policy="cassandra", settings=settings)
-
-
-CONFIGURATIONS = (
-    capray.Variant(label="etcd", policy="etcd", shape="leader-minority"),
-    capray.Variant(label="ZooKeeper", policy="zookeeper", shape="leader-minority"),
-    capray.Variant(label="Single server", policy="rdbms", shape="leader-minority"),
-    cassandra("QUORUM"),
-    cassandra("ONE"),
+MYSQL = {
+    "replication": "semisync",
+    "promote_after": "15s",
+    "errant_transactions": "discard",
+    "failover_tool_node": 1,  # This is outside the primary's zone.
+}
+DEPLOYMENTS = {
+    "MySQL semisync, promoted after 15 s": ("mysql", MYSQL),
+    "Patroni async, 3 etcd members": ("patroni", {"etcd": [0, 1, 2]}),
+    "ZooKeeper, 3 voters": ("zookeeper", {"voters": 3}),
+    "Kafka acks=all, 3 controllers": ("kafka", {"controllers": [0, 1, 2]}),
+    "Cassandra ONE, RF=3": ("cassandra", RING | {"write_consistency": "ONE"}),
+    "Cassandra QUORUM, RF=3": ("cassandra", RING | {"write_consistency": "QUORUM"}),
+}
+CONFIGURATIONS = tuple(
+    capray.Variant(label=f"{name}: {fault}", policy=policy, settings=settings, shape=shape)
+    for name, (policy, settings) in DEPLOYMENTS.items()
+    for fault, shape in SHAPES.items()
+)
+# A SQL driver tries its hosts one by one. These configurations show how much of the slope that causes.
+CONFIGURATIONS += tuple(
+    capray.Variant(
+        label=f"{name}: {FEW_HOSTS}",
+        policy=policy,
+        settings=settings,
+        shape=SHAPES[ZONE],
+        base={"clients": [client | {"knows": [0, 1, 2]} for client in CLIENTS]},
+    )
+    for name, (policy, settings) in DEPLOYMENTS.items()
+    if policy in ("mysql", "patroni")
 )
 
 
-def build_sweep(small: bool) -> capray.Sweep:
-    """Return the trials to run: configurations x cluster sizes x seeds."""
-    # Each size has its own grid, because the request rate is set per node.
-    grids = tuple(
-        capray.Grid(
-            nodes=(nodes,),
-            durations=("2s" if small else "20s",),
-            base={"workload": {"rate": REQUESTS_PER_SECOND / nodes, "keys": 5}},
-        )
-        for nodes in ((3, 5) if small else (3, 5, 9, 25, 100))
-    )
+def build_grid(policy: str, nodes: int, is_short: bool) -> capray.Grid:
+    """Return the partition and the workload of one database at one size."""
+    workload = {"read_share": 0, "keys": KEYS if policy in SHARDED else 1}
+    base = {"workload": workload}
+    duration = FAILOVER_PARTITION
+    if policy in WITH_DRIVER:
+        base["clients"] = CLIENTS
+        workload["arrivals"] = "even"  # Random arrivals would only add noise.
+    else:
+        workload["rate"] = CLUSTER_RATES[policy] / nodes
+    if policy == "cassandra":
+        duration = RING_PARTITION
+        workload["deadline_us"] = RING_DEADLINE_US
+    labels = tuple(variant.label for variant in CONFIGURATIONS if variant.policy == policy)
+    durations = ("2s" if is_short else duration,)
+    return capray.Grid(nodes=(nodes,), durations=durations, labels=labels, base=base)
+
+
+def build_scaled_sweep(scale: str) -> capray.Sweep:
+    """Return the trials to run: databases x partitions x cluster sizes x seeds."""
     return capray.Sweep(
-        name="by-cluster-size-ci" if small else "by-cluster-size",
+        name="by-cluster-size" if scale == "default" else f"by-cluster-size-{scale}",
         variants=CONFIGURATIONS,
-        grids=grids,
-        seeds=1 if small else 3,
-        after_us=2_000_000 if small else 5_000_000,  # Clients continue after the partition heals.
+        grids=tuple(
+            build_grid(policy, nodes, scale == "ci")
+            for nodes in SIZES[scale]
+            for policy in dict.fromkeys(variant.policy for variant in CONFIGURATIONS)
+            if nodes <= MOST_REPLICAS or policy in SHARDED
+        ),
+        seeds=SEEDS[scale],
+        at="3s",
+        after="1s",  # The question is about the partition, so the trials do not await the recovery.
+        base={"zones": 3, "quiet_us": 1_000_000, "final_reads": False},
+    )
+
+
+def build_sweep(small: bool) -> capray.Sweep:
+    """Return the sweep of the default scale, or with `small` only a few short trials."""
+    return build_scaled_sweep("ci" if small else "default")
+
+
+def closed_form(side: str, nodes: int, needed: int) -> float:
+    """Return the hypergeometric probability that a random side has `needed` replicas of a key."""
+    size = nodes // 3 if side == "minority" else nodes - nodes // 3
+    enough = range(needed, REPLICAS + 1)
+    ways = sum(comb(size, here) * comb(nodes - size, REPLICAS - here) for here in enough)
+    return ways / comb(nodes, REPLICAS)
+
+
+def with_writes_by_side(trials: pl.DataFrame) -> pl.DataFrame:
+    """Add each trial's `name` and `fault`, and the fraction of each side's writes that succeeded."""
+    parts = pl.col("label").str.split(": ")
+    return trials.with_columns(
+        name=parts.list.first(),
+        fault=parts.list.last(),
+        **{
+            f"availability_during_{side}": pl.when(pl.col("policy").is_in(WITH_DRIVER))
+            .then(f"client_availability_during_{side}")
+            .otherwise(f"availability_during_{side}")
+            for side in SIDES
+        },
     )
 
 
 def answer(trials: pl.DataFrame) -> str:
-    """Name the databases whose message cost and whose availability suffer most from more nodes."""
-    few, many = trials["nodes"].min(), trials["nodes"].max()
-
-    def ends(label: str, column: str) -> list[float]:
-        return [trials.filter(label=label, nodes=nodes)[column].mean() for nodes in (few, many)]
-
-    labels = [variant.label for variant in CONFIGURATIONS]
-    costs = {label: ends(label, "messages_per_op") for label in labels}
-    served = {label: ends(label, "availability_during_majority") for label in labels}
-    costly = max(labels, key=lambda label: costs[label][1] - costs[label][0])
-    fragile = max(labels, key=lambda label: served[label][0] - served[label][1])
+    """Compare the majority side's successful writes in the smallest and the largest clusters."""
+    writes = with_writes_by_side(trials)
+    gains = []
+    sentences = []
+    for name in DEPLOYMENTS:
+        own = writes.filter(name=name)
+        few, many = own["nodes"].min(), own["nodes"].max()
+        changes = []
+        for fault in SHAPES:
+            before, after = (
+                own.filter(fault=fault, nodes=nodes)["availability_during_majority"].mean()
+                for nodes in (few, many)
+            )
+            gains.append(100 * (after - before))
+            changes.append(f"{before:.0%} to {after:.0%} ({fault.lower()})")
+        sentences.append(f"{name}, from {few} to {many} nodes: {' and '.join(changes)}.")
     return (
-        f"Messages per request grow most for {costly}, from {costs[costly][0]:.0f} on {few} nodes "
-        f"to {costs[costly][1]:.0f} on {many}. The majority side's availability falls most for "
-        f"{fragile}, from {served[fragile][0]:.0%} to {served[fragile][1]:.0%}."
+        "From the smallest to the largest cluster, the majority side's successful writes change by "
+        f"{min(gains):+.0f} to {max(gains):+.0f} percentage points. {' '.join(sentences)}"
     )
 
 
+# ---- The figure ----------------------------------------------------------------------------------
+CLOSED_FORM = "Closed form"
+STYLES = {
+    ZONE: LineStyle(COLOURS["blue"], "circle", "solid"),
+    FEW_HOSTS: LineStyle(COLOURS["green"], "triangle-up", "dash"),
+    RANDOM: LineStyle(COLOURS["wine"], "diamond", "solid"),
+    CLOSED_FORM: LineStyle(COLOURS["black"], "square-open", "dot"),
+}
+
+
+def build_side_panel(writes: pl.DataFrame, name: str, side: str) -> Panel:
+    """Return the successful writes of one database and side against the cluster's size."""
+    trials = {}
+    for row in writes.filter(name=name).to_dicts():
+        tick = Tick(row["nodes"], str(row["nodes"]))
+        trials.setdefault(row["fault"], {}).setdefault(tick, []).append(row)
+    axis = CurveAxis(NODES, "Nodes", (), True, trials, configuration=name)
+    metric = Metric(f"availability_during_{side}", f"{side.title()} side", "% of writes", "share")
+    panel = build_panel(axis, metric)._replace(singles={})
+    if name not in REPLICAS_NEEDED:
+        return panel
+    expected = []
+    for point in panel.points[RANDOM]:
+        value = closed_form(side, point.tick.position, REPLICAS_NEEDED[name])
+        expected.append(point._replace(estimate=Estimate(value, None, None, len(point.trials))))
+    return panel._replace(
+        axis=axis._replace(trials=trials | {CLOSED_FORM: {}}),
+        points=panel.points | {CLOSED_FORM: expected},
+    )
+
+
+def size_curves(results: capray.Results) -> Curves:
+    """Return the figure, which has a panel for each database and side."""
+    writes = with_writes_by_side(results.frame())
+    seconds = dict(writes.select("policy", pl.col("duration_us") // 1_000_000).rows())
+    seeds = format_count(writes["seed"].n_unique(), "seed")
+    caption = (
+        f"Simulated clusters in three zones. Points are means of {seeds} "
+        f"with 95% confidence intervals. The partition lasts {seconds['kafka']} s, or "
+        f"{seconds['cassandra']} s for Cassandra, which has no failover. MySQL, Patroni and Kafka "
+        "have one client on each side, whose driver lists every node unless noted. ZooKeeper and "
+        f"Cassandra get writes on every node. Kafka and Cassandra have {KEYS} keys. A failover "
+        "loses the writes that MySQL and Patroni acknowledge on the minority side."
+    )
+    return Curves(
+        TITLE,
+        build_lines([{"label": name} for name in DEPLOYMENTS]),
+        [[build_side_panel(writes, name, side) for side in SIDES] for name in DEPLOYMENTS],
+        caption,
+        is_overlay=True,
+        plot_height=120,
+        series=[CurveLine(label, label, style) for label, style in STYLES.items()],
+    )
+
+
+def draw_plot(results: capray.Results) -> str:
+    """Return the figure as SVG."""
+    return draw_curves_svg(size_curves(results))
+
+
+STUDY = capray.Study(
+    question=__doc__.partition("\n")[0],
+    sweep=lambda options: build_scaled_sweep(options.scale),
+    seeds=SEEDS,
+    on_actors="large",
+)
+
 if __name__ == "__main__":
-    results = capray.run_sweep_script(build_sweep, __doc__)
-    print(answer(results.frame()))
-    plot = results.path / "plot.html"
-    print("Plot:", capray.plot_curves(results, plot, metrics=METRICS, title=TITLE))
+    results = capray.run_sweep_script(STUDY, __doc__)
+    output = sys.stderr if "--json" in sys.argv else sys.stdout
+    print(answer(results.frame()), file=output)
+    curves = size_curves(results)
+    for suffix, render in (
+        ("svg", draw_curves_svg),
+        ("csv", curves_as_csv),
+        ("html", curves_as_page),
+    ):
+        (results.path / f"plot.{suffix}").write_text(render(curves), encoding="utf-8")
+    print("Plot:", results.path / "plot.html", file=output)

@@ -107,6 +107,8 @@ class Scenario(
         until_settled: Whether `duration_us` is only a minimum, after which the clients continue
             until the cluster has settled.
         quiet_us: The time between the end of the workload and the final reads.
+        final_reads: Whether every node reads every key at the end. In a large cluster with many
+            keys, these reads cost more than the rest of the trial.
         cut_mode: What a network partition does to messages, which is `drop`, `deliver`, `hold` or
             `tcp`. The default value, `policy`, selects `tcp` if the nodes communicate over TCP and
             `drop` if they use datagrams.
@@ -148,6 +150,7 @@ class Scenario(
     # capray/clients/transactions/settings.py defines these settings.
     transactions: dict[str, Any] = {}
     torn_writes: bool = False
+    final_reads: bool = True
     start_time_us: int | None = None
     scripted: bool = False
     until_settled: bool = False

@@ -38,7 +38,9 @@ def convert_units(raw: Any, field: str = "") -> Any:
 
     For example, `at = "10s"` becomes `at_us = 10000000`, and a fault's `links` becomes its `shape`.
     """
-    if isinstance(raw, list):
+    if isinstance(raw, list) or (
+        isinstance(raw, tuple) and any(isinstance(it, dict) for it in raw)
+    ):
         return [convert_units(item, field) for item in raw]
     if not isinstance(raw, dict):
         return raw

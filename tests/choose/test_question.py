@@ -226,7 +226,7 @@ def test_smallest_set_of_conflicting_requirements_is_found():
     [
         (
             lambda: parse_fault_profile("flood"),
-            "fault: 'flood' is not accepted; it takes one of 22 names, such as isolate-region",
+            "fault: 'flood' is not accepted; it takes one of 24 names, such as isolate-region",
         ),
         (lambda: parse_fault_profile("pause=0s"), "fault pause: '0s'"),
         (lambda: parse_fault_profile("pause=3s/fortnight"), "after the slash: hour, day"),

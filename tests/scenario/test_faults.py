@@ -116,7 +116,7 @@ def test_explicit_groups_are_parsed_and_unlisted_nodes_form_another_group() -> N
         (
             Fault(shape="no-such-shape"),
             5,
-            "partition: 'no-such-shape' is not accepted; it takes one of ",
+            "partition: 'no-such-shape' is not accepted; it takes the name of a topology",
         ),
         (
             Fault(shape="0|1|2|3"),

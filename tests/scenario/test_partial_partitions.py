@@ -68,7 +68,7 @@ def test_a_links_list_and_the_equivalent_shape_string_give_the_same_digest() -> 
         ),
         ({"links": ["0-0"]}, "partition: '0-0' is not accepted; it takes links between distinct"),
         ({"links": ["0-5"]}, "partition: '0-5' is not accepted; it takes links between distinct"),
-        ({"links": ["0=3"]}, "partition: '0=3' is not accepted; it takes one of majority, "),
+        ({"links": ["0=3"]}, "partition: '0=3' is not accepted; it takes the name of a topology"),
         (
             {"shape": "leader-minorty"},
             "partition: 'leader-minorty' is not accepted; it takes the name",

@@ -111,3 +111,8 @@ def test_the_regions_of_three_zones_are_data_centres_only_without_zones() -> Non
 def test_a_scenario_that_contradicts_its_zones_is_rejected(raw, message) -> None:
     with pytest.raises(InputError, match=message):
         from_dict(raw)
+
+
+def test_a_large_cluster_can_skip_its_final_reads() -> None:
+    assert len(simulate(scenario_with()).history) == 7
+    assert simulate(scenario_with(final_reads=False)).history == []
