@@ -55,6 +55,7 @@ BUILT_IN = "main-experiment"  # This result of `capray sweep` shows the partitio
 # These real trials are shown beside simulated ones, so they have no section of their own.
 FOR_VALIDATION = ("main-experiment-real", "accuracy", "differential", "planned-restarts-real")
 REPEATED = "ci-partition-sweep"  # This is the main experiment again, with fewer trials.
+ALL_VOTING = "cluster-size-3-to-100"  # No script builds this sweep, but its manifest reproduces it.
 COMPARED = (  # The metrics of real trials that are compared with the simulation.
     *("availability_during_minority", "availability_during_majority"),
     *("stale_share_ordered_during", "lost_writes"),
@@ -93,6 +94,9 @@ Results whose names begin with `ci-` have fewer seeds than the experiment's defa
   identical.
 - `results/NAME/table.parquet` has one row for each trial.
 - `results/{REPEATED}` is a smaller run of the main experiment, which CI reproduces.
+- `results/partition-duration` holds the trials of the README's curves by duration. To stay small, it
+  has only the table of `python experiments/by_partition_duration.py --seeds 10`.
+- `results/{ALL_VOTING}` has clusters in which every node votes or holds a replica.
 - `results/accuracy` holds the random fault schedules on real servers from which
   [the validation](../docs/validation.md) computes the models' errors. `results/differential` holds
   earlier schedules, which were used to correct the models.
@@ -163,7 +167,7 @@ def find_stored_results(folder: Path) -> list[StoredResult]:
     """Return the stored results in `folder`, beginning with those of the `MAIN` experiments."""
     manifests = _tracked_manifests(folder) or list(folder.glob("ci-*/manifest.json"))
     paths = sorted(manifest.parent.absolute() for manifest in manifests if manifest.exists())
-    shown = (path for path in paths if path.name not in (*FOR_VALIDATION, REPEATED))
+    shown = (path for path in paths if path.name not in (*FOR_VALIDATION, REPEATED, ALL_VOTING))
     results = [StoredResult(path, Results(path).manifest()) for path in shown]
     return sorted(results, key=lambda it: it.rank)
 

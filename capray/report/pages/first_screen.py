@@ -60,7 +60,7 @@ class SweepOverview(NamedTuple):
         """Return the first section. With `heads`, the page's heading already has the headline."""
         place = self.pieces[self.shown]
         return FIRST.format(
-            heading="" if heads else f"<h2 id=heading>{escape(self.sentence)}</h2>",
+            heading="" if heads else f"<h2 id=sweep-heading>{escape(self.sentence)}</h2>",
             curves_heading=CURVES_HEADING if curves else "",
             curves=curves,
             notes=place["dots-notes"],

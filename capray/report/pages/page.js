@@ -86,7 +86,9 @@
     for (const one of options) one.disabled = !own[one.value];  // This size has no such trials.
     length.value = chosen;
     $('instead').textContent = chosen === wanted ? '' : 'This cluster size has no trials with a partition of ' + options[at].textContent + '.';
-    put(own[chosen].pieces);
+    // If an experiment's own answer heads the page, the sweep's headline has a heading of its own.
+    const {heading, ...pieces} = own[chosen].pieces;
+    put({...pieces, [$('sweep-heading') ? 'sweep-heading' : 'heading']: heading});
     if (meta) { begin(); render(); }
   }
 
