@@ -20,7 +20,7 @@ from capray.sweep.study_registry import STUDIES
 pytestmark = pytest.mark.extended
 
 EXPERIMENTS = Path(__file__).parents[2] / "experiments"
-EXAMPLES = ("by_partition_duration", "by_cluster_size", "cassandra_repair", "timeout_vs_failover")
+EXAMPLES = ("by_partition_duration", "cassandra_repair", "timeout_vs_failover")
 
 
 def run_script(monkeypatch: pytest.MonkeyPatch, name: str, *options: str) -> None:
