@@ -61,7 +61,7 @@ def describe_placements(scenario: Scenario, record: Record) -> Iterator[str]:
     for placement in placements_of(scenario):
         text = f"{placement.role} on {name_nodes(placement.nodes)}"
         if len(faults) == 1 and (sides := _describe_sides(placement.nodes, faults[0])):
-            text += f", {sides}"
+            text += f": {sides}"
         yield f"{text} (set by {placement.setting})" if placement.setting else text
 
 

@@ -401,14 +401,16 @@ def resolve_nodes(
 ) -> tuple[int, ...] | None:
     """Return the nodes that a number, a region or `leader` denotes, or None for other text."""
     text = text.strip()
-    if text.isdigit():
+    if text.isdecimal():
         return (int(text),)
     if text == WHO_LEADS:
         return (leader,)
     for prefix in REGION:
         if text.startswith(prefix):
             name = text.removeprefix(prefix).lower()
-            number = int(name) if name.isdigit() else regions.index(name) if name in regions else -1
+            number = (
+                int(name) if name.isdecimal() else regions.index(name) if name in regions else -1
+            )
             if number < 0 <= leader and name == WHO_LEADS and regions:
                 number = leader % len(regions)
             if 0 <= number < len(regions):

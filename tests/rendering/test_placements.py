@@ -72,7 +72,7 @@ def test_the_leaders_companion_changes_the_outcome_only_by_a_printed_placement(p
 )
 def test_a_placement_counts_its_nodes_on_each_side(shape, sides):
     scenario = partitioned("zookeeper", {"voters": 3}, shape, 1)
-    expected = f"voters on nodes 0,1,2, {sides} (set by voters)"
+    expected = f"voters on nodes 0,1,2: {sides} (set by voters)"
     assert placement_lines(scenario, simulate(scenario)) == (expected,)
 
 

@@ -80,6 +80,7 @@ def sweep_over_axes(built_in: Sweep, axes: SweepAxes, seeds: int | None) -> Swee
         grids=(Grid(nodes=axes.nodes or (NODES,), durations=durations, base=base),),
         seeds=SEEDS if seeds is None else seeds,
         until=None,
+        until_settled=True,  # The built-in sweep's fixed end suits only its own settings.
     )
 
 
