@@ -81,14 +81,14 @@ def test_ten_seeds_find_a_doubled_timeout_at_every_synthetic_point(seeds):
     assert [line["measure"] for line in table if line["told_apart"]] == ["gap_write_us"] * 8
 
 
-def simulate(directory, configurations, grid, seeds):
+def simulate(directory, configurations, grids, seeds):
     variants = tuple(
         capray.Variant(label=str(number), policy=policy, settings=settings, shape="leader-minority")
         for number, (policy, settings) in enumerate(configurations)
     )
     base = {"workload": {"rate": 5}}
     sweep = capray.Sweep(
-        name="calibration", variants=variants, grids=(grid,), seeds=seeds, after="10s", base=base
+        name="calibration", variants=variants, grids=grids, seeds=seeds, after="10s", base=base
     )
     _, rows = capray.run_sweep(sweep, directory, engine="local")
     return list(rows)
@@ -99,7 +99,9 @@ def simulate(directory, configurations, grid, seeds):
 def test_simulated_sweeps_that_differ_only_in_their_seeds_rarely_fail(tmp_path):
     redis = [("redis", {"down_after": timeout}) for timeout in ("3s", "12s")]
     grid = capray.Grid(nodes=(3, 5), durations=("10s", "20s"))
-    pool = simulate(tmp_path, [("zookeeper", {}), *redis], grid, POOL_SEEDS)
+    # These partitions end so close to the timeout that only some trials fail over.
+    borderline = capray.Grid(nodes=(3, 5), durations=("3200ms", "3500ms"), labels=("1",))
+    pool = simulate(tmp_path, [("zookeeper", {}), *redis], [grid, borderline], POOL_SEEDS)
     losing = {(row["label"], row["nodes"], row["duration"]) for row in pool if row["lost_writes"]}
     safe = {(row["label"], row["nodes"], row["duration"]) for row in pool if not row["lost_writes"]}
     print(f"\n{len(losing & safe)} of {len(losing | safe)} points lose writes in only some trials.")
@@ -115,9 +117,9 @@ def test_simulated_sweeps_that_differ_only_in_their_seeds_rarely_fail(tmp_path):
 def test_ten_seeds_find_a_doubled_failover_timeout(tmp_path, name):
     policy, settings, timeout, usual_ms = FAILOVERS[name]
     grid = capray.Grid(nodes=(3,), durations=(PARTITIONS.get(name, "80s"),))
-    usual = simulate(tmp_path / name, [(policy, settings | {timeout: f"{usual_ms}ms"})], grid, 20)
+    usual = simulate(tmp_path / name, [(policy, settings | {timeout: f"{usual_ms}ms"})], [grid], 20)
     slower = [(policy, settings | {timeout: f"{2 * usual_ms}ms"})]
-    doubled = simulate(tmp_path / "doubled", slower, grid, 10)
+    doubled = simulate(tmp_path / "doubled", slower, [grid], 10)
     for baseline in (usual[:10], usual[10:]):  # These are the same seeds, and then other seeds.
         table = compare_rows(baseline, doubled, DEFAULT_MEASURES)
         regressions = [line["measure"] for line in table if line["told_apart"] and line["worse"]]

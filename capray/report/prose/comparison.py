@@ -127,9 +127,7 @@ def narrate_comparison(
     if spec_differences:
         notes.insert(0, describe_changed_specs(spec_differences))
     places = set(map(_place_of, table))
-    scope = (
-        _describe_points(table) if len(places) > 1 else _describe_point(rows, min(places), table)
-    )
+    scope = _describe_scope(rows, table)
     by_place = _changes_by_point(table)
     if only_seeds_differ and not any(line["told_apart"] for line in table):
         headline = "Only the seeds differ, and the differences are consistent with chance."
@@ -161,8 +159,6 @@ def narrate_comparison(
             ChangedPoint(own, point_names[own], list(map(_change, lines)))
             for own, lines in by_place.items()
         ]
-        if differing := {_place_of(line) for line in table if line["told_apart"]}:
-            scope += f" The results differ at {len(differing)} of these points."
     headline = f"With {_contrast(names)}, {clause}."
     if not featured[0]["told_apart"]:
         headline = f"The comparison is undecided. {headline}"
@@ -364,6 +360,17 @@ def _summarize_both(rows: Both, place: Place, names: tuple[str, str]) -> Partiti
         cut = summarize_partition(there, place[1], place[2], DEFAULT_DEADLINE_US)
         stores.append(cut.stores[0]._replace(name=name, label=name))
     return cut._replace(stores=tuple(stores))
+
+
+def _describe_scope(rows: Both, table: Sequence[Line]) -> str:
+    """Say what was compared, and at how many of several points the results differ."""
+    places = set(map(_place_of, table))
+    if len(places) == 1:
+        return _describe_point(rows, min(places), table)
+    scope = _describe_points(table)
+    if differing := {_place_of(line) for line in table if line["told_apart"]}:
+        scope += f" The results differ at {len(differing)} of these points."
+    return scope
 
 
 def _describe_points(table: Sequence[Line]) -> str:
