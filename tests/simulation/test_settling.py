@@ -130,7 +130,7 @@ CONFIGURATIONS = [
     ("mysql", {"replication": "group"}),
     ("mysql", {"replication": "semisync", "promote_after": "15s"}),
     ("patroni", {"synchronous_mode": True, "use_pg_rewind": True}),
-    ("postgres", {"promotion": "automatic"}),
+    ("postgres", {"promotion": "automatic", "standbys": [1, 2]}),
 ]
 
 

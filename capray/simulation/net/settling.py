@@ -185,7 +185,10 @@ class Settling:
                 for node in active.window.nodes:
                     yield Unsettled(node, "was still starting")
             elif active.fault.for_us and active.window.until is None:
-                yield Unsettled(None, f"the {active.fault_kind.wording.noun} had not ended")
+                # If a crashed node is missed, the running nodes report that themselves.
+                is_crash = active.fault_kind.restarts_from_disk
+                what = f"the {active.fault_kind.wording.noun} had not ended"
+                yield Unsettled(None, what, can_cause_outage=not is_crash)
 
     def _procedures(self, members: dict[int, NodeStatus]) -> Iterator[Unsettled]:
         """Yield the unfinished actions, rolling restarts and membership changes."""
