@@ -46,7 +46,10 @@ class NodeActorDied(Exception):
 
 @contextmanager
 def _convert_ray_error_to_node_actor_died() -> Iterator[None]:
-    """Turn Ray's report of a dead actor into NodeActorDied, but pass the actor's own exceptions."""
+    """Convert Ray's error for a dead actor into NodeActorDied.
+
+    An exception that the actor's own code has raised propagates unchanged.
+    """
     try:
         yield
     except RayTaskError:
@@ -70,7 +73,7 @@ def open_channel(hosts: list[Any], ray_calls: bool = False) -> Channel:
 
 
 class RayCallChannel:
-    """A channel that sends each turn as a plain Ray call, which works across machines."""
+    """A channel that sends work to node actors as plain Ray calls, which work across machines."""
 
     def __init__(self, hosts: list[Any]) -> None:
         self.node_actors = hosts
@@ -79,7 +82,7 @@ class RayCallChannel:
         self.calls: dict[int, Any] = {}
 
     def send_turn(self, host: int, orders: bytes) -> None:
-        """Send `orders` to the idle node actor with the index `host`, without waiting."""
+        """Send encoded work (`orders`) to the idle node actor number `host`, without waiting."""
         self.calls[host] = self.node_actors[host].serve_turn_from_ray_call.remote(orders)
 
     def receive_answer(self, host: int) -> bytes:
@@ -104,8 +107,10 @@ class FramedSocket:
 
     def receive(self) -> bytes:
         """Wait for the next message and return it. Raises EOFError if the other end is closed."""
-        head = self.reader.read(LENGTH_PREFIX.size)
-        length = LENGTH_PREFIX.unpack(head)[0] if len(head) == LENGTH_PREFIX.size else 1
+        prefix = self.reader.read(LENGTH_PREFIX.size)
+        if len(prefix) < LENGTH_PREFIX.size:
+            raise EOFError
+        (length,) = LENGTH_PREFIX.unpack(prefix)
         message = self.reader.read(length)
         if len(message) < length:
             raise EOFError
@@ -139,12 +144,12 @@ def connect_framed_socket(path: str) -> FramedSocket:
 class UnixSockets(RayCallChannel):
     """A channel with one Unix socket to each node actor, all of which must be on this machine.
 
-    Each node actor stays in one long Ray call, `serve_turns_over_socket`, and takes no other call until
-    `close`.
+    Each node actor stays in one long Ray call, `serve_turns_over_socket`, and accepts no other call
+    until the channel is closed.
     """
 
     def __init__(self, hosts: list[Any]) -> None:
-        """Make every node actor connect. Raises NodeActorDied if a node actor is dead."""
+        """Open a socket to every node actor. Raises NodeActorDied if an actor is dead."""
         super().__init__(hosts)
         _set_os_batch_scheduling_policy()
         self.most_busy = MOST_BUSY_ACTORS
@@ -164,7 +169,7 @@ class UnixSockets(RayCallChannel):
             shutil.rmtree(folder, ignore_errors=True)
 
     def _accept(self, listener: socket.socket) -> FramedSocket:
-        """Accept the connection of the node actor on which `serve_turns_over_socket` was just called."""
+        """Wait for the next node actor to connect, and raise an error if an actor has failed."""
         while True:
             try:
                 end = listener.accept()[0]
@@ -181,12 +186,15 @@ class UnixSockets(RayCallChannel):
             ray.get(finished)
 
     def _wait_for_cause_of_death(self) -> NodeActorDied:
-        """Wait until Ray says why a node actor closed its socket, and raise or return the error."""
+        """Wait for Ray to report why a node actor closed its socket, and raise that error.
+
+        If Ray reports nothing in time, return a plain NodeActorDied for the caller to raise.
+        """
         self._raise_if_dead(PROBE_TIMEOUT_S)
         return NodeActorDied()
 
     def send_turn(self, host: int, orders: bytes) -> None:
-        """Send `orders` to the idle node actor `host`. Raises NodeActorDied if it has died."""
+        """Send encoded work to the idle node actor `host`. Raises NodeActorDied if it has died."""
         try:
             self.sockets[host].send(orders)
         except OSError as error:

@@ -49,9 +49,8 @@ from capray.simulation.arrival_recorder import Prediction
 CPUS_PER_FLEET = 2
 PENDING_CALLS = 2  # With this many calls pending, a fleet does not have to wait for the driver.
 MOST_STARTS = 5  # The run fails if its fleets start this often each without finishing a trial.
-FEWEST_JOBS_PER_FLEET = (
-    8  # With fewer trials than this, starting another fleet costs more than it saves.
-)
+# With fewer trials than this, starting another fleet costs more than it saves.
+FEWEST_JOBS_PER_FLEET = 8
 ACTOR_BYTES = 80_000_000  # A node actor's process was measured at 60 to 80 MB of private memory.
 # A fleet holds at most this many trials with a prediction. Each of their turns has so much work
 # that a few trials keep the fleet busy, and more trials would only take more memory.
@@ -73,8 +72,7 @@ class Fleet:
         machine: str = "",
         ray_calls: bool = False,
     ) -> None:
-        """Start the network actor on `machine`, which is Ray's id of a node, and reserve CPUs
-        there.
+        """Start a network actor and reserve CPUs on the Ray node whose id is `machine`.
 
         If `machine` is empty, Ray chooses the machine and no CPU is reserved. The other arguments
         are those of `NetworkActor`.
@@ -88,12 +86,14 @@ class Fleet:
         self.restarts = 0
         self.unfinished: dict[int, Job] = {}
         self.unsent: list[Job] = []  # The jobs that are assigned but not sent yet.
-        self.predictions: dict[int, Prediction] = {}  # Those of the unfinished jobs.
+        self.predictions: dict[int, Prediction] = {}  # The predicted arrivals by job key.
         self.calls: deque[Any] = deque()
         self.network = self._start_network_actor()
 
     def _start_network_actor(self) -> Any:
-        title = self.title + (f" start {self.restarts + 1}" if self.restarts and self.title else "")
+        title = self.title
+        if title and self.restarts:
+            title += f" start {self.restarts + 1}"
         options: dict[str, Any] = {"name": title.replace("{}", "network")} if title else {}
         if self.machine:
             self.reservation = reserve_cpus(self.machine, CPUS_PER_FLEET)
@@ -109,7 +109,7 @@ class Fleet:
         return sum(estimate_trial_cost(scenario) for _, scenario, _ in self.unfinished.values())
 
     def assign(self, job: JobTuple, prediction: Prediction | None = None) -> None:
-        """Assign `job` to this fleet. The next call of `submit_waiting_jobs` sends it to the network actor."""
+        """Add `job` to the jobs that `submit_waiting_jobs` will send to this fleet's actors."""
         named = Job(*job)
         self.unfinished[named.key] = named
         self.unsent.append(named)
@@ -117,7 +117,11 @@ class Fleet:
             self.predictions[named.key] = prediction
 
     def submit_waiting_jobs(self, in_flight: int) -> None:
-        """Send the newly assigned jobs, and keep `PENDING_CALLS` calls pending until all end."""
+        """Send the newly assigned jobs to the network actor, and request more results.
+
+        While jobs are unfinished, `PENDING_CALLS` Ray calls stay queued, so that the actor never
+        waits for the driver.
+        """
         while self.unfinished and len(self.calls) < PENDING_CALLS:
             known = self.predictions
             predictions = {job.key: known[job.key] for job in self.unsent if job.key in known}
@@ -129,7 +133,10 @@ class Fleet:
     def restart(self) -> list[Job]:
         """Replace the dead or unreachable network actor, and return its unfinished jobs."""
         lost = list(self.unfinished.values())
-        self.unfinished, self.unsent, self.predictions, self.calls = {}, [], {}, deque()
+        self.unfinished = {}
+        self.unsent = []
+        self.predictions = {}
+        self.calls = deque()
         self.restarts += 1
         self.close()
         if self.machine and self.machine not in {node["NodeID"] for node in machines()}:
@@ -153,7 +160,7 @@ class Fleet:
 
 
 class Fleets:
-    """All the fleets of an engine. They serve any number of runs until `close` stops them."""
+    """All groups of actors (fleets) of an engine, which are reused until `close` stops them."""
 
     def __init__(
         self,
@@ -164,12 +171,14 @@ class Fleets:
         ray_calls: bool = False,
     ) -> None:
         """Plan `number` fleets, or as many as the cluster has CPUs for if `number` is 0."""
-        self.number, self.nodes_per_actor = number, nodes_per_actor
-        self.placement, self.title = placement, title
+        self.number = number
+        self.nodes_per_actor = nodes_per_actor
+        self.placement = placement
+        self.title = title
         self.ray_calls = ray_calls
 
     def limit_actors_to_jobs_and_memory(self, jobs: list[Job], memory_share: float = 0.5) -> None:
-        """Limit the actors that will start to what `jobs` need and to what fits into memory.
+        """Reduce the planned number of actors to what `jobs` need and what fits into memory.
 
         The engine `mixed` calls this, because its user did not ask for hundreds of processes. A
         number of fleets that the user has chosen is kept. The actors may use the fraction
@@ -183,27 +192,27 @@ class Fleets:
             note = f"{hosts} node actors do not fit into memory, so each actor hosts up to"
             note += f" {self.nodes_per_actor} nodes."
             print(f"capray: note: {note}", file=sys.stderr, flush=True)
-        fitting = most_actors // -(-hosts // self.nodes_per_actor)
-        self.number = self.number or min(
-            len(choose_machines_for_fleets()), fitting, -(-len(jobs) // FEWEST_JOBS_PER_FLEET)
-        )
+        actors_per_fleet = -(-hosts // self.nodes_per_actor)
+        if not self.number:
+            limit_by_cpus = len(choose_machines_for_fleets())
+            limit_by_memory = most_actors // actors_per_fleet
+            limit_by_jobs = -(-len(jobs) // FEWEST_JOBS_PER_FLEET)
+            self.number = min(limit_by_cpus, limit_by_memory, limit_by_jobs)
 
     @cached_property
     def fleets(self) -> list[Fleet]:
         """Return the fleets, starting their network actors on first use."""
-        places, title, sweep_number = (
-            choose_machines_for_fleets(self.number),
-            self.title,
-            next(_sweep_numbers),
-        )
+        machine_ids = choose_machines_for_fleets(self.number)
+        title = self.title
+        sweep_number = next(_sweep_numbers)
         if title:
             # Ray may not have released the actor names of this process's previous sweep yet.
             title += " {}" + (f" sweep {sweep_number}" if sweep_number > 1 else "")
-        several = title and len(places) > 1
-        titles = [f"{title} fleet {i}" if several else title for i in range(len(places))]
+        needs_numbers = title and len(machine_ids) > 1
+        titles = [f"{title} fleet {i}" if needs_numbers else title for i in range(len(machine_ids))]
         return [
             Fleet(self.nodes_per_actor, self.placement, fleet_title, machine, self.ray_calls)
-            for fleet_title, machine in zip(titles, places)
+            for fleet_title, machine in zip(titles, machine_ids)
         ]
 
     def run(
@@ -237,18 +246,23 @@ def choose_machines_for_fleets(number: int = 0) -> list[str]:
         str(machine["NodeID"]): float(machine["Resources"].get("CPU", 0)) for machine in machines()
     }
     number = number or max(1, sum(int(count // CPUS_PER_FLEET) for count in cpus.values()))
-    fleets = dict.fromkeys(cpus, 0)
-    places = []
+    fleet_counts = dict.fromkeys(cpus, 0)
+    machine_ids = []
     for _ in range(number):
-        chosen = max(cpus, key=lambda machine: cpus[machine] / (fleets[machine] + 1), default="")
+        chosen = max(
+            cpus, key=lambda machine: cpus[machine] / (fleet_counts[machine] + 1), default=""
+        )
         if chosen:
-            fleets[chosen] += 1
-        places.append(chosen)
-    return places
+            fleet_counts[chosen] += 1
+        machine_ids.append(chosen)
+    return machine_ids
 
 
 class FleetRun:
-    """The state of a list of jobs that runs on fleets. `drive_runs_and_yield_finished_jobs` drives the run."""
+    """A queue of trials that are distributed over groups of actors (fleets).
+
+    `drive_runs_and_yield_finished_jobs` alternately submits waiting jobs and collects results.
+    """
 
     def __init__(
         self,
@@ -259,10 +273,11 @@ class FleetRun:
         sites: dict[int, Site] | None = None,
         predictions: dict[int, Prediction] | None = None,
     ) -> None:
-        """Queue `jobs`, and divide the limit `in_flight` evenly among the fleets.
+        """Queue `jobs`, and divide the limit of `in_flight` concurrent trials among the fleets.
 
-        Each fleet may run at least one job at a time. The driver applies `then` to each record.
-        `sites` receives the place where each job ran. `predictions` has predicted arrivals by key.
+        Each fleet may run at least one trial at a time. The driver applies the function `then` to
+        each trial's record, and stores in `sites` where the trial ran. `predictions` maps a job's
+        key to the message arrivals that an earlier run of the trial recorded.
         """
         self.fleets = fleets
         self.predictions = predictions or {}
@@ -302,9 +317,8 @@ class FleetRun:
             min(with_room, key=Fleet.estimated_load).assign(job, self.predictions.get(job.key))
         for fleet in self.fleets:
             fleet.submit_waiting_jobs(self.in_flight_per_fleet)
-        return [
-            fleet.calls[0] for fleet in self.fleets if fleet.calls
-        ] + self.suspect_tasks.submit_waiting_jobs()
+        oldest_calls = [fleet.calls[0] for fleet in self.fleets if fleet.calls]
+        return oldest_calls + self.suspect_tasks.submit_waiting_jobs()
 
     def collect_finished_trials(self, call: Any) -> Iterator[JobResult]:
         """Yield the trials that the completed Ray call `call` has finished.
@@ -316,13 +330,13 @@ class FleetRun:
             return
         fleet = next(fleet for fleet in self.fleets if fleet.calls and fleet.calls[0] == call)
         try:
-            answer = ray.get(fleet.calls.popleft())
+            results = ray.get(fleet.calls.popleft())
         except RayTaskError:
             raise  # The actor's code raised an exception, so a restart would not help.
         except RayError as error:
             self._restart_fleet(fleet, error)
             return
-        for result in answer:
+        for result in results:
             job = fleet.unfinished.pop(result.key, None)
             fleet.predictions.pop(result.key, None)
             self.predictions.pop(result.key, None)
@@ -331,9 +345,11 @@ class FleetRun:
             elif job is not None:
                 self.fleet_deaths = 0
                 if self.sites is not None:
-                    sharing = min(fleet.nodes_per_actor, job.scenario.hosts)
-                    used = frozenset(result.machines)
-                    self.sites[job.key] = Site("actors", used, sharing, result.predicted)
+                    nodes_per_actor = min(fleet.nodes_per_actor, job.scenario.hosts)
+                    machine_ids = frozenset(result.machines)
+                    self.sites[job.key] = Site(
+                        "actors", machine_ids, nodes_per_actor, result.predicted
+                    )
                 outcome = self._decode_outcome(job.scenario, result.record, result.error)
                 yield JobResult(job.key, outcome, result.rounds)
 
@@ -347,8 +363,8 @@ class FleetRun:
         self.fleet_deaths += 1
         if self.fleet_deaths >= MOST_STARTS * len(self.fleets):
             raise InputError(
-                f"engine: The Ray actors keep dying ({first_line_of_error(error)}). The finished trials are "
-                "kept, and the same command resumes the sweep."
+                f"engine: The Ray actors keep dying ({first_line_of_error(error)}). "
+                "The finished trials are kept, and the same command resumes the sweep."
             )
         time.sleep(0.1 * self.fleet_deaths)
         for job in fleet.restart():

@@ -1,16 +1,27 @@
 """The network actor, through which every message between node actors passes.
 
-The network actor applies latency, packet loss and partitions (`simulation/net/transport.py`), and
-lets the nodes advance one window of virtual time at a time (`simulation/windowed.py`). Message
-bodies stay encoded, and are only read for their class name if a trace or a fault trigger needs it.
-While some node actors run their turns, the network actor processes another node actor's answer.
+A message from node A to node B takes this path:
 
-The network actor starts and owns the node actors, which serve any number of trials of any cluster
-size. If a node actor dies, the network actor replaces it and reruns the trials in flight from their
-beginning, with identical results. A trial that was in flight during `SUSPECT_AFTER_DEATHS` deaths
-goes back to the driver instead. If the network actor dies, the driver starts a new fleet
-(`fleets.py`). If a handler of a policy raises an exception, only that trial fails, and the other
-trials continue.
+    node actor A    Replica.send(B, message)    records the message and its virtual send time
+         |
+    network actor   Transport.send              samples the latency of the link from A to B
+         |          Transport.drop_or_hold      stops the message if that link is partitioned
+         |          WindowedTrial               otherwise forwards it when its arrival time comes
+         v
+    node actor B    Replica.on_message(A, message)
+
+A partition blocks every link between nodes of different groups. The nodes are not notified. A
+blocked datagram is lost, and a blocked TCP message waits for a retransmission after the heal:
+
+    network = ray.remote(NetworkActor).remote()
+    network.open.remote(scenario, seed=1)            # Start one node actor for each node.
+    network.partition.remote("0,1|2,3,4", at=0)      # Separate nodes 0 and 1 from the others.
+    network.advance.remote(until=5_000_000)          # Pass messages for five virtual seconds.
+    network.heal.remote(at=5_000_000)
+
+A sweep lists its partitions in each scenario's `faults` instead of calling `partition`. Both ways
+lead to `Network.block_links`. `Network` and `Transport` are in `simulation/net/`, because the
+engines without actors use the same code.
 """
 
 from __future__ import annotations
@@ -47,11 +58,16 @@ SUSPECT_AFTER_DEATHS = 3
 
 
 class TrialResult(NamedTuple):
-    """The end of one trial on a fleet: its record as MessagePack, or the text of its error.
+    """The result of one trial that ran on actors.
 
-    `given_back` means that the trial has no result, because node actors kept dying while it ran.
-    `machines` holds Ray's ids of the machines on which the trial's actors ran. `rounds` counts the
-    windows, and `predicted` says that all of them were predicted and verified.
+    Attributes:
+        key: The key of the trial's job.
+        record: The trial's record as MessagePack, or b"" if the trial has no record.
+        error: The text of the error that ended the trial, or "".
+        rounds: The number of windows of virtual time in which the trial ran.
+        given_back: Whether the trial was abandoned, because node actors kept dying while it ran.
+        machines: Ray's ids of the machines on which the trial's actors ran.
+        predicted: Whether an earlier run had correctly predicted all message arrivals.
     """
 
     key: int
@@ -63,30 +79,16 @@ class TrialResult(NamedTuple):
     predicted: bool = False
 
 
-def run_until_trial_ends(batch: TrialBatch, channel: Channel) -> list[FinishedTrial]:
-    """Give the node actors turns until at least one trial has finished, and return those trials.
-
-    This loop is not a method, because Ray wraps every method of an actor class for tracing.
-    """
-    finished: list[FinishedTrial] = []
-    while True:
-        # The actors get new turns before finished trials are returned, so that they keep working
-        # while the records are assembled.
-        while len(batch.busy_actors) < channel.most_busy:
-            actor, turn = batch.choose_next_actor_turn()
-            if actor < 0:
-                break
-            channel.send_turn(actor, turn)
-        if finished:
-            return finished
-        finished = batch.apply_actor_answer(channel.receive_answer(batch.busy_actors[0]))
-
-
 class NetworkActor(InteractiveTrial):
-    """The network of all the trials in flight on one fleet. `ray.remote` makes it an actor.
+    """The simulated network between a set of node actors. `ray.remote` makes it an actor.
 
-    Sweeps call `run_jobs_until_one_finishes`. To drive one trial step by step, call `open`, then `advance`, `call`,
-    `partition` or `heal`, and finally `close`.
+    To drive one trial step by step, call `open`, then `advance`, `call`, `partition` or `heal`, and
+    finally `close`. A sweep runs many trials at once with `run_jobs_until_one_finishes`.
+
+    The network actor starts and owns the node actors, which serve trials of any cluster size. If a
+    node actor dies, it is replaced and the running trials start again, with identical results. If
+    the network actor dies, the driver replaces all the actors (`fleets.py`). An exception in a
+    policy fails only its own trial.
     """
 
     def __init__(
@@ -113,15 +115,44 @@ class NetworkActor(InteractiveTrial):
         self.machine = current_ray_node_id()
         self.node_actors: list[Any] = []
         self.starts: Counter[int] = Counter()  # How often each node actor was started.
+        self.process_id_calls: dict[int, ray.ObjectRef[int]] = {}  # By the node actor's index.
         self.channel: Channel | None = None
         self.waiting: deque[Job] = deque()
-        self.predictions: dict[int, Prediction] = {}  # Those of the unfinished trials.
+        self.predictions: dict[int, Prediction] = {}  # The predicted arrivals by job key.
         self.batch = TrialBatch(0, nodes_per_actor)
         # For each trial, how often a node actor died while the trial was in flight.
         self.deaths: Counter[int] = Counter()
         self.trial: WindowedTrial | None = None  # The trial that `open` started.
 
-    # ---- node actors -----------------------------------------------------------------------------
+    # ---- Partitioning the network and passing messages -------------------------------------------
+    def partition(self, groups: str, at: int) -> int:
+        """Partition the network at virtual time `at`, and return the index of the new fault.
+
+        `groups` lists the sides, such as `0,1|2,3,4`, or names a partition topology.
+        """
+        return self.begin_fault(at, Fault(shape=groups))
+
+    def heal(self, at: int) -> None:
+        """End every network partition at virtual time `at`."""
+        for index, interval in enumerate(self._network().fault_windows):
+            if interval.kind == "partition":
+                self.end_fault(at, index)
+
+    def advance(self, until: int) -> None:
+        """Run the open trial up to and including the virtual time `until`, in microseconds."""
+        trial = self._require_open_trial()
+        trial.until = until
+        while orders := trial.node_orders_for_next_window():
+            # Each node receives the messages that arrive in the next window of virtual time.
+            calls = [
+                self._actor_hosting_node(order[1]).run_windows.remote(encode([order]))
+                for order in orders
+            ]
+            # The nodes report what they sent, and the network delays, holds or drops each message.
+            reports = map(decode_reports, ray.get(calls))
+            trial.apply_node_reports([row[1:] for report in reports for row in report])
+
+    # ---- Starting node actors --------------------------------------------------------------------
     def ensure_node_actors(self, nodes: int) -> int:
         """Start enough node actors for a cluster of `nodes` nodes, and return their number."""
         wanted = -(-nodes // self.nodes_per_actor)
@@ -134,7 +165,8 @@ class NetworkActor(InteractiveTrial):
 
     def _requeue_trials_and_close_channel(self) -> None:
         """Close the channel to the node actors, and queue the trials in flight to start again."""
-        trials, self.batch = self.batch.trials.values(), TrialBatch(0, self.nodes_per_actor)
+        trials = self.batch.trials.values()
+        self.batch = TrialBatch(0, self.nodes_per_actor)
         self.waiting.extendleft(Job(trial.slot, trial.scenario, trial.seed) for trial in trials)
         if self.channel is not None:
             self.channel.close()
@@ -150,7 +182,10 @@ class NetworkActor(InteractiveTrial):
         name = self.title.replace("{}", name)
         options: dict[str, Any] = {"name": name} if self.title else {}
         options |= node_actor_options(self.placement, index)
-        return ray.remote(NodeActor).options(num_cpus=0, **options).remote(name)
+        actor: Any = ray.remote(NodeActor).options(num_cpus=0, **options).remote(name)
+        # The id is requested now, because an actor that serves a socket accepts no other call.
+        self.process_id_calls[index] = actor.process_id.remote()
+        return actor
 
     def __repr__(self) -> str:
         return self.title.replace("{}", "network") or "network"
@@ -161,8 +196,7 @@ class NetworkActor(InteractiveTrial):
 
     def node_actor_process_ids(self) -> list[int]:
         """Return the process ids of the node actors, so that tests can kill them."""
-        self._requeue_trials_and_close_channel()
-        return list(ray.get([actor.process_id.remote() for actor in self.node_actors]))
+        return list(ray.get(list(self.process_id_calls.values())))
 
     def state(self) -> dict[str, int]:
         """Return the number of node actors (`hosts`) and of replaced node actors (`replaced`)."""
@@ -171,7 +205,7 @@ class NetworkActor(InteractiveTrial):
             "replaced": self.starts.total() - len(self.node_actors),
         }
 
-    # ---- many trials -----------------------------------------------------------------------------
+    # ---- Running the trials of a sweep -----------------------------------------------------------
     def run_jobs_until_one_finishes(
         self,
         jobs: Sequence[JobTuple],
@@ -205,7 +239,8 @@ class NetworkActor(InteractiveTrial):
         if not self.batch.trials:
             actors = self.ensure_node_actors(max(scenario.hosts for _, scenario, _ in self.waiting))
             self.batch = TrialBatch(actors, self.nodes_per_actor)
-        batch, waiting = self.batch, self.waiting
+        batch = self.batch
+        waiting = self.waiting
         starting: list[Job] = []
         while waiting and len(batch.trials) + len(starting) < in_flight:
             if waiting[0].scenario.hosts > len(batch.orders_by_node):
@@ -226,13 +261,12 @@ class NetworkActor(InteractiveTrial):
         used_actors = -(-trial.scenario.hosts // self.nodes_per_actor)
         machines = tuple({self.machine, *self.channel.machines[:used_actors]})
         return TrialResult(
-            trial.slot,
-            record,
-            trial.failure,
-            trial.window_count,
-            False,
-            machines,
-            trial.was_predicted,
+            key=trial.slot,
+            record=record,
+            error=trial.failure,
+            rounds=trial.window_count,
+            machines=machines,
+            predicted=trial.was_predicted,
         )
 
     def _replace_dead_actors(self) -> list[TrialResult]:
@@ -253,7 +287,7 @@ class NetworkActor(InteractiveTrial):
                 self.node_actors[index] = self._start_node_actor(index)
         return [TrialResult(key, b"", "", 0, given_back=True) for key in suspects]
 
-    # ---- one trial by hand: the interactive cluster on actors ------------------------------------
+    # ---- Opening and inspecting an interactive trial ---------------------------------------------
     def open(self, scenario: Scenario, seed: int) -> None:
         """Start one trial that the caller drives step by step."""
         self.ensure_node_actors(scenario.hosts)
@@ -282,18 +316,6 @@ class NetworkActor(InteractiveTrial):
         self._require_open_trial()
         return self.node_actors[node // self.nodes_per_actor]
 
-    def advance(self, until: int) -> None:
-        """Run the open trial up to and including the virtual time `until`, in microseconds."""
-        trial = self._require_open_trial()
-        trial.until = until
-        while orders := trial.node_orders_for_next_window():
-            calls = [
-                self._actor_hosting_node(order[1]).run_windows.remote(encode([order]))
-                for order in orders
-            ]
-            reports = map(decode_reports, ray.get(calls))
-            trial.apply_node_reports([row[1:] for report in reports for row in report])
-
     def call(self, node: int, at: int, f: str, key: str, value: Any) -> int:
         """Submit a request from the client of `node` at virtual time `at`, and return its id."""
         request, report = ray.get(
@@ -303,29 +325,14 @@ class NetworkActor(InteractiveTrial):
         return int(request)
 
     def get_operation_if_completed(self, node: int, request: int) -> Any:
-        """Return the operation of the newest request, or None while `request` is still open."""
+        """Return the completed operation for a node's latest request, or None if it is pending."""
         return ray.get(
             self._actor_hosting_node(node).get_operation_if_completed.remote(0, node, request)
         )
 
     def peek(self, node: int, key: str) -> Any:
-        """Return the value that the replica on `node` holds for `key`, or None if its process is
-        down.
-        """
+        """Return the value that `node` stores for `key`, or None if the node is down."""
         return ray.get(self._actor_hosting_node(node).peek.remote(0, node, key))
-
-    def partition(self, groups: str, at: int) -> int:
-        """Partition the network at virtual time `at`, and return the index of the new fault.
-
-        `groups` lists the sides, such as `0,1|2,3,4`, or names a partition topology.
-        """
-        return self.begin_fault(at, Fault(shape=groups))
-
-    def heal(self, at: int) -> None:
-        """End every network partition at virtual time `at`."""
-        for index, interval in enumerate(self._network().fault_windows):
-            if interval.kind == "partition":
-                self.end_fault(at, index)
 
     def build_record(self, end: int) -> Record:
         """Return the record of the open trial up to virtual time `end`. The trial stays open."""
@@ -340,5 +347,25 @@ class NetworkActor(InteractiveTrial):
 
     def close(self) -> bytes:
         """End the open trial, and return its record as MessagePack."""
-        record, self.trial = self.build_record(self._require_open_trial().end_us), None
+        record = self.build_record(self._require_open_trial().end_us)
+        self.trial = None
         return encode(record)
+
+
+def run_until_trial_ends(batch: TrialBatch, channel: Channel) -> list[FinishedTrial]:
+    """Exchange messages with the node actors until a trial ends, and return the finished trials.
+
+    This loop is not a method, because Ray wraps every method of an actor class for tracing.
+    """
+    finished: list[FinishedTrial] = []
+    while True:
+        # The actors get new turns before finished trials are returned, so that they keep working
+        # while the records are assembled.
+        while len(batch.busy_actors) < channel.most_busy:
+            actor, turn = batch.choose_next_actor_turn()
+            if actor < 0:
+                break
+            channel.send_turn(actor, turn)
+        if finished:
+            return finished
+        finished = batch.apply_actor_answer(channel.receive_answer(batch.busy_actors[0]))

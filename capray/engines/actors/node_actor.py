@@ -22,10 +22,10 @@ from capray.simulation.windowed import NodeHost
 
 
 class NodeActor(NodeHost):
-    """One simulated node in every trial in flight. `ray.remote` makes it an actor."""
+    """The host of one simulated node for all running trials. `ray.remote` makes it an actor."""
 
     def __init__(self, title: str = "node") -> None:
-        """`title` is the actor's name in Ray's dashboard and logs."""
+        """Create a node actor that appears as `title` in Ray's dashboard and logs."""
         reduce_gc_frequency()
         super().__init__()
         self.title = title
@@ -48,7 +48,7 @@ class NodeActor(NodeHost):
         return os.getpid()
 
     def serve_turns_over_socket(self, path: str) -> None:
-        """Serve turns over the Unix socket at `path` until the network actor closes the socket."""
+        """Run each batch of work that arrives on the Unix socket `path`, until it is closed."""
         with (
             suppress(ConnectionError, EOFError),
             closing(connect_framed_socket(path)) as connection,
@@ -58,15 +58,16 @@ class NodeActor(NodeHost):
                 connection.send(serve_turn(self, connection.receive()))
 
     def serve_turn_from_ray_call(self, order: bytes) -> bytes:
-        """Serve one turn that arrives as a plain Ray call, and return the answer."""
+        """Run one batch of work from the network actor, and return the encoded results."""
         with self.watchdog:
             return serve_turn(self, order)
 
 
 def serve_turn(actor: NodeActor, order: bytes) -> bytes:
-    """Run the orders of one turn on `actor`, and return the encoded answer.
+    """Run one batch of work from the network actor on `actor`, and return the encoded results.
 
-    The answer has the nodes' network calls, and the records of the nodes whose trial has ended.
+    The results contain the messages that the nodes sent, and the records of the nodes whose trial
+    has ended.
     """
     actor.turns += 1
     return run_turn_on_node_host(actor.host, order)
