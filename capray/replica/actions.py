@@ -1,4 +1,4 @@
-"""A fault that the policy carries out, such as an operator's command or the crash of one process."""
+"""A fault that the policy carries out, such as an operator's command or one process's crash."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ class Action(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
     Attributes:
         what: One of the policy's `operator_actions`, such as `switchover`.
-        process: One of the policy's `process_names`, or "" if the action concerns no single process.
+        process: One of the policy's `process_names`, or "" if the action is for the whole node.
         fault: The index of this fault among the trial's faults, in the order in which they began.
         to: The node that a switchover should make the leader, or -1 for the product's own choice.
 

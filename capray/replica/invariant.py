@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 class Invariant:
-    """A rule about the state of a policy's replicas, which `capray search` checks during each trial.
+    """A rule about the state of a policy's replicas, which `capray search` checks in each trial.
 
     Subclass `Invariant`, override one or more of the `check_...` methods, and list the subclass in
     the policy's attribute `INVARIANTS`. Each check returns a sentence that describes the violation,
@@ -50,7 +50,11 @@ class Invariant:
     # The class docstring describes these attributes.
     name: ClassVar[str] = ""
     void_after: ClassVar[tuple[str, ...]] = (
-        *("add", "remove", "replace", "wipe", "force-new-cluster"),
+        "add",
+        "remove",
+        "replace",
+        "wipe",
+        "force-new-cluster",
     )
     messages: ClassVar[tuple[type[Message], ...]] = ()
 

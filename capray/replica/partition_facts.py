@@ -8,7 +8,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import NamedTuple
 
-ALL, NOBODY = 0.99, 0.02  # the availabilities that count as "all" and as "none"
+ALL = 0.99  # From this availability on, all requests count as successful.
+NOBODY = 0.02  # Up to this availability, no request counts as successful.
 LONG_US = 1_000_000  # A shorter outage or staleness is not worth mentioning.
 
 

@@ -81,7 +81,7 @@ class KnownDifference(NamedTuple):
 
 
 class DatabaseProfile:
-    """The names, facts and parts of one database. Subclass it and override what applies.
+    """The description of one database for reports and tools. Subclass it and override what applies.
 
     This interface is provisional and may change in the next release. A policy names its profile in
     `Replica.database_profile`. An instance of this base class stands for a policy without a
@@ -139,7 +139,7 @@ class DatabaseProfile:
     known_differences: ClassVar[tuple[KnownDifference, ...]] = ()
 
     def part(self, name: str) -> ModuleType | None:
-        """Import one of the database's parts.
+        """Import an optional module (a part) that connects this database to a feature of capray.
 
         A profile that extends another profile inherits the parts that its own package lacks.
 
@@ -235,12 +235,13 @@ class DatabaseProfile:
         """
         if type(self).reactions is DatabaseProfile.reactions:
             return None
-        for first in self.reactions(settings):
-            return PartitionTimeout(first.label, first.configured_us)
-        return None
+        reactions = self.reactions(settings)
+        if not reactions:
+            return None
+        return PartitionTimeout(reactions[0].label, reactions[0].configured_us)
 
     def describe_known_differences(self, settings: Any, record: Record) -> list[str]:
-        """Return a note for each known difference from real servers that affects a simulated trial.
+        """Return a note for each known difference from real servers that affects a trial.
 
         If the model was never compared with real servers, a further note says so.
 
@@ -248,18 +249,21 @@ class DatabaseProfile:
             settings: An instance of the policy's `Settings`.
             record: The record of the trial. A trial on real servers gets no note.
         """
-        found = (it.text for it in self.known_differences if it.applies(settings, record))
         if record.real:
             return []
-        notes = [f"Known difference from real servers: {it}" for it in found]
+        notes = [
+            f"Known difference from real servers: {difference.text}"
+            for difference in self.known_differences
+            if difference.applies(settings, record)
+        ]
         if model := self.unvalidated_model(settings):
             notes.append(f"The {model} model was never compared with real servers.")
         return notes
 
     def unvalidated_model(self, settings: Any) -> str:
-        """Name what these settings simulate if it was never compared with real servers, or return "".
+        """Return the model's name if it was never compared with real servers, and otherwise "".
 
-        By default, that is every database with a profile but without the part `real_server`.
+        By default, a model counts as compared if it has the module `integration/real_server.py`.
 
         Args:
             settings: An instance of the policy's `Settings`.
@@ -288,7 +292,7 @@ def _packages_of(profile: type[DatabaseProfile]) -> tuple[str, ...]:
 
 @cache
 def _locate_part(packages: tuple[str, ...], name: str) -> str:
-    """Return the full name of a part's module without importing it, or "" if there is none."""
+    """Return the path of the first module `integration.NAME` in `packages`, or else ""."""
     for package in packages:
         parts = find_spec(f"{package}.integration")
         module = f"{package}.integration.{name}"
@@ -299,7 +303,7 @@ def _locate_part(packages: tuple[str, ...], name: str) -> str:
 
 @cache
 def _find_part(packages: tuple[str, ...], name: str) -> ModuleType | None:
-    # Asking first keeps a failed import inside a part from looking like a missing part.
+    # Locating the module first keeps a failed import inside it from looking like a missing part.
     module = _locate_part(packages, name)
     if not module:
         return None

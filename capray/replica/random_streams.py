@@ -67,12 +67,15 @@ ALONE = 16
 KEPT = 256
 _blocks: dict[int, list[int]] = {}
 _STEPS = np.arange(1, MOST + 1, dtype=np.uint64) * np.uint64(GAMMA)
-_30, _27, _31 = np.uint64(30), np.uint64(27), np.uint64(31)
-_FIRST, _SECOND = np.uint64(0xBF58476D1CE4E5B9), np.uint64(0x94D049BB133111EB)
+_30 = np.uint64(30)
+_27 = np.uint64(27)
+_31 = np.uint64(31)
+_FIRST = np.uint64(0xBF58476D1CE4E5B9)
+_SECOND = np.uint64(0x94D049BB133111EB)
 
 
 def generate_outputs(state: int | Outputs, count: int) -> Outputs:
-    """Return the `count` outputs that follow `state`, as unsigned 64-bit integers.
+    """Return the next `count` random numbers after the generator state `state`, as uint64.
 
     `count` is at most MOST. If `state` is a column of states, the result has one row for each.
     """

@@ -15,7 +15,7 @@ SafetyScore = Callable[[str], float]
 
 
 def safest_last(*values: str) -> SafetyScore:
-    """Return a score that orders `values` from the least safe to the safest.
+    """Return a function that scores a setting's value by its position in `values`, safest last.
 
     >>> safest_last("0", "1", "all")("all")
     2
@@ -24,15 +24,15 @@ def safest_last(*values: str) -> SafetyScore:
 
 
 def safer_if_on(value: str) -> float:
-    """Score a switch that is safer if it is on."""
+    """Return the safety score of a Boolean setting: 1 if it is on, and 0 if it is off."""
     return float(value.lower() in ("true", "1"))
 
 
 def safer_if_off(value: str) -> float:
-    """Score a switch that is safer if it is off."""
+    """Return the safety score of a Boolean setting: 0 if it is off, and -1 if it is on."""
     return -safer_if_on(value)
 
 
 def safer_if_longer(value: str) -> float:
-    """Score a duration by its length in microseconds."""
+    """Return the safety score of a duration setting, which is its length in microseconds."""
     return duration_us(int(value) if value.isdecimal() else value)

@@ -61,9 +61,12 @@ def grain_us(pause: int) -> int:
     Level n of the timer wheel holds delays from 63 x 8^(n - 1) jiffies and has a granularity of 8^n
     jiffies (kernel/time/timer.c). For example, a timer of 26 s can fire 2 s late.
     """
-    jiffies, grain, bound = -(-pause // JIFFY_US), 1, WHEEL_FIRST
+    jiffies = -(-pause // JIFFY_US)
+    grain = 1
+    bound = WHEEL_FIRST
     while jiffies >= bound:
-        grain, bound = 8 * grain, 8 * bound
+        grain = 8 * grain
+        bound = 8 * bound
     return grain * JIFFY_US
 
 
@@ -101,8 +104,10 @@ def timer_expires_at(start: int, pause: int, boot: int) -> int:
     the expiry up to the granularity of the timer wheel (calc_index).
     """
     grain = grain_us(pause)
-    ends = ((start + boot) // JIFFY_US - -pause // JIFFY_US) * JIFFY_US
-    return (ends // grain + 1) * grain - boot
+    start_jiffy = (start + boot) // JIFFY_US
+    delay_jiffies = -(-pause // JIFFY_US)
+    expiry = (start_jiffy + delay_jiffies) * JIFFY_US
+    return (expiry // grain + 1) * grain - boot
 
 
 def kernel_phase(seed: int, host: int, one_kernel: bool) -> int:
@@ -146,9 +151,9 @@ def orphan_retransmission_at(sent: int, not_before: int, first: int, boot: int =
 
     The result is at or after `not_before`, or -1 if the kernel has given up by then.
     """
-    begun = retransmission_at(sent, sent, first, boot, alone=True)
-    again = retransmission_at(sent, not_before, first, boot, alone=True)
-    return again if again - begun < ORPHAN_US else -1
+    first_retry_at = retransmission_at(sent, sent, first, boot, alone=True)
+    next_retry_at = retransmission_at(sent, not_before, first, boot, alone=True)
+    return next_retry_at if next_retry_at - first_retry_at < ORPHAN_US else -1
 
 
 def abandoned_at(sent: int, timeout: int, first: int, boot: int = 0, alone: bool = False) -> int:
@@ -161,12 +166,14 @@ def abandoned_at(sent: int, timeout: int, first: int, boot: int = 0, alone: bool
     in flight.
     """
     first = whole_jiffies(first)
-    at = begun = timer_expires_at(sent, first, boot)
+    at = first_retry_at = timer_expires_at(sent, first, boot)
     if timeout > BEYOND_ANY_TRIAL_US:
-        return begun + timeout  # Following the retransmissions would take minutes of CPU time.
+        return (
+            first_retry_at + timeout
+        )  # Following the retransmissions would take minutes of CPU time.
     pause = first if alone else 2 * first
-    while at - begun < timeout:
-        at = timer_expires_at(at, min(pause, timeout - (at - begun)), boot)
+    while at - first_retry_at < timeout:
+        at = timer_expires_at(at, min(pause, timeout - (at - first_retry_at)), boot)
         pause = min(2 * pause, RTO_MAX_US)
     return at
 

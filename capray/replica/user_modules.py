@@ -76,5 +76,6 @@ def _with_qualified_name(function: Callable[..., Any]) -> Callable[..., Any]:
     inner: Any = function.func if isinstance(function, partial) else function
     origin = inner if hasattr(inner, "__qualname__") else type(inner)
     wrapper: Any = partial(function)
-    wrapper.__module__, wrapper.__qualname__ = origin.__module__, f"{origin.__qualname__}.<call>"
+    wrapper.__module__ = origin.__module__
+    wrapper.__qualname__ = f"{origin.__qualname__}.<call>"
     return wrapper  # type: ignore[no-any-return]

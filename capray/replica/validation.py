@@ -24,8 +24,14 @@ from capray.replica.replica import Replica
 
 # These methods are called on the class, before any replica exists.
 OF_SETTINGS = (
-    *("placement", "placement_after", "needs", "user_timeout_us", "deletes", "keeps_logs"),
-    *("answers", "levels"),
+    "placement",
+    "placement_after",
+    "needs",
+    "user_timeout_us",
+    "deletes",
+    "keeps_logs",
+    "answers",
+    "levels",
 )
 # These expressions never produce a callable value.
 DATA = (ast.Constant, ast.Dict, ast.List, ast.Set, ast.Tuple, ast.DictComp, ast.ListComp)
@@ -146,12 +152,12 @@ def _misspelt_handler(policy: type) -> str:
         if isinstance(syntax_node, ast.Attribute)
     }
     for kind in policy.__mro__:
-        defined_names = (
-            () if kind is object or kind.__module__.startswith("capray.") else vars(kind)
-        )
-        for name in defined_names:
-            near = get_close_matches(name, known, 1, 0.85) if name.startswith("on_") else []
-            if near and name not in known and name not in called:
+        if kind is object or kind.__module__.startswith("capray."):
+            continue
+        for name in vars(kind):
+            if not name.startswith("on_") or name in known or name in called:
+                continue
+            if near := get_close_matches(name, known, n=1, cutoff=0.85):
                 return f"the method {name} is never called. Did you mean {near[0]}?"
     return ""
 
@@ -169,7 +175,8 @@ def _hidden_method(policy: type) -> str:
             if isinstance(statement.value, DATA):
                 source = ast.unparse(statement.value)
                 hidden |= {_self_attribute_name(target): source for target in targets}
-    for name in sorted(contract & called & hidden.keys()):
+    if conflicts := contract & called & hidden.keys():
+        name = min(conflicts)
         return (
             f"self.{name} = {hidden[name]} hides the method `{name}` of Replica, which the"
             " policy calls. Rename the attribute"
@@ -189,9 +196,9 @@ def _syntax_nodes(policy: type) -> Iterator[ast.AST]:
 
 def _self_attribute_name(expression: ast.expr) -> str:
     """Return `name` if the expression is `self.name`, and otherwise ""."""
-    of_self = isinstance(expression, ast.Attribute) and isinstance(expression.value, ast.Name)
-    if of_self and expression.value.id == "self":  # type: ignore[attr-defined]
-        return str(expression.attr)  # type: ignore[attr-defined]
+    match expression:
+        case ast.Attribute(value=ast.Name(id="self"), attr=name):
+            return name
     return ""
 
 
@@ -230,20 +237,22 @@ def _settings_problem(settings: Any) -> str:
 
 def _default_problem(field: Any) -> str:
     """Return an error message if a setting's default is missing or invalid, or else ""."""
-    name, annotated = field.name, get_origin(field.type) is Annotated
-    kind = get_args(field.type)[0] if annotated else field.type
-    takes = (
+    name = field.name
+    is_annotated = get_origin(field.type) is Annotated
+    kind = get_args(field.type)[0] if is_annotated else field.type
+    accepted = (
         "a whole number of microseconds" if name.endswith("_us") else describe_accepted_values(kind)
     )
     if field.required:
-        return f"setting {name}: it has no default; it takes {takes}"
+        return f"setting {name}: it has no default; it takes {accepted}"
     factory = field.default_factory
     default = field.default if factory is msgspec.NODEFAULT else factory()
     try:
-        fits = msgspec.convert(msgspec.to_builtins(default), field.type) == default
+        is_valid = msgspec.convert(msgspec.to_builtins(default), field.type) == default
         bounds = ""
     except (msgspec.ValidationError, TypeError, NotImplementedError) as error:
-        fits, bounds = False, extract_violated_bound(error)
-    if fits and not (isinstance(default, bool) and kind is int):
+        is_valid = False
+        bounds = extract_violated_bound(error)
+    if is_valid and not (isinstance(default, bool) and kind is int):
         return ""
-    return f"setting {name}: its default {default!r} is not accepted; it takes {takes}{bounds}"
+    return f"setting {name}: its default {default!r} is not accepted; it takes {accepted}{bounds}"
