@@ -25,7 +25,11 @@ _encode: Final = msgspec.msgpack.Encoder().encode
 
 
 class PredictedWindow(NamedTuple):
-    """Each node's encoded arrivals, from the end of the previous window until before `end_us`."""
+    """The messages that each node is expected to receive in one interval of virtual time.
+
+    The interval begins where the previous one ended and excludes `end_us`. `arrivals` has one
+    encoded list for each node.
+    """
 
     end_us: int
     arrivals: tuple[bytes, ...]
@@ -40,7 +44,10 @@ def encode_fault(entry: Entry) -> Entry:
 
 
 def encode_arrivals(events: list[Entry], nodes: int) -> tuple[bytes, ...]:
-    """Encode the network's queued events as one list for each node, and omit its own events."""
+    """Group `events` by their receiving node, and return one encoded list for each node.
+
+    Events that the network handles itself, such as TCP timers, are left out.
+    """
     # The network's own events have the node -1, so they go into the extra list.
     by_node: list[list[Entry]] = [[] for _ in range(nodes + 1)]
     for event in events:
@@ -56,14 +63,18 @@ def prediction_size_in_bytes(prediction: Prediction) -> int:
 
 
 class ArrivalRecorder:
-    """Advances one local trial and, if `enabled`, collects its `prediction`."""
+    """A runner for a local trial that records which messages arrive at each node, and when.
+
+    The attribute `prediction` holds the recording, which speeds up a rerun on Ray actors. Nothing
+    is recorded unless `enabled` is true.
+    """
 
     def __init__(self, enabled: bool = True) -> None:
         self.enabled = enabled
         self.prediction: Prediction = []
 
     def advance(self, trial: Trial, until: int) -> None:
-        """Run `trial` up to and including `until`, and end a predicted window there."""
+        """Run `trial` up to and including the time `until`, and record the message arrivals."""
         step = trial.scenario.end_us // STEPS + 1
         while self.enabled and trial.now < until:
             events: list[Entry] = []
@@ -75,7 +86,7 @@ class ArrivalRecorder:
         trial.advance(until)
 
     def run_to_end(self, trial: Trial) -> None:
-        """Run `trial` to its end, including any extension."""
+        """Run `trial` to its end, including any extra time that the cluster needs to recover."""
         while trial.now < trial.end_us:
             self.advance(trial, trial.end_us)
 

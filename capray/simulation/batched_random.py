@@ -30,7 +30,8 @@ LONG_BLOCK: Final = 128
 # The cache size in short blocks of about 4 KB, enough for 100 nodes.
 MAX_CACHE_SIZE: Final = 12_000
 
-_1, _LOW_21_BITS = np.uint64(1), 0x1FFFFF
+_1 = np.uint64(1)
+_LOW_21_BITS = 0x1FFFFF
 
 
 class BatchSampler:
@@ -39,7 +40,8 @@ class BatchSampler:
     def __init__(self, table: InverseCdf) -> None:
         self.table = table
         levels = np.array(table.first, dtype=np.int64)
-        self.low, self.step = levels[:-1], np.diff(levels)
+        self.low = levels[:-1]
+        self.step = np.diff(levels)
         # Cached blocks, keyed by a lane's stream state and its constant latency.
         self.cached_blocks: dict[tuple[int, int], Block] = {}
         self.cache_size = 0  # The size of the cache, counted in short blocks.
@@ -56,7 +58,11 @@ class BatchSampler:
         return times
 
     def sample_blocks(self, lanes: list[tuple[int, int]], length: int = SHORT_BLOCK) -> None:
-        """Sample and cache a block from `length` random numbers for each lane's (state, floor)."""
+        """Sample and cache a block of latencies for each of several one-way links.
+
+        Each item of `lanes` is a link's random state and its constant latency in microseconds. A
+        block uses up to `length` random numbers.
+        """
         if self.cache_size > MAX_CACHE_SIZE:
             self.cached_blocks.clear()
             self.cache_size = 0
@@ -71,9 +77,9 @@ class BatchSampler:
         times += np.array([[floor] for _, floor in lanes])
         if min(floor for _, floor in lanes) + self.table.least < 1:
             np.maximum(times, 1, out=times)
-        ends = self._fill_tail_quantile_samples(
-            np.nonzero(bins >= TAIL_BIN), words.view(np.int64), rows := times.tolist(), lanes
-        )
+        rows = times.tolist()
+        tail_positions = np.nonzero(bins >= TAIL_BIN)
+        ends = self._fill_tail_quantile_samples(tail_positions, words.view(np.int64), rows, lanes)
         for lane, row, end in zip(lanes, rows, ends):
             self.cached_blocks[lane] = row[::-1], advance_state(lane[0], end)
 
@@ -94,8 +100,10 @@ class BatchSampler:
         rows: list[list[int]],
         lanes: list[tuple[int, int]],
     ) -> list[int]:
-        """Fill in the samples above the quantile 63/64, and return the random numbers used per
-        lane.
+        """Resample the latencies above the quantile 63/64 from the distribution's finer tail.
+
+        `rows` has the latencies of each link and is changed in place. Returns how many random
+        numbers each link has used.
         """
         tails: list[list[int]] = [[] for _ in rows]
         for row, draw in zip(positions[0].tolist(), positions[1].tolist()):
@@ -110,19 +118,22 @@ class BatchSampler:
     def _fill_tail_samples_of_lane(
         self, draws: list[int], words: Integers, row: list[int], floor: int
     ) -> int:
-        """Fill in one lane's tail samples, and return how many random numbers the lane has used.
+        """Resample one link's tail latencies in `row`, and return the count of random numbers used.
 
         Each tail sample consumes the next unused random number, whose own three samples are
         removed. The block is shortened if a tail sample needs a number beyond its end.
         """
         consumed: list[int] = []
-        source, next_unused, end = -1, 0, len(words)
+        source = -1
+        next_unused = 0
+        end = len(words)
         for draw in draws:
             output = draw // 3
             if output != source:
                 if output < next_unused:
                     continue  # An earlier tail sample has consumed this random number.
-                source, next_unused = output, output + 1
+                source = output
+                next_unused = output + 1
             if next_unused >= end:
                 end = output
                 break
@@ -143,10 +154,12 @@ def shared_sampler_for_table(table: InverseCdf) -> BatchSampler:
 
 def _iter_random_number_blocks(stream: Stream) -> Iterator[Outputs]:
     """Yield the remaining random numbers of `stream` in blocks."""
-    state, length = stream.state, MOST // 4
+    state = stream.state
+    length = MOST // 4
     while True:
         yield generate_outputs(state, length)
-        state, length = advance_state(state, length), MOST
+        state = advance_state(state, length)
+        length = MOST
 
 
 def sample_time_batches(table: InverseCdf, stream: Stream) -> Iterator[list[int]]:
@@ -162,10 +175,8 @@ def sample_request_batches(
     names = client.key_names
     for words in _iter_random_number_blocks(client.stream):
         request_words = words[::2]
-        low, high = (
-            (request_words & np.uint64(0xFFFFFFFF)).view(np.int64),
-            request_words >> np.uint64(32),
-        )
+        low = (request_words & np.uint64(0xFFFFFFFF)).view(np.int64)
+        high = request_words >> np.uint64(32)
         keys = (low * client.keys >> 32).tolist()
         writes = high.view(np.int64) * 1_000_000 >> 32 >= client.read_ppm
         write_numbers = client.writes + np.cumsum(writes) - 1

@@ -69,7 +69,9 @@ def pop(queue: list[Entry]) -> Entry:
             sibling = queue[child_position + 1]
             sibling_time: i64 = sibling[0]
             if sibling_time < child_time or (sibling_time == child_time and sibling < child):
-                child, child_time, child_position = sibling, sibling_time, child_position + 1
+                child = sibling
+                child_time = sibling_time
+                child_position = child_position + 1
         if time < child_time or (time == child_time and last < child):
             break
         queue[position] = child
@@ -108,9 +110,8 @@ SCHEDULED: Final = 3  # Followed by the arguments of `Node._begin_request` for a
 # 3 to 5 are the flags below, and the higher bits are the code of the connection's name, or 0 for
 # the default connection. For example, 0b1_0_01_011 is a response (3) to a client (8) on connection
 # 1. A kind below OUTSIDE_CLIENT uses the default lane, and a negative kind is a connection notice.
-CLIENT: Final = (
-    8  # A client's request or the response to it (see `Sockets.is_on_separate_client_connection`).
-)
+# CLIENT marks a client's request or its response (see `Sockets.is_on_separate_client_connection`).
+CLIENT: Final = 8
 OUTSIDE_CLIENT: Final = 16  # Traffic of a client that is placed outside all partitions.
 ORPHANED: Final = 32  # The sender has closed its end of the connection.
 NAMED: Final = 64
@@ -118,13 +119,16 @@ CONNECTION_BITS: Final = -NAMED  # This mask is nonzero for named connections an
 
 
 def is_client_response(kind: int) -> bool:
-    """Return whether `kind` is a response to a client, for which a server never reconnects."""
+    """Return whether a message's `kind` bits mark it as a server's response to a client.
+
+    A server never reconnects to send such a response.
+    """
     return bool(kind & (CLIENT | OUTSIDE_CLIENT)) and kind & 7 == RESPONSE
 
 
 @lru_cache(maxsize=4096)
 def connection_name_code(name: str) -> int:
-    """Return the number that a connection's name adds to a message's `kind`, or 0 for ""."""
+    """Hash a connection's name into the high bits of a message's `kind`. "" gives 0."""
     return (1 + crc32(name.encode())) * NAMED if name else 0
 
 
@@ -153,7 +157,7 @@ delivery: Final[Callable[[Entry], Delivery]] = partial(tuple.__new__, Delivery)
 
 
 def pop_events_awaiting_service(queue: list[Entry], node: int, generation: int) -> list[Entry]:
-    """Remove and return the messages and requests that await service at a node, oldest first."""
+    """Remove and return the messages and requests queued at a busy node, oldest first."""
     waiting = [
         event
         for event in queue
@@ -176,9 +180,10 @@ def pop_events_awaiting_service(queue: list[Entry], node: int, generation: int) 
 
 
 def connections_ended_in_pause(waiting: list[Entry]) -> set[tuple[int, int]]:
-    """Return (peer, name code) for each connection that a peer closed or reopened during a pause.
+    """Return the connections that peers closed or reopened while a process was paused.
 
-    `waiting` has the events that the pause held.
+    `waiting` has the events that arrived during the pause. Each connection is returned as (peer,
+    hash of the connection's name).
     """
     return {
         (event[FIELD_SOURCE], connection_name_code(event[FIELD_BODY].name))

@@ -158,7 +158,9 @@ class FakeLink:
         self.role_changes = self.network.role_changes  # Each entry is (time, node, role).
         self.clients = [ScriptedClient(scenario, node, self) for node in range(nodes)]
         for node, client in zip(self.trial.nodes, self.clients):
-            node.wire, node.client, node.versions = self.network, client, self.versions
+            node.wire = self.network
+            node.client = client
+            node.versions = self.versions
             node.kernel_phase = node.replica.kernel_phase = 0
         self.run(0)
 
@@ -220,10 +222,12 @@ class FakeLink:
         Raises:
             InputError: The node does not exist.
         """
-        client, number = self.clients[self._validate_node_number(node)], len(self.requests) + 1
+        client = self.clients[self._validate_node_number(node)]
+        number = len(self.requests) + 1
         request = Request(number, f, key, value, session, timeout_us)
         self.requests[number] = (node, request, self.now)
-        self.note(f"client -> {node} #{number} {f}({key}{'' if value is None else f'={value!r}'})")
+        argument = key if value is None else f"{key}={value!r}"
+        self.note(f"client -> {node} #{number} {f}({argument})")
         client.open[number] = Operation(
             process=session,
             node=node,
@@ -268,7 +272,8 @@ class FakeLink:
         while request_id not in self.replies:
             if not self._run_next_event_if_due(end):
                 raise AssertionError(
-                    f"request {request_id} was not answered within {limit_us} us\n{self.transcript()}"
+                    f"request {request_id} was not answered within {limit_us} us\n"
+                    f"{self.transcript()}"
                 )
         return self.replies[request_id]
 
@@ -361,15 +366,11 @@ class FakeLink:
         return list(self.trial.nodes[self._validate_node_number(node)].disk.journal)
 
     def values(self, key: str) -> list[Any]:
-        """Return each node's current value for `key` (`Replica.peek`), or None for a crashed
-        node.
-        """
+        """Return each node's current value for `key`, with None for a crashed node."""
         return [node.replica.peek(key) if node.up else None for node in self.trial.nodes]
 
     def transcript(self) -> str:
-        """Return a text log of the messages, client requests, partitions, crashes and restarts so
-        far.
-        """
+        """Return a text log of all messages, requests, partitions, crashes and restarts."""
         return "\n".join(self.log) + "\n"
 
     def history(self) -> list[Operation]:
@@ -407,7 +408,8 @@ class FakeLink:
         """Store a response, or raise ContractError for a duplicate or unrequested response."""
         if request in self.replies or self.requests.get(request, (-1,))[0] != node:
             raise ContractError(
-                f"node {node} answers request {request} twice or never received it\n{self.transcript()}"
+                f"node {node} answers request {request} twice or never received it\n"
+                f"{self.transcript()}"
             )
         self.replies[request] = Reply(outcome, result, error, self.now)
         details = ["" if result is None else f" {result!r}", "" if error is None else f" ({error})"]
@@ -424,7 +426,8 @@ class FakeLink:
         due = self.trial.next_event_time()
         if due is None or due > until:
             return False
-        self.now, event = due, self.trial.pop_event()
+        self.now = due
+        event = self.trial.pop_event()
         if event[FIELD_NODE] < 0:
             self.network.handle_event(event)
         else:
@@ -446,22 +449,27 @@ class FakeLink:
     def _run_and_log_node_event(self, event: Entry) -> None:
         """Run a node's event, check its journal records, and update the transcript."""
         node = self.trial.nodes[event[FIELD_NODE]]
-        ignored, written, reported = node.dropped.copy(), len(node.disk.journal), len(node.members)
+        dropped_before = node.dropped.copy()
+        journal_length = len(node.disk.journal)
+        member_event_count = len(node.members)
         if event[FIELD_CLASS] == DELIVERY:
             self._log_arrival_in_transcript(Delivery(*event))
         try:
             node.handle(event)
         except InputError as error:
             raise ContractError(str(error)) from error
-        _encode_or_raise_contract_error(node.disk.journal[written:])
-        for why, _ in node.dropped.items() - ignored.items():
+        _encode_or_raise_contract_error(node.disk.journal[journal_length:])
+        for why, _ in node.dropped.items() - dropped_before.items():
             self.log[-1] = self.log[-1].replace(" -> ", " -x ", 1) + f" {why}"
-        for change in node.members[reported:]:
+        for change in node.members[member_event_count:]:
             members = [*change.voters, *change.learners]
             self.note(f"{node.id} members: {change.what} {members or change.size or change.why}")
 
     def _log_arrival_in_transcript(self, message: Delivery) -> None:
-        node, src, body, kind = message.dst, message.src, message.body, message.kind
+        node = message.dst
+        src = message.src
+        body = message.body
+        kind = message.kind
         if kind >= 0:
             self.note(f"{src} -> {node} {body!r}")
             return

@@ -39,7 +39,7 @@ class ScriptedNetwork(Network):
             self._send_slow_path(message, self.lane_of_message(message))
 
     def invalidate_fast_paths(self) -> None:
-        """Keep all messages on the slow path."""
+        """Disable the fast path for good, so that every message is checked against the faults."""
         self.slow_path_only = True
 
     def report_role_exit_or_sync(self, t: int, node: int, name: str) -> None:
@@ -49,11 +49,11 @@ class ScriptedNetwork(Network):
 
     def close(self, t: int, src: int, dst: int, name: str = "") -> None:
         """Close one end of a connection, and add that to the transcript if the end was open."""
-        if (
-            self.tcp
-            and self.sockets.get_connection_and_disable_fast_path(src, dst, name).up[int(src > dst)]
-        ):
-            self.link.note(f"{src} closes its connection with {dst}{name and f' ({name})'}")
+        if self.tcp:
+            connection = self.sockets.get_connection_and_disable_fast_path(src, dst, name)
+            if connection.up[int(src > dst)]:
+                suffix = f" ({name})" if name else ""
+                self.link.note(f"{src} closes its connection with {dst}{suffix}")
         super().close(t, src, dst, name)
 
     def restart(self, t: int, node: int) -> None:
@@ -61,18 +61,14 @@ class ScriptedNetwork(Network):
         if self.tcp and self.hosts_down >> node & 1:
             peers = [(peer, "") for peer in range(self.host_count) if peer != node]
             for peer, name in [*peers, *self.sockets.named_connections_of(node)]:
-                connection, side = (
-                    self.sockets.get_connection_and_disable_fast_path(node, peer, name),
-                    int(node > peer),
-                )
+                connection = self.sockets.get_connection_and_disable_fast_path(node, peer, name)
+                side = int(node > peer)
                 connection.up[side] = True
                 self.sockets.close(t, connection, side)
         super().restart(t, node)
 
     def drop_or_hold(self, message: Delivery, lane: Lane) -> None:
-        """Drop or hold a blocked message, according to the mode that the test chose for its
-        link.
-        """
+        """Drop or delay a message on a partitioned link, as the test chose for that link."""
         if message.kind >= 0 and (lane.src, lane.dst) in self.dropping:
             self.drop(message, "cut")
         else:

@@ -43,7 +43,11 @@ MOST_ARRIVALS = 30_000
 
 
 def run_turn_on_node_host(host: NodeHost, orders: bytes) -> bytes:
-    """Run one turn in a node actor: create new nodes, finish old ones, and run the windows."""
+    """Run one batch of work (a turn) in a node actor, and return the encoded results.
+
+    The actor creates the nodes of new trials, returns the records of finished trials, and advances
+    the other nodes by one window of virtual time.
+    """
     new_nodes, windows, ended_nodes = _decode_turn(orders)
     if new_nodes:
         host.create_nodes_deferring_errors(pickle.loads(new_nodes))
@@ -52,7 +56,10 @@ def run_turn_on_node_host(host: NodeHost, orders: bytes) -> bytes:
 
 
 def _urgency_from_remaining_windows(trial: WindowedTrial) -> float:
-    """Return the cube of the number of windows that `trial` has left at its pace so far."""
+    """Return a trial's scheduling priority, which grows with its estimated remaining work.
+
+    The priority is the cube of the number of time windows that the trial still needs.
+    """
     time_left = max(0, trial.until - trial.window_end)
     windows_left = (trial.window_count + 1) * time_left / (trial.window_end + 1) + 1
     # The cube lets one long trial outweigh many short ones, because the batch ends with it.
@@ -77,34 +84,38 @@ class TrialBatch:
         self.turns = 0
         # The trials that wait for each leader, with the shortest partition last.
         self.followers: dict[int, list[WindowedTrial]] = {}
-        self.weights: dict[
-            int, float
-        ] = {}  # The result of `_urgency_from_remaining_windows` for each trial.
+        self.weights: dict[int, float] = {}  # The scheduling priority of each trial.
         # For each actor, the summed weights of its first `weighed_orders` orders. Keeping the sum
         # saves adding up the same orders in every turn that the actor waits.
         self.urgency = [0.0] * hosts
         self.weighed_orders = [0] * hosts
 
     def begin(self, key: int, scenario: Scenario, seed: int, plain: bool = False) -> None:
-        """Start or restart a trial under `key`, and plan its first window."""
+        """Start or restart the trial `key`, and queue its first work for the node actors."""
         self._plan_next_window_or_end_trial(self._create_trial(key, scenario, seed, plain))
 
     def begin_trial_with_predicted_arrivals(
         self, key: int, scenario: Scenario, seed: int, prediction: Prediction
     ) -> None:
-        """Start a trial under `key` whose arrivals an earlier run has predicted."""
+        """Start the trial `key`, using the message arrivals that an earlier run has recorded."""
         trial = self._create_trial(key, scenario, seed, plain=True)
         trial.start_with_predicted_windows(prediction)
         self._plan_next_window_or_end_trial(trial)
 
     def begin_trials_with_shared_prefix(self, family: Sequence[tuple[int, Scenario, int]]) -> None:
-        """Start trials (key, scenario, seed) that have the same seed and the same `scenario_key_without_partition_duration`."""
+        """Start trials that differ only in the duration of their network partition.
+
+        Each item of `family` is (key, scenario, seed). Only the trial with the longest partition
+        runs at once. The others wait, so that they can reuse its message arrivals up to their own
+        heal.
+        """
         if len(family) == 1:
             self.begin(*family[0])
             return
         longest_first = sorted(family, key=lambda job: -heal_time_us(job[1]))
         leader, *followers = [self._create_trial(*job) for job in longest_first]
-        leader.arrivals, self.followers[leader.slot] = [], followers
+        leader.arrivals = []
+        self.followers[leader.slot] = followers
         self._plan_next_window_or_end_trial(leader)
 
     def _create_trial(
@@ -121,20 +132,25 @@ class TrialBatch:
             self._request_final_node_records(trial)
 
     def _start_trials_waiting_for_prefix(self, leader: WindowedTrial) -> None:
-        """Start the followers whose prefix `leader` has finished, or all if it cannot go on."""
-        followers, arrivals = self.followers[leader.slot], leader.arrivals or []
+        """Start the waiting trials that can now reuse the beginning of the trial `leader`.
+
+        A trial is ready once `leader` has passed the time at which that trial's partition heals.
+        All trials start if `leader` has ended or has stored too many messages.
+        """
+        followers = self.followers[leader.slot]
+        arrivals = leader.arrivals or []
         starts_all = leader.is_over or len(arrivals) > MOST_ARRIVALS
         while followers:
             heal_us = heal_time_us(followers[-1].scenario)
             if heal_us > leader.window_end and not starts_all:
                 return
-            follower, end = followers.pop(), min(heal_us, leader.window_end)
+            follower = followers.pop()
+            end = min(heal_us, leader.window_end)
             prefix = arrivals[: bisect_left(arrivals, (end,))]
             encoded = encode_arrivals(prefix, follower.scenario.hosts)
             follower.start_with_predicted_windows([PredictedWindow(end, encoded)])
-            follower.window_count = (
-                leader.window_count
-            )  # `_urgency_from_remaining_windows` needs the pace so far.
+            # The follower's priority is estimated from the number of windows so far.
+            follower.window_count = leader.window_count
             self._plan_next_window_or_end_trial(follower)
         del self.followers[leader.slot]
         leader.arrivals = None
@@ -142,8 +158,8 @@ class TrialBatch:
     def _request_final_node_records(self, trial: WindowedTrial) -> None:
         """Ask the node actors for the records of a trial that has ended.
 
-        If a window that had already run had the wrong arrivals, restart the trial with fixed
-        windows instead.
+        If the nodes ran ahead on a wrong assumption about which messages would arrive, restart the
+        trial without such assumptions instead.
         """
         if trial.slot in self.followers:
             self._start_trials_waiting_for_prefix(trial)
@@ -155,7 +171,7 @@ class TrialBatch:
             self.ended_nodes[node // self.nodes_per_actor].append((trial.slot, node))
 
     def choose_next_actor_turn(self) -> tuple[int, bytes]:
-        """Choose the idle node actor whose work is most urgent, and return its index and its turn.
+        """Choose the idle node actor with the most urgent work, and return (index, encoded work).
 
         The index is -1 if no idle actor has work. The trials with the most windows left decide how
         many turns the whole batch needs, so their actors go first and other trials share those
@@ -167,8 +183,11 @@ class TrialBatch:
             self.weights = {
                 key: _urgency_from_remaining_windows(trial) for key, trial in self.trials.items()
             }
-        weights, urgency, weighed = self.weights, self.urgency, self.weighed_orders
-        best, highest = -1, -1.0
+        weights = self.weights
+        urgency = self.urgency
+        weighed = self.weighed_orders
+        best = -1
+        highest = -1.0
         for actor, orders in enumerate(self.orders):
             if actor in self.busy_actors:
                 continue
@@ -177,31 +196,36 @@ class TrialBatch:
             total = urgency[actor]
             for order in orders[weighed[actor] :]:
                 total += weights.get(order[0], 1.0)
-            urgency[actor], weighed[actor] = total, len(orders)
+            urgency[actor] = total
+            weighed[actor] = len(orders)
             if total > highest:
-                best, highest = actor, total
+                best = actor
+                highest = total
         if best < 0:
             return -1, b""
-        new_nodes, orders, ended = self.new_nodes[best], self.orders[best], self.ended_nodes[best]
+        new_nodes = self.new_nodes[best]
+        orders = self.orders[best]
+        ended = self.ended_nodes[best]
         turn = encode((pickle.dumps(new_nodes) if new_nodes else b"", orders, ended))
         new_nodes.clear()
         orders.clear()
         ended.clear()
-        urgency[best], weighed[best] = 0.0, 0
+        urgency[best] = 0.0
+        weighed[best] = 0
         self.busy_actors.append(best)
         self.turns += 1
         return best, turn
 
     def apply_actor_answer(self, answered: bytes) -> list[FinishedTrial]:
-        """Process the answer of the first busy actor, and return the trials that it completes."""
+        """Process the reply of the longest-busy node actor, and return the finished trials."""
         del self.busy_actors[0]
-        trials, by_node = self.trials, self.orders_by_node
+        trials = self.trials
+        by_node = self.orders_by_node
         reports, parts = _decode_answer(answered)
         for key, node, next_time, calls in reports:
             trial = trials[key]
-            if trial.add_node_report(node, next_time, calls) and not trial.plan_next_window(
-                by_node
-            ):
+            have_all_reported = trial.add_node_report(node, next_time, calls)
+            if have_all_reported and not trial.plan_next_window(by_node):
                 self._request_final_node_records(trial)
         finished: list[FinishedTrial] = []
         for key, node, part in parts:

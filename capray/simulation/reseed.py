@@ -45,4 +45,6 @@ def _reseed_node(node: Node, seed: int) -> None:
 
 def _reseed_stream(stream: Stream, other: Stream) -> None:
     """Copy the state of `other` into `stream`, in place, because other objects refer to it."""
-    stream.state, stream.given, stream.ahead = other.state, 0, []
+    stream.state = other.state
+    stream.given = 0
+    stream.ahead = []

@@ -51,7 +51,9 @@ def heal_time_us(scenario: Scenario) -> int:
 
 
 def shorten_partition(trial: Trial, shorter: Scenario) -> None:
-    """Make `trial` continue as a trial of the scenario `shorter`, which has the same `scenario_key_without_partition_duration`.
+    """Make `trial` continue with the scenario `shorter`, whose partition heals earlier.
+
+    The two scenarios must differ only in the partition's duration.
 
     The trial's partition must have begun, and the trial must not have reached the time at which
     the partition of `shorter` heals.
@@ -64,7 +66,8 @@ def shorten_partition(trial: Trial, shorter: Scenario) -> None:
     # The later end stays scheduled, because ending a fault twice has no effect.
     network.timers.add(heal_time_us(shorter), "end", 0)
     for node in trial.nodes:
-        node.scenario, node.load_us = shorter, shorter.load_us
+        node.scenario = shorter
+        node.load_us = shorter.load_us
     events: list[Entry] = []
     for event in trial.node_events:
         if event[FIELD_CLASS] == REQUEST and event[FIELD_TAG] == FINAL:

@@ -8,17 +8,18 @@ run that window of virtual time independently. One window has three steps:
    that are due in the window.
 2. In a node actor, `NodeHost.run_windows` runs the node's events and returns a report with its
    network calls, such as the messages that it sent.
-3. In the network actor, `WindowedTrial.add_node_report` collects the calls, and `flush_network_calls`
-   passes them to the simulated network in a deterministic order. The network queues each message
-   for a later window, holds it or drops it. Message bodies stay encoded throughout.
+3. In the network actor, `WindowedTrial.add_node_report` collects the calls, and
+   `flush_network_calls` passes them to the simulated network in a deterministic order. The network
+   queues each message for a later window, holds it or drops it. Message bodies stay encoded, and
+   only their class name is read if a trace or a fault trigger needs it.
 
 A window ends before the network's next own event, such as a fault or a TCP timer. A node that is
 the only active one continues into further windows until it sends something.
 
 If the trial uses TCP and the smallest latency is far below the median, the window is extended by
-looking at the latencies that the links will sample next (`Transport.earliest_arrival_from_node`). If a
-message then arrives inside a window that has already run, the trial restarts with fixed windows and
-gives the same result.
+looking at the latencies that the links will sample next (`Transport.earliest_arrival_from_node`).
+If a message then arrives inside a window that has already run, the trial restarts with fixed
+windows and gives the same result.
 
 If another run has predicted the arrivals at every node, a window can be of any length. The nodes
 receive the predicted arrivals, and the network then processes their calls as usual. If the
@@ -109,11 +110,13 @@ class HostedNode:
         self.lookahead = scenario.lookahead_us
 
     def run(self, until: int, alone_until: int, arrivals: msgspec.Raw) -> int:
-        """Run the arrivals and the node's own events before `until`, and return the next time.
+        """Process the node's incoming messages and its own events before the time `until`.
 
-        As long as the node makes no network call, it continues up to `alone_until`.
+        As long as the node sends nothing, it continues up to `alone_until`, before which no other
+        node has work. Returns the time of the node's next event.
         """
-        queue, node = self.queue, self.node
+        queue = self.queue
+        node = self.node
         if len(arrivals) > 1:  # An empty list is encoded as one byte.
             try:
                 entries: list[Entry] = self.decode(arrivals)
@@ -151,12 +154,12 @@ class NodeHost:
         self.open_errors: dict[tuple[int, int], Exception] = {}
 
     def open(self, trials: list[tuple[int, int, Scenario, int]]) -> None:
-        """Create a node for each (slot, node, scenario, seed), replacing any node in that slot."""
+        """Create a node for each (trial id, node, scenario, seed), replacing an old one."""
         for slot, node, scenario, seed in trials:
             self.hosted[slot, node] = HostedNode(scenario, node, seed)
 
     def create_nodes_deferring_errors(self, trials: list[tuple[int, int, Scenario, int]]) -> None:
-        """Create nodes like `open`, but report a constructor's error in the first window."""
+        """Create simulated nodes, and keep any constructor's error until that node first runs."""
         for opening in trials:
             try:
                 self.open([opening])
@@ -164,7 +167,7 @@ class NodeHost:
                 self.open_errors[opening[:2]] = error
 
     def run_windows(self, orders: bytes | msgspec.Raw) -> bytes:
-        """Run one window on each of the hosted nodes that `orders` lists, and return their reports.
+        """Advance the nodes in `orders` by one window of virtual time, and return what they sent.
 
         `orders` is a list of `Order`, and the result is a list of (slot, node, time of the next
         event, network calls). Both are encoded as MessagePack.
@@ -173,18 +176,17 @@ class NodeHost:
         reports: list[Entry] = []
         for slot, node, until, alone_until, arrivals in _decode_orders(orders):
             if self.open_errors and (slot, node) in self.open_errors:
-                reports.append(
-                    _build_policy_failure_report(slot, node, self.open_errors[slot, node])
-                )
+                open_error = self.open_errors[slot, node]
+                reports.append(_build_policy_failure_report(slot, node, open_error))
                 continue
             hosted_node = hosted[slot, node]
             try:
-                wake = hosted_node.run(until, alone_until, arrivals)
+                next_time = hosted_node.run(until, alone_until, arrivals)
             except Exception as error:  # noqa: BLE001  # A policy's error ends only its own trial.
                 reports.append(_build_policy_failure_report(slot, node, error))
                 continue
             wire = hosted_node.wire
-            reports.append((slot, node, wake, wire.outbox))
+            reports.append((slot, node, next_time, wire.outbox))
             wire.outbox = []
         try:
             return encode(reports)
@@ -213,10 +215,10 @@ class NodeHost:
         """Submit an interactive request, and return its id and the node's encoded report."""
         hosted_node = self.hosted[slot, node]
         request = hosted_node.node.call(at, f, key, value)
-        calls, hosted_node.wire.outbox = hosted_node.wire.outbox, []
-        return request, encode(
-            [(slot, node, hosted_node.queue[0][0] if hosted_node.queue else NEVER_US, calls)]
-        )
+        calls = hosted_node.wire.outbox
+        hosted_node.wire.outbox = []
+        next_time = hosted_node.queue[0][0] if hosted_node.queue else NEVER_US
+        return request, encode([(slot, node, next_time, calls)])
 
     def get_operation_if_completed(self, slot: int, node: int, request: int) -> Operation | None:
         """Return the operation of the latest interactive request, or None while it is pending."""
@@ -232,10 +234,8 @@ def _build_policy_failure_report(slot: int, node: int, error: Exception) -> Entr
 def _make_report_encodable(report: Entry) -> Entry:
     """Return `report` in a form that MessagePack can encode, or else a report of the failure."""
     try:
-        report = (
-            *report[:3],
-            [(*call[:6], pack_if_integers_exceed_64_bits(call[6])) for call in report[3]],
-        )
+        calls = [(*call[:6], pack_if_integers_exceed_64_bits(call[6])) for call in report[3]]
+        report = (*report[:3], calls)
         encode(report)
     except Exception as error:  # noqa: BLE001  # The policy sent data that cannot be encoded.
         return _build_policy_failure_report(report[0], report[1], error)
@@ -249,7 +249,7 @@ def _message_class_name(body: msgspec.Raw) -> str:
 
 
 class WindowedTrial:
-    """The network actor's part of one running trial: the network and the planning of windows."""
+    """The network actor's part of a trial, which routes messages and advances virtual time."""
 
     __slots__ = (
         *("arrivals", "calls", "calls_need_sorting", "extends_windows", "failure", "is_over"),
@@ -259,7 +259,11 @@ class WindowedTrial:
     )
 
     def __init__(self, scenario: Scenario, seed: int, slot: int, plain: bool = False) -> None:
-        """Set up the network. With `plain`, windows are never extended beyond the lookahead."""
+        """Create the network of the trial whose id is `slot`.
+
+        If `plain` is true, the nodes never run further ahead of each other than the smallest link
+        latency, so the trial never has to restart.
+        """
         self.scenario = scenario
         self.seed = seed
         self.slot = slot
@@ -297,18 +301,18 @@ class WindowedTrial:
         return self.scenario.end_us + self.network.settling.extension_us
 
     def start_with_predicted_windows(self, prediction: Prediction) -> None:
-        """Make the trial begin with the predicted windows. Lookahead windows follow if needed."""
+        """Make the trial use the message arrivals that an earlier run recorded, while they last."""
         self.predicted_windows = prediction[::-1]
         self.was_predicted = bool(prediction) and prediction[-1].end_us > self.until
 
     def node_orders_for_next_window(self) -> list[Order]:
-        """Return an order for each node with work in the next window, or [] at the trial's end."""
+        """Return each active node's work for the next time window, or [] if the trial is over."""
         orders: list[Order] = []
         self.plan_next_window([orders] * len(self.next_event_times))
         return orders
 
     def plan_next_window(self, by_node: list[list[Order]]) -> bool:
-        """Pass the nodes' reported network calls to the network, and plan the next window.
+        """Route the messages that the nodes have sent, and plan the next window of virtual time.
 
         Each node's order is appended to its list in `by_node`. Returns False if the trial has no
         further window. This is one of the hottest functions of the `actors` engine.
@@ -331,19 +335,28 @@ class WindowedTrial:
         return True
 
     def _plan_lookahead_window(self, now: int, by_node: list[list[Order]]) -> None:
-        """Plan the window that begins at `now`, the time of the first event of any node."""
-        queue, next_times, slot = self.queue, self.next_event_times, self.slot
+        """Choose how far the nodes can safely run from `now`, and give them the messages due.
+
+        `now` is the time of the earliest event of any node. Each node's work is appended to its
+        list in `by_node`.
+        """
+        queue = self.queue
+        next_times = self.next_event_times
+        slot = self.slot
         # The network's next own event, such as a partition, may stop messages that are in flight,
         # so no node may receive anything from that time on yet.
-        end, timer_times = self.until + 1, self.network.timers.queued_times
+        end = self.until + 1
+        timer_times = self.network.timers.queued_times
         if timer_times and timer_times[-1] < end:
             end = timer_times[-1]
         # A triggered fault begins one fixed lookahead after its event, so the window cannot be
         # extended while such a fault is waiting.
         extends = self.extends_windows and not self.network.armed_faults
         limit = now + self.lookahead
-        if extends or end < limit:
-            limit = self._latest_safe_window_end(end) if extends else end
+        if extends:
+            limit = self._latest_safe_window_end(end)
+        elif end < limit:
+            limit = end
         inboxes: dict[int, list[Entry]] = {}
         while queue and queue[0][0] < limit:
             entry = pop(queue)
@@ -378,7 +391,7 @@ class WindowedTrial:
         self.window_end = limit
 
     def _plan_predicted_window(self, by_node: list[list[Order]]) -> None:
-        """Give every node its arrivals of the next predicted window."""
+        """Give every node the messages that an earlier run predicts for the next time window."""
         end, arrivals = self.predicted_windows.pop()
         for node, encoded in enumerate(arrivals):
             by_node[node].append((self.slot, node, end, end, msgspec.Raw(encoded)))
@@ -388,7 +401,10 @@ class WindowedTrial:
         self.window_end = end
 
     def _run_network_and_verify_predicted_arrivals(self) -> None:
-        """Run the network through the current window, and check the predicted arrivals."""
+        """Route the messages that the nodes really sent, and compare them with the prediction.
+
+        If any arrival differs, the trial is marked for a restart.
+        """
         arrivals: list[Entry] = []
         self.arrivals = arrivals
         self.flush_network_calls()
@@ -402,7 +418,10 @@ class WindowedTrial:
         self.arrivals = self.unchecked_arrivals = None
 
     def _run_network_event_or_record_arrival(self) -> None:
-        """Run the next event if it is the network's own, and otherwise note it as an arrival."""
+        """Take the next event from the queue, and run it if it is a fault or a TCP timer.
+
+        An event that is addressed to a node is only appended to `arrivals`.
+        """
         entry = pop(self.queue)
         if entry[1] < 0:
             try:
@@ -416,7 +435,7 @@ class WindowedTrial:
             self.arrivals.append(entry)
 
     def _run_network_events_until(self, first_node_event: int) -> int:
-        """Run the network's own events that precede all node events, and return the next time.
+        """Run the faults and TCP timers that precede all node events, and return the next time.
 
         `first_node_event` is the time of the earliest event in any node's own queue.
         """
@@ -430,23 +449,20 @@ class WindowedTrial:
 
     def _latest_safe_window_end(self, limit: int) -> int:
         """Return the latest window end, up to `limit`, before which no new message can arrive."""
-        earliest_arrival_from_node, next_times = (
-            self.network.earliest_arrival_from_node,
-            self.next_event_times,
-        )
+        next_times = self.next_event_times
         for next_time, node in sorted(zip(next_times, range(len(next_times)))):
             if next_time >= limit:
                 break
-            limit = min(limit, earliest_arrival_from_node(node, next_time))
+            limit = min(limit, self.network.earliest_arrival_from_node(node, next_time))
         return limit
 
     def apply_node_reports(self, reports: list[tuple[int, int, list[NetworkCall]]]) -> None:
-        """Store the nodes' reports on a lookahead window, and pass their calls to the network.
+        """Store the nodes' results for one time window, and route the messages that they sent.
 
         Each report is (node, time of its next event, network calls).
         """
-        for node, wake, calls in reports:
-            self.add_node_report(node, wake, calls)
+        for node, next_time, calls in reports:
+            self.add_node_report(node, next_time, calls)
         self.flush_network_calls()
 
     def add_node_report(self, node: int, wake: int, deeds: list[NetworkCall]) -> bool:
@@ -467,7 +483,10 @@ class WindowedTrial:
 
     def flush_network_calls(self) -> None:
         """Pass the nodes' network calls to the network, sorted by time, node and sending order."""
-        network, queue, calls, self.calls = self.network, self.queue, self.calls, []
+        network = self.network
+        queue = self.queue
+        calls = self.calls
+        self.calls = []
         if self.calls_need_sorting:
             # This is the order of the `local` engine, whichever node reported first. The sort is
             # stable, so each node's calls of one instant keep their order.
@@ -492,11 +511,9 @@ class WindowedTrial:
                     assert isinstance(dst, int)
                     self._apply_announce_close_or_connect(t, node, dst, kind, _decode_text(body))
                     continue
-                kept = (
-                    body.copy()
-                    if network.blocked_links or network.hosts_down or keeps_arrivals
-                    else body
-                )
+                kept = body
+                if network.blocked_links or network.hosts_down or keeps_arrivals:
+                    kept = body.copy()
                 if isinstance(dst, int):
                     network.send(t, node, counter, dst, kept, kind, size)
                 else:
@@ -509,7 +526,7 @@ class WindowedTrial:
     def _apply_announce_close_or_connect(
         self, t: int, node: int, dst: int, kind: int, name: str
     ) -> None:
-        """Pass a call that is no message to the network: an announcement, a close or a connect."""
+        """Pass a node's state change, or its closing or opening of a connection, to the network."""
         if kind == ANNOUNCE_CALL:
             self.network.report_role_exit_or_sync(t, node, name)
         elif kind == CLOSE_CALL:
@@ -526,7 +543,8 @@ class WindowedTrial:
 
 def simulate_in_windows(scenario: Scenario, seed: int, plain: bool = False) -> Record:
     """Run a trial in windows like the `actors` engine, but in one process. Tests use this."""
-    host, trial = NodeHost(), WindowedTrial(scenario, seed, 0, plain)
+    host = NodeHost()
+    trial = WindowedTrial(scenario, seed, 0, plain)
     host.open([(0, node, scenario, seed) for node in range(scenario.hosts)])
     while orders := trial.node_orders_for_next_window():
         reports = decode_reports(host.run_windows(encode(orders)))

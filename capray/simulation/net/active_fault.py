@@ -101,7 +101,8 @@ class ActiveFault:
     # ---- Starting and ending ---------------------------------------------------------------------
     def begin(self, t: int) -> None:
         """Apply the fault at its start, or at the start of a new period."""
-        self.now, self.is_switched_off = t, False
+        self.now = t
+        self.is_switched_off = False
         self.fault_kind.begin(self)
 
     def end(self, t: int) -> None:
@@ -113,11 +114,13 @@ class ActiveFault:
 
     def undo(self, t: int) -> None:
         """Undo the fault's effects: heal links, restart or resume nodes, and reset clocks."""
-        network, self.is_switched_off = self.network, True
+        network = self.network
+        self.is_switched_off = True
         if self.has_blocked_links:
             network.heal(t, self.index)
         network.remove_degradations(self.index)
-        effects, self.node_effects = self.node_effects, []
+        effects = self.node_effects
+        self.node_effects = []
         for node, effect in effects:
             if effect in CRASHES:
                 self._restart_node_after_crash(t, node, effect)
@@ -130,7 +133,7 @@ class ActiveFault:
                 network.timers.add(t + network.lookahead + 1, "revive", node)
 
     def boot_hosts(self, t: int) -> None:
-        """Begin the start time of crashed servers, during which only their hosts are up."""
+        """Boot the hosts that this fault crashed, while their servers are still starting."""
         self.node_effects = [
             (node, "crash-process" if effect == "crash-host" else effect)
             for node, effect in self.node_effects
@@ -166,8 +169,10 @@ class ActiveFault:
         )
 
     def cut(self, where: str) -> None:
-        """Block all messages on the links that `where` names."""
-        network, cut, window = self.network, self._resolve_links(where), self.window
+        """Block all messages on the links in `where`, such as `0,1|2` or `leader>3`."""
+        network = self.network
+        cut = self._resolve_links(where)
+        window = self.window
         servers = tuple([node for node in cut.unplugged if node < self.nodes])
         if servers and network.clients_outside:
             network.disconnect_outside_clients(self.index, servers)
@@ -178,7 +183,8 @@ class ActiveFault:
         if self.index in network.blocked_links:
             cut = partition_from_links(self.nodes, (*window.blocked, *cut.blocked))
         self.has_blocked_links = True
-        window.groups, window.blocked = cut.groups, cut.blocked
+        window.groups = cut.groups
+        window.blocked = cut.blocked
         window.group_names = cut.names or UNSET
         window.nodes = window.nodes or cut.unplugged
         if cut.first:
@@ -221,9 +227,8 @@ class ActiveFault:
             degradation = LinkDegradation(self.index, stream, ppm, delay_us, bandwidth, until)
             self.network.degradations.setdefault(pair, []).append(degradation)
         self.network.invalidate_fast_paths()
-        self.window.nodes = tuple(
-            sorted({*self.window.nodes, *(n for pair in pairs for n in pair)})
-        )
+        endpoints = {node for pair in pairs for node in pair}
+        self.window.nodes = tuple(sorted(endpoints.union(self.window.nodes)))
 
     def _links_of_target_nodes(self) -> Pairs:
         """Return all directed links of the nodes that the fault names, or else every link."""
@@ -244,7 +249,10 @@ class ActiveFault:
             self._apply_undoable_node_effect(node, "pause")
 
     def slow(self, *nodes: int, factor: int = 1, service_us: int = 0) -> None:
-        """Multiply service and sync times by `factor`. Each message takes at least `service_us`."""
+        """Make `nodes` take `factor` times as long to process messages and to sync their disks.
+
+        Processing a message takes at least `service_us` microseconds.
+        """
         for node in nodes:
             self._apply_undoable_node_effect(node, "slow", factor, service_us)
 
@@ -278,7 +286,10 @@ class ActiveFault:
             self._apply_undoable_node_effect(node, "stop", *options)
 
     def run_procedure(self) -> None:
-        """Run the kind's `next_step` for each node that the fault names, or else for each member."""
+        """Begin a procedure that handles one node after another, such as a rolling restart.
+
+        It covers the nodes that the fault names, or all members if the fault names none.
+        """
         network = self.network
         members = [node for node in range(self.nodes) if node not in network.non_members]
         self.nodes_left = self.window.nodes = self.struck if self.fault.nodes else tuple(members)
@@ -291,7 +302,10 @@ class ActiveFault:
             self.node_effects.append((self.struck[0], "wipe"))
 
     def _apply_undoable_node_effect(self, node: int, effect: str, *arguments: int | str) -> None:
-        """Send `node` a key of NODE_FAULT_HANDLERS (node.py), and note that effect for `undo`."""
+        """Apply an effect such as `pause` to `node`, and remember to undo it when the fault ends.
+
+        `effect` is a key of NODE_FAULT_HANDLERS in node.py.
+        """
         self.network.queue_fault_event_for_node(self.now, node, effect, self.index, *arguments)
         self.node_effects.append((node, effect))
         if node not in self.window.nodes:

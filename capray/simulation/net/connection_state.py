@@ -48,7 +48,7 @@ class Connection:
         self.epoch = 0
 
     def endpoints(self, side: int) -> tuple[int, int]:
-        """Return (the node on `side`, its peer)."""
+        """Return the connection's two nodes, beginning with the node at the end `side` (0 or 1)."""
         return (self.low, self.high) if side == 0 else (self.high, self.low)
 
     def is_established(self, now: int) -> bool:

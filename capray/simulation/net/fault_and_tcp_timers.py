@@ -43,7 +43,7 @@ class NetworkTimers:
         push(self.queue, entry)
 
     def advance(self) -> None:
-        """Move the next entry into the trial's queue, after an entry has been taken from there."""
+        """Move the next network timer into the trial's event queue, after a timer has fired."""
         self.queued_times.pop()
         if self.waiting and (
             not self.queued_times or self.waiting[0][FIELD_TIME] < self.queued_times[-1]
@@ -51,8 +51,9 @@ class NetworkTimers:
             self._enqueue(pop(self.waiting))
 
     def cancel(self, *words: str) -> None:
-        """Replace all pending events with these names by no-ops, which preserves the event
-        order.
+        """Cancel all pending network timers with these names, such as `begin`.
+
+        The timers become no-ops instead of being removed, which preserves the order of events.
         """
         for events in (self.waiting, self.queue):
             events[:] = [

@@ -44,14 +44,12 @@ def build_latency_tables(tables: list[InverseCdf]) -> LatencyTables:
 
 
 def with_arrival_time(message: Delivery, due: int) -> Delivery:
-    """Return a copy of `message` that arrives at `due`. This is four times as fast as
-    `_replace`.
-    """
+    """Return a copy of `message` that arrives at `due`, four times as fast as `_replace`."""
     return delivery((due,) + message[1:])
 
 
 class Lane:
-    """One direction of a connection, with its latency sampler and its held messages."""
+    """One direction of a connection, with its random latencies and its undelivered messages."""
 
     def __init__(
         self,
@@ -85,8 +83,8 @@ class Lane:
         # The initial length of `presampled`, or 0 if `presampled` is not a block.
         self.block_length = 0
         self.block_start_state: i64 = state  # The stream's state before `presampled` was sampled.
-        # Whether messages can take the fast path. `Transport._handshake_wait_us` sets this flag,
-        # and `Transport.invalidate_fast_paths` and `Sockets.get_connection_and_disable_fast_path` reset it.
+        # Whether messages can skip the checks for faults. `Transport._handshake_wait_us` sets this
+        # flag, and any change to the faults or to the connection resets it.
         self.is_fast = False
         self.connection: Connection | None = None  # None while the connection is simply open.
         self.held: list[Delivery] = []  # The messages that a partition holds.
@@ -122,7 +120,7 @@ class Lane:
         return due if due > 0 else 1
 
     def sample_tcp_latency(self, kind: int = 4) -> int:
-        """Sample a latency for a handshake, reset or retransmission, from a whole random number."""
+        """Sample the latency of a TCP handshake, reset or retransmission in microseconds."""
         if self.presampled and self.block_length:
             self.discard_presampled_latencies()
         self.singles_left = SINGLES_BEFORE_BLOCKS
@@ -139,23 +137,27 @@ class Lane:
         return self.unacked_since if self.unacked else self.held[0].sent
 
     def first_held_message_was_alone(self, rto_us: int) -> bool:
-        """Return whether no message followed the first held message within one TCP timeout."""
+        """Return whether no message was sent within `rto_us` after the oldest blocked message."""
         return len(self.held) < 2 or self.held[1].sent - self.held[0].sent >= rto_us
 
     def discard_presampled_latencies(self) -> None:
-        """Discard the presampled latencies, and rewind the stream to just after the last
-        message.
+        """Discard the latencies that were sampled in advance, and return their random numbers.
+
+        The random stream is rewound to its state after the last message that was really sent.
         """
         used = self.block_length - len(self.presampled)
         self.presampled = NOT_PRESAMPLED
-        self.state, self.spare_bits = self.block_start_state, 1
+        self.state = self.block_start_state
+        self.spare_bits = 1
         for _ in range(used):
             self.sample_latency(0)
 
     def adopt_random_streams(self, other: Lane) -> None:
-        """Continue with the random streams of the lane `other`."""
+        """Replace this link's random streams for latency and packet loss with those of `other`."""
         self.state = other.state
-        self.spare_bits, self.presampled, self.loss_stream = 1, NOT_PRESAMPLED, other.loss_stream
+        self.spare_bits = 1
+        self.presampled = NOT_PRESAMPLED
+        self.loss_stream = other.loss_stream
 
     def peek_min_latency(self) -> int:
         """Return a lower bound of the next latency by peeking at its random bits (Nicol 1988)."""
@@ -164,24 +166,25 @@ class Lane:
             self.peeked_state = current_state
             unused = mix(after(self.state))
             bits = unused >> 1 if self.spare_bits == 1 else self.spare_bits
-            i, fraction = int(bits >> 9 & 0xFFF), int(bits & 0x1FF)
+            i = int(bits >> 9 & 0xFFF)
+            fraction = int(bits & 0x1FF)
             times = [
                 level[i] + ((level[i + 1] - level[i]) * fraction >> 9)
                 if i < TAIL_BIN
                 else level[TAIL_BIN]
                 for level in self.distinct_levels
             ]
-            self.peeked_latency = max(
-                1, int(self.floor_us) + min(min(times), self.tables[-1].drawn(unused))
-            )
+            tcp_latency = self.tables[-1].drawn(unused)
+            shortest = min(min(times), tcp_latency)
+            self.peeked_latency = max(1, int(self.floor_us) + shortest)
         return self.peeked_latency
 
 
 class PresampledLatencies:
-    """A sampler that computes the latencies of a trial's lanes in batches, if it can."""
+    """A sampler that computes message latencies in advance and in batches, to save CPU time."""
 
     def __init__(self, out: list[list[Lane | None]], times: InverseCdf | None) -> None:
-        """Create a sampler for the lanes in `default_lanes`, which has one row for each source.
+        """Create a sampler for the one-way links (lanes) in `out`, indexed by sender and receiver.
 
         `times` is the latency table that all lanes share, or None to sample one by one.
         """
@@ -191,16 +194,16 @@ class PresampledLatencies:
         )
 
     def sample_latency(self, lane: Lane, kind: int) -> int:
-        """Return the next latency of a lane that has no presampled values left, and refill it."""
+        """Return a link's next latency, and sample further latencies in advance if possible."""
         if self.sampler is None or lane.spare_bits != 1:
             return lane.sample_latency(kind)
         if lane.singles_left:
             lane.singles_left -= 1
             return self._sample_latency_and_store_two_more(lane, kind)
         lane.block_start_state = lane.state
-        block = self.sampler.cached_blocks.get(
-            (lane.state, lane.floor_us)
-        ) or self._sample_next_latency_block(lane)
+        block = self.sampler.cached_blocks.get((lane.state, lane.floor_us))
+        if block is None:
+            block = self._sample_next_latency_block(lane)
         times, lane.state = block
         lane.block_length = len(times)
         lane.presampled = times.copy()
@@ -210,11 +213,15 @@ class PresampledLatencies:
         """Sample three latencies from one random number, return the first and keep the others."""
         state = after(lane.state)
         word = int(mix(state))
-        i, j, k = word >> 10 & 0xFFF, word >> 31 & 0xFFF, word >> 52
-        floor, level = int(lane.floor_us), lane.levels[0]
+        i = word >> 10 & 0xFFF
+        j = word >> 31 & 0xFFF
+        k = word >> 52
+        floor = int(lane.floor_us)
+        level = lane.levels[0]
         if i >= TAIL_BIN or j >= TAIL_BIN or k >= TAIL_BIN or floor + level[0] < 1:
             return lane.sample_latency(kind)
-        lane.state, lane.block_length = state, 0
+        lane.state = state
+        lane.block_length = 0
         lane.presampled = [
             floor + level[k] + ((level[k + 1] - level[k]) * (word >> 43 & 0x1FF) >> 9),
             floor + level[j] + ((level[j + 1] - level[j]) * (word >> 22 & 0x1FF) >> 9),
@@ -253,7 +260,10 @@ class LinkDegradation:
         bandwidth: int,
         until: int,
     ) -> None:
-        """`ppm` has the rates of loss, reordering and duplication in parts per million."""
+        """Describe how the fault number `index` degrades a link until the time `until`.
+
+        `ppm` has the rates of loss, reordering and duplication in parts per million.
+        """
         self.index = index
         self.until = until  # The time at which the fault ends.
         self.stream = stream
@@ -263,8 +273,9 @@ class LinkDegradation:
         self.idle_at = 0  # The time at which the link has transmitted all earlier messages.
 
     def added_delay_us(self, t: int, size: int) -> int:
-        """Return the extra delay of a message of `size` bytes sent at `t`, and reserve
-        bandwidth.
+        """Return the delay that this fault adds to a message of `size` bytes sent at `t`.
+
+        If the bandwidth is limited, the message also occupies the link and delays later messages.
         """
         extra = 0
         if self.bandwidth:

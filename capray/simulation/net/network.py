@@ -111,7 +111,8 @@ class Network(Transport):
         self.roles[node] = role
         self.role_changes.append((t, node, role))
         if name == "leader":
-            self.leader, self.has_had_leader = node, True
+            self.leader = node
+            self.has_had_leader = True
         if self.shard_roles:
             self.leader = max(self.leader_and_roles(None)[0], 0)
         self.schedule_triggered_faults(t, node, ROLE + name)
@@ -121,7 +122,10 @@ class Network(Transport):
             self.timers.add(t + self.lookahead, "exit", node, name == REMOVED)
 
     def _change_shard_role(self, t: int, node: int, name: str, shard: str) -> str:
-        """Record a role in one shard or in all of a node's shards. Return the node's own role."""
+        """Record a node's new role in `shard`, or in all of its shards if `shard` is empty.
+
+        Returns the node's overall role, which is `leader` if it leads any shard.
+        """
         if shard:
             self.shard_roles.setdefault(int(shard), []).append((t, node, name))
         role = name
@@ -176,10 +180,12 @@ class Network(Transport):
         self._observe_messages_if_trigger_waits()
 
     def schedule_triggered_faults(self, t: int, node: int, event: str) -> None:
-        """Schedule the faults that `event` triggers to begin one lookahead later."""
-        for armed in [
-            waiting for waiting in self.armed_faults if waiting.count_trigger_event(node, event)
-        ]:
+        """Schedule the faults that were waiting for `event`, such as a node becoming the leader.
+
+        They begin after the smallest link latency (the lookahead).
+        """
+        triggered = [armed for armed in self.armed_faults if armed.count_trigger_event(node, event)]
+        for armed in triggered:
             self.armed_faults.remove(armed)
             # The fault cannot begin at `t`, because on the `actors` engine the other nodes may
             # already have run up to one lookahead further. The `local` engine waits too, to give
@@ -188,7 +194,7 @@ class Network(Transport):
             self._observe_messages_if_trigger_waits()
 
     def _observe_messages_if_trigger_waits(self) -> None:
-        """Inspect every message if a fault waits for a message, and stop inspecting otherwise."""
+        """Turn the inspection of sent messages on if a message can trigger a fault, or else off."""
         awaits_message = any(armed.event.startswith(MESSAGE) for armed in self.armed_faults)
         self.message_observer = (
             self._schedule_faults_triggered_by_message if awaits_message else None
@@ -266,9 +272,7 @@ class Network(Transport):
         self.timers.add(t + cycle, "turn", index, cycle)
 
     def _restart_after_full_disk(self, t: int, node: int) -> None:
-        """Restart a process that exited while its disk was full, unless another fault keeps it
-        down.
-        """
+        """Restart a process that a full disk terminated, unless another fault keeps it down."""
         keeps_down = self.faults_on_node(node, (*KEEP_DOWN, "disk-full")) or node in self.starts.due
         if self.processes_down >> node & 1 and not keeps_down and node not in self.non_members:
             self.restart(t, node)
@@ -278,7 +282,12 @@ class Network(Transport):
         """Pass a scheduled request to its client, resolving `leader` to the current leader."""
         leader = self._leader_of_key(request.key)
         node = leader if request.node == LEADER else request.node
-        to = -1 if request.to is None else leader if request.to == LEADER else request.to
+        if request.to is None:
+            to = -1
+        elif request.to == LEADER:
+            to = leader
+        else:
+            to = request.to
         self.queue_fault_event_for_node(
             t, node, "ask", request.f, request.key, request.value, request.level, to
         )
@@ -320,7 +329,10 @@ class Network(Transport):
         return not self.drop_client_message_if_node_isolated(message)
 
     def _is_on_blocked_link(self, message: Delivery) -> bool:
-        """Return whether a message in flight is on a blocked link. Outside clients are exempt."""
+        """Return whether a partition or a host crash blocks a message that is in flight.
+
+        Messages of clients that the scenario places outside all partitions are never blocked.
+        """
         is_exempt = _is_outside_client_message(message)
         return not is_exempt and bool(self.unreachable[message.src] >> message.dst & 1)
 
@@ -340,7 +352,10 @@ class Network(Transport):
     def _filter_messages_in_flight(
         self, is_affected: Callable[[Delivery], bool], survives: Callable[[Delivery], bool]
     ) -> None:
-        """Remove the affected messages in flight that do not survive, in arrival order."""
+        """Remove each message in flight for which `is_affected` is true and `survives` is false.
+
+        `survives` is called in the order of the messages' arrival times.
+        """
         in_flight = [Delivery(*entry) for entry in self.queue if _is_in_flight(entry)]
         affected = [message for message in in_flight if is_affected(message)]
         if not affected:
@@ -359,8 +374,8 @@ class Network(Transport):
         heapify(self.queue)
 
     def remote_client_sides(self) -> tuple[int, ...]:
-        """Return the `beside` value of each remote client, which is its side in a partition."""
-        return tuple([visitor.beside for visitor in self.scenario.visitors])
+        """Return for each remote client the node whose side it shares in a network partition."""
+        return tuple([client.beside for client in self.scenario.visitors])
 
     def heal(self, t: int, index: int) -> None:
         """Unblock the links that the fault `index` blocked."""
@@ -412,33 +427,35 @@ class Network(Transport):
         A `wipe` erases the node's disk without asking a member. If no running member can be asked,
         the change has no effect and the fault gets a note.
         """
-        fault, window, node = change.fault, change.window, change.struck[0]
+        fault = change.fault
+        window = change.window
+        node = change.struck[0]
         window.nodes = (node,) if fault.by < 0 else (node, fault.by)
         if change.fault_kind.erases_disk:
             self._wipe_disk_and_restart(t, change, node)
             return
         window.until = t
-        contact = (
-            node
-            if fault.kind == "force-new-cluster"
-            else self._choose_membership_change_receiver(node)
-        )
+        if fault.kind == "force-new-cluster":
+            contact = node
+        else:
+            contact = self._choose_membership_change_receiver(node)
         if contact < 0 or self.processes_down >> contact & 1:
             window.note = "no member runs that could be asked"
             return
         self.queue_fault_event_for_node(
             t, contact, "change", change.index, fault.kind, node, fault.by
         )
-        newcomer = node if fault.kind == "add" else fault.by
-        if newcomer in self.non_members or (newcomer >= 0 and self.processes_down >> newcomer & 1):
-            self.non_members.discard(newcomer)
-            if not self.faults_on_node(newcomer, CRASHES):
-                self.restart(t, newcomer)
-            self.queue_fault_event_for_node(t, newcomer, "join")
+        joiner = node if fault.kind == "add" else fault.by
+        if joiner in self.non_members or (joiner >= 0 and self.processes_down >> joiner & 1):
+            self.non_members.discard(joiner)
+            if not self.faults_on_node(joiner, CRASHES):
+                self.restart(t, joiner)
+            self.queue_fault_event_for_node(t, joiner, "join")
 
     def _wipe_disk_and_restart(self, t: int, wipe: ActiveFault, node: int) -> None:
-        """Erase a node's disk and restart the process. A crashed node restarts when its crash
-        ends.
+        """Erase a node's disk and restart its process.
+
+        If another fault keeps the node down, the process restarts when that fault ends.
         """
         if self.faults_on_node(node, CRASHES) or self._is_stopped(node):
             wipe.window.until = t
@@ -454,8 +471,8 @@ class Network(Transport):
     def _choose_membership_change_receiver(self, subject: int) -> int:
         """Choose the member that receives a membership change, or return -1 if none is running.
 
-        The leader is preferred, then the first running member. The node `about`, which the change
-        concerns, is the last resort.
+        The leader is preferred, then the first running member. The node `subject`, which is being
+        added, removed or replaced, is the last resort.
         """
         running = [
             node for node in range(self.scenario.nodes) if not self.processes_down >> node & 1
@@ -464,7 +481,7 @@ class Network(Transport):
         return self.leader if self.leader in others else next(iter(others), -1)
 
     def _reset_connections_after_exit(self, t: int, node: int, removed: bool) -> None:
-        """Reset the connections of a process that terminated itself one lookahead ago."""
+        """Reset the TCP connections of a process that has just terminated itself."""
         if removed:
             self.non_members.add(node)
             self.starts.note_removal(t, node)

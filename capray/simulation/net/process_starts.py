@@ -16,7 +16,10 @@ if TYPE_CHECKING:
 
 
 class ProcessStarts:
-    """The pending starts of one trial. Faults are identified by the indexes of their windows."""
+    """The cleanly stopped processes of one trial that are waiting to start again.
+
+    A fault is identified by its index in `Network.fault_windows`.
+    """
 
     def __init__(self, network: Network) -> None:
         self.network = network
@@ -27,13 +30,13 @@ class ProcessStarts:
         self.is_taking_step = False  # Whether a procedure is beginning a stop right now.
 
     def request(self, t: int, node: int, stop: int) -> None:
-        """Give the start command for a node, now or when its process has exited."""
+        """Start a stopped node's process again, as soon as the old process has exited."""
         self.awaiting_exit.setdefault(node, []).append(stop)
         if self.network.processes_down >> node & 1:
             self.note_exit(t, node)
 
     def note_exit(self, t: int, node: int) -> None:
-        """Begin the start time of a process that has ended, if its start was requested."""
+        """Schedule the restart of a process that has just exited, if a restart was requested."""
         if node in self.awaiting_exit:
             self.due[node] = t + self.network.scenario.start_after_stop_us(self.network.seed)
             self.network.timers.add(self.due[node], "start", node)
@@ -41,7 +44,7 @@ class ProcessStarts:
                 self.note_milestone(t, stop, STARTED)
 
     def note_removal(self, t: int, node: int) -> None:
-        """Let a procedure continue if it was waiting for a node that has left the cluster."""
+        """Let a rolling restart continue if it was waiting for a node that left the cluster."""
         for stop, (_, step) in list(self.steps.items()):
             if node in step.fault.nodes:
                 self.note_milestone(t, stop, step.milestone)
@@ -51,7 +54,10 @@ class ProcessStarts:
         self.due.pop(node, None)
 
     def start_process(self, t: int, node: int) -> None:
-        """End a start time. If another fault keeps the node down, its end starts the process."""
+        """Bring a stopped process up, now that its start-up delay is over.
+
+        If another fault keeps the node down, the process starts when that fault ends.
+        """
         network = self.network
         if self.due.get(node) != t:
             return
@@ -61,17 +67,18 @@ class ProcessStarts:
             network.queue_fault_event_for_node(t, node, "end-stop")
 
     def note_milestone(self, t: int, stop: int, milestone: str) -> None:
-        """Schedule the next step of the procedure that was waiting for this milestone, if any."""
+        """Continue a rolling restart that was waiting for `milestone`, such as an open port."""
         if stop in self.steps and self.steps[stop][1].milestone == milestone:
             procedure, step = self.steps.pop(stop)
             self.network.fault_windows[procedure].note = "its last step is not over"
             self.network.timers.add(t + step.pause_us, "step", procedure)
 
     def take_next_step(self, t: int, index: int) -> None:
-        """Stop a procedure's next node, or end the procedure if no node is left."""
+        """Stop the next node of a rolling restart, or end that fault if no node is left."""
         network = self.network
         procedure = network.active_faults[index]
-        window, fault = procedure.window, procedure.fault
+        window = procedure.window
+        fault = procedure.fault
         procedure.nodes_left = tuple(
             [node for node in procedure.nodes_left if node not in network.non_members]
         )

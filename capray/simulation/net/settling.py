@@ -41,7 +41,7 @@ def _unsettled_by(node: int, work: PendingWork) -> Unsettled:
 
 
 class Settling:
-    """The end of one trial.
+    """The check that extends a trial until its cluster has recovered from the faults.
 
     Attributes:
         extension_us: How much longer the trial runs than its scenario planned.
@@ -60,13 +60,13 @@ class Settling:
         return self.network.scenario.load_us + self.extension_us
 
     def schedule_check(self) -> None:
-        """Schedule the check that precedes the end of the workload."""
+        """Schedule a check of the cluster's recovery for just before the end of the workload."""
         scenario = self.network.scenario
         if scenario.faults and not scenario.scripted and self.load_us > LEAD_US:
             self.network.timers.add(self.load_us - LEAD_US, "request-status")
 
     def request_statuses(self, t: int) -> None:
-        """Ask every node and remote client for its status, and schedule the decision."""
+        """Ask all nodes and remote clients for their status, to decide if the trial can end."""
         network = self.network
         if not network.fault_windows:
             return
@@ -79,7 +79,7 @@ class Settling:
         self.statuses[host] = msgspec.json.decode(encoded, type=NodeStatus)
 
     def decide_end(self, t: int) -> None:
-        """Note what is still under way, and extend the workload if waiting can help."""
+        """Record what has not recovered yet, and extend the workload if more time can help."""
         scenario = self.network.scenario
         self.unsettled, can_improve = self._assess()
         latest_us = min(self._calm_since() + LIMIT_US, scenario.longest_load_us)
@@ -94,7 +94,10 @@ class Settling:
             push(self.network.queue, (t, host, FAULT, -1, SEQUENCE_NUMBER, what, *arguments))
 
     def _assess(self) -> tuple[list[Unsettled], bool]:
-        """Return what has not settled, most telling first, and whether waiting can change that."""
+        """Return the signs of an unfinished recovery, and whether a longer trial could end them.
+
+        The most informative sign comes first.
+        """
         members = self._members()
         stuck = list(self._nodes_that_need_an_operator(members))
         stuck_nodes = {it.node for it in stuck}
@@ -143,7 +146,7 @@ class Settling:
         return outcomes
 
     def _members(self) -> dict[int, NodeStatus]:
-        """Return the statuses without those of nodes that were removed or never admitted."""
+        """Return each host's reported status, except for nodes that are not cluster members."""
         network = self.network
         outside = set(network.scenario.outsiders)
         outcomes = self._change_outcomes()

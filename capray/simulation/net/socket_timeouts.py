@@ -35,12 +35,10 @@ class SocketTimeouts:
         self.initial_uptimes: dict[int, int] = {}  # Caches `kernel_phase` by host.
 
     def _connection_abort_time(self, lane: Lane) -> int:
-        """Return the time at which TCP gives up on the messages held on `lane`."""
-        sent, timeout, rto_us = (
-            lane.oldest_unacked_time(),
-            self._user_timeout(lane),
-            self.network.rto_us,
-        )
+        """Return when TCP stops retransmitting the blocked messages of `lane` and disconnects."""
+        sent = lane.oldest_unacked_time()
+        timeout = self._user_timeout(lane)
+        rto_us = self.network.rto_us
         if not timeout:
             return sent + GIVE_UP_US
         return abandoned_at(

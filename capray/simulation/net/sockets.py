@@ -67,7 +67,9 @@ class Sockets(SocketTimeouts):
         key = (a, b, name) if a < b else (b, a, name)
         connection = self.connections.get(key)
         if connection is None:
-            low, high, network = key[0], key[1], self.network
+            low = key[0]
+            high = key[1]
+            network = self.network
             lanes = [
                 network.get_or_create_named_lane(low, high, name),
                 network.get_or_create_named_lane(high, low, name),
@@ -82,7 +84,9 @@ class Sockets(SocketTimeouts):
         return self._get_connection(src, dst, name).lanes[int(src > dst)]
 
     def get_connection_and_disable_fast_path(self, a: int, b: int, name: str = "") -> Connection:
-        """Return a connection whose state is about to change, and take its lanes off the fast
+        """Return the connection between `a` and `b`, so that the caller can change its state.
+
+        Later messages on the connection are checked against that state instead of taking the fast
         path.
         """
         connection = self._get_connection(a, b, name)
@@ -102,7 +106,8 @@ class Sockets(SocketTimeouts):
     # ---- Calls from nodes ------------------------------------------------------------------------
     def connect(self, t: int, src: int, dst: int, name: str) -> None:
         """Start a connection attempt from `src` to `dst`, unless `src` considers it open."""
-        connection, side = self._get_connection(src, dst, name), 1 if src > dst else 0
+        connection = self._get_connection(src, dst, name)
+        side = 1 if src > dst else 0
         closed = not connection.up[side] and t >= connection.notified_at[side]
         # The process may crash at the same instant.
         if closed and not self.network.processes_down >> src & 1:
@@ -120,12 +125,11 @@ class Sockets(SocketTimeouts):
         if closes_old or not connection.up[side]:
             return
         connection.up[side] = False
-        network, outgoing, incoming = (
-            self.network,
-            connection.lanes[side],
-            connection.lanes[1 - side],
-        )
-        src, dst = outgoing.src, outgoing.dst
+        network = self.network
+        outgoing = connection.lanes[side]
+        incoming = connection.lanes[1 - side]
+        src = outgoing.src
+        dst = outgoing.dst
         reaches_peer = not network.unreachable[src] >> dst & 1
         if connection.up[1 - side] and self._has_lingering_data(outgoing):
             reaches_peer = False  # The FIN waits behind the held messages, and shares their timer.
@@ -142,13 +146,12 @@ class Sockets(SocketTimeouts):
                 # The peer considers the connection open until the FIN arrives after the heal.
                 self.notice_count += 1
                 notice = Notice(connection.epoch, connection.name)
-                network.drop_or_hold(
-                    Delivery(t, dst, DELIVERY, src, -self.notice_count, notice, DISCONNECTED, t, 0),
-                    outgoing,
-                )
+                counter = -self.notice_count
+                fin = Delivery(t, dst, DELIVERY, src, counter, notice, DISCONNECTED, t, 0)
+                network.drop_or_hold(fin, outgoing)
 
     def _has_lingering_data(self, lane: Lane) -> bool:
-        """Return whether `lane` holds messages between servers that outlast the sender's socket."""
+        """Return whether `lane` has blocked messages that the kernel still sends after a close."""
         # A transaction's session decides by itself how long its socket lingers, and closes the
         # connection only when the kernel discards the data, for example after TCP_USER_TIMEOUT.
         is_session = lane.src in self.session_hosts or lane.dst in self.session_hosts
@@ -165,7 +168,9 @@ class Sockets(SocketTimeouts):
         Returns the earliest arrival time, which is 0 if the connection adds no delay. Returns -1 if
         the message was dropped or is waiting for the handshake.
         """
-        network, t, side = self.network, message.sent, 1 if lane.src > lane.dst else 0
+        network = self.network
+        t = message.sent
+        side = 1 if lane.src > lane.dst else 0
         ended = not (connection.up[0] and connection.up[1])
         # The sender crashes just as its pause ends.
         sender_crashed = network.processes_down >> lane.src & 1
@@ -185,7 +190,7 @@ class Sockets(SocketTimeouts):
                 lane.held and not self.is_on_separate_client_connection(message, lane)
             ):
                 # The connection is half-open, and no reset can come back. The sender considers it
-                # open, so the message passes here and `Transport._apply_partitions_and_connection_state` holds it.
+                # open, so the message passes here, and the caller holds it for retransmission.
                 return 0
             self._send_reset(connection, side, lane.last_arrival)
             network.drop(message, "closed")
@@ -226,10 +231,10 @@ class Sockets(SocketTimeouts):
         return connection is None or not connection.crashed[int(lane.dst > lane.src)]
 
     def hold_blocked_message(self, message: Delivery, lane: Lane, fault: int) -> None:
-        """Hold a message that `fault` blocks.
+        """Keep a message that `fault` blocks, so that it can be retransmitted later.
 
-        If `cut_mode` is `tcp`, a lane's first held message also schedules the check for TCP giving
-        up.
+        If `cut_mode` is `tcp`, the first blocked message also starts the timeout after which TCP
+        aborts the connection.
         """
         if not lane.held:
             lane.fault = fault
@@ -244,9 +249,7 @@ class Sockets(SocketTimeouts):
                 self.network.timers.add(check_at, "abort", lane, message.sent)
 
     def make_half_open(self, message: Delivery) -> None:
-        """Make a connection half-open, because a partition has blocked the notice of its
-        closing.
-        """
+        """Leave a connection half-open, because a partition has blocked its FIN or reset."""
         notice: Notice = message.body
         connection = self.get_connection_and_disable_fast_path(
             message.src, message.dst, notice.name
@@ -266,7 +269,8 @@ class Sockets(SocketTimeouts):
 
         If `cut_mode` is `hold`, they happen at once instead.
         """
-        network, rto_us = self.network, self.network.rto_us
+        network = self.network
+        rto_us = self.network.rto_us
         # The retransmissions during the fault would all have been lost, so none was simulated. Only
         # the first one after `t` gets an event.
         for lane in network.all_lanes():
@@ -278,7 +282,8 @@ class Sockets(SocketTimeouts):
             if self.cut_mode == "hold":
                 self._send_held_messages(lane, t)
                 continue
-            sent, uptime = lane.held[0].sent, self._host_uptime_at_start(lane.src)
+            sent = lane.held[0].sent
+            uptime = self._host_uptime_at_start(lane.src)
             is_alone = lane.first_held_message_was_alone(rto_us)
             first_us = self._first_retransmission_timeout_us(lane, sent, is_streaming=not is_alone)
             retry_at = retransmission_at(sent, t, first_us, uptime, is_alone)
@@ -302,13 +307,12 @@ class Sockets(SocketTimeouts):
                 if since >= 0 and self.cut_mode == "hold":
                     self._send_syn(connection, side, t)
                 elif since >= 0:
-                    retry_at = connect_retry_at(
-                        since, t, self._host_uptime_at_start(connection.endpoints(side)[0])
-                    )
+                    uptime = self._host_uptime_at_start(connection.endpoints(side)[0])
+                    retry_at = connect_retry_at(since, t, uptime)
                     network.timers.add(retry_at, "dial", key, side, since)
 
     def retransmit(self, t: int, lane: Lane, sent: int) -> None:
-        """Release the messages held on `lane` since `sent`, if the path is now open."""
+        """Retransmit the messages that have been blocked since `sent`, if the link works again."""
         # Timers are never cancelled. `sent` shows whether the lane still holds the message for
         # which this timer was set.
         if lane.held and lane.held[0].sent == sent and not self.is_blocked(lane, t):
@@ -320,7 +324,8 @@ class Sockets(SocketTimeouts):
 
         The FIN stays, because it also stands for the keepalive that would tell an idle peer.
         """
-        connection, sent = lane.connection, lane.held[0].sent
+        connection = lane.connection
+        sent = lane.held[0].sent
         if connection is None or connection.up[int(lane.src > lane.dst)]:
             return
         if t - sent > ORPHAN_US and lane.held[-1].kind == DISCONNECTED:
@@ -335,8 +340,9 @@ class Sockets(SocketTimeouts):
             self._send_syn(connection, side, t)
 
     def _send_held_messages(self, lane: Lane, t: int) -> None:
-        """Send a lane's held messages in order. A peer that has closed its end sends a reset."""
-        network, waiting = self.network, self._pop_held_messages(lane)
+        """Send a link's blocked messages in order. A peer that has closed answers with a reset."""
+        network = self.network
+        waiting = self._pop_held_messages(lane)
         connection = lane.connection
         side = int(lane.src > lane.dst)
         if connection is not None and not connection.up[1 - side]:
@@ -352,9 +358,8 @@ class Sockets(SocketTimeouts):
             for message in waiting:
                 kind = message.kind
                 if kind != DISCONNECTED:
-                    network.deliver(
-                        message, lane, t + lane.sample_tcp_latency(kind if kind > 0 else 0)
-                    )
+                    latency_us = lane.sample_tcp_latency(kind if kind > 0 else 0)
+                    network.deliver(message, lane, t + latency_us)
                 elif connection is not None and connection.epoch == message.body.epoch:
                     self._close_and_notify(connection, 1 - side, t + lane.sample_tcp_latency())
 
@@ -373,7 +378,7 @@ class Sockets(SocketTimeouts):
             self._close_and_notify(connection, side, t)
 
     def drop_held_messages(self, t: int, lane: Lane) -> None:
-        """Drop the messages held on a closed connection's lane, but keep sending client traffic."""
+        """Drop the undelivered messages of a closed connection, except for client traffic."""
         lane.unacked = 0
         if not lane.held:
             return
@@ -389,9 +394,8 @@ class Sockets(SocketTimeouts):
                     connection.up[side] = False
                     if message.body.hung_up >= 0:  # The receiver keeps trying to connect.
                         connection.connecting_since[side] = message.sent
-                        retry_at = connect_retry_at(
-                            message.sent, t, self._host_uptime_at_start(lane.dst)
-                        )
+                        uptime = self._host_uptime_at_start(lane.dst)
+                        retry_at = connect_retry_at(message.sent, t, uptime)
                         key = connection.key
                         self.network.timers.add(retry_at, "dial", key, side, message.sent)
 
@@ -423,11 +427,11 @@ class Sockets(SocketTimeouts):
 
     def _schedule_orphaned_socket_retransmit(self, t: int, number: int) -> None:
         orphan = self.orphans[number]
-        sent, lane = orphan.message.sent, self.network.lane_between(orphan.src, orphan.dst)
+        sent = orphan.message.sent
+        lane = self.network.lane_between(orphan.src, orphan.dst)
         first_us = self._first_retransmission_timeout_us(lane, sent, is_streaming=False)
-        retry_at = orphan_retransmission_at(
-            sent, t, first_us, self._host_uptime_at_start(orphan.src)
-        )
+        uptime = self._host_uptime_at_start(orphan.src)
+        retry_at = orphan_retransmission_at(sent, t, first_us, uptime)
         if retry_at >= 0:
             self.network.timers.add(retry_at, "orphan", number)
         else:
@@ -437,9 +441,7 @@ class Sockets(SocketTimeouts):
         self.network.drop(self.orphans.pop(number).message, "closed")
 
     def deliver_orphaned_socket_data(self, t: int, number: int) -> None:
-        """Deliver the data of a client's closed socket, independently of other connections'
-        order.
-        """
+        """Deliver a message that was left in a client's closed socket, if the link works again."""
         orphan = self.orphans.get(number)
         if orphan is None or self.network.unreachable[orphan.src] >> orphan.dst & 1:
             return
@@ -448,7 +450,8 @@ class Sockets(SocketTimeouts):
         lane = self.network.lane_between(orphan.src, orphan.dst)
         # The orphan borrows the lane for its latency, but it has a connection of its own. It must
         # therefore not wait for the lane's messages in flight.
-        newest, lane.last_arrival = lane.last_arrival, 0
+        newest = lane.last_arrival
+        lane.last_arrival = 0
         self.network.deliver(
             message._replace(kind=message.kind | ORPHANED), lane, t + lane.sample_tcp_latency()
         )
@@ -456,7 +459,8 @@ class Sockets(SocketTimeouts):
 
     def _pop_held_messages(self, lane: Lane) -> list[Delivery]:
         """Remove and return the messages held on `lane`."""
-        held, lane.held = lane.held, []
+        held = lane.held
+        lane.held = []
         return held
 
     # ---- Handshakes, resets and notices ----------------------------------------------------------
@@ -466,10 +470,10 @@ class Sockets(SocketTimeouts):
         connection.connecting_since[side] = t
         self._send_syn(connection, side, t)
         if connection.connecting_since[side] == t:  # A partition or a host crash blocked the SYN.
-            network, lane = self.network, connection.lanes[side]
-            network.count_affected_message(
-                network.find_blocking_fault(lane.src, lane.dst), "delayed"
-            )
+            network = self.network
+            lane = connection.lanes[side]
+            fault = network.find_blocking_fault(lane.src, lane.dst)
+            network.count_affected_message(fault, "delayed")
 
     def _send_syn(self, connection: Connection, side: int, t: int) -> None:
         """Send one SYN, and open a new connection if the peer accepts.
@@ -477,11 +481,14 @@ class Sockets(SocketTimeouts):
         A blocked SYN is lost and is retried after the heal. A host whose process is down refuses
         the connection.
         """
-        network, other = self.network, 1 - side
-        outgoing, incoming = connection.lanes[side], connection.lanes[other]
+        network = self.network
+        other = 1 - side
+        outgoing = connection.lanes[side]
+        incoming = connection.lanes[other]
         if network.are_separated(outgoing.src, outgoing.dst):
             return
-        arrival, close_count = t + outgoing.sample_tcp_latency(), connection.close_count[side]
+        arrival = t + outgoing.sample_tcp_latency()
+        close_count = connection.close_count[side]
         arrival = arrival if arrival > outgoing.last_arrival else outgoing.last_arrival
         if network.processes_down >> outgoing.dst & 1:
             outgoing.last_arrival = arrival
@@ -506,12 +513,9 @@ class Sockets(SocketTimeouts):
         ready_at[other] = self._queue_connection_notice(connection, outgoing, arrival, CONNECTED)
         if was_up:  # Until then, the peer considers the old connection open.
             connection.notified_at[other] = ready_at[other]
+        syn_ack_at = ready_at[other] + incoming.sample_tcp_latency()
         ready_at[side] = self._queue_connection_notice(
-            connection,
-            incoming,
-            ready_at[other] + incoming.sample_tcp_latency(),
-            CONNECTED,
-            close_count,
+            connection, incoming, syn_ack_at, CONNECTED, close_count
         )
         if connection.pending[side]:
             self._send_messages_awaiting_handshake(connection, side)
@@ -520,17 +524,20 @@ class Sockets(SocketTimeouts):
 
     def _send_messages_awaiting_handshake(self, connection: Connection, side: int) -> None:
         """Send the messages that were waiting for the handshake."""
-        lane, waiting = connection.lanes[side], connection.pending[side]
+        lane = connection.lanes[side]
+        waiting = connection.pending[side]
         for message in waiting:
-            self.network.deliver(
-                message, lane, connection.ready_at[side] + lane.sample_tcp_latency(message.kind)
-            )
+            due = connection.ready_at[side] + lane.sample_tcp_latency(message.kind)
+            self.network.deliver(message, lane, due)
         waiting.clear()
 
     def _queue_connection_notice(
         self, connection: Connection, lane: Lane, at: int, kind: int, close_count: int = -1
     ) -> int:
-        """Queue a connection notice behind the messages on `lane`, and return its arrival time."""
+        """Notify a node that a connection opened, closed or was refused, and return when it learns.
+
+        The notice arrives no earlier than `at`, and after all earlier messages on `lane`.
+        """
         # Notices have falling negative counters, so at an equal time a notice would overtake the
         # lane's earlier messages and notices. It therefore arrives at least 1 us after them.
         lane.last_arrival = due = at if at > lane.last_arrival else lane.last_arrival + 1
@@ -548,21 +555,16 @@ class Sockets(SocketTimeouts):
 
     def _send_reset(self, connection: Connection, side: int, arrival: int) -> None:
         """Send `side` a reset in response to its segment that reaches the peer at `arrival`."""
-        self._close_and_notify(
-            connection, side, arrival + connection.lanes[1 - side].sample_tcp_latency()
-        )
+        reset_at = arrival + connection.lanes[1 - side].sample_tcp_latency()
+        self._close_and_notify(connection, side, reset_at)
 
     # ---- crashes ---------------------------------------------------------------------------------
     def crash(self, t: int, node: int, host: bool) -> None:
-        """End a crashed node's connections. Peers are notified only if the host is still
-        running.
-        """
+        """End a crashed node's connections, and notify its peers unless the whole host crashed."""
         peers = [(peer, "") for peer in range(self.network.host_count) if peer != node]
         for peer, name in [*peers, *self.named_connections_of(node)]:
-            connection, side = (
-                self.get_connection_and_disable_fast_path(node, peer, name),
-                int(node > peer),
-            )
+            connection = self.get_connection_and_disable_fast_path(node, peer, name)
+            side = int(node > peer)
             connection.crashed[side] = True
             # This also ends connections that the node has not seen yet.
             connection.notified_at[side] = 0
@@ -581,10 +583,9 @@ class Sockets(SocketTimeouts):
             self._drop_orphaned_socket_data(number)
 
     def disconnect_non_member(self, node: int) -> None:
-        """Close all default connections of a node that is not a member at the start of the
-        trial.
-        """
+        """Mark the connections of a node that has not joined the cluster yet as closed."""
         for peer in range(self.network.host_count):
             if peer != node:
                 connection = self.get_connection_and_disable_fast_path(node, peer)
-                connection.up, connection.crashed[int(node > peer)] = [False, False], True
+                connection.up = [False, False]
+                connection.crashed[int(node > peer)] = True

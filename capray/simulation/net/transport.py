@@ -22,7 +22,6 @@ from capray.replica.monotonic_clock import NEVER_US
 from capray.replica.random_streams import COMPILED, Stream
 from capray.replica.tcp import loss_delay_us
 from capray.scenario.latency.distributions import inverse_cdf_table
-from capray.scenario.latency.inverse_cdf import InverseCdf
 from capray.scenario.scenario import Scenario
 from capray.simulation.events import (
     CLIENT,
@@ -68,21 +67,22 @@ class Transport(Wire):
     )
 
     def __init__(self, scenario: Scenario, seed: int, queue: list[Entry]) -> None:
-        self.scenario, self.seed, self.queue = scenario, seed, queue
+        self.scenario = scenario
+        self.seed = seed
+        self.queue = queue
         self.host_count = scenario.hosts
         self.clients_outside = int(scenario.workload.client_placement == "outside")
-        self.latency_tables: list[InverseCdf] = [
-            inverse_cdf_table(scenario.link_used.of_kind(kind)) for kind in range(len(KINDS))
-        ]
+        link = scenario.link_used
+        self.latency_tables = [inverse_cdf_table(link.of_kind(kind)) for kind in range(len(KINDS))]
         self.default_latencies = build_latency_tables(self.latency_tables)
         self.region_latencies = {
             pair: build_latency_tables([inverse_cdf_table(distribution)] * len(KINDS))
-            for pair, distribution in scenario.link_used.pairs().items()
+            for pair, distribution in link.pairs().items()
         }
         self.tcp = scenario.transport == "tcp"
-        self.rto_us = scenario.link_used.rto_us
-        self.loss_ppm = round(scenario.link_used.loss * 1_000_000)
-        self.duplication_ppm = 0 if self.tcp else round(scenario.link_used.duplication * 1_000_000)
+        self.rto_us = link.rto_us
+        self.loss_ppm = round(link.loss * 1_000_000)
+        self.duplication_ppm = 0 if self.tcp else round(link.duplication * 1_000_000)
         self.lossy = bool(self.loss_ppm or self.duplication_ppm)
         # Lanes by source and destination. The rows from `host_count` on belong to outside clients.
         self.default_lanes: list[list[Lane | None]] = [
@@ -93,9 +93,8 @@ class Transport(Wire):
         self.connection_names = {0: ""}  # Connection names by their code.
         _, _, distinct_levels = self.default_latencies
         share_one_table = len(distinct_levels) == 1 and not self.region_latencies
-        self.presampler = PresampledLatencies(
-            self.default_lanes, self.latency_tables[0] if share_one_table and not COMPILED else None
-        )
+        shared_table = self.latency_tables[0] if share_one_table and not COMPILED else None
+        self.presampler = PresampledLatencies(self.default_lanes, shared_table)
         self.dropped: dict[str, int] = {}
         self.timers = NetworkTimers(queue)
         # Returns a message's name for the trace. The windowed engines read the name from the bytes.
@@ -111,7 +110,7 @@ class Transport(Wire):
         self.fast_lanes: list[Lane] = []  # The lanes marked as fast since the last change.
         # Loss, degraded links and message triggers force all messages onto the slow path.
         self.slow_path_only = self.lossy
-        # The same applies before this time.
+        # Tracing forces all messages before this time onto the slow path.
         self.traced_until = scenario.trace_us[1] if scenario.trace_us else 0
         # Called for each message while a fault waits for a message as its trigger.
         self.message_observer: Callable[[Delivery], None] | None = None
@@ -130,8 +129,10 @@ class Transport(Wire):
 
     # ---- lanes -----------------------------------------------------------------------------------
     def _default_lane(self, row: int, dst: int) -> Lane:
-        """Return the default lane to `dst` from a node or its outside client, creating it if
-        needed.
+        """Return the one-way link (lane) of the unnamed connection to `dst`, creating it if needed.
+
+        `row` is the sending node. For a client outside all partitions, it is the node plus
+        `host_count`.
         """
         lane = self.default_lanes[row][dst]
         if lane is None:
@@ -143,7 +144,8 @@ class Transport(Wire):
 
         The same link therefore gets the same latencies in clusters of any size.
         """
-        latencies, (outside, src) = self.default_latencies, divmod(row, self.host_count)
+        latencies = self.default_latencies
+        (outside, src) = divmod(row, self.host_count)
         if self.region_latencies:
             src_place, dst_place = self.scenario.places(src, dst)
             count = len(self.scenario.link_used.regions)
@@ -169,7 +171,7 @@ class Transport(Wire):
         return self.named_lanes[key]
 
     def _find_and_cache_lane(self, src: int, dst: int, kind: int) -> Lane:
-        """Return and cache the lane for a message of an outside client or a named connection."""
+        """Find and cache the one-way link for a message that is not on the default connection."""
         name = self.connection_names[kind & CONNECTION_BITS]
         if kind & OUTSIDE_CLIENT:
             lane = self.get_or_create_named_lane(src + self.host_count, dst, name)
@@ -186,19 +188,17 @@ class Transport(Wire):
 
     def lane_between(self, src: int, dst: int, name: str = "") -> Lane:
         """Return the lane from `src` to `dst` of the connection called `name`."""
-        return (
-            self.sockets.lane_of_connection(src, dst, name)
-            if name
-            else self._default_lane(src, dst)
-        )
+        if name:
+            return self.sockets.lane_of_connection(src, dst, name)
+        return self._default_lane(src, dst)
 
     def all_lanes(self) -> list[Lane]:
-        """Return all lanes created so far, in a deterministic order."""
+        """Return all one-way links (lanes) that have been used so far, in a deterministic order."""
         default = [lane for row in self.default_lanes for lane in row if lane is not None]
         return default + [self.named_lanes[key] for key in sorted(self.named_lanes)]
 
     def reseed(self, seed: int) -> None:
-        """Reseed the random streams of all lanes."""
+        """Reseed the random latencies and packet losses of all links."""
         self.seed = seed
         for lane in self.all_lanes():
             lane.adopt_random_streams(self._new_lane(lane.row, lane.dst, lane.name))
@@ -209,9 +209,10 @@ class Transport(Wire):
         This holds only for TCP, where each lane's next latency is known in advance and later
         messages cannot overtake the first.
         """
+        rows = [node, node + self.host_count] if self.clients_outside else [node]
         lanes = [
             self._default_lane(row, dst)
-            for row in (node, node + self.host_count)[: 1 + self.clients_outside]
+            for row in rows
             for dst in range(self.host_count)
             if dst != node
         ]
@@ -238,17 +239,15 @@ class Transport(Wire):
                 and kind & OUTSIDE_CLIENT
                 and max(src, dst) >= self.scenario.nodes
             ):
-                kind += (
-                    CLIENT - OUTSIDE_CLIENT
-                )  # a named client is placed by its own `remote_client_sides`
+                # A remote client has its own side in a partition, so it is never outside.
+                kind += CLIENT - OUTSIDE_CLIENT
             if kind >= OUTSIDE_CLIENT and lane is not None:
                 lane = lane.sibling_lanes.get(kind)
         if lane is None:
-            lane = (
-                self._default_lane(src, dst)
-                if kind < OUTSIDE_CLIENT
-                else self._find_and_cache_lane(src, dst, kind)
-            )
+            if kind < OUTSIDE_CLIENT:
+                lane = self._default_lane(src, dst)
+            else:
+                lane = self._find_and_cache_lane(src, dst, kind)
         presampled = lane.presampled
         # Lost messages also sample a latency, so that a drop does not change later latencies.
         due = t + (presampled.pop() if presampled else self.presampler.sample_latency(lane, kind))
@@ -271,8 +270,12 @@ class Transport(Wire):
     def multicast(
         self, t: int, src: int, counter: int, dsts: tuple[int, ...], body: Any, kind: int, size: int
     ) -> None:
-        """Send one message to each of `dsts` in order. `counter` rises by 2 for each receiver."""
-        lanes, is_plain_tcp = self.default_lanes[src], self.tcp and kind < OUTSIDE_CLIENT
+        """Send the same message to each node in `dsts`, in order.
+
+        `counter` is the sender's sequence number for the first copy, and rises by 2 for each copy.
+        """
+        lanes = self.default_lanes[src]
+        is_plain_tcp = self.tcp and kind < OUTSIDE_CLIENT
         for dst in dsts:
             lane = lanes[dst]
             # The fast path of `send`, inlined.
@@ -300,10 +303,8 @@ class Transport(Wire):
     def close(self, t: int, src: int, dst: int, name: str = "") -> None:
         """Close the end that `src` has of its TCP connection with `dst`."""
         if self.tcp and src != dst:
-            connection, side = (
-                self.sockets.get_connection_and_disable_fast_path(src, dst, name),
-                1 if src > dst else 0,
-            )
+            connection = self.sockets.get_connection_and_disable_fast_path(src, dst, name)
+            side = 1 if src > dst else 0
             connection.close_count[side] += 1
             self.sockets.close(t, connection, side)
 
@@ -315,18 +316,17 @@ class Transport(Wire):
         if self.slow_path_only or t < self.traced_until:
             return -1
         if not kind & OUTSIDE_CLIENT:
-            src, dst, unreachable, connection = (
-                lane.src,
-                lane.dst,
-                self.unreachable,
-                lane.connection,
-            )
+            src = lane.src
+            dst = lane.dst
+            unreachable = self.unreachable
+            connection = lane.connection
             # A blocked reverse direction also needs the slow path, which counts the unacknowledged
             # bytes.
             if lane.held or (unreachable[src] >> dst | unreachable[dst] >> src) & 1:
                 return -1
             if connection is not None:
-                side, up = 1 if src > dst else 0, connection.up
+                side = 1 if src > dst else 0
+                up = connection.up
                 if (
                     not (up[0] and up[1])
                     or t < connection.notified_at[side]
@@ -355,18 +355,16 @@ class Transport(Wire):
                 survivor = self._apply_link_degradations(message, lane)
             if survivor is not None:
                 survivor = self._apply_partitions_and_connection_state(survivor, lane)
-        elif self.drop_client_message_if_node_isolated(
-            message
-        ):  # the only network fault that outside clients meet
-            return
+        elif self.drop_client_message_if_node_isolated(message):
+            return  # No other network fault affects clients that are outside all partitions.
         if survivor is not None and (self.tcp or not self._is_datagram_lost(survivor, lane)):
             self.deliver(survivor, lane)
 
     def drop_client_message_if_node_isolated(self, message: Delivery) -> bool:
-        """Drop an outside client's message if its sender or receiver is unplugged.
+        """Drop a client's message if a fault has disconnected the server from the whole network.
 
-        Returns whether the message was dropped. The message is not retransmitted, because outside
-        clients have no simulated TCP connection.
+        Returns whether the message was dropped. This applies to clients with `client_placement =
+        "outside"`, which have no simulated TCP connection and therefore never retransmit.
         """
         for index, nodes in self.unplugged.items():
             if message.src in nodes or message.dst in nodes:
@@ -377,16 +375,13 @@ class Transport(Wire):
         return False
 
     def _is_datagram_lost(self, message: Delivery, lane: Lane) -> bool:
-        """Apply the link's own loss and duplication to a datagram, and return whether it is
-        lost.
-        """
+        """Randomly lose or duplicate a datagram at the link's rates, and return True if lost."""
         if self.loss_ppm and lane.chance(self.loss_ppm):
             self.drop(message, "loss")
             return True
         if self.duplication_ppm and lane.chance(self.duplication_ppm):
-            self._schedule_duplicate_datagram(
-                message, message.sent + lane.sample_tcp_latency(message.kind)
-            )
+            due = message.sent + lane.sample_tcp_latency(message.kind)
+            self._schedule_duplicate_datagram(message, due)
         return False
 
     def _schedule_duplicate_datagram(self, message: Delivery, due: int) -> None:
@@ -395,8 +390,9 @@ class Transport(Wire):
         push(self.queue, message._replace(due=due, counter=message.counter + 1))
 
     def _apply_link_degradations(self, message: Delivery, lane: Lane) -> Delivery | None:
-        """Apply the active `link` faults to a message. Returns the message, or None if it is
-        lost.
+        """Apply the delay, packet loss and duplication of active `link` faults to a message.
+
+        Returns the message with its new arrival time, or None if it is lost.
         """
         due = message.due
         for degradation in self.degradations.get((lane.src, lane.dst), ()):
@@ -433,7 +429,7 @@ class Transport(Wire):
             self.invalidate_fast_paths()
 
     def invalidate_fast_paths(self) -> None:
-        """Unmark all fast lanes, so that the next message on each lane checks for faults again."""
+        """Make the next message on every link check for faults again, after a fault has changed."""
         self.slow_path_only = (
             self.lossy or self.message_observer is not None or bool(self.degradations)
         )
@@ -450,7 +446,8 @@ class Transport(Wire):
 
         Returns the message if it can be delivered, and None if it was held or dropped.
         """
-        sockets, connection = self.sockets, lane.connection
+        sockets = self.sockets
+        connection = lane.connection
         if self.tcp and lane.last_arrival < message.due:
             # Later messages must not arrive before this time, even if this message is lost.
             lane.last_arrival = message.due
@@ -519,16 +516,18 @@ class Transport(Wire):
         """Record a message's arrival time or loss, if it was sent during the traced interval."""
         if self.trace is not None and message.kind >= 0:
             first, last = self.scenario.trace_us
-            sent, src, dst = message.sent, message.src, message.dst
+            sent = message.sent
+            src = message.src
+            dst = message.dst
             if first <= sent < last:
-                name, kind = self.message_name(message.body), KINDS[message.kind & 7]
+                name = self.message_name(message.body)
+                kind = KINDS[message.kind & 7]
                 self.trace[src, message.counter] = [sent, src, dst, kind, name, due, why]
 
     def traced_messages(self) -> list[TraceEvent]:
         """Return the traced messages in the order in which they were sent."""
-        return [
-            TraceEvent(*row) for row in sorted((self.trace or {}).values(), key=lambda row: row[:3])
-        ]
+        rows = sorted((self.trace or {}).values(), key=lambda row: row[:3])
+        return [TraceEvent(*row) for row in rows]
 
     # ---- Reachability, and attributing lost messages to faults -----------------------------------
     def update_reachability(self) -> None:
@@ -560,11 +559,13 @@ class Transport(Wire):
         if (index := self.blocking_faults.get((dst, src))) is not None:
             return index
         crashes = self.faults_on_node(dst, ("crash-host",))
-        index, _ = crashes[-1] if crashes else (-1, "")
-        return index
+        return crashes[-1][0] if crashes else -1
 
     def faults_on_node(self, node: int, kinds: tuple[str, ...]) -> list[tuple[int, str]]:
-        """Return (fault index, effect) for each active fault that has one of `kinds` on `node`."""
+        """Return the active faults that affect `node` in one of the ways in `kinds`, like `pause`.
+
+        Each item is (the fault's index, its effect on the node).
+        """
         return [
             (index, effect)
             for index, active in self.active_faults.items()
@@ -573,9 +574,7 @@ class Transport(Wire):
         ]
 
     def count_affected_message(self, index: int, how: str) -> None:
-        """Count one message that the fault `index` has affected, under a label such as
-        `dropped`.
-        """
+        """Add one message to a fault's counter `how`, such as `dropped` or `delayed`."""
         if index >= 0:
             touched = self.fault_windows[index].touched
             touched[how] = touched.get(how, 0) + 1

@@ -27,7 +27,7 @@ _decode_raw: Final = msgspec.msgpack.Decoder(
 
 
 def pack_if_integers_exceed_64_bits(message: Any) -> Any:
-    """Return `message` itself if its integers fit into MessagePack, and otherwise its wide form."""
+    """Return `message` unchanged, or pickled if its integers are too large for MessagePack."""
     try:
         _encode(message)
     except OverflowError:
@@ -39,7 +39,7 @@ def pack_if_integers_exceed_64_bits(message: Any) -> Any:
 def decode_arrivals_with_big_integers(
     arrivals: msgspec.Raw, decode: Callable[[bytes], Any], messages: tuple[type[Message], ...]
 ) -> list[Entry]:
-    """Decode a node's arrivals one by one, restoring the messages that `pack_if_integers_exceed_64_bits` packed.
+    """Decode a node's incoming messages, including those pickled for their large integers.
 
     `decode` is the normal decoder for a list of arrivals, and `messages` are the policy's message
     classes. Raises msgspec.ValidationError if a message does not match its declared types.

@@ -44,7 +44,10 @@ class Wire:
     def multicast(
         self, t: int, src: int, counter: int, dsts: tuple[int, ...], body: Any, kind: int, size: int
     ) -> None:
-        """Send one message to each of `dsts` in order. `counter` rises by 2 for each receiver."""
+        """Send the same message to each node in `dsts`, in order.
+
+        `counter` is the sender's sequence number for the first copy, and rises by 2 for each copy.
+        """
         if dsts:
             self.outbox.append((t, src, counter, dsts, kind, size, body))
 
@@ -57,5 +60,9 @@ class Wire:
         self.outbox.append((t, src, 0, dst, CLOSE_CALL, 0, name))
 
     def report_role_exit_or_sync(self, t: int, node: int, name: str) -> None:
-        """Report a node's new role, its exit (EXITED or REMOVED), a sync (PERSISTED) or a MILESTONE."""
+        """Inform the network of a change in a node's state, for which a fault may be waiting.
+
+        `name` is a new role, an exit (EXITED or REMOVED), a disk sync (PERSISTED), the progress of
+        a restart (MILESTONE) or a report on the node's recovery (STATUS).
+        """
         self.outbox.append((t, node, 0, 0, ANNOUNCE_CALL, 0, name))

@@ -80,11 +80,9 @@ class Client:
         """Return the time of the client's first request, or `NEVER_US` if its rate is 0."""
         if not self.workload.rate:
             return NEVER_US
-        return (
-            self.sample_time_to_next_request()
-            if self.gaps
-            else self.even_gap * (self.node + 1) // self.nodes
-        )
+        if self.gaps:
+            return self.sample_time_to_next_request()
+        return self.even_gap * (self.node + 1) // self.nodes
 
     def sample_time_to_next_request(self) -> int:
         """Sample the number of microseconds until the next request."""
@@ -96,11 +94,10 @@ class Client:
         """Sample the next request as (operation, key, value)."""
         word = self.stream.word()
         low = word & 0xFFFFFFFF
-        key = self.key_names[
-            min(bisect_right(self.zipf, low), len(self.key_names) - 1)
-            if self.zipf
-            else low * self.keys >> 32
-        ]
+        if self.zipf:
+            key = self.key_names[min(bisect_right(self.zipf, low), len(self.key_names) - 1)]
+        else:
+            key = self.key_names[low * self.keys >> 32]
         if (word >> 32 & 0xFFFFFFFF) * 1_000_000 >> 32 < self.read_ppm:
             return "read", key, None
         subtract = False
@@ -138,9 +135,14 @@ class Client:
         return next((name for below, name in self.levels if bits < below), "")
 
     def begin(self, now: int, f: str, key: str, value: Any, final: bool = False) -> int:
-        """Start an operation on an idle or new process, and return its request id."""
+        """Record the start of a client's operation, and return its request id.
+
+        The operation is assigned to an idle logical client process, or to a new one if all are
+        busy.
+        """
         if self.uses_logs and f in OF_LOGS:
-            f, value = OF_LOGS[f], 0 if final else value
+            f = OF_LOGS[f]
+            value = 0 if final else value
         if self.idle_processes:
             process = self.idle_processes.pop()
         else:
@@ -189,9 +191,7 @@ class Client:
         ]
 
     def abort_pending(self, now: int, error: str) -> None:
-        """End all pending operations with `error`, because the connection to the server was
-        lost.
-        """
+        """End all pending operations with `error`, because the server's connection was lost."""
         for request in list(self.open):
             self.finish(now, request, "info", None, error)
 
@@ -206,8 +206,10 @@ class Client:
             self.late_answers += 1
             return False
         if outcome == "ok":  # This is the common case.
-            operation.type, operation.error = "ok", error
-            operation.result, operation.complete = result, now
+            operation.type = "ok"
+            operation.error = error
+            operation.result = result
+            operation.complete = now
             self.idle_processes.append(operation.process)
         elif _set_outcome_without_result(operation, now, outcome, error).type != "info":
             self.idle_processes.append(operation.process)
@@ -220,7 +222,10 @@ class Client:
 def _set_outcome_without_result(
     operation: Operation, now: int, outcome: str, error: str | None
 ) -> Operation:
-    """Set the outcome of an operation without a result. An unknown read or poll becomes `fail`."""
+    """Mark an operation as failed (`fail`) or as having an unknown outcome (`info`).
+
+    A read or a poll always counts as failed, because it cannot have changed anything.
+    """
     if outcome == "info" and operation.f in ("read", "poll"):
         outcome = "fail"
     elif outcome not in OUTCOMES:
@@ -246,7 +251,8 @@ def _cached_request_schedule(
     workload: Workload, node: int, nodes: int, seed: int
 ) -> RequestSchedule:
     client = Client(workload, node, nodes, seed)
-    first, requests = client.first_request_time(), client.generate_requests()
+    first = client.first_request_time()
+    requests = client.generate_requests()
     needs_single_draws = client.zipf or client.update_ppm or workload.increments or workload.ttl_us
     if IN_BLOCKS and client.gaps is not None and not needs_single_draws:
         # Each request uses two random numbers, and the first gap uses one.

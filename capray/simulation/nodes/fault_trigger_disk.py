@@ -29,9 +29,7 @@ class ReportingDisk(Disk):
         return done
 
     def mark_synced(self, t: int, records: int) -> None:
-        """Mark the first `records` records as synced, and report the sync if any of them are
-        new.
-        """
+        """Mark the first `records` journal records as durable, and report any progress."""
         before = self.synced
         super().mark_synced(t, records)
         if self.synced > before:  # A sync that completed during a pause was reported then.

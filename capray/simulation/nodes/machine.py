@@ -49,11 +49,11 @@ class Machine:
         self.service_us = scenario.service_us
         self.kernel_phase = kernel_phase(seed, node, scenario.link_used.one_kernel)
         # Remote clients have no clock offset or drift.
-        self.own_offset_us = (*scenario.clock_offset_us, 0)[
-            min(node, len(scenario.clock_offset_us))
-        ]
+        offsets_us = scenario.clock_offset_us
+        drifts_ppm = scenario.clock_drift_ppm
+        self.own_offset_us = offsets_us[node] if node < len(offsets_us) else 0
         self.offset_us = self.own_offset_us
-        self.drift_ppm = (*scenario.clock_drift_ppm, 0)[min(node, len(scenario.clock_drift_ppm))]
+        self.drift_ppm = drifts_ppm[node] if node < len(drifts_ppm) else 0
         self.has_exact_clock = not (self.offset_us or self.drift_ppm)
         self.replica: Replica = self._create_replica()
         self.generation = 0  # Counts crashes, so that events from before a crash can be ignored.
@@ -109,8 +109,9 @@ class Machine:
 
     # ---- Slowdowns and clock skew ----------------------------------------------------------------
     def _set_slowdown(self, index: int, factor: int, service_us: int) -> None:
-        """Apply a slowdown, or remove it if `factor` is 0. Of several slowdowns, the worst
-        applies.
+        """Slow this node down by `factor` for the fault `index`, or end that slowdown with 0.
+
+        If several slowdowns overlap, the worst one applies.
         """
         self.slowdowns.pop(index, None)
         if factor:
@@ -138,17 +139,22 @@ class Machine:
 
     # ---- paused ----------------------------------------------------------------------------------
     def _pause(self, index: int) -> None:
-        self.paused += [index] if self.up else []
+        if self.up:
+            self.paused.append(index)
         self.fault_counters.setdefault(index, {"held": 0})
 
     def _resume(self, index: int) -> list[Entry]:
-        """End one pause, and return the held events in order if no other pause is active."""
+        """End the pause fault `index`, and return the events that arrived during the pause.
+
+        The list is empty if another fault still pauses the process.
+        """
         if index not in self.paused:
             return []
         self.paused.remove(index)
         if self.paused:
             return []
-        waiting, self.held_events = self.held_events, []
+        waiting = self.held_events
+        self.held_events = []
         return waiting
 
     def _hold_event_during_pause(self, event: Entry) -> None:
@@ -168,7 +174,10 @@ class Machine:
         self.up = self.is_healthy = False
         self.crashed_by_fault = True
         self.generation += 1
-        self.timers, self.held_events, self.paused, self.busy_until = {}, [], [], 0
+        self.timers = {}
+        self.held_events = []
+        self.paused = []
+        self.busy_until = 0
         if self.tcp:
             self.peers.close_all(set(range(self.scenario.hosts)) - {self.id})
         # The process may die halfway through a handler's effects, and the rest must never happen.
@@ -178,18 +187,21 @@ class Machine:
     def _restart(self, t: int, follows_clean_stop: bool) -> bool:
         """Boot a new replica from the journal. Returns False if the node is up or is no member."""
         exited_by_itself = not self.crashed_by_fault
-        self.host_up, self.crashed_by_fault = True, False
+        self.host_up = True
+        self.crashed_by_fault = False
         if self.up or self.is_non_member:
             return False
         self.up = True
         self.replica = self._create_replica()
-        self.replica.now, self.replica.disk_journal = self.clock(t), self.disk.journal
+        self.replica.now = self.clock(t)
+        self.replica.disk_journal = self.disk.journal
         self.replica.follows_clean_stop = follows_clean_stop
         if self.disk.lost_records:
             self.disk.lost_records = False
             self.replica.effects.append(_build_restart_marker_effect(forgot=True))
         if self.erased_by:
-            wiped, self.erased_by = self.erased_by == "wipe", ""
+            wiped = self.erased_by == "wipe"
+            self.erased_by = ""
             self.replica.on_join(wiped)
         else:
             self.replica.on_restart(self.disk.recover())
@@ -201,9 +213,10 @@ class Machine:
 
 
 def _build_restart_marker_effect(forgot: bool) -> tuple[Any, ...]:
-    """Build the effect that marks a restart in the record.
+    """Build the entry that marks a replica's restart among its reports of stored values.
 
-    With `forgot`, only the versions that the replica reports from now on count as held.
+    If `forgot` is true, the metrics treat each earlier value as lost from this replica unless the
+    replica reports it again.
     """
     return VERSION, "", None, (0,), "apply" if forgot else "late", ()
 
@@ -257,7 +270,7 @@ class Disk:
     """A node's journal and its sync queue. The first `synced` records survive a host crash."""
 
     def __init__(self, times: Iterator[int]) -> None:
-        """Create an empty disk whose successive syncs take the durations in `sync_times`."""
+        """Create an empty disk whose successive syncs take the durations in `times`."""
         self.sync_times = times
         self.journal: list[Any] = []
         self.synced = 0
@@ -274,10 +287,8 @@ class Disk:
             return t
         if self.next_sync_end and t >= self.current_sync_end:
             # The queued sync has become the current one.
-            self.current_sync_end, self.next_sync_end = (
-                self.next_sync_end,
-                0,
-            )
+            self.current_sync_end = self.next_sync_end
+            self.next_sync_end = 0
         if t >= self.current_sync_end:
             self.current_sync_end = t + cost
             return self.current_sync_end
@@ -311,11 +322,11 @@ class Disk:
 
     def erase(self) -> None:
         """Delete the whole journal."""
-        self.journal, self.synced, self.lost_records = [], 0, True
+        self.journal = []
+        self.synced = 0
+        self.lost_records = True
 
     def recover(self) -> list[Any]:
-        """Return the journal for a restart, and mark it as synced, as PostgreSQL's recovery
-        does.
-        """
+        """Return the journal for a restart and mark it as synced, like PostgreSQL's recovery."""
         self.synced = len(self.journal)
         return list(self.journal)

@@ -22,11 +22,13 @@ def newest_value_held_by_replica(versions: Iterable[Version], key: str) -> Any:
     for version in versions:
         if not version.key and version.kind != "late":
             # After this restart marker, the replica reports its data again.
-            held, merged = {}, []
+            held = {}
+            merged = []
         if version.key != key:
             continue
         if version.kind == "merge":
-            merged += [] if version.value is None else [version.value]
+            if version.value is not None:
+                merged.append(version.value)
             merged = [value for value in merged if value not in version.superseded]
         elif version.kind == "discard":
             held.pop(version.order, None)
@@ -38,7 +40,7 @@ def newest_value_held_by_replica(versions: Iterable[Version], key: str) -> Any:
 
 
 def holds_only_versions_from(versions: Sequence[Version], at: int) -> bool:
-    """Return whether a replica holds versions, and reported all of them at the time `at`."""
+    """Return whether a replica has stored data, and stored all of it at the instant `at`."""
     holds_any = False
     for version in reversed(versions):
         if version.key:
@@ -53,7 +55,7 @@ def holds_only_versions_from(versions: Sequence[Version], at: int) -> bool:
 def build_discard_records_for_held_writes(
     versions: Iterable[Version], at: int, node: int
 ) -> list[Version]:
-    """Return a `discard` version at time `at` for each write that a replica still holds."""
+    """Return records that mark every write on a replica as discarded at the time `at`."""
     held: dict[tuple[str, tuple[int, ...]], Version] = {}
     for version in versions:
         place = version.key, version.order

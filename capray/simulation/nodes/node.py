@@ -165,7 +165,7 @@ class Node(StoppableProcess):
             self.apply_effects(t, replica.effects)
 
     def _must_queue_for_service(self, t: int) -> bool:
-        """Return whether a message must queue, because of service time or earlier messages."""
+        """Return whether an incoming message must wait, because the node is slow or still busy."""
         if self.min_service_us:
             return True
         if self.busy_until and self.busy_until < t:
@@ -175,14 +175,17 @@ class Node(StoppableProcess):
 
     def _queue_for_service(self, t: int, event: Entry) -> None:
         """Queue a message or request, and schedule its handling for the end of its service time."""
-        self.busy_until = max(self.busy_until, t) + max(
-            self.service_us * self.slow_factor, self.slow_service_us
-        )
+        service_us = max(self.service_us * self.slow_factor, self.slow_service_us)
+        self.busy_until = max(self.busy_until, t) + service_us
         self._count_slowed_message_or_sync()
         self._schedule_event(self.busy_until, TIMER, SERVED, self.generation, event)
 
     def handle_timer(self, t: int, event: Entry) -> None:
-        """Run a TIMER event: a replica's timer, a disk sync, a finished service or a deadline."""
+        """Handle a timer of this node that has expired.
+
+        It is a replica's own timer, the end of a disk sync, the end of a message's processing time,
+        or the deadline of a client's request.
+        """
         tag: int = event[5]
         # A deadline belongs to the client, so it fires even if the process has crashed or is
         # paused.
@@ -242,14 +245,8 @@ class Node(StoppableProcess):
                 # The fast path of `_begin_request`.
                 self._deliver_request(t, client.begin(t, f, key, value, False))
             elif not (self.is_non_member or (self.blocking and client.open)):
-                self._begin_request(
-                    t,
-                    f,
-                    key,
-                    value,
-                    False,
-                    client.sample_consistency_level() if client.levels else "",
-                )
+                level = client.sample_consistency_level() if client.levels else ""
+                self._begin_request(t, f, key, value, False, level)
             # The next request is scheduled even if this one was skipped or failed at once. The
             # offered load is then the same for every policy and fault.
             if (after := t + gap) < self.load_us:
@@ -260,8 +257,9 @@ class Node(StoppableProcess):
         elif tag == FINAL:
             if t < self.load_us + self.scenario.quiet_us:
                 return  # The workload has been extended since this event was scheduled.
-            for key in () if self.is_non_member else self.client.key_names:
-                self._begin_request(t, "read", key, None, final=True)
+            if not self.is_non_member:
+                for key in self.client.key_names:
+                    self._begin_request(t, "read", key, None, final=True)
         elif tag == SCHEDULED:
             self._begin_request(t, *event[6])
         else:
@@ -309,7 +307,8 @@ class Node(StoppableProcess):
 
     def _deliver_request(self, t: int, request: int) -> None:
         """Pass a pending request to the replica's `on_request`."""
-        client, replica = self.client, self.replica
+        client = self.client
+        replica = self.replica
         replica.now = t if self.has_exact_clock else self.clock(t)
         operation = client.open[request]
         key: Any = operation.key
@@ -352,7 +351,7 @@ class Node(StoppableProcess):
 
     # ---- Fault events ----------------------------------------------------------------------------
     def _handle_fault(self, t: int, event: Entry) -> None:
-        """Run a fault event's entry in NODE_FAULT_HANDLERS, unless a pause holds the event."""
+        """Apply a fault event to this node, or postpone it if it needs the paused process."""
         tag: str = event[FIELD_TAG]
         if self.paused and tag in HELD_BY_A_PAUSE:
             self._hold_event_during_pause(event)
@@ -373,7 +372,7 @@ class Node(StoppableProcess):
             self.apply_effects(t, self.replica.effects)
 
     def _start_after_stop(self, t: int) -> None:
-        # No window ends now, so the record needs a restart marker, as after any other exit. A marker
+        # No fault ends now, so the record needs a restart marker, as after any other exit. A marker
         # alone would make a policy that reports no versions look as if it had lost all writes.
         self.crashed_by_fault = not self.versions
         self._on_restart(t)
@@ -397,7 +396,7 @@ class Node(StoppableProcess):
             self.apply_effects(t, self.replica.effects)
 
     def _on_action(self, t: int, fault: int, what: str, process: str, to: int) -> None:
-        """Pass an action to the replica, or refuse the action if the node is down or paused."""
+        """Pass an operator's action to the replica, or refuse it if the node is down or paused."""
         action = Action(what, process, fault, to)
         self._open_action(t, action)
         if self.up and not self.paused:
@@ -423,10 +422,11 @@ class Node(StoppableProcess):
     def _on_crash(self, t: int, host: bool, index: int) -> None:
         if self.up and not (self.unplugged or (host and self.clients_outside)):
             self.client.abort_pending(t, "connection reset" if not host else "host down")
-        up, unsynced = self.up, self._crash(host)
+        was_up = self.up
+        unsynced = self._crash(host)
         self._abandon_actions(t)
         counts = self.fault_counters.setdefault(index, {})
-        counts["processes"] = counts.get("processes", 0) + int(up)
+        counts["processes"] = counts.get("processes", 0) + int(was_up)
         counts["unsynced"] = counts.get("unsynced", 0) + unsynced
 
     def _keep_down_for_overlapping_crash(self, t: int, holder: int, host_up: bool) -> None:
@@ -436,7 +436,7 @@ class Node(StoppableProcess):
         counts["processes"] = max(1, counts.get("processes", 0))
 
     def _on_resume(self, t: int, index: int) -> None:
-        """End a pause, and run the events that the pause held, in order."""
+        """Resume a paused process, and run the events that arrived during the pause, in order."""
         waiting = self._resume(index)
         # This comes first, because a held timer may run before the held notice and send on a
         # connection that the peer has closed in the meantime.
@@ -447,9 +447,7 @@ class Node(StoppableProcess):
             self.handle((t, *event[1:]))
 
     def _on_pause(self, t: int, index: int) -> None:
-        """Pause the process, and also hold the messages and requests that are queued for
-        service.
-        """
+        """Pause the process, and postpone the messages and requests that it has not processed."""
         self._pause(index)
         if self.paused and self.busy_until > t:
             self.busy_until = 0
@@ -483,8 +481,7 @@ class Node(StoppableProcess):
 
 
 # The handler for each fault event. It receives the node, the time and the arguments of
-# `Network.queue_fault_event_for_node`. An effect that begins with "pause" ends with "end-pause", and so on
-# (active_fault.py).
+# `Network.queue_fault_event_for_node`. The event "end-pause" undoes "pause", and so on.
 NODE_FAULT_HANDLERS: Final[dict[str, Callable[..., None]]] = {
     "start": Node._on_start,
     "status": Node._report_status,

@@ -59,6 +59,9 @@ def encode_status(node: Node, now: int, first_fault_at: int, calm_since: int) ->
     node.replica.now = node.clock(now)
     history = node.client.history
     exit_reason = _exit_reason(node)
+    can_write = None
+    if node.scenario.rates[node.id]:
+        can_write = _can_write(history, now, first_fault_at, calm_since)
     status = NodeStatus(
         is_running=is_running,
         exit_reason=exit_reason,
@@ -67,9 +70,7 @@ def encode_status(node: Node, now: int, first_fault_at: int, calm_since: int) ->
         actions=[(action.fault, action.what) for action in node.open_actions],
         changes={it.fault: it.what == "taken" for it in node.members if it.fault >= 0},
         work=node.replica.pending_work() if is_running or exit_reason is not None else None,
-        can_write=_can_write(history, now, first_fault_at, calm_since)
-        if node.scenario.rates[node.id]
-        else None,
+        can_write=can_write,
         acknowledged=_first_write_between(
             history, max(calm_since, now - REPLICATION_US), now - RECENT_US
         ),

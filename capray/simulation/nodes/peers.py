@@ -59,30 +59,32 @@ class Peers:
 
     def _create_connection_end(self, peer: int, name: str) -> ConnectionEnd:
         if self.ends[peer] is NO_ENDS:
-            self.ends[peer], self.open_names[peer] = {}, set()
+            self.ends[peer] = {}
+            self.open_names[peer] = set()
         is_open = not name and peer not in self.closed
-        end = self.ends[peer][name] = ConnectionEnd(
-            connection_name_code(name), 0 if is_open else -1
-        )
+        epoch = 0 if is_open else -1
+        end = ConnectionEnd(connection_name_code(name), epoch)
+        self.ends[peer][name] = end
         return end
 
     def accepts_message(self, src: int, kind: int) -> bool:
         """Return whether a message is accepted, because its connection is open or it needs none."""
         if kind < NAMED:
             return kind >= OUTSIDE_CLIENT or src not in self.closed
-        return kind & CONNECTION_BITS in self.open_names[src] or bool(
-            kind & (OUTSIDE_CLIENT | ORPHANED)
-        )
+        is_open = kind & CONNECTION_BITS in self.open_names[src]
+        return is_open or bool(kind & (OUTSIDE_CLIENT | ORPHANED))
 
     def apply_connection_notice(self, peer: int, kind: int, news: Notice) -> tuple[bool, bool]:
-        """Apply a connection notice, and return (a connection closed, a connection opened).
+        """Update this node's view of a TCP connection that has opened, closed or been refused.
 
-        Both are true if a new connection replaces a half-open one.
+        Returns whether a connection has closed, and whether one has opened. Both are true if a new
+        connection replaces a half-open one.
         """
         end = self.ends[peer].get(news.name) or self._create_connection_end(peer, news.name)
         if self.closed_in_pause:
             self.closed_in_pause.discard((peer, end.name_code))
-        close_count, known_epoch = news.hung_up, end.epoch
+        close_count = news.hung_up
+        known_epoch = end.epoch
         if close_count >= 0 and close_count != end.close_count:
             return False, False  # This node has since abandoned that connection attempt.
         if kind == CONNECTED:
@@ -120,7 +122,8 @@ class Peers:
 
     def close_all(self, peers: set[int]) -> None:
         """Mark all connections with `peers` as closed, because the process has crashed."""
-        self.closed, self.closed_in_pause = peers, set()
+        self.closed = peers
+        self.closed_in_pause = set()
         for peer in peers:
             for end in self.ends[peer].values():
                 self._mark_closed(peer, end)

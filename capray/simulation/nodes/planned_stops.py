@@ -27,7 +27,7 @@ class StoppableProcess(Process):
     def begin_stop(
         self, t: int, fault: int, grace_us: int, switchover_first: bool, is_step: bool
     ) -> None:
-        """Open the stop's window, and send SIGTERM now or after a switchover."""
+        """Record the start of a clean shutdown, and send SIGTERM now or after a switchover."""
         start_us = self.scenario.start_after_stop_us(self.seed)
         stop = NodeStop(node=self.id, start_us=start_us, exited=None if self.up else t)
         window = FaultWindow(
@@ -53,15 +53,16 @@ class StoppableProcess(Process):
             self._schedule_event(t, FAULT, SIGTERM, self.generation)
 
     def _finish_action(self, t: int, action: Action, why: str = "") -> None:
-        """Also send SIGTERM if the finished action is the switchover that precedes a stop."""
+        """Record the end of an operator's action, and send SIGTERM if a shutdown waited for it."""
         super()._finish_action(t, action, why)
         if self.stopping and action == self.pre_stop_action:
             self.pre_stop_action = None
-            self.stopping[0][1].note = why and f"the switchover failed, because {why}"
+            _, window, _ = self.stopping[0]
+            window.note = f"the switchover failed, because {why}" if why else ""
             self._schedule_event(t, FAULT, SIGTERM, self.generation)
 
     def _abandon_actions(self, t: int) -> None:
-        """Also note the exit in every stop that was waiting for it."""
+        """End the operator's actions on a node that goes down, and record the time of its exit."""
         self.pre_stop_action = None
         super()._abandon_actions(t)
         for _, _, stop in self.stopping:
@@ -69,7 +70,7 @@ class StoppableProcess(Process):
                 stop.exited = t
 
     def _exit(self, t: int, removed: bool) -> None:
-        """Also end the stops of a node that leaves the cluster, because it will not start again."""
+        """Terminate the process. If the node has left the cluster, stop waiting for its restart."""
         super()._exit(t, removed)
         if removed:
             for _, window, _ in self.stopping + self.starting:
@@ -80,7 +81,8 @@ class StoppableProcess(Process):
     def send_sigterm(self, t: int, generation: int) -> None:
         """Let the replica begin its shutdown, unless that process has ended in the meantime."""
         if generation == self.generation:
-            self.stopping[0][2].signalled = t
+            _, _, stop = self.stopping[0]
+            stop.signalled = t
             self.replica.now = self.clock(t)
             self.replica.on_stop()
             self.apply_effects(t, self.replica.effects)
@@ -103,7 +105,7 @@ class StoppableProcess(Process):
             self._schedule_event(t, FAULT, "poll", self.generation)
 
     def poll_start(self, t: int, generation: int) -> None:
-        """Check the port and then the replica's progress, as an operator's script would."""
+        """Check whether a restarted server accepts clients and has caught up, or poll again."""
         if generation != self.generation or self.stopping:
             return  # The next start begins to poll again.
         self.replica.now = self.clock(t)

@@ -110,12 +110,11 @@ class Process(Machine):
         Effects after a synced `persist` wait for the disk. This is one of the two hottest functions
         of a trial.
         """
-        me, peers = self.id, self.peers
-        live_effects = (
-            drop_dead_connection_sends(effects, peers.closed_in_pause)
-            if peers.closed_in_pause
-            else effects
-        )
+        me = self.id
+        peers = self.peers
+        live_effects = effects
+        if peers.closed_in_pause:
+            live_effects = drop_dead_connection_sends(effects, peers.closed_in_pause)
         for effect in live_effects:
             tag: int = effect[0]
             if tag == SEND or tag == SEND_ON:
@@ -128,17 +127,16 @@ class Process(Machine):
                 if to == me:
                     push(self.queue, (t, me, DELIVERY, me, counter, message, 0, t, 0))
                     continue
-                kind, size = self.kinds_and_sizes.get(type(message)) or self._message_kind_and_size(
-                    message
-                )
+                cached = self.kinds_and_sizes.get(type(message))
+                kind, size = cached or self._message_kind_and_size(message)
                 if tag == SEND_ON and self.tcp:
                     name_code = self.name_codes.get(effect[3]) or self._cache_name_code(effect[3])
                     if name_code not in peers.open_names[to] and not is_client_response(kind):
                         self.wire.connect(t, me, to, effect[3])
                     kind += name_code
-                self.wire.send(
-                    t, me, counter, to, message, kind, message.size if size < 0 else size
-                )
+                if size < 0:
+                    size = message.size
+                self.wire.send(t, me, counter, to, message, kind, size)
             elif tag == SET_TIMER:
                 self._set_timer(t, effect[1], effect[2])
             elif tag == VERSION:
@@ -170,9 +168,9 @@ class Process(Machine):
 
     def _multicast(self, t: int, dsts: tuple[int, ...], message: Message) -> None:
         kind, size = self.kinds_and_sizes.get(type(message)) or self._message_kind_and_size(message)
-        self.wire.multicast(
-            t, self.id, self.counter + 2, dsts, message, kind, size if size >= 0 else message.size
-        )
+        if size < 0:
+            size = message.size
+        self.wire.multicast(t, self.id, self.counter + 2, dsts, message, kind, size)
         self.counter += 2 * len(dsts)
 
     def _message_kind_and_size(self, message: Message) -> tuple[int, int]:
@@ -184,14 +182,14 @@ class Process(Machine):
         require_declared_message(
             self.scenario.policy_class.__qualname__, self.scenario.messages, message_class
         )
-        is_outside = self.clients_outside and not message.between_servers
-        kind_and_size = (
-            message.kind + ((OUTSIDE_CLIENT if is_outside else CLIENT) if message.client else 0),
-            message.size if isinstance(message_class.size, int) else -1,
-        )
+        kind = message.kind
+        if message.client:
+            is_outside = self.clients_outside and not message.between_servers
+            kind += OUTSIDE_CLIENT if is_outside else CLIENT
+        size = message.size if isinstance(message_class.size, int) else -1
         if isinstance(message_class.kind, int) and isinstance(message_class.client, bool):
-            self.kinds_and_sizes[message_class] = kind_and_size
-        return kind_and_size
+            self.kinds_and_sizes[message_class] = kind, size
+        return kind, size
 
     def _cache_name_code(self, name: str) -> int:
         name_code = self.name_codes[name] = connection_name_code(name)
@@ -200,7 +198,8 @@ class Process(Machine):
     def _set_timer(self, t: int, name: Any, delay: int) -> None:
         if self.drift_ppm:
             delay = virtual_delay_for_drifting_clock(t, delay, self.drift_ppm)
-        due, me = t + delay if delay > 0 else t, self.id  # A negative delay counts as 0.
+        due = t + delay if delay > 0 else t  # A negative delay counts as 0.
+        me = self.id
         # Removing an event from a heap is slow, so a replaced or cancelled timer stays queued.
         # `Node.handle_timer` recognises it by its outdated counter.
         self.timers[name] = self.counter = counter = self.counter + 2
@@ -250,12 +249,13 @@ class Process(Machine):
         """Record that `action` is over, with the reason `why` if it was refused or has failed."""
         if action in self.open_actions:
             window = self.open_actions.pop(action)
-            window.until, window.note = t, why
+            window.until = t
+            window.note = why
             if why and window.at == t:
                 window.touched = {}
 
     def _abandon_actions(self, t: int) -> None:
-        """End the actions of a node that goes down, because all of its processes will restart."""
+        """End all unfinished operator's actions, such as a switchover, on a node that goes down."""
         for action in list(self.open_actions):
             self._finish_action(t, action)
 
@@ -265,7 +265,8 @@ class Process(Machine):
         self.client.abort_pending(t, "connection reset")
         self._crash(False)
         self._abandon_actions(t)
-        self.is_non_member, self.crashed_by_fault = removed, False
+        self.is_non_member = removed
+        self.crashed_by_fault = False
         self.wire.report_role_exit_or_sync(t, self.id, REMOVED if removed else EXITED)
 
     def _exit_on_full_disk(self, t: int) -> None:
@@ -315,7 +316,11 @@ class Process(Machine):
     def _schedule_effects_after_sync(
         self, due: int, records: int, waiting: list[tuple[Any, ...]]
     ) -> None:
-        """Schedule the effects in `waiting` for time `due`, when `records` records are synced."""
+        """Schedule the end of a disk sync for the time `due`.
+
+        The first `records` journal records then become durable, and the effects in `waiting`, such
+        as replies, are carried out.
+        """
         me = self.id
         self.counter = counter = self.counter + 2
         push(
@@ -325,14 +330,17 @@ class Process(Machine):
     def _defer_callback_until_synced(
         self, t: int, method: Callable[..., None], arguments: tuple[Any, ...]
     ) -> None:
-        """Call `method` after the pending sync and after connection notices held during a pause."""
+        """Call `method` when the pending disk sync completes, or at once if none is pending.
+
+        After a pause, the call also waits until the replica has learned which connections have
+        closed.
+        """
         if (last := self.disk.last_sync_end(t)) or self.peers.closed_in_pause:
             # This starts no new sync.
             self._schedule_effects_after_sync(last or t, 0, [(SYNCED, method, arguments)])
         else:
-            self._run_callback_after_sync(
-                method, arguments
-            )  # Its effects are appended to the current list.
+            # The callback's effects are appended to the list that is being carried out.
+            self._run_callback_after_sync(method, arguments)
 
     def _run_callback_after_sync(
         self, method: Callable[..., None], arguments: tuple[Any, ...]

@@ -33,7 +33,8 @@ class RemoteClient(Client):
         Blocking transaction clients get random pauses, so that they do not run in lockstep. In the
         `on_call` workload, all clients start together.
         """
-        library, workload = self.library, self.workload
+        library = self.library
+        workload = self.workload
         if isinstance(library, Application) and workload.rate:
             if library.settings.work == "on_call":
                 return self.even_gap
@@ -43,10 +44,12 @@ class RemoteClient(Client):
 
     def generate_requests(self) -> Iterator[tuple[str, str, Any, int]]:
         """Return the client's requests, which are transactions if its library runs transactions."""
-        library, key_requests = self.library, super().generate_requests()
+        library = self.library
+        key_requests = super().generate_requests()
         if not isinstance(library, Application):
             return key_requests
-        client, settings = self.node - library.nodes, library.settings
+        client = self.node - library.nodes
+        settings = library.settings
         if settings.work == "on_call":
             return generate_on_call_rounds(client, self.even_gap, settings.together_us, self.stream)
         return generate_transactions(settings, client, self.keys, key_requests, self.stream)
@@ -61,12 +64,11 @@ class RemoteClient(Client):
     def finish(
         self, now: int, request: int, outcome: str, result: object, error: str | None
     ) -> bool:
-        """Complete an operation and record its server. Returns False if the response was too
-        late.
-        """
+        """Complete an operation and record its server. Returns False if it had already ended."""
         if not super().finish(now, request, outcome, result, error):
             return False
-        operation, library = self.history[-1], self.library
+        operation = self.history[-1]
+        library = self.library
         if operation.f in TRANSACTS and isinstance(library, Application):
             attempt = library.tries.pop(request)
             library.forget(request)
@@ -90,7 +92,8 @@ class RemoteClient(Client):
 
     def snapshot_pending_operations(self, now: int) -> list[Operation]:
         """Return the pending operations and lock notifications for a history that ends at `now`."""
-        operations, library = super().snapshot_pending_operations(now), self.library
+        operations = super().snapshot_pending_operations(now)
+        library = self.library
         for request, operation in zip(self.open, operations):
             if operation.f in TRANSACTS and isinstance(library, Application):
                 # If the client is paused, its library has not seen the request yet.
@@ -103,18 +106,20 @@ class RemoteClient(Client):
                 self._copy_transaction_attempt_to_operation(operation, attempt, now)
             else:
                 self._set_server_and_session(operation, library.asked.get(request))
-        return operations + [
-            self._build_lock_change_operation(*notification) for notification in library.news
-        ]
+        lock_changes = [self._build_lock_change_operation(*change) for change in library.news]
+        return operations + lock_changes
 
     def _copy_transaction_attempt_to_operation(
         self, operation: Operation, attempt: TransactionAttempt, now: int
     ) -> None:
         """Copy a transaction attempt into its operation. An attempt without a COMMIT has failed."""
         if operation.type == "info" and not attempt.may_be_done:
-            operation.type, operation.complete = "fail", now
-        operation.f, operation.key = "txn", None
-        operation.value, operation.result = attempt.told(now), list(attempt.steps)
+            operation.type = "fail"
+            operation.complete = now
+        operation.f = "txn"
+        operation.key = None
+        operation.value = attempt.told(now)
+        operation.result = list(attempt.steps)
         operation.deadline = operation.invoke + self.deadline_us
         self._set_server_and_session(operation, attempt.server)
 
