@@ -99,7 +99,8 @@ class Node(StoppableProcess):
             self._schedule_event(self.postponed_arrival, REQUEST, ARRIVAL)
             self.postponed_arrival = -1
         # A scenario with only scheduled requests has no final reads.
-        has_final_reads = bool(scenario.workload.rate) or not scenario.requests
+        has_workload = bool(scenario.workload.rate) or not scenario.requests
+        has_final_reads = scenario.final_reads and has_workload
         if has_final_reads and self.id < scenario.nodes and scenario.final_us < scenario.end_us:
             self._schedule_event(load_us + scenario.quiet_us, REQUEST, FINAL)
 
