@@ -425,7 +425,10 @@ def used_settings(config: ClusterConfig) -> list[tuple[str, str]]:
 
 def _format_setting(name: str, value: object) -> str:
     """Format a value so that the numbers of nodes do not read as a count."""
-    if not (isinstance(value, list) and value) or name == "priorities":
+    if (
+        not (isinstance(value, list) and value and isinstance(value[0], int))
+        or name == "priorities"
+    ):
         return format_value(value)
     return f"{'nodes' if len(value) > 1 else 'node'} {join_names(list(map(str, value)))}"
 

@@ -16,7 +16,10 @@ CONDA = """echo "$@" >> "$0.calls"; /bin/mkdir "$4" "$4/bin" || exit 1
 for name in etcd mysqld; do
     printf '#!/bin/sh\\necho 8.4.2' > "$4/bin/$name"; /bin/chmod +x "$4/bin/$name"
 done"""
-MAVEN = 'libs=${6#*=}; /bin/mkdir "$libs"; : > "$libs/kafka_2.13-4.1.1.jar"'
+MAVEN = (
+    "[ $3 = --strict-checksums ] || exit 1; "
+    'libs=${7#*=}; /bin/mkdir "$libs"; : > "$libs/kafka_2.13-4.1.1.jar"'
+)
 
 
 @pytest.fixture

@@ -162,6 +162,8 @@ def complete_kafka(draft: Draft) -> None:
         draft.settings |= {"brokers": brokers, "controllers": controllers}
     elif not controllers and not draft.is_set("controllers"):
         _place_controllers(draft)
+    if fits:
+        _read_racks(draft, len(brokers))
     _apply_version(draft)
     has_factor = draft.is_set("default_replication_factor")
     if not has_factor:
@@ -240,6 +242,25 @@ def _roles(draft: Draft) -> list[str]:
         roles = ["broker"] * int(described)
         draft.decide("every broker holds a replica of a described topic")
     return roles
+
+
+def _read_racks(draft: Draft, brokers: int) -> None:
+    """Apply broker.rack if the files name the rack of every broker, and the racks differ."""
+    files = {draft.value("node.id", "broker.id", section=file): file for file in draft.sections}
+    racks = []
+    for server in draft.servers or [file for number, file in files.items() if number]:
+        own = [entry for one in (*mounted_files(draft, server), server) for entry in one.entries]
+        rack = last_value(own, "broker.rack")
+        if rack and "$" not in rack and last_value(own, "process.roles").lower() != "controller":
+            racks.append(rack)
+    entry = draft.entry("broker.rack")
+    if entry and len(racks) == brokers and len(set(racks)) > 1:
+        distinct = list(dict.fromkeys(racks))  # No text of the files may reach the output.
+        numbered = [f"rack{distinct.index(rack)}" for rack in racks]
+        draft.apply("broker_rack", numbered, entry, "broker.rack")
+        draft.not_modelled = [
+            key for key in draft.not_modelled if not key.startswith("broker.rack")
+        ]
 
 
 def _place_controllers(draft: Draft) -> None:

@@ -53,6 +53,13 @@ def find_short_options(text: str) -> list[Section]:
     return [Section([Entry("fsync", "off")])] if is_off else []
 
 
+def _parse_number(digits: str) -> float:
+    """Parse an octal, hexadecimal or decimal number. Raises ValueError if it is not valid."""
+    if digits.startswith("0") and digits.isdecimal():
+        return int(digits, 8)
+    return int(digits, 16) if "x" in digits.lower() else float(digits)
+
+
 def spell_value(key: ConfigKey, text: str) -> str | None:
     """Rewrite PostgreSQL's numbers, units and abbreviated booleans."""
     if "{on}" in key.line.template and text and text.lower() != "o":
@@ -63,14 +70,7 @@ def spell_value(key: ConfigKey, text: str) -> str | None:
         return text
     digits, unit = number.groups()
     try:
-        is_octal = digits.startswith("0") and digits.isdecimal()
-        value = (
-            int(digits, 8)
-            if is_octal
-            else int(digits, 16)
-            if "x" in digits.lower()
-            else float(digits)
-        )
+        value = _parse_number(digits)
     except ValueError:
         raise UnreadableValue from None
     if unit and not (key.unit and unit in _TIME_UNITS_US):
