@@ -6,15 +6,18 @@ partition can then end in a failover or in an outage, so the output says where t
 
 from __future__ import annotations
 
+import warnings
 from collections.abc import Collection, Iterator, Sequence
 from itertools import groupby
 
+from capray.errors import InputWarning
 from capray.policies.profiles import profile_of
 from capray.record.record import FaultWindow, Record
 from capray.replica.profile import Placement
 from capray.report.prose.trial_headline import is_partial_partition
 from capray.scenario.scenario import Scenario
-from capray.theme import format_count, join_names
+from capray.sweep.grid import Sweep, build_trial_scenario, points
+from capray.theme import bracket_qualifier, format_count, join_names
 
 MOST_RANGES = 12  # A longer list of nodes is only counted, and `capray run --all` prints it.
 
@@ -109,3 +112,39 @@ def describe_sampling(scenario: Scenario) -> str:
     return profile.sampling_warning(
         scenario.policy_settings, scenario.nodes, scenario.workload.keys
     )
+
+
+def describe_sweep_placements(sweep: Sweep, nodes: int) -> list[str]:
+    """Return the placements of a sweep's configurations on `nodes` nodes, and their warnings.
+
+    A configuration gets the sampling warning of its largest cluster that has one. Configurations
+    with the same text share a line.
+    """
+    placed: dict[str, str] = {}
+    warned: dict[str, str] = {}
+    for name, scenario in _one_faulty_scenario_per_size(sweep):
+        roles = [f"{it.role} on {name_nodes(it.nodes)}" for it in placements_of(scenario)]
+        if roles and scenario.nodes == nodes:
+            placed[name] = f"{'; '.join(roles)}."
+        if warning := describe_sampling(scenario):
+            warned[name] = warning
+    lines = []
+    for opening, texts in (("Placement in", placed), ("Warning for", warned)):
+        for text in dict.fromkeys(texts.values()):
+            names = [name for name in texts if texts[name] == text]
+            lines.append(f"{opening} {join_names(names)}: {text}")
+    return lines
+
+
+def _one_faulty_scenario_per_size(sweep: Sweep) -> Iterator[tuple[str, Scenario]]:
+    """Yield each configuration's name and a scenario with faults, for its sizes in rising order."""
+    done: set[tuple[str, int]] = set()
+    for point in sorted(points(sweep), key=lambda point: point.nodes):
+        if (point.variant.label, point.nodes) in done:
+            continue
+        with warnings.catch_warnings():  # The sweep has already printed the scenario's notes.
+            warnings.simplefilter("ignore", InputWarning)
+            scenario = build_trial_scenario(sweep, point, sweep.first_seed)
+        if scenario.faults:
+            done.add((point.variant.label, point.nodes))
+            yield bracket_qualifier(point.variant.name_at(point.nodes)), scenario

@@ -4,10 +4,11 @@ from typing import Any
 
 import pytest
 
-from capray import Record, measure, simulate
+from capray import Grid, Record, Sweep, Variant, measure, simulate
 from capray.commands.terminal.trial_text import list_setup
 from capray.policies import POLICIES
 from capray.rendering.fault_caveats import fault_notes
+from capray.rendering.placements import describe_sweep_placements
 from capray.replica import SECOND
 from capray.scenario.scenario import Scenario, from_dict
 
@@ -80,3 +81,14 @@ def test_a_placement_counts_its_nodes_on_each_side(shape, sides):
 def test_the_notes_warn_of_a_single_token(tokens, warns):
     scenario = partitioned("cassandra", {"num_tokens": tokens}, "majority", 1)
     assert ("num_tokens" in " ".join(fault_notes(scenario, simulate(scenario)))) == warns
+
+
+def test_a_sweep_names_its_placements_and_warns_of_its_largest_cluster():
+    variants = (
+        Variant(label="observers", policy="zookeeper", settings={"voters": 3}),
+        Variant(label="ring", policy="cassandra"),
+    )
+    sweep = Sweep(name="", variants=variants, grids=(Grid(nodes=(9, 5), durations=("0s", "1s")),))
+    placement, warning = describe_sweep_placements(sweep, 5)
+    assert placement == "Placement in observers: voters on nodes 0,1,2."
+    assert warning.startswith("Warning for ring: Each key is on 3 of 9 nodes")
