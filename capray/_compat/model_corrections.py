@@ -7,8 +7,12 @@ add an entry with the next revision. `measures/corrections.py` does the same for
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Callable, Sequence
 from typing import NamedTuple
+
+from capray.policies import POLICIES
+from capray.scenario.fault_kinds import kind_named
+from capray.scenario.scenario import Scenario
 
 
 class ModelCorrection(NamedTuple):
@@ -18,33 +22,126 @@ class ModelCorrection(NamedTuple):
         revision: The first revision that has the correction. Version 0.4.0 has the revision 0.
         policies: The policies whose trials can change.
         rule: A sentence that says what the model does now.
-        needs_restart: Whether only trials in which a fault stops or restarts a server can change.
+        applies: A function that says whether the correction can change a scenario's trials.
     """
 
     revision: int
     policies: tuple[str, ...]
     rule: str
-    needs_restart: bool = False
+    applies: Callable[[Scenario], bool] = lambda _: True
+
+
+def _changes_members(scenario: Scenario) -> bool:
+    return any(kind_named(fault.kind).changes_members for fault in scenario.faults)
+
+
+def _may_restart(scenario: Scenario) -> bool:
+    kinds = (kind_named(fault.kind) for fault in scenario.faults)
+    return any(kind.guarantee_group == "crash" or kind.changes_members for kind in kinds)
+
+
+def _rolls_over_changing_members(scenario: Scenario) -> bool:
+    has_rolling_restart = any(kind_named(fault.kind).is_procedure for fault in scenario.faults)
+    return has_rolling_restart and _changes_members(scenario)
 
 
 CORRECTIONS = (
-    ModelCorrection(1, ("redis",), "Each Sentinel now sends its pings with a random phase."),
+    ModelCorrection(
+        1,
+        ("cassandra", "kafka", "mongodb", "mysql", "patroni", "zookeeper"),
+        "A server now takes a measured start time, also after a crash.",
+        _may_restart,
+    ),
+    ModelCorrection(
+        1,
+        tuple(POLICIES),
+        "A response from before a restart no longer completes a remote client's new request.",
+        lambda scenario: bool(scenario.clients) and _may_restart(scenario),
+    ),
+    ModelCorrection(
+        1,
+        tuple(POLICIES),
+        "A rolling restart now skips the nodes that were removed.",
+        _rolls_over_changing_members,
+    ),
+    ModelCorrection(
+        1,
+        ("cassandra",),
+        "A membership change now survives restarts, and is synced to disk.",
+        _changes_members,
+    ),
+    ModelCorrection(
+        1,
+        ("cassandra",),
+        "A response from before a restart no longer completes a new write.",
+        _may_restart,
+    ),
+    ModelCorrection(1, ("cloudnativepg",), "Standbys cannot reconnect during a smart shutdown."),
+    ModelCorrection(1, ("cloudnativepg",), "A replaced primary now makes a fast shutdown."),
+    ModelCorrection(
+        1, ("cloudnativepg",), "A full disk no longer causes a failover.", _may_restart
+    ),
+    ModelCorrection(
+        1,
+        ("cloudnativepg",),
+        "Clients hold no connection to a standby, and a one-off request opens its own.",
+        lambda scenario: bool(scenario.clients or scenario.requests),
+    ),
+    ModelCorrection(
+        1,
+        ("etcd",),
+        "A membership change now continues after a restart or a full disk.",
+        _changes_members,
+    ),
+    ModelCorrection(1, ("kafka",), "A controller no longer persists its resignation."),
+    ModelCorrection(1, ("kafka",), "A new controller gives no session to a fenced broker."),
+    ModelCorrection(
+        1, ("mongodb",), "A secondary that loses its sync source now sends its heartbeats early."
+    ),
+    ModelCorrection(
+        1, ("patroni",), "Standbys now attach to the next primary before its promotion."
+    ),
+    ModelCorrection(
+        1,
+        ("postgres",),
+        "A rewind closes all connections, and no standby follows an older timeline.",
+    ),
+    ModelCorrection(
+        1, ("postgres",), "An empty server now fails repmgr's checks.", _changes_members
+    ),
+    ModelCorrection(
+        1,
+        ("redis",),
+        "The seed now selects the phase of the Sentinels' pings, unless ping_phase is set.",
+    ),
+    ModelCorrection(
+        1,
+        ("redis",),
+        "A new node follows the current primary, and a Sentinel saves the known members.",
+        _changes_members,
+    ),
+    ModelCorrection(
+        1,
+        ("zookeeper",),
+        "A crashed or new server now loads its data before it votes.",
+        _may_restart,
+    ),
+    ModelCorrection(
+        1,
+        ("zookeeper",),
+        "A membership change now survives crashes, and is synced to disk.",
+        _changes_members,
+    ),
 )
 REVISION = max(correction.revision for correction in CORRECTIONS)
 
 
-def describe_model_corrections(
-    since_revision: int, changed: Collection[str], restarted: Collection[str]
-) -> list[str]:
-    """Return one line for each correction after `since_revision` that can explain a changed trial.
-
-    `changed` holds the policies whose trials differ, and `restarted` those for which a fault may
-    have restarted a server in such a trial.
-    """
+def describe_model_corrections(since_revision: int, changed: Sequence[Scenario]) -> list[str]:
+    """Return one line for each correction after `since_revision` that concerns a changed scenario."""
     lines = []
     for correction in CORRECTIONS:
-        candidates = restarted if correction.needs_restart else changed
-        names = [policy for policy in correction.policies if policy in candidates]
+        affected = {scenario.policy for scenario in changed if correction.applies(scenario)}
+        names = [policy for policy in correction.policies if policy in affected]
         if names and correction.revision > since_revision:
             lines.append(f"{', '.join(names)}: {correction.rule}")
     return lines

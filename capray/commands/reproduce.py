@@ -167,15 +167,10 @@ def _find_corrections(
     """Describe the corrections since the results were stored that can explain their differences."""
     # A corrected model changes the record of a trial, whereas a corrected metric does not.
     keys = {difference["key"] for difference in differences if difference["column"] == "record"}
-    changed = set()
-    restarted = set()
-    for row in stored:
-        if row["key"] in keys and manifest["kind"] in ("sweep", "run"):
-            scenario = scenario_of_row(manifest, row)
-            changed.add(scenario.policy)
-            if any(fault.kind != "partition" for fault in scenario.faults):
-                restarted.add(scenario.policy)
-    corrections = describe_model_corrections(manifest.get(MODELS_REVISION, 0), changed, restarted)
+    changed = []
+    if manifest["kind"] in ("sweep", "run"):
+        changed = [scenario_of_row(manifest, row) for row in stored if row["key"] in keys]
+    corrections = describe_model_corrections(manifest.get(MODELS_REVISION, 0), changed)
     if changed and may_be_longer:
         corrections.append(SETTLING_CORRECTION)
     columns = (difference["column"] for difference in differences if difference["key"] not in keys)
