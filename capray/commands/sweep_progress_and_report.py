@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any
 
 from capray.commands.support.live_page import LivePage, show_page
-from capray.commands.terminal.wrap_and_progress import show_progress_line
+from capray.commands.terminal.wrap_and_progress import print_wrapped, show_progress_line
 from capray.engines.engine import EngineConfig
 from capray.plain_data import Row
 from capray.sweep.extend_seeds import keep_stored_fixed_seed_count, reuse_trials_of_fewer_seeds
@@ -247,9 +247,13 @@ def sweep_and_report(
         return
     if _has_usual_rows(sweep):
         from capray.commands.terminal.sweep_table import print_answer
+        from capray.rendering.placements import describe_sweep_placements
         from capray.report.pages.sweep_page import summarize_default_and_sizes
 
-        print_answer(*summarize_default_and_sizes(rows, Results(directory).manifest()))
+        summary, sizes = summarize_default_and_sizes(rows, Results(directory).manifest())
+        print_answer(summary, sizes)
+        for line in describe_sweep_placements(sweep, summary.nodes):
+            print_wrapped(line)
         print()
     if reused:
         print(_describe_reuse(reused, len(rows)))
