@@ -13,4 +13,5 @@ followers and observers are learners, and the code calls its own server `peer`.
     dynamic_reconfiguration.py  servers that join and leave
     recovery.py                 the reasons why a server has not settled after a fault
     jvm_process.py              the start and the clean stop of the process
+    status_text.py              the description of a server's activity for `capray play`
 """

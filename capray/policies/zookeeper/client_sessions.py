@@ -97,9 +97,7 @@ class Clients:
         self.peer = peer
         local_count = 2 if settings.sessions == "split" else 1
         self.sessions = [Session(OWN, starting) for _ in range(local_count)]
-        self.remote_sessions: dict[
-            int, Session
-        ] = {}  # a remote client's host number -> its session
+        self.remote_sessions: dict[int, Session] = {}  # by the remote client's host number
         self.syncs = settings.read_mode == "sync"
         # request id -> a request that waits for the leader
         self.entries: dict[int, QueuedOperation] = {}
@@ -107,9 +105,8 @@ class Clients:
         self.opening: dict[int, Session] = {}
         # remote sessions that were active since the leader's last ping
         self.heard: set[int] = set()
-        self.lock_requests: dict[
-            tuple[int, str], int
-        ] = {}  # (session, lock) -> the waiting request
+        # (session, lock) -> the id of the request that waits for the lock
+        self.lock_requests: dict[tuple[int, str], int] = {}
         self.leader = -1
 
     # ---- operations ------------------------------------------------------------------------------
@@ -157,19 +154,18 @@ class Clients:
         """
         peer = self.peer
         if update is not None:
-            peer.send(
-                self.leader, Forward(request.id, update, request.key, request.value, session.id)
-            )
-            self._wait(session, request)
+            forward = Forward(request.id, update, request.key, request.value, session.id)
+            peer.send(self.leader, forward)
+            self._await_leader(session, request)
         elif self.syncs and peer.state != LEADING and request.f == "read":
             peer.send(self.leader, Sync(request.id))
-            self._wait(session, request)
+            self._await_leader(session, request)
         elif session.queue:
             session.queue.append(QueuedOperation(session, request, True))
         else:
-            self._answer(QueuedOperation(session, request, True))
+            self._respond(QueuedOperation(session, request, True))
 
-    def _answer(self, entry: QueuedOperation) -> None:
+    def _respond(self, entry: QueuedOperation) -> None:
         request = entry.request
         if entry.error:
             self.peer.reply(request.id, "fail", None, entry.error)
@@ -177,14 +173,15 @@ class Clients:
             value = self.peer.peek(request.key) if request.f == "read" else None
             self.peer.reply(request.id, "ok", value)
 
-    def _wait(self, session: Session, request: Request) -> None:
+    def _await_leader(self, session: Session, request: Request) -> None:
         """Queue a request in its session until the leader's result arrives."""
         entry = self.entries[request.id] = QueuedOperation(session, request, False)
         session.queue.append(entry)
 
     def finished(self, request: int, error: str = "") -> None:
-        """Mark a write or a sync as complete, and respond to the requests that are now first in
-        line.
+        """Mark a write or a sync() as complete, and send the responses that it was holding up.
+
+        A session's responses are sent in the order of its requests.
         """
         entry = self.entries.pop(request, None)
         if entry is None:
@@ -193,7 +190,7 @@ class Clients:
         entry.error = error
         queue = entry.session.queue
         while queue and queue[0].done:
-            self._answer(queue.popleft())
+            self._respond(queue.popleft())
 
     # ---- sessions --------------------------------------------------------------------------------
     def start(self) -> None:
@@ -203,16 +200,14 @@ class Clients:
         self.peer.later(pause, self.try_server)
 
     def try_server(self) -> None:
-        """Try to connect the local client's sessions, and schedule a retry while one is
-        disconnected.
-        """
-        waiting = False
+        """Try to connect the local client's sessions, and retry later until all are connected."""
+        needs_retry = False
         for slot, session in enumerate(self.sessions):
             if session.state != CONNECTED:
-                waiting = True
+                needs_retry = True
                 if session.state == DOWN and self.peer.serving:
                     self._connect(slot, session)
-        if waiting:
+        if needs_retry:
             self.start()
 
     def _connect(self, request: int, session: Session) -> None:
@@ -222,9 +217,8 @@ class Clients:
         if session.id:
             self.peer.send(self.leader, Revalidate(session.id))
         else:
-            self.peer.send(
-                self.leader, Forward(request, CREATE_SESSION, "", session.requested_timeout_us, 0)
-            )
+            create = Forward(request, CREATE_SESSION, "", session.requested_timeout_us, 0)
+            self.peer.send(self.leader, create)
 
     def _respond_to_connect(self, request: int, session: Session, session_id: int) -> None:
         """Respond to a remote client's `connect` request with its session id."""
@@ -273,7 +267,7 @@ class Clients:
         elif txn.node == self.peer.node and txn.op == RELEASE:
             self.finished(txn.id)
         elif txn.node == self.peer.node and txn.op == ERROR:
-            self._refused(txn)
+            self._report_rejection(txn)
         elif txn.node == self.peer.node and txn.op == CREATE_SESSION and txn.id in self.opening:
             session = self.opening[txn.id]
             if not session.id:
@@ -284,10 +278,9 @@ class Clients:
             if request is not None:
                 self.peer.reply(request, "ok", grant.token)
 
-    def _refused(self, txn: Proposal) -> None:
-        """Report an error transaction to its client. A lock request is not in the session's
-        queue.
-        """
+    def _report_rejection(self, txn: Proposal) -> None:
+        """Fail the client's request that the leader has rejected with an error transaction."""
+        # A lock request waits outside the session's queue.
         if self.lock_requests.get((txn.session, txn.key)) == txn.id:
             del self.lock_requests[txn.session, txn.key]
             self.peer.reply(txn.id, "fail", None, txn.value)
@@ -300,19 +293,18 @@ class Clients:
             if session.id == session_id:
                 session.id = 0
                 if session.state != DOWN:
-                    self._drop(session, EXPIRED)
+                    self._disconnect_session(session, EXPIRED)
                     self._connect(slot, session)
                     self.start()
-        for client in [
-            host for host, remote in self.remote_sessions.items() if remote.id == session_id
-        ]:
+        expired = [host for host, remote in self.remote_sessions.items() if remote.id == session_id]
+        for client in expired:
             self.peer.close(client)
             self.on_hang_up(client)
 
     def disconnect(self) -> None:
         """Close all client connections, because this server has stopped serving."""
         for session in self.sessions:
-            self._drop(session, LOST)
+            self._disconnect_session(session, LOST)
         self.start()
         for client in list(self.remote_sessions):
             self.peer.close(client)
@@ -322,14 +314,14 @@ class Clients:
         """Forget a remote client's closed connection. Its session stays alive on the leader."""
         session = self.remote_sessions.pop(client, None)
         if session is not None:
-            self._drop(session, "")
+            self._disconnect_session(session, "")
             self.lock_requests = {
                 lock: request
                 for lock, request in self.lock_requests.items()
                 if lock[0] != session.id
             }
 
-    def _drop(self, session: Session, why: str) -> None:
+    def _disconnect_session(self, session: Session, why: str) -> None:
         """Disconnect a session and discard its queued requests.
 
         If `why` is not empty, each request gets that error. A read then fails, and any other
@@ -348,8 +340,10 @@ class Clients:
                 self.peer.reply(entry.request.id, outcome, None, why)
 
     def live(self) -> tuple[int, ...]:
-        """Return the connected local sessions and the remote sessions active since the last
-        call.
+        """Return the ids of the sessions that the leader should keep alive.
+
+        These are the connected local sessions, and the remote sessions that have sent a request
+        since the previous call.
         """
         heard = self.heard
         self.heard = set()

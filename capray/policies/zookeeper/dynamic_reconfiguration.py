@@ -74,7 +74,7 @@ class Members:
         self.is_new = False  # whether this server was added and has no file that lists it yet
 
     def recover(self, stored: dict[str, Any]) -> None:
-        """Continue the operator's unfinished changes with the values that are `stored` on disk."""
+        """Resume unfinished membership changes after a restart, from the `stored` values."""
         peer = self.peer
         if CONFIGURATION in stored:
             self.planned, self.revision = stored[CONFIGURATION]
@@ -88,16 +88,19 @@ class Members:
         self.ask_anew()
 
     def awaits_restart(self) -> bool:
-        """Return whether this server's configuration file lists other servers than it uses."""
+        """Return whether this server still needs a restart to apply a changed server list."""
         return self.planned not in (0, self.peer.ensemble)
 
     def _store(self, name: str, value: object, sync: bool = False) -> None:
-        """Write a part of the operator's plan to disk. A full disk does not stop the server."""
+        """Write the state of a membership change to disk, unless the disk is full."""
         if not self.peer.is_disk_full:
             self.peer.persist((name, value), sync)
 
     def _plan(self, ensemble: int, revision: int) -> None:
-        """Put the bit mask `ensemble` into the configuration file for this server's next start."""
+        """Write a new list of servers, the bit mask `ensemble`, to this server's zoo.cfg.
+
+        The list takes effect at the next restart.
+        """
         if (ensemble, revision) != (self.planned or self.peer.ensemble, self.revision):
             self._store(CONFIGURATION, (ensemble, revision))
         self.planned = ensemble
@@ -118,21 +121,22 @@ class Members:
         self._store(REQUESTED, [astuple(change) for change in self.requested.values()], sync)
 
     def _finish(self, fault: int, refusal: str = "") -> None:
-        """Report the outcome of the change numbered `fault`, and go on to the next change."""
+        """Report whether a membership change succeeded, and submit the next waiting change."""
         self.peer.changed(self.requested.pop(fault), refusal)
         self._store_requested()
         self.peer.never(self.ask)
         self.ask_anew()
 
     def ask_anew(self) -> None:
-        """Begin to ask for the oldest requested change, with a full number of tries."""
+        """Reset the retry count, and submit the oldest waiting membership change."""
         self.tries = 0
         self.refusal = NO_LEADER
         self.ask()
 
     def ask(self) -> None:
-        """Send the oldest requested change to the leader, and schedule a retry until TRIES is
-        reached.
+        """Send the oldest waiting membership change to the leader, and schedule a retry.
+
+        After `TRIES` attempts, the change is reported as rejected.
         """
         if not self.requested:
             return
@@ -147,11 +151,10 @@ class Members:
             self.peer.send(self.peer.clients.leader, Reconfig(fault, joining, leaving))
 
     def wanted(self, change: Change) -> tuple[int, int]:
-        """Return the bit masks of the servers that join and of the servers that leave in
-        `change`.
-        """
+        """Return two bit masks: the servers that `change` adds, and those that it removes."""
         joining = 1 << change.newcomer if change.newcomer >= 0 else 0
-        return joining, 0 if change.what == "add" else 1 << change.node
+        leaving = 0 if change.what == "add" else 1 << change.node
+        return joining, leaving
 
     def on_reconfig(self, src: int, message: Reconfig) -> None:
         """On the leader, propose a reconfiguration or send back the reason for rejecting it."""
@@ -162,12 +165,11 @@ class Members:
                 self.peer.send(src, Answer(why))
 
     def on_answer(self, src: int, message: Answer) -> None:
+        """Remember why the leader rejected a membership change, in case the retries fail too."""
         self.refusal = message.why
 
     def committed(self, txn: Proposal) -> None:
-        """Adopt the ensemble of a committed reconfiguration, and stop this server if it was
-        removed.
-        """
+        """Apply a committed membership change, and stop this server if it was removed."""
         peer = self.peer
         is_removed = (peer.ensemble & ~txn.value) >> peer.node & 1
         peer.adopt(txn.value)
@@ -188,10 +190,10 @@ class Members:
         involved = (self.planned or peer.ensemble) | joining
         self._plan(involved & ~leaving, change.fault)
         leader = peer.clients.leader
-        everyone = sorted(mask_to_members(involved), key=lambda server: server == leader)
+        restart_order = sorted(mask_to_members(involved), key=lambda server: server == leader)
         pause = peer.settings.restart_pause_us
-        for place, member in enumerate(everyone):
-            wait_us = 0 if leaving >> member & 1 else place * pause
+        for position, member in enumerate(restart_order):
+            wait_us = 0 if leaving >> member & 1 else position * pause
             peer.send_named(member, connection, Configure(self.planned, wait_us, self.revision))
         peer.changed(change)
 
@@ -206,10 +208,10 @@ class Members:
                     self.peer.send(member, Configure(0, 0))
 
     def on_configure(self, src: int, message: Configure) -> None:
-        """Schedule a restart with a new ensemble, or send this server's ensemble if none is named.
+        """Handle a new configuration file, or another server's request for this server's file.
 
-        A server that already has the named ensemble does not restart. An outdated file is ignored,
-        which includes a file from before a new server was added.
+        A file that changes the list of servers schedules a restart. An outdated file is ignored,
+        which includes a file from before this server was added.
         """
         peer = self.peer
         if not message.ensemble:
@@ -235,7 +237,7 @@ class Members:
         if peer.serving:
             earlier_servers = vote.ensemble & ((1 << peer.node) - 1)
             wait_us = (earlier_servers.bit_count() + 1) * peer.settings.restart_pause_us
-        # The operator's own message may still be in flight, and then decides the time of the restart.
+        # The operator's own message may still be in flight, and then decides when to restart.
         configure = Configure(vote.ensemble, wait_us, vote.revision)
         peer.later(TRY_US, self._configure_if_missed, src, configure)
 

@@ -28,7 +28,10 @@ EXIT_TIMER = "exit"
 
 
 class JvmProcess:
-    """The two periods in which a server's process exists but takes no part in the ensemble."""
+    """The delays with which a ZooKeeper server's JVM starts and exits.
+
+    While the process loads its data or shuts down, it takes no part in the ensemble.
+    """
 
     def __init__(self, peer: ZooKeeper) -> None:
         self.peer = peer
@@ -37,25 +40,35 @@ class JvmProcess:
         self.postponed: dict[tuple[int, type], Any] = {}
 
     def stop(self) -> None:
-        """Halt the server at once, and exit after the JVM's wait."""
+        """Stop handling events at once, and exit the process after the JVM's shutdown delay."""
         peer = self.peer
         self.is_exiting = True
         peer.is_inactive = True
         peer.set_timer(EXIT_TIMER, EXIT_US)
 
     def start(self) -> None:
-        """Join the election, which has to wait if the server first loads its data."""
-        loads_after_crash = self.peer.settings.load_after_crash
-        if loads_after_crash is None:
-            loads_after_crash = not self.peer.is_scripted
-        if loads_after_crash or self.peer.follows_clean_stop:
+        """Join the leader election after a restart, once the server has loaded its data."""
+        if self._needs_time_to_load():
             self.peer.is_inactive = True
             self.peer.later(LOAD_US, self._finish_loading)
         else:
             self.peer.boot()
 
+    def _needs_time_to_load(self) -> bool:
+        """Return whether loading the data delays this restart, as it does on a real server."""
+        peer = self.peer
+        if peer.follows_clean_stop:
+            return True
+        if peer.settings.load_after_crash is not None:
+            return peer.settings.load_after_crash
+        # A story or a `Cluster` states the moment at which a crashed server is back.
+        return not peer.is_scripted
+
     def postpone(self, src: int, message: Any) -> None:
-        """Keep a vote or an operator's order until the server has loaded, and drop anything else."""
+        """Buffer a vote or a new configuration that arrives while the server loads its data.
+
+        Any other message is dropped.
+        """
         if isinstance(message, Notification | Configure):
             self.postponed[src, type(message)] = message
 

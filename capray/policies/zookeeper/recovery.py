@@ -22,7 +22,7 @@ AHEAD_OF_LEADER = PendingWork(
 
 
 class Recovery:
-    """One server's progress after a fault, which has no effect on the protocol."""
+    """A monitor that reports whether a server has recovered, without affecting the protocol."""
 
     def __init__(self, peer: ZooKeeper) -> None:
         self.peer = peer
@@ -69,7 +69,7 @@ class Recovery:
         return ""
 
     def _has_silent_peer(self) -> bool:
-        """Return whether the leader or a learner has been silent for a tick, which is two pings."""
+        """Return whether this server's leader, or one of its followers, has missed two pings."""
         peer = self.peer
         tick_ago = peer.elapsed - peer.settings.tick_time_us
         if peer.leader is not None:

@@ -34,8 +34,8 @@ class ZooKeeperSettings(Settings, frozen=True):
         for a long time.
     tick_phase_width: The width of a random range that is added to tick_phase in each trial, if
         tick_phase is set. The default of 0 is chosen for capray.
-    load_after_crash: Whether a server needs 0.7 s to load its data after a crash. By default it does,
-        like a real server, except in stories and `Cluster`, which script their own timing.
+    load_after_crash: Whether a server needs 0.7 s to load its data after a crash. By default it
+        does, like a real server, except in stories and `Cluster`, which script their own timing.
     init_limit: The number of ticks within which a follower must connect to its leader and catch up.
         ZooKeeper calls it initLimit. The default is 10, as in zoo_sample.cfg of version 3.8.
     sync_limit: The number of ticks without a message after which a leader and a follower

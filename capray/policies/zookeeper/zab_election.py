@@ -11,7 +11,7 @@ said to be looking.
   if a quorum names one leader and that leader confirms it.
 - A looking server repeats its vote after a pause that doubles from 200 ms to 60 s. Each received
   vote restarts the pause.
-- An observer is no candidate, and its vote is not counted. A voter responds to it with the result of
+- An observer is no candidate, and its vote is not counted. A voter answers it with the result of
   the last finished election, even while it is looking (WorkerReceiver, QuorumPeer.getCurrentVote).
   An observer that asks during an election can therefore choose the former leader. If that server is
   unreachable, the observer tries to connect for initLimit ticks (Learner.connectToLeader).
@@ -53,12 +53,14 @@ def is_same_vote(a: Notification, b: Notification) -> bool:
     """
     if a.leader != b.leader or a.epoch != b.epoch:
         return False
-    return (a.state != LOOKING and b.state != LOOKING) or (a.zxid == b.zxid and a.round == b.round)
+    if a.state != LOOKING and b.state != LOOKING:
+        return True
+    return a.zxid == b.zxid and a.round == b.round
 
 
 def supporters_mask(vote: Notification, votes: dict[int, Notification]) -> int:
     """Return the bit mask of the servers whose entry in `votes` agrees with `vote`."""
-    return sum(1 << src for src, n in votes.items() if is_same_vote(n, vote))
+    return sum(1 << src for src, other in votes.items() if is_same_vote(other, vote))
 
 
 class Channels:
@@ -71,8 +73,9 @@ class Channels:
         self.last: list[Notification | None] = [None] * peer.nodes
 
     def tell(self, to: int, notification: Notification) -> None:
-        """Send a vote to the peer `to`. Without a connection, connect first and send the latest
-        vote.
+        """Send a vote to the server `to`, connecting first if necessary.
+
+        Only the latest vote is kept while the connection is being opened.
         """
         members = self.peer.members
         if members.revision >= 0:
@@ -154,17 +157,16 @@ class Election:
         self.peer.later(delay_us, self.start)
 
     def update_epoch(self, epoch: int) -> None:
-        """Put the established epoch into the vote that looking servers receive
-        (updateElectionVote).
+        """Update the epoch that this server reports to servers that are looking for a leader.
+
+        This follows QuorumPeer.updateElectionVote.
         """
         vote = self.vote
         self.vote = Notification(vote.leader, vote.zxid, epoch, vote.round, vote.state)
 
     # ---- events ----------------------------------------------------------------------------------
     def on_timer(self) -> None:
-        """End the election after the finalize wait, or repeat this server's vote after a silent
-        pause.
-        """
+        """End the election if a quorum's choice went unchallenged, or else resend the vote."""
         if self.peer.state != LOOKING:  # The election ended while the timer waited for the disk.
             return
         if self.finalizing:
@@ -176,10 +178,11 @@ class Election:
             self.peer.later(self.pause_us, self.on_timer)
 
     def on_notification(self, src: int, n: Notification) -> None:
-        """Count a peer's vote during an election.
+        """Handle another server's vote in a leader election.
 
-        A looking sender gets this server's vote in return if the sender is in an older round or is
-        not a voter, or if this server already has a leader.
+        If the sender is looking for a leader, it gets this server's vote in return in three cases:
+        the sender is in an older round, the sender is not a voter, or this server already has a
+        leader.
         """
         if self.is_delayed:
             return
@@ -202,13 +205,13 @@ class Election:
         self.finalizing = False
         if n.state == LOOKING:
             self._count(src, n)
-        elif self._join(src, n):
+        elif self._join_existing_leader(src, n):
             return
         if not self.finalizing:
             self.peer.later(self.pause_us, self.on_timer)
 
     def _respond(self, src: int) -> None:
-        """Send this server's vote to the looking server `src`."""
+        """Send this server's vote to the server `src`, which is looking for a leader."""
         peer = self.peer
         if not peer.is_observer(peer.node):
             self.channels.tell(src, self.vote)
@@ -226,14 +229,14 @@ class Election:
         """Send an observer the last election's result, with this server's round and state."""
         vote = self.vote
         if self.peer.state == LOOKING:
-            vote = replace(
-                self.last_result or self._initial_vote(), round=self.round, state=LOOKING
-            )
+            previous = self.last_result or self._initial_vote()
+            vote = replace(previous, round=self.round, state=LOOKING)
         self.channels.tell(observer, vote)
 
     def better(self, a: Notification, b: Notification) -> bool:
-        """Return whether vote `a` beats vote `b` by epoch, zxid and server id
-        (totalOrderPredicate).
+        """Return whether vote `a` beats vote `b`, comparing epoch, zxid and then server id.
+
+        This follows FastLeaderElection.totalOrderPredicate.
         """
         # The leader takes no transactions from its followers, so the most recent history must win.
         # The server id only breaks ties, so that all servers choose alike.
@@ -260,67 +263,66 @@ class Election:
         for other in mask_to_members(self.peer.voter_mask):
             if other != self.peer.node:
                 self.channels.tell(other, self.vote)
-        self._record(self.peer.node, self.vote)
+        self._record_vote(self.peer.node, self.vote)
 
-    def _count(self, src: int, n: Notification) -> None:
-        """Count a looking server's vote, and adopt its round or candidate if that is ahead."""
-        if n.round > self.round:
-            self.round = n.round
+    def _count(self, src: int, vote: Notification) -> None:
+        """Count a vote in a running election, and adopt its newer round or better candidate."""
+        if vote.round > self.round:
+            self.round = vote.round
             self.received.clear()
             # The vote adopted in the old round may name a server that has since failed, so the new
             # round starts again from this server's own history.
             own = self._initial_vote()
-            self._propose(n if self.better(n, own) else own)
-        elif n.round < self.round:
+            self._propose(vote if self.better(vote, own) else own)
+        elif vote.round < self.round:
             return
-        elif self.better(n, self.vote):
-            self._propose(n)
-        self._record(src, n)
+        elif self.better(vote, self.vote):
+            self._propose(vote)
+        self._record_vote(src, vote)
 
-    def _record(self, src: int, n: Notification) -> None:
-        """Store a vote of this round, and start the finalize wait if a quorum agrees with this
-        server.
-        """
-        self.received[src] = n
+    def _record_vote(self, src: int, vote: Notification) -> None:
+        """Store a vote, and schedule the election's end if a quorum now votes like this server."""
+        self.received[src] = vote
         if self.peer.is_quorum(self.agreeing()):
             # Deciding at once could elect a server while a better vote is still in flight.
             self.finalizing = True
             self.peer.later(self.peer.settings.finalize_wait_us, self.on_timer)
 
-    def _join(self, src: int, n: Notification) -> bool:
-        """Count the vote of a server that already has a leader. Return whether the election is
-        over.
+    def _join_existing_leader(self, src: int, vote: Notification) -> bool:
+        """Count the vote of a server that has a leader, and join that leader if it has a quorum.
+
+        Returns whether the election is over.
         """
-        if n.round == self.round:
-            self.received[src] = n
-            if self._established(self.received, n):
-                self._decide(n)
+        if vote.round == self.round:
+            self.received[src] = vote
+            if self._is_established_leader(self.received, vote):
+                self._decide(vote)
                 return True
         # These votes are counted across rounds. A restarted or isolated server is in another round
         # than the working ensemble, and must join it without a new election.
-        self.outside[src] = n
-        if self._established(self.outside, n):
-            self.round = n.round
-            self._decide(n)
+        self.outside[src] = vote
+        if self._is_established_leader(self.outside, vote):
+            self.round = vote.round
+            self._decide(vote)
             return True
         return False
 
-    def _established(self, votes: dict[int, Notification], n: Notification) -> bool:
-        """Return whether a quorum follows the leader in `n` and that leader confirms it
+    def _is_established_leader(self, votes: dict[int, Notification], vote: Notification) -> bool:
+        """Return whether the candidate in `vote` has a quorum and confirms that it leads.
+
+        Without the confirmation, servers could elect a crashed leader again and again
         (checkLeader).
-
-        Without the confirmation, servers could elect a crashed leader again and again.
         """
-        if n.leader == self.peer.node:
-            leads = n.round == self.round
+        if vote.leader == self.peer.node:
+            leads = vote.round == self.round
         else:
-            leads = n.leader in votes and votes[n.leader].state == LEADING
-        return leads and self.peer.is_quorum(supporters_mask(n, votes))
+            leads = vote.leader in votes and votes[vote.leader].state == LEADING
+        return leads and self.peer.is_quorum(supporters_mask(vote, votes))
 
-    def _decide(self, n: Notification) -> None:
-        """End the election, and take the role that follows from the winning vote `n`."""
+    def _decide(self, vote: Notification) -> None:
+        """End the election, and lead or follow according to the winning `vote`."""
         self.finalizing = False
         self.peer.never(self.on_timer)
-        state = LEADING if n.leader == self.peer.node else FOLLOWING
-        self.vote = Notification(n.leader, n.zxid, n.epoch, n.round, state)
-        self.peer.elected(n.leader)
+        state = LEADING if vote.leader == self.peer.node else FOLLOWING
+        self.vote = Notification(vote.leader, vote.zxid, vote.epoch, vote.round, state)
+        self.peer.elected(vote.leader)

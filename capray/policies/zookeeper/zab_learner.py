@@ -75,9 +75,7 @@ class Socket:
         self.peer.never(self.method, *self.about)
 
     def timed_out(self) -> bool:
-        """Return whether the connection was silent for the whole limit, or else restart the
-        timer.
-        """
+        """Return whether the read timeout has expired, and restart its timer if it has not."""
         remaining_us = self.heard + self.limit_us - self.peer.elapsed
         if remaining_us > 0:
             self.peer.later(remaining_us, self.method, *self.about)
@@ -140,9 +138,7 @@ class Learner:
         self.peer.send(self.leader, FollowerInfo(self.peer.accepted))
 
     def on_not_leading(self, message: NotLeading) -> None:
-        """Retry after the leader has refused the connection, or start an election after five
-        attempts.
-        """
+        """Retry a connection that the leader refused, or start an election after five attempts."""
         if self.stage != REGISTERING:
             return
         if self.tries >= CONNECT_TRIES:
@@ -161,9 +157,7 @@ class Learner:
         return True
 
     def on_leader_info(self, message: LeaderInfo) -> None:
-        """Persist and acknowledge the leader's epoch, or start an election if that epoch is
-        outdated.
-        """
+        """Persist and acknowledge the leader's epoch, or start an election if it is outdated."""
         peer = self.peer
         if self.stage != REGISTERING:
             return
@@ -216,8 +210,9 @@ class Learner:
             self.peer.persist(txn, sync=False)
 
     def on_new_leader(self, message: NewLeader) -> None:
-        """Sync the received history and the epoch, acknowledge NEWLEADER, and log the open
-        proposals.
+        """Make the leader's history and epoch durable, and acknowledge its NEWLEADER message.
+
+        The follower then logs the uncommitted proposals that it has received.
         """
         peer = self.peer
         if self.stage != SYNCHRONIZING or message.epoch != self.epoch:
@@ -249,8 +244,9 @@ class Learner:
             self.peer.send(self.leader, Ack(txn.zxid))
 
     def on_up_to_date(self, message: UpToDate) -> None:
-        """Commit the history that NEWLEADER covered, start to serve, and handle the buffered
-        messages.
+        """Commit the history received from the leader, and start to serve clients (UPTODATE).
+
+        The follower then handles the proposals and commits that it buffered while synchronizing.
         """
         peer = self.peer
         if self.stage != IN_STEP or message.epoch != self.epoch:

@@ -22,9 +22,7 @@ COUNTER = (1 << COUNTER_BITS) - 1
 
 
 def make_zxid(epoch: int, counter: int = 0) -> int:
-    """Return the transaction id that consists of a leader's epoch and a counter within that
-    epoch.
-    """
+    """Combine a leader's epoch and a counter into a transaction id (zxid)."""
     return epoch << COUNTER_BITS | counter
 
 
@@ -39,9 +37,7 @@ def starts_epoch(zxid: int) -> bool:
 
 
 def is_majority_mask(voters: int, nodes: int) -> bool:
-    """Return whether the bit mask `voters` contains more than half of `nodes` servers
-    (QuorumMaj).
-    """
+    """Return whether the bit mask `voters` has a majority of `nodes` servers (QuorumMaj)."""
     return voters.bit_count() >= majority(nodes)
 
 
@@ -126,9 +122,7 @@ class Forward(Message, frozen=True):
 
 
 class Sync(Message, frozen=True):
-    """A follower's request for a response once all current proposals are committed (sync
-    REQUEST).
-    """
+    """A client's sync() request, which the leader answers once its open proposals are committed."""
 
     kind = READ
     size = 60
@@ -136,9 +130,7 @@ class Sync(Message, frozen=True):
 
 
 class Synced(Message, frozen=True):
-    """The leader's response to a `Sync`, which arrives after the commits that it waited for
-    (SYNC).
-    """
+    """The leader's response to a sync(), which follows the commits that it waited for (SYNC)."""
 
     kind = RESPONSE
     size = 60
@@ -269,9 +261,7 @@ class Ping(Message, frozen=True):
 
 
 class Pong(Message, frozen=True):
-    """A follower's response to a ping, with the client sessions that are alive (the touch
-    table).
-    """
+    """A follower's response to a ping, which lists its live client sessions (the touch table)."""
 
     kind = ACK
     sessions: tuple[int, ...]
