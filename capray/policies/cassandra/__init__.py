@@ -14,4 +14,5 @@ Start reading at `replica.py`, which dispatches requests and messages to these p
     drain.py                       the clean stop, and the reaction to a full disk
     recovery.py                    the reasons why a node has not settled after a fault
     topology.py                    a node's view of the token ring
+    status_text.py                 the description of a node's activity for `capray play`
 """

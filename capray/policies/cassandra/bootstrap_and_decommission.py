@@ -78,7 +78,10 @@ class Membership:
         self.heirs: set[int] = set()  # the nodes that are still fetching a removed node's ranges
 
     def start(self, journal: Sequence[Any] = ()) -> bool:
-        """Restore the ring and the operator's orders, and return whether this node has joined."""
+        """Restore the token ring and any unfinished membership changes from the `journal`.
+
+        Returns whether this node has joined the ring.
+        """
         host = self.host
         host.topology = Topology(host.settings, host.nodes, host.first_members)
         if len(host.first_members) < host.nodes:
@@ -120,17 +123,20 @@ class Membership:
                 self.leaves = True
                 host.later(self.delay_us, self.give)
             elif state == LEAVING and coordinator == host.node:
-                self._await_heirs()
+                self._await_new_replicas()
                 self.heirs.add(host.node)  # Its own streams have ended with the process.
 
     # ---- The operator's orders -------------------------------------------------------------------
     def _keep_order(self, node: int, change: Change) -> None:
-        """Store the order for `node`. The operator's own copy must survive a power loss too."""
+        """Write an operator's command to add or remove `node` to disk, until it takes effect.
+
+        The node through which the operator works syncs its copy, which must survive a power loss.
+        """
         self.orders[node] = change
         self._store_orders(sync=node != self.host.node)
 
     def drop_order(self, node: int) -> None:
-        """Forget the order for `node`, because it has taken effect or was refused."""
+        """Forget the command to add or remove `node`, because it took effect or was refused."""
         if self.orders.pop(node, None) is not None:
             self._store_orders(sync=False)
 
@@ -140,12 +146,12 @@ class Membership:
             self.host.persist(("orders", orders), sync)
 
     def _forward(self, node: int, change: Change) -> None:
-        """Connect to `node`, and send it an order as soon as the connection is open."""
+        """Connect to `node`, and send it the operator's command to join or leave the ring."""
         self.host.gossiper.meet(node)
         self.host.send(node, Order(change))
 
     def on_disconnected(self, peer: int) -> None:
-        """Send an unfinished order again on the next connection, because `peer` may have lost it."""
+        """Resend a pending command to join or leave, which `peer` may have lost on a disconnect."""
         change = self.orders.get(peer)
         if change is None:
             return
@@ -154,7 +160,7 @@ class Membership:
             self.host.send(peer, Order(change))
 
     def pending_work(self) -> PendingWork | None:
-        """Return the membership change in which this node takes part, or why its join has failed."""
+        """Describe this node's unfinished membership change or failed join, or return None."""
         topology = self.host.topology
         if self.failure is not None:
             return self.failure
@@ -172,9 +178,7 @@ class Membership:
         return None
 
     def peers(self) -> tuple[tuple[int, int], ...]:
-        """Return (node, data centre) for this node and all ring members (system.local,
-        system.peers).
-        """
+        """Return (node, data centre) for this node and all ring members, as in system.peers."""
         host = self.host
         others = sorted(set(host.topology.normal.values()) - {host.node})
         return tuple((node, host.dc_of[node]) for node in (host.node, *others))
@@ -183,7 +187,7 @@ class Membership:
     def join(self) -> None:
         """Start to bootstrap this node, by connecting to the peers and waiting for the schema."""
         host = self.host
-        topology = self.host.topology
+        topology = host.topology
         self.joined = False
         topology.normal = {at: node for at, node in topology.normal.items() if node != host.node}
         for peer in host.gossiper.peers:
@@ -199,7 +203,7 @@ class Membership:
     def announce(self) -> None:
         """Gossip that this node is joining, or give up if another node is joining or leaving."""
         host = self.host
-        topology = self.host.topology
+        topology = host.topology
         if host.node not in self.orders:  # The node does not know yet whether it is a replacement.
             host.later(SCHEMA_US, self.announce)
             return
@@ -207,7 +211,7 @@ class Membership:
             host.later(self.not_before - host.elapsed, self.announce)
             return
         others = [*topology.joining, *topology.leaving]
-        if [node for node in others if node not in (host.node, self.replaces)]:
+        if any(node not in (host.node, self.replaces) for node in others):
             self._give_up(
                 "Other bootstrapping/leaving/moving nodes detected, cannot bootstrap while "
                 "cassandra.consistent.rangemovement is true"
@@ -247,28 +251,29 @@ class Membership:
         Nothing is requested if any of the ranges has no usable source.
         """
         host = self.host
-        topology = self.host.topology
+        topology = host.topology
         host.later(self.delay_us, self.fetch)
-        wanted: dict[int, list[int]] = {}
-        takers = topology.heirs if self.joined else topology.pending
+        ranges_by_source: dict[int, list[int]] = {}
+        new_replicas_of = topology.heirs if self.joined else topology.pending
         for place in range(topology.places):
-            if host.node in takers(place):
-                source = self._source(place)
+            if host.node in new_replicas_of(place):
+                source = self._choose_source(place)
                 if source < 0:
                     return
-                wanted.setdefault(source, []).append(place)
-        self.awaited = {source: set(places) for source, places in wanted.items()}
-        for source, places in wanted.items():
+                ranges_by_source.setdefault(source, []).append(place)
+        self.awaited = {source: set(places) for source, places in ranges_by_source.items()}
+        for source, places in ranges_by_source.items():
             host.send(source, RangeRequest(tuple(places)))
         self._finish_if_streamed()
 
-    def _source(self, place: int) -> int:
-        """Return the replica to stream the range at `place` from, or -1 if there is none.
+    def _choose_source(self, place: int) -> int:
+        """Choose the replica from which to stream the token range number `place`.
 
-        A bootstrap fails in that case (RangeStreamer.calculateRangesToFetchWithPreferredEndpoints).
+        If no replica is usable, the result is -1 and a bootstrap fails
+        (RangeStreamer.calculateRangesToFetchWithPreferredEndpoints).
         """
         host = self.host
-        topology = self.host.topology
+        topology = host.topology
         alive = host.gossiper.alive
         holders = [n for n in topology.natural(place) if n != self.replaces]
         losing = [n for n in holders if n not in topology.later(place)]
@@ -293,7 +298,7 @@ class Membership:
         self.host.when_synced(self._mark_streamed, src, message.places)
 
     def _mark_streamed(self, peer: int, places: tuple[int, ...]) -> None:
-        """Record that the ranges at `places` have been streamed to or from `peer`."""
+        """Record that the token ranges numbered `places` have been streamed to or from `peer`."""
         if peer not in self.awaited:
             return
         self.awaited[peer].difference_update(places)
@@ -319,7 +324,7 @@ class Membership:
             host.gossiper.move(host.node, HAS_LEFT)
             host.later(self.delay_us, host.exit, "decommissioned", True)
         else:
-            self._tell_coordinators()
+            self._confirm_removals()
 
     # ---- leaving ---------------------------------------------------------------------------------
     def on_change(self, change: Change) -> None:
@@ -338,7 +343,7 @@ class Membership:
             self._remove(change)
 
     def on_order(self, src: int, message: Order) -> None:
-        """Carry out an order that another node has forwarded, unless it is a duplicate."""
+        """Carry out a forwarded command to join or leave the ring, unless it is a duplicate."""
         change = message.change
         if change.what == "remove":
             if not self.leaves:
@@ -352,14 +357,14 @@ class Membership:
     def _decommission(self, change: Change) -> None:
         """Begin to leave the ring, or report why this node cannot leave."""
         host = self.host
-        topology = self.host.topology
-        members = len(topology.normal)
-        least = max(SYSTEM_REPLICAS, topology.settings.factors(host.nodes)[0])
-        if members <= least:
+        topology = host.topology
+        member_count = len(topology.normal)
+        replication_factor = max(SYSTEM_REPLICAS, topology.settings.factors(host.nodes)[0])
+        if member_count <= replication_factor:
             host.changed(
                 change,
-                f"Not enough live nodes to maintain replication factor (RF = {least}, "
-                f"N = {members}). Perform a forceful decommission to ignore.",
+                f"Not enough live nodes to maintain replication factor (RF = {replication_factor}, "
+                f"N = {member_count}). Perform a forceful decommission to ignore.",
             )
             return
         if any(host.node in topology.pending(place) for place in range(topology.places)):
@@ -373,14 +378,14 @@ class Membership:
     def give(self) -> None:
         """Stream each of this leaving node's token ranges to the range's new replicas."""
         host = self.host
-        topology = self.host.topology
+        topology = host.topology
         self.awaited = {}
         for place in range(topology.places):
             if host.node in topology.natural(place):
-                for heir in topology.pending(place):
-                    self.awaited.setdefault(heir, set()).add(place)
-        for heir, places in self.awaited.items():
-            host.send(heir, RangeRows(tuple(host.rows(places)), tuple(sorted(places))))
+                for new_replica in topology.pending(place):
+                    self.awaited.setdefault(new_replica, set()).add(place)
+        for new_replica, places in self.awaited.items():
+            host.send(new_replica, RangeRows(tuple(host.rows(places)), tuple(sorted(places))))
         host.later(self.delay_us, self.give)
         self._finish_if_streamed()
 
@@ -399,26 +404,24 @@ class Membership:
 
     # ---- removing a node that is down ------------------------------------------------------------
     def convicted(self, peer: int) -> None:
-        """Start a waiting removal of `peer`, or clean up its bootstrap, now that it is marked
-        down.
+        """Update the membership changes that involve `peer`, which has been marked as down.
+
+        A pending removal of the peer begins, and its unfinished bootstrap is eventually abandoned.
         """
         self._remove_if_down(peer)
         self.on_disconnected(peer)
         if peer in self.host.topology.joining:
-            self._forget_newcomer(peer)
+            self._expire_failed_bootstrap(peer)
 
     def _remove_if_down(self, node: int) -> None:
         """Remove `node` if the operator wants that and the node cannot decommission itself."""
         change = self.orders.get(node)
-        if (
-            self.joined
-            and change
-            and change.what == "remove"
-            and not self.host.gossiper.alive[node]
-        ):
+        if change is None or change.what != "remove":
+            return
+        if self.joined and not self.host.gossiper.alive[node]:
             self._remove(change)
 
-    def _forget_newcomer(self, peer: int) -> None:
+    def _expire_failed_bootstrap(self, peer: int) -> None:
         """Remove a node that died during its bootstrap, once it has been silent for 5 minutes.
 
         No other node can join before then (Gossiper.doStatusCheck, getFatClientTimeoutForEndpoint).
@@ -427,9 +430,9 @@ class Membership:
         window = host.gossiper.windows[peer]
         if peer not in host.topology.joining or window is None or host.gossiper.alive[peer]:
             return
-        left = window.last + FAILED_BOOTSTRAP_US - host.elapsed
-        if left > 0:
-            host.later(left, self._forget_newcomer, peer)
+        remaining_us = window.last + FAILED_BOOTSTRAP_US - host.elapsed
+        if remaining_us > 0:
+            host.later(remaining_us, self._expire_failed_bootstrap, peer)
         else:
             host.gossiper.move(peer, HAS_LEFT)
 
@@ -440,10 +443,10 @@ class Membership:
         host.changed(change)
         self.heirs = {node}  # This placeholder keeps the removal open until the heirs are known.
         host.gossiper.move(node, (LEAVING, self.host.topology.slot_of(node), host.node))
-        self._await_heirs()
+        self._await_new_replicas()
         self._finish_if_streamed()
 
-    def _await_heirs(self) -> None:
+    def _await_new_replicas(self) -> None:
         """Begin to wait for the other nodes that take over the ranges of a removed node."""
         topology = self.host.topology
         self.heirs = {heir for place in range(topology.places) for heir in topology.heirs(place)}
@@ -451,7 +454,10 @@ class Membership:
         self.host.later(REPEAT_REMOVAL_US, self._repeat_removal)
 
     def _repeat_removal(self) -> None:
-        """Repeat the removal's streams at the nodes that have not confirmed them."""
+        """Ask again for a removed node's token ranges to be fetched by their new replicas.
+
+        Only the replicas that have not confirmed their streams are asked.
+        """
         host = self.host
         if not (self.heirs and host.topology.leaving):
             return
@@ -472,7 +478,7 @@ class Membership:
         if self.joined and not self.leaves:
             self.fetch()
 
-    def _tell_coordinators(self) -> None:
+    def _confirm_removals(self) -> None:
         """Tell the coordinator of each node removal that this node has fetched its token ranges.
 
         If this node is itself the coordinator and no other node is still fetching, it gossips that
@@ -488,23 +494,25 @@ class Membership:
 
     # ---- Status changes from gossip --------------------------------------------------------------
     def has_moved(self, node: int, status: Status) -> None:
-        """Update and persist the ring after a node's status has changed, and react to the
-        change.
+        """Update and persist the token ring, because `node` is joining or leaving or has done so.
+
+        This node exits if it was removed itself, and fetches the ranges that it takes over from
+        another removed node.
         """
         host = self.host
-        topology = self.host.topology
-        gone = topology.learn(node, status)
+        topology = host.topology
+        departed = topology.learn(node, status)
         if node != host.node and node in self.orders:
             is_leaving = status[0] in (LEAVING, LEFT)
             if is_leaving == (self.orders[node].what == "remove"):
                 self.drop_order(node)
         host.placed.clear()
         host.persist(("ring", node, status), sync=True)
-        if gone == host.node and not self.leaves:
+        if departed == host.node and not self.leaves:
             host.exit("no member any more", removed=True)
             return
-        if gone not in (-1, host.node):
-            host.gossiper.forget(gone)
+        if departed not in (-1, host.node):
+            host.gossiper.forget(departed)
         host.counts(tuple(sorted(topology.normal.values())), tuple(sorted(topology.joining)))
         removed_by_another = status[0] == LEAVING and status[2] >= 0
         if removed_by_another and any(

@@ -42,8 +42,9 @@ class IfEqual(msgspec.Struct, frozen=True):
 
 
 class IfFree(msgspec.Struct, frozen=True):
-    """The acquisition or renewal of a lock, `INSERT ... IF NOT EXISTS USING TTL` or `IF owner =
-    me`.
+    """The condition for acquiring or renewing a lock: no other owner may hold the lock.
+
+    In CQL, this is `INSERT ... IF NOT EXISTS USING TTL`, or an update with `IF owner = me`.
     """
 
     refusal: ClassVar[str] = HELD
@@ -90,4 +91,6 @@ def with_expiry(asked: Any, now: int) -> tuple[Any, int, str]:
     Cassandra counts a TTL in whole seconds.
     """
     value, ttl_us = asked
-    return value, (now // SECOND_US + max(1, ttl_us // SECOND_US)) * SECOND_US, ENDS
+    ttl_seconds = max(1, ttl_us // SECOND_US)
+    expires_at = (now // SECOND_US + ttl_seconds) * SECOND_US
+    return value, expires_at, ENDS

@@ -43,8 +43,14 @@ FLUSH_US = 2_800_000
 NO_SPACE = "No space left on device"
 # A node handles these messages by writing to its disk.
 WRITING = (
-    *(verb.Mutation, verb.ReadRepair, verb.HintMessage, verb.StreamedRows, verb.RangeRows),
-    *(verb.Prepare, verb.Propose, verb.Commit),
+    verb.Mutation,
+    verb.ReadRepair,
+    verb.HintMessage,
+    verb.StreamedRows,
+    verb.RangeRows,
+    verb.Prepare,
+    verb.Propose,
+    verb.Commit,
 )
 
 
@@ -63,7 +69,8 @@ class Drain:
         if self.has_failed:
             self.host.finish_stop(sync=False)
             return
-        self.is_stopping = self.host.hints.is_paused = True
+        self.is_stopping = True
+        self.host.hints.is_paused = True
         self._close_port()
 
     def fail(self) -> None:
@@ -73,7 +80,8 @@ class Drain:
             self._close_port()
         elif not (self.is_stopping or self.has_failed):
             host.exit(NO_SPACE)
-        self.has_failed = host.is_halted = True
+        self.has_failed = True
+        host.is_halted = True
 
     def admits(self, message: Message) -> bool:
         """Return whether a node that has halted or has a full disk still handles `message`."""
@@ -117,7 +125,8 @@ class Drain:
         if host.writes.reap(host.elapsed) < NEVER_US:
             host.later(POLL_US, self._await_replicas)
         else:
-            self.is_silent = host.is_halted = True
+            self.is_silent = True
+            host.is_halted = True
             host.later(FLUSH_US, self._exit)
 
     def _exit(self) -> None:

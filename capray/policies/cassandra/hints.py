@@ -1,5 +1,4 @@
-"""Cassandra's hinted handoff, which stores the writes that a replica missed and delivers them
-later.
+"""Cassandra's hinted handoff, which stores the writes that a replica missed for later delivery.
 
 The rules come from the package `hints` of Cassandra 5.0:
 
@@ -100,8 +99,7 @@ class Hints:
         return bool(self.host.now - oldest <= settings.max_hint_window_us)
 
     def _oldest(self, target: int) -> int | None:
-        """Return when the oldest waiting hint file for `target` was created, or None if there is
-        none.
+        """Return when the oldest undelivered hint file for `target` was created, or None.
 
         The open file counts, but the buffer and the file that is being sent do not.
         """
@@ -123,9 +121,7 @@ class Hints:
         return int(period - (self.host.elapsed + phase) % period)
 
     def flush(self) -> None:
-        """Append the buffered hints to their open files. A file is synced only when it is
-        closed.
-        """
+        """Append the buffered hints to their open files, which are synced only when closed."""
         buffer = self.buffer
         self.buffer = []
         for target, hint in buffer:
@@ -142,24 +138,22 @@ class Hints:
         self._schedule_trigger()
 
     def _schedule_trigger(self) -> None:
-        """Schedule the next periodic run of `trigger`, unless it is already scheduled."""
+        """Schedule the next periodic delivery of hints, unless it is already scheduled."""
         if not self.ticking:
             self.ticking = True
             self.host.later(self._time_to_next_run(DISPATCH_US, self.dispatch_phase), self.trigger)
 
     def recover(self, journal: list[Any]) -> None:
-        """Restore the hint files after a restart. A partly sent file is sent again from its
-        start.
-        """
+        """Restore the hint files after a restart. A partly delivered file starts over."""
         files: dict[tuple[int, int], list[Hint]] = {}
         for record in journal:
             if record[0] == "hint":
-                files.setdefault((record[1], record[2]), []).append(
-                    (record[3], tuple(record[4]), record[5])
-                )
-                self.opened[record[2]] = record[6]
+                _, target, number, key, cell, hinted_at, opened_at = record
+                files.setdefault((target, number), []).append((key, tuple(cell), hinted_at))
+                self.opened[number] = opened_at
             elif record[0] == "hints-sent":
-                files.pop((record[1], record[2]), None)
+                _, target, number = record
+                files.pop((target, number), None)
         for (target, number), hints in sorted(files.items()):
             self.stores.setdefault(target, Store()).files.append((number, hints))
             self.next_file = max(self.next_file, number)
@@ -168,9 +162,10 @@ class Hints:
 
     # ---- sending ---------------------------------------------------------------------------------
     def trigger(self) -> None:
-        """Queue the closed hint files of each idle live target, and close its open file.
+        """Start to deliver the completed hint files to each live node that is not receiving any.
 
-        This is the periodic run of HintsDispatchTrigger.
+        The node's open file is closed, so that the next periodic run delivers it
+        (HintsDispatchTrigger).
         """
         self.ticking = False
         closed = False
@@ -215,22 +210,19 @@ class Hints:
         dispatch.unacknowledged = set(range(dispatch.offset, dispatch.end))
         for index in range(dispatch.offset, dispatch.end):
             key, cell, hinted = hints[index]
-            self.host.send(
-                target, HintMessage(dispatch.page, index, key, cell, hinted, self.host.now)
-            )
+            message = HintMessage(dispatch.page, index, key, cell, hinted, self.host.now)
+            self.host.send(target, message)
         self.host.later(self.host.settings.write_request_timeout_us, self._page_due, target)
 
     def _give_up(self, store: Store) -> None:
-        """Stop sending a hint file. The next trigger resumes at the unacknowledged page."""
+        """Stop sending a hint file. The next delivery resumes at its unacknowledged page."""
         assert store.dispatch is not None
         store.offset = store.dispatch.offset
         store.dispatch = None
         self._dispatch_next()
 
     def acknowledged(self, target: int, page: int, index: int) -> None:
-        """Handle the acknowledgement of one hint, and continue once its whole page is
-        acknowledged.
-        """
+        """Record that a hint was delivered, and continue once its whole batch (page) has been."""
         store = self.stores.get(target)
         if store is None or store.dispatch is None or store.dispatch.page != page:
             return
@@ -246,7 +238,8 @@ class Hints:
         sent_bytes = HintMessage.size * (dispatch.end - dispatch.offset)
         dispatch.offset = dispatch.end
         if dispatch.offset == len(hints):
-            del self.opened[store.files.pop(0)[0]]
+            del store.files[0]
+            del self.opened[number]
             store.offset = dispatch.offset = 0
             self.host.persist(("hints-sent", target, number), sync=False)
             if len(store.files) <= (1 if store.writer else 0):
@@ -270,9 +263,7 @@ class Hints:
         return sent_bytes * 1_000_000 * senders // throttle
 
     def _page_due(self, target: int) -> None:
-        """Give up on a page of hints that timed out, or send the next page after the throttle's
-        pause.
-        """
+        """Abandon a batch of hints that timed out, or send the next after a throttling pause."""
         store = self.stores[target]
         if store.dispatch is None:
             return

@@ -49,9 +49,7 @@ class Mutation(Write, frozen=True):
 
 
 class MutationAck(Done, frozen=True):
-    """A replica's acknowledgement of a write (MUTATION_RSP), which may not be synced to disk
-    yet.
-    """
+    """A replica's acknowledgement of a write, which may not be on disk yet (MUTATION_RSP)."""
 
 
 class ReadRequest(Message, frozen=True):
@@ -281,8 +279,9 @@ class Streamed(Message, frozen=True):
 
 
 class StreamedRows(Streamed, frozen=True):
-    """The rows of some Merkle leaves. If `answer` is true, the receiver streams its own rows
-    back.
+    """The rows in which two replicas' Merkle trees differ, streamed during a repair.
+
+    If `answer` is true, the receiver streams its own rows back.
     """
 
     owner: int
@@ -291,21 +290,19 @@ class StreamedRows(Streamed, frozen=True):
 
 
 class RangeRows(Streamed, frozen=True):
-    """The rows of the token ranges that end at `places`, streamed during a membership change."""
+    """The rows of the token ranges numbered `places`, streamed during a membership change."""
 
     places: tuple[int, ...]
 
 
 class RangeRequest(Message, frozen=True):
-    """A request to stream the token ranges that end at `places` (STREAM_INIT)."""
+    """A request to stream the rows of the token ranges numbered `places` (STREAM_INIT)."""
 
     places: tuple[int, ...]
 
 
 class RangeDone(Message, frozen=True):
-    """The confirmation that streamed ranges have arrived (REPLICATION_DONE_REQ during a
-    removal).
-    """
+    """The confirmation that streamed token ranges have arrived (REPLICATION_DONE_REQ)."""
 
     size = 60
     places: tuple[int, ...]

@@ -136,9 +136,8 @@ class Paxos:
         latest = max(register.promised, register.committed)
         accepted = m.ballot == latest or m.ballot[0] > latest[0]
         if accepted:
-            self._store_register(
-                m.key, replace(register, promised=m.ballot, accepted=m.ballot, accepted_cell=m.cell)
-            )
+            register = replace(register, promised=m.ballot, accepted=m.ballot, accepted_cell=m.cell)
+            self._store_register(m.key, register)
         self.host.send(src, Accepted(m.id, accepted))
 
     def on_commit(self, src: int, m: Commit) -> None:
@@ -185,18 +184,21 @@ class Paxos:
         participants += pending
         living = [n for n in participants if host.gossiper.alive[n]]
         needs = ((local_dc if local else EVERY, majority(len(participants))),)
+        commit_needs: Needs = needs
+        if commit is not None:
+            commit_needs = self.writes.with_pending(commit, host.pending(key))
         txn = Transaction(
-            host.new_id(),
-            request,
-            key,
-            value,
-            read,
-            condition,
-            host.elapsed,
-            participants,
-            living,
-            needs,
-            needs if commit is None else self.writes.with_pending(commit, host.pending(key)),
+            id=host.new_id(),
+            request=request,
+            key=key,
+            value=value,
+            read=read,
+            condition=condition,
+            started=host.elapsed,
+            participants=participants,
+            replicas=living,
+            needs=needs,
+            commit=commit_needs,
         )
         self.open[txn.id] = txn
         if len(living) < self._quorum(txn) or len(pending) > 1:
@@ -228,11 +230,10 @@ class Paxos:
     def _prepare(self, txn: Transaction) -> None:
         """Choose a new ballot, and ask the transaction's replicas to promise it."""
         self._next_phase(txn, PREPARE)
-        txn.ballot = (
-            self._ballot_time(txn.least),
-            # The node's number keeps the ballots of two coordinators distinct at equal times.
-            self.host.new_id() % IDS_PER_PROCESS * self.host.nodes + self.host.node,
-        )
+        ballot_time = self._ballot_time(txn.least)
+        # The node's number keeps the ballots of two coordinators distinct at equal times.
+        tie_breaker = self.host.new_id() % IDS_PER_PROCESS * self.host.nodes + self.host.node
+        txn.ballot = (ballot_time, tie_breaker)
         for node in txn.replicas:
             self.host.send(node, Prepare(txn.id, txn.key, txn.ballot, self.host.now))
 
@@ -284,9 +285,8 @@ class Paxos:
             src for src, promise in txn.promises.items() if promise.committed < last.committed
         ]
         for node in missing:
-            self.host.send(
-                node, Commit(0, txn.key, last.committed, last.committed_cell, self.host.now)
-            )
+            commit = Commit(0, txn.key, last.committed, last.committed_cell, self.host.now)
+            self.host.send(node, commit)
         if missing:
             self._prepare_again(txn.id)
         elif txn.read:
@@ -295,8 +295,7 @@ class Paxos:
             self._read_row(txn)
 
     def _read_row(self, txn: Transaction) -> None:
-        """Read the row at QUORUM or LOCAL_QUORUM, for the condition or for a serial read's
-        result.
+        """Read a transaction's row at a quorum, to check its condition or answer a serial read.
 
         Paxos needs a majority of the replicas that exist (ReplicaPlans.forPaxos). This read counts
         from the replication factor, so it needs more if the factor exceeds the number of nodes.
@@ -314,7 +313,8 @@ class Paxos:
         now = self.host.now
         txn.unmet = txn.condition is not None and not txn.condition.holds(cell[1], now)
         if error:
-            self._finish(txn, "fail" if txn.read or error == "UNAVAILABLE" else "info", None, error)
+            outcome = "fail" if txn.read or error == "UNAVAILABLE" else "info"
+            self._finish(txn, outcome, None, error)
         elif txn.read:
             self._finish(txn, "ok", cell[1], None)
         elif txn.unmet:  # The client gets [applied] = false after an empty update is accepted.
@@ -380,9 +380,8 @@ class Paxos:
                 waiting.append(node)
             elif not txn.repairing and host.hints.should_hint(node):
                 host.hints.write(node, txn.key, txn.cell)
-        self.writes.follow(
-            txn.id, txn.key, txn.cell, [node for node in waiting if node != host.node]
-        )
+        remote_replicas = [node for node in waiting if node != host.node]
+        self.writes.follow(txn.id, txn.key, txn.cell, remote_replicas)
         txn.missing = list(map(list, txn.commit))
         if not txn.missing:
             self._committed(txn)
@@ -391,16 +390,17 @@ class Paxos:
         """Count a replica's acknowledgement of a commit."""
         self.writes.on_ack(src, m.id)
         txn = self.open.get(m.id)
-        if (
-            txn is not None
-            and txn.phase == COMMIT
-            and count_answer(txn.missing, self.host.dc_of[src])
-        ):
+        if txn is None or txn.phase != COMMIT:
+            return
+        has_enough = count_answer(txn.missing, self.host.dc_of[src])
+        if has_enough:
             self._committed(txn)
 
     def _committed(self, txn: Transaction) -> None:
-        """Tell the client that its write succeeded, or restart after finishing an earlier
-        proposal.
+        """Acknowledge the client's write, now that enough replicas have applied the commit.
+
+        If the commit only completed another transaction's proposal, start the client's own Paxos
+        round instead.
         """
         if txn.repairing:
             txn.repairing = False
@@ -409,7 +409,10 @@ class Paxos:
             self._finish(txn, "ok", None, None)
 
     def _contended(self, txn: Transaction, least: int) -> None:
-        """Retry after a random pause of up to 100 ms, with a ballot time of at least `least`."""
+        """Retry a contended Paxos round after a random pause of up to 100 ms.
+
+        The timestamp of the new ballot will be at least `least`.
+        """
         txn.least = least
         txn.repairing = False
         self._next_phase(txn, PREPARE)
@@ -434,8 +437,9 @@ class Paxos:
             self._fail(txn, "ReadTimeout (SERIAL)" if txn.read else "CasWriteTimeout")
 
     def _fail(self, txn: Transaction, error: str) -> None:
-        """End a transaction with an error. A write's outcome is unknown, as it may still be
-        finished.
+        """End a lightweight transaction with an error.
+
+        A write's outcome is reported as unknown, because another coordinator may still complete it.
         """
         self._finish(txn, "fail" if txn.read else "info", None, error)
 

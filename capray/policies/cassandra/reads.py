@@ -1,5 +1,4 @@
-"""The coordinator of Cassandra's reads, with speculative retry and read repair (5.0,
-service.reads).
+"""The coordinator of Cassandra 5.0's reads, with speculative retry and read repair (service.reads).
 
 - The snitch sorts all replicas, including those that are down. The read then asks as many live
   replicas as its consistency level needs (locator.ReplicaLayout.forTokenReadLiveSorted,
@@ -69,9 +68,7 @@ class PendingRead(msgspec.Struct, eq=False):
         return len(digests) == 1
 
     def enough(self) -> bool:
-        """Return whether enough replicas have responded, and at least one of them with the full
-        row.
-        """
+        """Return whether enough replicas have responded, including one with the full row."""
         return self.row is not None and all(need[1] <= 0 for need in self.missing)
 
 
@@ -119,9 +116,7 @@ class Reads:
             self.rows = 2
 
     def driver_connects(self) -> None:
-        """Give the dynamic snitch the local latencies of a connecting driver's system table
-        reads.
-        """
+        """Add the latencies of a connecting driver's system table reads to the dynamic snitch."""
         for _ in range(self.settings.driver_own_reads):
             self.snitch.sample(self.host.elapsed, self.host.node, DRIVER_READ_MS)
 
@@ -142,7 +137,7 @@ class Reads:
         instead of a client.
         """
         host = self.host
-        now = self.host.elapsed
+        now = host.elapsed
         replicas = host.replicas(key)
         candidates = host.living(replicas)
         if len(needs) == 1 and needs[0][0] != EVERY:
@@ -159,16 +154,19 @@ class Reads:
             self._deliver_result(read, ABSENT, "UNAVAILABLE")
             return
         self.pending[read.id] = read
-        self._ask_first(read)
+        self._start_first_round(read)
         self._set_deadlines(read)
 
-    def _ask_first(self, read: PendingRead) -> None:
+    def _start_first_round(self, read: PendingRead) -> None:
         """Choose the replicas for a read's first round, and send them the requests."""
         read.contacts = list(read.candidates) if self.asks_all else self._contacts(read)
-        self._ask(read, self.rows)
+        self._send_requests(read, self.rows)
 
-    def _ask(self, read: PendingRead, rows: int) -> None:
-        """Ask the first `rows` contacts for the row and the others for a digest, this node last."""
+    def _send_requests(self, read: PendingRead, rows: int) -> None:
+        """Request the full row from the first `rows` chosen replicas, and a digest from the rest.
+
+        The coordinator's own replica is read last.
+        """
         own_index = -1
         for index, node in enumerate(read.contacts):
             if node == self.host.node:
@@ -176,7 +174,7 @@ class Reads:
             else:
                 self._send(read, node, index >= rows)
         if own_index >= 0:
-            self._read_here(read, own_index >= rows)
+            self._read_locally(read, own_index >= rows)
 
     def _contacts(self, read: PendingRead) -> list[int]:
         """Return the best candidates that satisfy the consistency level in each data centre.
@@ -207,12 +205,10 @@ class Reads:
         created = self.host.wall_clock(read.started)
         self.host.send(node, ReadRequest(read.id, read.key, only_digest, created))
 
-    def _read_here(self, read: PendingRead, only_digest: bool) -> None:
-        """Read the coordinator's own replica without a message, and report the latency to the
-        snitch.
-        """
+    def _read_locally(self, read: PendingRead, only_digest: bool) -> None:
+        """Read the coordinator's own replica, and report the latency to the dynamic snitch."""
         host = self.host
-        now = self.host.elapsed
+        now = host.elapsed
         cell = host.cells.get(read.key, ABSENT)
         latency_us = now + self._stage_latency(self.settings.local_stage_latency_us) - read.started
         self.snitch.sample(now, host.node, latency_us // 1000)
@@ -222,9 +218,7 @@ class Reads:
             self._count_response(read, host.node, 0, cell)
 
     def _set_deadlines(self, read: PendingRead) -> None:
-        """Schedule the timeout and the speculative retry of a read that has not finished at
-        once.
-        """
+        """Schedule the timeout and the speculative retry of a read that awaits responses."""
         host = self.host
         timeout = self.timeout_us
         if read.stage == DONE:
@@ -249,14 +243,15 @@ class Reads:
         """
         settings = self.settings
         host = self.host
-        if settings.speculative_retry == "never" or (
-            settings.read_consistency == "EACH_QUORUM" and read.needs is host.read_needs
-        ):
+        if settings.speculative_retry == "never":
+            return False
+        if settings.read_consistency == "EACH_QUORUM" and read.needs is host.read_needs:
             return False
         if read.stage == DIGESTS:
             return not self.always_speculates and len(read.contacts) < len(read.candidates)
         dc, needed = read.needs[0]
-        return needed >= host.needs_at("QUORUM" if dc == EVERY else "LOCAL_QUORUM")[0][1]
+        _, quorum = host.needs_at("QUORUM" if dc == EVERY else "LOCAL_QUORUM")[0]
+        return needed >= quorum
 
     # ---- Handling responses ----------------------------------------------------------------------
     def on_answer(self, src: int, read_id: int, its_digest: int, cell: Cell | None) -> None:
@@ -275,8 +270,7 @@ class Reads:
             del self.pending[read_id]
 
     def _remote_latency(self, read: PendingRead, src: int, now: int) -> int:
-        """Return the latency that the dynamic snitch records for a peer's response, in
-        milliseconds.
+        """Return a peer's read latency in milliseconds, as the dynamic snitch measures it.
 
         The latency runs from the start of the client's request to the last tick of the sampled
         clock, and is rounded toward zero. It is negative if the request starts and ends within one
@@ -286,9 +280,8 @@ class Reads:
         if src in self.unread:
             self.unread.remove(src)
             ended += self._stage_latency(self.settings.first_read_latency_us)
-        latency_us: int = (
-            ended - (ended + self.tick_phase) % self.settings.clock_tick_us - read.started
-        )
+        last_tick = ended - (ended + self.tick_phase) % self.settings.clock_tick_us
+        latency_us: int = last_tick - read.started
         return latency_us // 1000 if latency_us >= 0 else -(-latency_us // 1000)
 
     def _stage_latency(self, mean: int) -> int:
@@ -300,9 +293,11 @@ class Reads:
         if not mean:
             return 0
         word: int = self.host.stream.word()
-        tail = word | 1 << 44
-        heads = (tail & -tail).bit_length() - 1
-        return mean // 2 + ((heads << 16) + (word >> 45 & 0xFFFF)) * mean * 333 // (1000 << 16)
+        bits = word | 1 << 44
+        trailing_zeros = (bits & -bits).bit_length() - 1
+        return mean // 2 + ((trailing_zeros << 16) + (word >> 45 & 0xFFFF)) * mean * 333 // (
+            1000 << 16
+        )
 
     def _count_response(
         self, read: PendingRead, node: int, its_digest: int, cell: Cell | None
@@ -369,12 +364,13 @@ class Reads:
         if not digests.sent:
             self.pending.pop(digests.id, None)
         self.pending[read.id] = read
-        self._ask(read, self.host.nodes)
+        self._send_requests(read, self.host.nodes)
         self._set_deadlines(read)
 
     def _merge(self, read: PendingRead) -> None:
-        """Pick the newest row, and repair the stale replicas if read repair is on
-        (DataResolver).
+        """Pick the newest row among a read's responses, and repair any stale replicas.
+
+        Nothing is repaired if `read_repair` is off. This follows DataResolver.
         """
         best = ABSENT
         for _, cell in read.answers.values():
@@ -421,9 +417,7 @@ class Reads:
             host.deadline(at, self.pending, self._repair_more, read.id)
 
     def on_repaired(self, read_id: int) -> None:
-        """Count the acknowledgement of a read repair (READ_REPAIR_RSP), and finish the read once
-        enough replicas have the row.
-        """
+        """Count an acknowledged read repair, and finish the read once enough have arrived."""
         read = self.pending.get(read_id)
         if read is not None and read.stage == REPAIRS:
             read.missing[0][1] -= 1
@@ -437,7 +431,7 @@ class Reads:
             self._finish(read, ABSENT, "ReadTimeout")
 
     def _repair_more(self, read_id: int) -> None:
-        """Send a slow read repair to the replicas that have not responded to the read, too."""
+        """Send the newest row to further replicas, because a read repair is taking too long."""
         read = self.pending[read_id]
         if read.stage == REPAIRS:
             message = ReadRepair(read.id, read.key, read.best, self.host.now)
@@ -445,8 +439,9 @@ class Reads:
                 self.host.send(node, message)
 
     def _speculate(self, read_id: int) -> None:
-        """Ask one more replica, for a digest if a full row has arrived and for the row
-        otherwise.
+        """Send a slow read to one more replica (speculative retry).
+
+        The replica is asked for a digest if a full row has already arrived.
         """
         read = self.pending[read_id]
         extra = self._uncontacted(read, read.contacts)
@@ -458,16 +453,15 @@ class Reads:
             cell is not None for _, cell in read.answers.values()
         )
         if node == self.host.node:
-            self._read_here(read, only_digest)
+            self._read_locally(read, only_digest)
         else:
             self._send(read, node, only_digest)
 
     def reap(self, now: int) -> int:
-        """Expire reads that have timed out, and return the next expiry time
-        (RequestCallbacks.expire).
+        """Discard the reads that have timed out, and return when the next read will time out.
 
         The dynamic snitch records the whole timeout as the latency of each replica that stayed
-        silent.
+        silent (RequestCallbacks.expire).
         """
         timeout = self.timeout_us
         until = NEVER_US

@@ -21,7 +21,7 @@ FULL_DISK = PendingWork(
 
 
 def find_pending_work(host: Cassandra) -> PendingWork | None:
-    """Return the most serious reason why a node has not settled, or None if it has settled."""
+    """Return the most serious reason why a node has not recovered from a fault, or None."""
     if host.drain.has_failed:
         return FULL_DISK
     if change := host.membership.pending_work():
@@ -32,7 +32,7 @@ def find_pending_work(host: Cassandra) -> PendingWork | None:
 
 
 def _describe_wait(host: Cassandra) -> str:
-    """Describe a wait after which the node serves more requests or its peers have newer data."""
+    """Say whether a node still awaits gossip, failure detection or hint delivery, or return ""."""
     gossiper = host.gossiper
     if not (host.serves or host.drain.is_stopping):
         return "was still waiting for gossip to settle"

@@ -71,8 +71,9 @@ class Repair:
         return self.host.rows((owner,))
 
     def on_tree(self, src: int, message: ValidationResponse) -> None:
-        """Collect a Merkle tree. Once all have arrived, tell each differing pair to exchange
-        rows.
+        """Store a replica's Merkle tree, and compare the trees once all have arrived.
+
+        Each pair of replicas whose trees differ is told to exchange rows.
         """
         if message.session != self.session or src in self.trees:
             return
@@ -95,9 +96,7 @@ class Repair:
         self.host.send(peer, StreamedRows(rows, owner, leaves, answer))
 
     def on_rows(self, src: int, message: StreamedRows) -> None:
-        """Apply streamed rows, after sending back this node's own rows if the sender asked for
-        them.
-        """
+        """Apply the rows that a repair streamed here, and send this node's rows if requested."""
         if message.answer:
             self._stream(src, message.owner, message.leaves, False)
         for key, cell in message.rows:

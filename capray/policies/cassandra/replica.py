@@ -52,13 +52,13 @@ from capray.policies.cassandra.recovery import find_pending_work
 from capray.policies.cassandra.repair import Repair
 from capray.policies.cassandra.settings import SERIAL_LEVELS, CassandraSettings, ReadLevel
 from capray.policies.cassandra.shared_node_state import IDS_PER_PROCESS, Server
+from capray.policies.cassandra.status_text import describe_node
 from capray.policies.cassandra.writes import Writes
 from capray.policies.common import lww_cells, ring
 from capray.policies.common.expiring_keys import written_value
 from capray.policies.common.lww_cells import ABSENT
 from capray.replica import Change, Doing, Message, PendingWork, Request, Stream
 from capray.replica.recovery import median_us
-from capray.replica.status_text import node_placeholder
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
@@ -118,33 +118,7 @@ class Cassandra(Server):
         return "delete"
 
     def doing(self) -> Doing:
-        alive = tuple(node for node, up in enumerate(self.gossiper.alive) if up)
-        if not self.membership.joined:
-            return Doing("joins: waits for its data", tuple(self.membership.awaited), alive)
-        if self.drain.is_stopping:
-            return Doing("is shutting down, and takes no clients", (), alive)
-        if self.drain.has_failed:
-            return Doing("could not write to its disk, and takes no clients", (), alive)
-        if not self.serves:
-            return Doing("has started, and takes no clients until gossip has settled", (), alive)
-        for write in reversed(self.writes.pending.values()):
-            if not write.answered:
-                more = sum(max(0, missing) for _, missing in write.missing)
-                status = f"writes {write.key}: waits for {more} more to acknowledge it"
-                return Doing(status, tuple(write.waiting), alive, more=more)
-        for read in reversed(self.reads.pending.values()):
-            if not read.enough():
-                more = sum(max(0, missing) for _, missing in read.missing)
-                status = f"reads {read.key}: waits for {more} more to answer"
-                return Doing(status, tuple(sorted(read.sent)), alive, more=more)
-        copies = sum(self.settings.factors(self.nodes))
-        writes, reads = (sum(n for _, n in needs) for needs in (self.writes.needs, self.read_needs))
-        have = "has" if writes == 1 else "have"
-        status = f"answers a write when {writes} of {copies} nodes {have} it, a read from {reads}"
-        missed = self.hints.targets()
-        if missed:
-            status += f"; keeps what {' and '.join(map(node_placeholder, missed))} missed"
-        return Doing(status, missed, alive, reads=reads, writes=writes, copies=copies)
+        return describe_node(self)
 
     # ---- Start, restart and requests -------------------------------------------------------------
     def on_start(self) -> None:
@@ -177,11 +151,12 @@ class Cassandra(Server):
         """
         for record in journal:
             if record[0] == "write":
+                key = record[1]
                 cell = tuple(record[2])
-                if lww_cells.wins(cell, self.cells.get(record[1], ABSENT)):
-                    self.cells[record[1]] = cell
+                if lww_cells.wins(cell, self.cells.get(key, ABSENT)):
+                    self.cells[key] = cell
                     if cell[1] is None:
-                        self.expect_purge(record[1], cell)
+                        self.expect_purge(key, cell)
             elif record[0] == "paxos":
                 self.paxos.recover(record)
             elif record[0] == "generation":
@@ -244,13 +219,11 @@ class Cassandra(Server):
         is_read = request.f == "read"
         request_level = request.level
         settings = self.settings
-        level = request_level or (
-            settings.read_consistency if is_read else settings.write_consistency
-        )
+        default_level = settings.read_consistency if is_read else settings.write_consistency
+        level = request_level or default_level
         if not self.serves:
-            self.reply(
-                request.id, "fail", None, SHUTTING_DOWN if self.drain.awaits_clients else REFUSED
-            )
+            error = SHUTTING_DOWN if self.drain.awaits_clients else REFUSED
+            self.reply(request.id, "fail", None, error)
         elif request.f in CONDITIONS:
             condition = CONDITIONS[request.f](request.value)
             local = self._is_local_serial(request_level)
@@ -287,8 +260,7 @@ class Cassandra(Server):
         return bool(level == "LOCAL_SERIAL")
 
     def _commit_needs(self, request_level: str) -> ring.Needs:
-        """Return how many replicas must apply a lightweight transaction before the client's
-        response.
+        """Return how many replicas must apply a lightweight transaction before it succeeds.
 
         `request_level` is the request's consistency level, if it has one. At ANY, no replica is
         awaited (StorageProxy.commitPaxos).
@@ -311,9 +283,7 @@ class Cassandra(Server):
         self.gossiper.connected(peer)
 
     def on_disconnected(self, peer: int) -> None:
-        """Reconnect to `peer`. Only missing heartbeats, not a closed connection, mark a peer as
-        down.
-        """
+        """Reconnect to `peer`, which counts as alive until its heartbeats are missing."""
         self.gossiper.disconnected(peer)
         self.membership.on_disconnected(peer)
 

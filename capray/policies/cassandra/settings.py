@@ -31,8 +31,7 @@ Time = Annotated[int, Meta(ge=1000)]  # microseconds
 
 
 class CassandraSettings(Settings, frozen=True):
-    """The settings of a Cassandra cluster, its table and its clients. Defaults are those of version
-    5.0.
+    """The settings of a Cassandra cluster, its table and its clients, with the defaults of 5.0.
 
     read_consistency: The consistency level of reads, which is the number of replicas that must
         respond. SERIAL and LOCAL_SERIAL read through Paxos. The default is ONE, as in cqlsh.
@@ -245,8 +244,7 @@ class CassandraSettings(Settings, frozen=True):
     num_tokens: Annotated[int, Meta(ge=1, le=1536)] = 1  # DatabaseDescriptor.MAX_NUM_TOKENS
 
     def in_regions(self, regions: int) -> CassandraSettings:
-        """Return these settings with the number of data centres filled in, unless it is already
-        set.
+        """Return these settings with the number of data centres filled in, if it is not set.
 
         NetworkTopologyStrategy gets one data centre per region, and SimpleStrategy gets one in
         total.
@@ -279,8 +277,9 @@ class CassandraSettings(Settings, frozen=True):
         return nodes - self.coordinator_only
 
     def sizes(self, nodes: int) -> tuple[int, ...]:
-        """Return the number of ring nodes in each data centre. SimpleStrategy sees one data
-        centre.
+        """Return the number of token-owning nodes in each data centre.
+
+        With SimpleStrategy, the whole cluster counts as one data centre.
         """
         ring = self.ring_nodes(nodes)
         if self.strategy == "simple":
@@ -288,15 +287,14 @@ class CassandraSettings(Settings, frozen=True):
         return tuple(len(range(dc, ring, self.centres)) for dc in range(self.centres))
 
     def factors(self, nodes: int) -> tuple[int, ...]:
-        """Return the replication factor of each data centre. SimpleStrategy sees one data
-        centre.
+        """Return the replication factor of each data centre.
+
+        With SimpleStrategy, the whole cluster counts as one data centre.
         """
         return tuple(self.replication_factor or min(3, size) for size in self.sizes(nodes))
 
     def problems(self, nodes: int) -> list[str]:
-        """Return an error message for each setting that does not fit the cluster or other
-        settings.
-        """
+        """Return an error for each setting that conflicts with the cluster or other settings."""
         contradiction = self._contradiction(nodes)
         if contradiction:
             return [contradiction]
@@ -314,9 +312,7 @@ class CassandraSettings(Settings, frozen=True):
         return problems
 
     def _contradiction(self, nodes: int) -> str:
-        """Return the error for the first setting that contradicts the cluster, or an empty
-        string.
-        """
+        """Return an error for the first setting that is impossible in this cluster, or else ""."""
         on_ring = self.ring_nodes(nodes)
         past = self.past_read_timeouts
         if on_ring < 1:

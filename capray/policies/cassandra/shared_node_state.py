@@ -119,7 +119,7 @@ class Server(Replica):
         return topology.natural(topology.place(key))
 
     def needs_at(self, level: str) -> ring.Needs:
-        """Return the responses that a request at the consistency level `level` needs."""
+        """Return the responses that the consistency `level` needs, as (data centre, count)."""
         factors = self.settings.factors(self.nodes)
         return ring.requirements(level, factors, self.dc_of[self.node])
 
@@ -141,7 +141,7 @@ class Server(Replica):
         return placed
 
     def rows(self, places: Container[int]) -> list[Row]:
-        """Return this node's rows in the token ranges that end at `places`, sorted by key."""
+        """Return this node's rows in the token ranges numbered `places`, sorted by key."""
         place = self.topology.place
         return [row for row in sorted(self.cells.items()) if place(row[0]) in places]
 
@@ -188,7 +188,10 @@ class Server(Replica):
         return tuple([n for n in replicas if alive[n]]) if False in alive else replicas
 
     def enough(self, needs: tuple[tuple[int, int], ...], living: tuple[int, ...]) -> bool:
-        """Return whether the live replicas can satisfy `needs` (assureSufficientLiveReplicas)."""
+        """Return whether enough replicas are alive for a request's consistency level.
+
+        `needs` has the required (data centre, count) pairs (assureSufficientLiveReplicas).
+        """
         for dc, count in needs:
             if len(living) < count:
                 return False
@@ -205,10 +208,10 @@ class Server(Replica):
     def deadline(
         self, at: int, pending: dict[int, Any], method: Callable[[int], None], number: int
     ) -> None:
-        """Call `method(number)` at monotonic time `at`, unless the request has left `pending` by
-        then.
+        """Schedule `method(number)` as the timeout of the request `number`.
 
-        All deadlines share one timer.
+        The call is made at the monotonic time `at`, if the request is still in `pending`. All
+        timeouts share one timer.
         """
         self.deadline_count += 1
         heappush(self.deadlines, (at, self.deadline_count, pending, method, number))
@@ -217,9 +220,7 @@ class Server(Replica):
             self.later(max(0, at - self.elapsed), self._deadlines_due)
 
     def _deadlines_due(self) -> None:
-        """Run the callbacks of expired deadlines, and set the timer for the next pending
-        request.
-        """
+        """Run the callbacks of the requests that have timed out, and set the next timer."""
         deadlines = self.deadlines
         elapsed = self.elapsed
         while deadlines:
@@ -249,8 +250,9 @@ class Server(Replica):
         self.later(at - self.elapsed + late, self._reap)
 
     def _reap(self) -> None:
-        """End expired requests. Writes store hints for silent replicas, and reads inform the
-        snitch.
+        """Discard the requests that have timed out, and schedule the next such check.
+
+        A replica that stayed silent gets a hint for a write, or a worse latency score for a read.
         """
         self.reaper_armed = False
         elapsed = self.elapsed
@@ -259,9 +261,7 @@ class Server(Replica):
             self._set_reaper(max(next_expiry, elapsed))
 
     def wall_clock(self, elapsed: int) -> int:
-        """Convert a monotonic time to wall-clock time for other nodes
-        (MonotonicClock.translate).
-        """
+        """Convert this node's monotonic time to its wall-clock time (MonotonicClock.translate)."""
         return elapsed + self.clock_set_us
 
     def expired(self, created: int, timeout: int) -> bool:
@@ -287,10 +287,10 @@ class Server(Replica):
         return self.periodic and not (self.is_disk_full or self.is_halted)
 
     def apply(self, key: str, cell: Cell) -> None:
-        """Write a cell to the commit log and to the memtable (Keyspace.applyInternal,
-        CommitLog.add).
+        """Write a cell to the commit log and to the memtable (Keyspace.applyInternal).
 
-        With a batch commit log, the cell can be read or acknowledged only after the sync.
+        With a batch commit log, the cell can be read or acknowledged only after the sync
+        (CommitLog.add).
         """
         if not self.periodic:
             self.persist(("write", key, cell), sync=True)
@@ -354,12 +354,10 @@ class Server(Replica):
         self.serves = True
 
     def has_moved(self, node: int, status: tuple[int, int, int]) -> None:
-        """Handle gossip that a node is joining, has joined, is leaving or has left (a subclass
-        hook).
-        """
+        """React to gossip that `node` joins or leaves the ring. Subclasses override this."""
 
     def write_failed(self) -> None:
-        """Handle that a record could not be written to the full disk (a subclass hook)."""
+        """React to a write that failed because the disk is full. Subclasses override this."""
 
     def convicted(self, peer: int) -> None:
-        """Handle that the failure detector has marked `peer` as down (a subclass hook)."""
+        """React to the failure detector marking `peer` as down. Subclasses override this."""

@@ -90,9 +90,10 @@ class Reservoir:
             self.below += weight
 
     def _rebase(self, whole: int) -> None:
-        """Rescale the weights to the half-life number `whole`, and drop those that become zero.
+        """Scale the samples' weights down to keep them small, and drop those that become zero.
 
-        A clock that was set back or is negative changes nothing.
+        `whole` is the current time, counted in half-lives of a weight. A clock that was set back or
+        is negative changes nothing.
         """
         if self.base == NEVER_US:
             self.base = whole if whole >= 0 else NEVER_US
@@ -130,9 +131,10 @@ class Reservoir:
 def _by_score(
     replicas: tuple[int, ...], scores: tuple[int, ...], badness_percent: int
 ) -> tuple[int, ...]:
-    """Sort replicas by score if one is worse than the badness threshold allows for its position.
+    """Sort replicas by latency score, unless their static order is nearly as good.
 
-    This follows DynamicEndpointSnitch.sortedByProximityWithBadness.
+    The static order stays if no replica is more than `badness_percent` slower than the replica that
+    would take its position (DynamicEndpointSnitch.sortedByProximityWithBadness).
     """
     for score, best in zip(scores, sorted(scores), strict=True):
         if score * 100 > best * (100 + badness_percent):
@@ -183,9 +185,7 @@ class DynamicSnitch:
         self.since = self.until = 0  # No update or reset is due between these two times.
 
     def sample(self, now: int, peer: int, milliseconds: int) -> None:
-        """Record that `peer` took `milliseconds` to respond to a read, or timed out after that
-        long.
-        """
+        """Record the latency of a read from `peer`, or the time after which it timed out."""
         if self.enabled:
             if not self.since <= now < self.until:
                 self._tick(now)
@@ -196,7 +196,7 @@ class DynamicSnitch:
             self.changed[peer] = reservoir
 
     def _tick(self, now: int) -> None:
-        """Apply the score update and the reset that have become due since the last call."""
+        """Recompute the replicas' latency scores, or discard all samples, if either is due."""
         slot = (now + self.phase_us) // self.update_us
         if slot != self.slot:
             self.slot = slot
@@ -253,9 +253,9 @@ LANDMARK_RESET_US = 1_800_000_000
 
 @lru_cache(maxsize=2048)
 def _weight(step: int) -> int:
-    """Return the weight of a latency that was measured `step` 64ths of a minute after the landmark.
+    """Return a latency sample's weight in the histogram, which doubles for each later minute.
 
-    The weight doubles every minute.
+    `step` is the sample's time since the histogram was last rescaled, in 64ths of a minute.
     """
     return ((GROWTH[step % 64] << (step // 64)) + (1 << 39)) >> 40
 
@@ -285,7 +285,7 @@ class LatencyPercentile:
         self.latencies.append((now, latency_us))
 
     def _tick(self, now: int) -> None:
-        """Note which latencies the newest refresh covers, if a refresh has become due."""
+        """If the p99 is due for a refresh, mark the latencies recorded so far as its input."""
         slot = (now + self.phase_us) // self.update_us
         self.since = slot * self.update_us - self.phase_us
         self.until = self.since + self.update_us
@@ -317,9 +317,7 @@ class LatencyPercentile:
             self.buckets[bisect_left(OFFSETS, latency_us)] += count
 
     def _rescale(self, now: int) -> None:
-        """Move the landmark to `now`, and halve all weights once for each minute that has
-        passed.
-        """
+        """Halve the histogram's weights once for each minute since they were last rescaled."""
         halvings = (now - self.landmark) // 60_000_000
         self.buckets = [(count + (1 << halvings >> 1)) >> halvings for count in self.buckets]
         self.landmark = now

@@ -25,7 +25,7 @@ HAS_LEFT: Status = (LEFT, -1, -1)
 
 
 class Topology:
-    """One node's view of which node owns each place on the token ring."""
+    """One node's view of which nodes own and replicate each range of the token ring."""
 
     def __init__(self, settings: CassandraSettings, nodes: int, members: Iterable[int]) -> None:
         self.settings = settings
@@ -39,15 +39,18 @@ class Topology:
         self.leaving: set[int] = set()
 
     def place(self, key: str) -> int:
-        """Return the place on the ring at which the token range of `key` ends."""
+        """Return the number of the token range that contains `key`."""
         return self.ring.range_of(key, self.settings.partitioner)
 
     def slot_of(self, node: int) -> int:
-        """Return a node's slot, or -1 if the node is not a member."""
+        """Return the number of the set of tokens that `node` owns, or -1 if it is no member."""
         return next((slot for slot, owner in self.normal.items() if owner == node), -1)
 
     def slot_for(self, newcomer: int) -> int:
-        """Return the slot for a joining node, which is its own slot or else the first free slot."""
+        """Choose the set of tokens (slot) for a joining node, and return its number.
+
+        Node i gets slot i if that is free, and otherwise the first free slot.
+        """
         free = [slot for slot in range(self.slots) if slot not in self.normal]
         return newcomer if newcomer in free or not free else free[0]
 
@@ -75,9 +78,9 @@ class Topology:
         return -1
 
     def natural(self, place: int, owners: dict[int, int] | None = None) -> tuple[int, ...]:
-        """Return the replicas of the range at `place`, beginning with the range's owner.
+        """Return the replicas of the token range number `place`, beginning with its owner.
 
-        `owners` maps slots to nodes, and describes the current ring by default.
+        `owners` maps each set of tokens to its node, and describes the current ring by default.
         """
         settings = self.settings
         clockwise = self._clockwise(place, self.normal if owners is None else owners)
@@ -88,7 +91,7 @@ class Topology:
         )
 
     def _clockwise(self, place: int, owners: dict[int, int]) -> Iterator[int]:
-        """Yield each of the `owners` once, in the order of their first tokens from `place` on."""
+        """Walk the ring clockwise from the token number `place`, and yield each node once."""
         visited: set[int] = set()
         for at in chain(range(place, self.places), range(place)):
             slot = self.ring.owners[at]
@@ -102,23 +105,19 @@ class Topology:
         return {at: owner for at, owner in self.normal.items() if owner not in self.leaving}
 
     def heirs(self, place: int) -> tuple[int, ...]:
-        """Return the nodes that become replicas of the range at `place` because other nodes
-        leave.
-        """
-        now = self.natural(place)
-        return tuple(node for node in self.natural(place, self._staying()) if node not in now)
+        """Return the nodes that take over the token range number `place` from leaving nodes."""
+        current = self.natural(place)
+        return tuple(node for node in self.natural(place, self._staying()) if node not in current)
 
     def later(self, place: int) -> tuple[int, ...]:
-        """Return the replicas that the range at `place` will have after all joins and
-        departures.
-        """
+        """Return the replicas of a token range as they will be after all joins and departures."""
         owners = self._staying()
         owners.update((at, node) for node, at in self.joining.items())
         return self.natural(place, owners)
 
     def pending(self, place: int) -> tuple[int, ...]:
-        """Return the future replicas of the range at `place`, which already receive its writes."""
+        """Return the nodes that will soon replicate a token range, and already get its writes."""
         if not self.joining and not self.leaving:
             return ()
-        now = self.natural(place)
-        return tuple(node for node in self.later(place) if node not in now)
+        current = self.natural(place)
+        return tuple(node for node in self.later(place) if node not in current)

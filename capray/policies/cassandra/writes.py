@@ -65,11 +65,9 @@ class Writes:
         return self.last_timestamp
 
     def begin(self, request: Request, needs: Needs, at_any: bool) -> None:
-        """Send a write or delete to the live replicas, or reject it as UNAVAILABLE if too few are
-        alive.
-        """
+        """Send a write or delete to the live replicas, or fail it if too few are alive."""
         host = self.host
-        now = self.host.now
+        now = host.now
         started = self.host.elapsed
         replicas = host.replicas(request.key)
         pending = host.pending(request.key)
@@ -95,7 +93,7 @@ class Writes:
             host.deadline(started + self.timeout_us, self.pending, self._timed_out, write.id)
 
     def with_pending(self, needs: Needs, pending: tuple[int, ...]) -> Needs:
-        """Return `needs` with one more acknowledgement for each pending replica."""
+        """Raise a write's required acknowledgements by one for each future replica of its key."""
         dcs = [self.host.dc_of[node] for node in pending]
         return tuple(
             (dc, count + (len(dcs) if dc == EVERY else dcs.count(dc))) for dc, count in needs
@@ -130,9 +128,7 @@ class Writes:
             self._count(write, host.dc_of[host.node])
 
     def _count(self, write: PendingWrite, dc: int) -> None:
-        """Count an acknowledgement from data centre `dc`, and tell the client once there are
-        enough.
-        """
+        """Count a write's acknowledgement from data centre `dc`, and reply if it has enough."""
         if not count_answer(write.missing, dc) or write.answered:
             return
         write.answered = True
@@ -171,7 +167,7 @@ class Writes:
         if write.answered:
             return
         host = self.host
-        now = self.host.elapsed
+        now = host.elapsed
         write.answered = True
         self.percentile.add(now, now - write.started)
         others = [n for n in host.replicas(write.key) if n != host.node] if write.at_any else []
@@ -181,8 +177,9 @@ class Writes:
             host.reply(write.request, "info", None, "WriteTimeout")
 
     def _hint(self, write: PendingWrite, nodes: list[int]) -> bool:
-        """Store a hint for each of `nodes` that is within the hint window. Return whether any
-        was.
+        """Store a write as a hint for each of `nodes`, and return whether any hint was stored.
+
+        A node that has been down for longer than the hint window gets no hint.
         """
         hints = self.host.hints
         hinted = [node for node in nodes if hints.should_hint(node)]
@@ -191,8 +188,9 @@ class Writes:
         return bool(hinted)
 
     def reap(self, now: int) -> int:
-        """Expire old writes, store hints for their silent replicas, and return the next expiry
-        time.
+        """Discard the writes that have timed out, and return when the next write will time out.
+
+        Each replica that has not acknowledged such a write gets a hint.
         """
         waiting = list(self.pending.values())
         for write in waiting:

@@ -1,0 +1,42 @@
+"""Describe the current activity of a Cassandra node in plain words, for `capray play`."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from capray.replica.status_text import Doing, node_placeholder
+
+if TYPE_CHECKING:
+    from capray.policies.cassandra.replica import Cassandra
+
+
+def describe_node(host: Cassandra) -> Doing:
+    """Describe why a node serves no clients, or else its newest open request or its quorums."""
+    alive = tuple(node for node, up in enumerate(host.gossiper.alive) if up)
+    if not host.membership.joined:
+        return Doing("joins: waits for its data", tuple(host.membership.awaited), alive)
+    if host.drain.is_stopping:
+        return Doing("is shutting down, and takes no clients", (), alive)
+    if host.drain.has_failed:
+        return Doing("could not write to its disk, and takes no clients", (), alive)
+    if not host.serves:
+        return Doing("has started, and takes no clients until gossip has settled", (), alive)
+    for write in reversed(host.writes.pending.values()):
+        if not write.answered:
+            more = sum(max(0, missing) for _, missing in write.missing)
+            status = f"writes {write.key}: waits for {more} more to acknowledge it"
+            return Doing(status, tuple(write.waiting), alive, more=more)
+    for read in reversed(host.reads.pending.values()):
+        if not read.enough():
+            more = sum(max(0, missing) for _, missing in read.missing)
+            status = f"reads {read.key}: waits for {more} more to answer"
+            return Doing(status, tuple(sorted(read.sent)), alive, more=more)
+    copies = sum(host.settings.factors(host.nodes))
+    writes = sum(count for _, count in host.writes.needs)
+    reads = sum(count for _, count in host.read_needs)
+    have = "has" if writes == 1 else "have"
+    status = f"answers a write when {writes} of {copies} nodes {have} it, a read from {reads}"
+    missed = host.hints.targets()
+    if missed:
+        status += f"; keeps what {' and '.join(map(node_placeholder, missed))} missed"
+    return Doing(status, missed, alive, reads=reads, writes=writes, copies=copies)
