@@ -37,8 +37,8 @@ from capray.theme import format_duration, join_names, policy_name
 HEADINGS = (("Write outage", "(RTO)"), ("Writes lost", "(RPO)"), ("Stale", "reads"))
 UNKNOWN = "unknown"
 CHECKS = {
-    "passed": "capray reads the same settings from a copy of your files with these lines, "
-    "but has not deployed them.",
+    "passed": "In capray's own reader, a copy of your files with these lines gave the same "
+    "settings. The lines were not deployed.",
     "untested": "Not all of these lines can be tested on your files, so check them before use.",
     "failed": "capray found no lines that give your files these settings, so make the change yourself.",
 }

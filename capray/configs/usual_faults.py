@@ -12,6 +12,7 @@ from capray.configs.cluster import as_deployed
 from capray.policies import load
 from capray.policies.profiles import profile_of
 from capray.replica import SECOND
+from capray.replica.tcp import RTO_MAX_US
 from capray.scenario.fault_kinds import kind_named
 from capray.scenario.scenario import DEFAULT_AFTER_US, Scenario
 from capray.simulation.trial import simulate
@@ -112,8 +113,9 @@ def critical_lengths_us(scenario: Scenario) -> tuple[int, ...]:
     Just before a timeout, TCP has backed off furthest while no failover has ended the outage. Just
     after it, a leader may have begun to step down although no other node has taken over.
     """
-    lengths_us = set()
-    for reaction in profile_of(scenario.policy).reactions(scenario.policy_settings):
+    reactions = profile_of(scenario.policy).reactions(scenario.policy_settings)
+    lengths_us = {_partly_resumed_us(scenario, first.configured_us) for first in reactions[:1]}
+    for reaction in reactions:
         timeout_us = reaction.configured_us
         margin_us = round(timeout_us * TIMEOUT_MARGIN)
         middle_us = (timeout_us + reaction.latest_us) // 2
@@ -121,6 +123,21 @@ def critical_lengths_us(scenario: Scenario) -> tuple[int, ...]:
         lengths_us |= {timeout_us - margin_us, timeout_us, after_us}
     whole_us = {-(-us // SECOND) * SECOND for us in lengths_us}
     return tuple(sorted(us for us in whole_us if 0 < us < fault_length_us(scenario)))
+
+
+def _partly_resumed_us(scenario: Scenario, timeout_us: int) -> int:
+    """Return a partition's length after which only some connections resume before a timeout.
+
+    The connections lose their first segments at different times, mostly within a second or two. A
+    partition that heals amid their last retransmissions can thus cause a failover beside a leader
+    that has regained its followers.
+    """
+    elapsed_us = 0
+    wait_us = scenario.link.rto_us
+    while elapsed_us + wait_us < min(timeout_us, MAX_LENGTH_US):
+        elapsed_us += wait_us
+        wait_us = min(2 * wait_us, RTO_MAX_US)
+    return elapsed_us + SECOND
 
 
 def usual_faults(scenario: Scenario, external_nodes: Collection[int] = ()) -> list[UsualFault]:
