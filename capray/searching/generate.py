@@ -138,11 +138,15 @@ def _plan_for(
     policy: type[Replica], base: Raw, kinds: Sequence[str], for_good: bool
 ) -> SearchSpace:
     settings = settings_of(policy, base.get("settings", {}))
-    sizes = [base["nodes"]] if "nodes" in base else SIZES
+    zones = base.get("zones", 0)
+    usual = [nodes for nodes in SIZES if nodes >= zones] or [zones]
+    sizes = [base["nodes"]] if "nodes" in base else usual
     complaints = {nodes: settings.problems(nodes) for nodes in sizes}
     fitting = tuple(nodes for nodes in sizes if not complaints[nodes])
     if "nodes" not in base:  # Prefer sizes that suit the settings, such as three per data centre.
-        valid = [nodes for nodes in (*sizes, *MORE) if not settings.problems(nodes)]
+        valid = [
+            nodes for nodes in (*sizes, *MORE) if nodes >= zones and not settings.problems(nodes)
+        ]
         suitable = [nodes for nodes in valid if not any(settings.cluster_notes(nodes))]
         fitting = tuple(n for n in suitable if n in sizes) or tuple(suitable[:1]) or fitting
         fitting = fitting or tuple(valid[:1])

@@ -107,7 +107,9 @@ def _fewer_nodes(schedule: Schedule) -> Iterator[Schedule]:
         smaller = {**fault, "nodes": named} if "nodes" in fault else fault
         faults.append({**smaller, "shape": shape} if shape else smaller)
     requests = schedule.raw.get("requests", ())
-    if nodes > 1 and all(ask["node"] < nodes for ask in requests):
+    if nodes >= max(2, schedule.raw.get("zones", 0)) and all(
+        ask["node"] < nodes for ask in requests
+    ):
         yield _with(schedule, nodes=nodes, faults=faults)
 
 
