@@ -81,19 +81,7 @@ def search_and_print(
     line = SearchProgress(policy)
 
     def print_counterexample(find: Counterexample) -> None:
-        if as_json:
-            print(json.dumps(msgspec.to_builtins(find)), flush=True)
-            return
-        commands = ("run", "play", "why") if _has_explainable_failure(find) else ("run", "play")
-        files = "\n".join(f"  capray {do} {shlex.quote(find.story)}" for do in commands)
-        if find.figure:
-            files += f"\n  {find.figure} shows the requests and messages of the violation."
-        late = (
-            ""
-            if find.small
-            else "\n  Time ran out before the counterexample was minimized. Try a longer --for."
-        )
-        print(f"{find}{late}\n{files}", flush=True)
+        print(json.dumps(msgspec.to_builtins(find)) if as_json else _describe(find), flush=True)
 
     for name in claims:  # Reject an unknown claim before any trial runs.
         claim_named(name, load(policy))
@@ -123,6 +111,18 @@ def search_and_print(
                 print(
                     f"Only {decided} of the {tried} had the evidence to check {claim_name(claim)}."
                 )
+
+
+def _describe(find: Counterexample) -> str:
+    """Describe a counterexample, and list the commands and the figure that show it."""
+    lines = [str(find)]
+    if not find.small:
+        lines.append("Time ran out before the counterexample was minimized. Try a longer --for.")
+    commands = ("run", "play", "why") if _has_explainable_failure(find) else ("run", "play")
+    lines += [f"capray {command} {shlex.quote(find.story)}" for command in commands]
+    if find.figure:
+        lines.append(f"{find.figure} shows the requests and messages of the violation.")
+    return "\n  ".join(lines)
 
 
 def _has_explainable_failure(find: Counterexample) -> bool:

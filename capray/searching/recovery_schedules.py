@@ -90,6 +90,8 @@ def _sample_faults(dice: Stream, plan: SearchSpace, nodes: int, names: Sequence[
         fault = {"at_us": at_ms * MS, "for_us": for_ms * MS}
         fault |= sample_fault_kind(dice, plan, nodes, name)
         kind = _kind_of(fault)
+        if kind.erases_disk and plan.has_leader and dice.below(2):
+            fault["nodes"] = ["leader"]
         if _resizes(kind) and any(_resizes(_kind_of(earlier)) for earlier in faults):
             continue
         faults.append(_with_last_node_joining(fault, nodes) if kind.adds_member else fault)

@@ -153,3 +153,16 @@ def test_restarts_of_a_postgres_primary_excuse_no_lost_write() -> None:
     ended = run(parse_scenario_quietly({**raw, "duration": "15s"}), 0)
     assert [node for _, node, role in ended.record.roles if role == "leader"] == [0, 0, 0]
     assert not Promises(load("postgres"), settings).excuses("keeps-acknowledged", ended)
+
+
+def test_a_kafka_partition_may_stay_offline_only_while_its_last_in_sync_replica_is_down() -> None:
+    def is_excused(steps: str) -> bool:
+        settings = {"replica_lag_time_max": "2s", "controllers": [3], "brokers": [0, 1, 2]}
+        steps += "\n1s send x 1 at A\n25s crash A\n50s send x 2 at B"
+        story = story_from_dict(
+            {"policy": "kafka", "nodes": 4, "settings": settings, "steps": steps}
+        )
+        return Promises(load("kafka"), settings).excuses("recovers", run(story.scenario(), 0))
+
+    assert is_excused("5s crash B for 25s\n5s crash C for 25s")
+    assert not is_excused("")
