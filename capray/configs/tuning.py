@@ -24,7 +24,11 @@ from capray.configs.advice import advice_of
 from capray.configs.advice.checked_lines import checked_lines
 from capray.configs.cluster import ClusterConfig
 from capray.configs.fault_table import FaultTable, simulate_manual_promotion
-from capray.configs.requirements import describe_unsafe_keys, why_requirements_cannot_pass
+from capray.configs.requirements import (
+    describe_unsafe_keys,
+    why_requirements_cannot_pass,
+    with_risks_of_faults,
+)
 from capray.configs.source import replace_fields
 from capray.configs.usual_faults import leader_word
 from capray.errors import InputError, InputWarning
@@ -40,7 +44,9 @@ def start_from_config(question: TuningQuestion, overridden: Collection[str]) -> 
     The settings in `overridden`, which the user gave with `--set`, stay fixed, and so do those that
     the cluster cannot change. Raises InputError if unmodelled keys make requirements undecidable.
     """
-    config = question.config
+    kinds = [fault.kind for fault in _current_scenario(question).faults]
+    kinds += [fields.get("kind", "") for fault in question.fears if (fields := fault.fields())]
+    config = question.config and with_risks_of_faults(question.config, kinds)
     if question.wishes and (reason := why_requirements_cannot_pass(config)):
         raise InputError(
             f"require: {question.wishes[0].text} cannot be confirmed, because {reason}"
@@ -58,7 +64,7 @@ def start_from_config(question: TuningQuestion, overridden: Collection[str]) -> 
     # Without these values, `choose` would assume what most installations use.
     pinned = {name: values[name] for name, choices in usual.items() if len(choices) == 1}
     raw = {**question.raw, "settings": pinned | question.raw["settings"]}
-    return question._replace(raw=raw, moves=moves)
+    return question._replace(raw=raw, moves=moves, config=config)
 
 
 def with_current_candidate(
