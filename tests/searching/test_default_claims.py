@@ -158,7 +158,7 @@ def test_restarts_of_a_postgres_primary_excuse_no_lost_write() -> None:
 def test_a_kafka_partition_may_stay_offline_only_while_its_last_in_sync_replica_is_down() -> None:
     def is_excused(steps: str) -> bool:
         settings = {"replica_lag_time_max": "2s", "controllers": [3], "brokers": [0, 1, 2]}
-        steps += "\n1s send x 1 at A\n25s crash A\n50s send x 2 at B"
+        steps = f"1s send x 1 at A\n{steps}\n25s crash A\n50s send x 2 at B"
         story = story_from_dict(
             {"policy": "kafka", "nodes": 4, "settings": settings, "steps": steps}
         )
