@@ -67,5 +67,5 @@ def test_unknown_name_raises_attribute_error():
 def test_version_has_a_single_source_and_heads_the_changelog():
     pyproject = tomllib.loads((ROOT / "pyproject.toml").read_text())
     assert pyproject["tool"]["setuptools"]["dynamic"]["version"]["attr"] == "capray.version.VERSION"
-    headings = re.findall(r"^## (\S+)", (ROOT / "CHANGELOG.md").read_text(), re.MULTILINE)
+    headings = re.findall(r"^## (\d\S+)", (ROOT / "CHANGELOG.md").read_text(), re.MULTILINE)
     assert headings[0] == capray.__version__
