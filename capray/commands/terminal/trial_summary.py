@@ -22,6 +22,7 @@ from capray.measures.definition import Definition
 from capray.measures.inputs.phases import metric_column_name
 from capray.measures.measure import DEFINED, DEFINITIONS, censoring_of
 from capray.play.prose.transaction_outcomes import summarize_transactions
+from capray.policies.profiles import profile_of
 from capray.record.record import Record
 from capray.rendering.fault_caveats import (
     describe_disk_stalls,
@@ -124,6 +125,9 @@ def _whole(
             console.print(f"  placement: {placement}", markup=False)
         if warning := describe_sampling(scenario):
             console.print(f"  {warning}", markup=False)
+        profile = profile_of(scenario.policy_class)
+        for note in profile.describe_known_differences(scenario.policy_settings, record):
+            console.print(f"  {note}", markup=False)
     if len(record.history) <= MOST_TOLD:
         asked = FaultDetails() if scenario is None else extract_fault_details(scenario, record)
         trial, name = summarize_trial(record, asked), _display_name(record, scenario)
