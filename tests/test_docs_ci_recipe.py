@@ -32,7 +32,8 @@ def test_the_workflow_passes_until_a_setting_or_a_result_changes(tmp_path):
     author = tmp_path / "author"
     author.mkdir()
     (author / "mine.toml").write_text(SWEEP)
-    first = run(commands[0], author)
+    assert run(commands[0], author).returncode == 2
+    first = run(commands[0].removesuffix(" --check"), author)
     assert first.returncode == 0, first.stderr
 
     def passes(name, file="mine.toml", old="", new=""):
