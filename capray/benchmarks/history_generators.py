@@ -8,7 +8,7 @@ capray.replica.random_streams, so a seed gives the same history on every machine
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any
+from typing import Any, Literal
 
 from capray.checkers.specs.base import ILLEGAL, Call, Model
 from capray.record.record import Operation
@@ -80,6 +80,7 @@ def random_history(
         invoke = free[process] + stream.below(4)
         complete, kind = invoke + stream.below(6), stream.below(10)
         lasts, f = kind >= 10 - pending, asks[stream.below(len(asks))]
+        outcome: Literal["ok", "fail"] = "ok" if kind else "fail"
         op = Operation(
             process=process,
             f=f,
@@ -88,7 +89,7 @@ def random_history(
             result=None,
             invoke=invoke,
             complete=None if lasts else complete,
-            type="info" if lasts else "ok" if kind else "fail",
+            type="info" if lasts else outcome,
         )
         ops.append(op)
         free[process] = invoke + 1 if lasts else complete

@@ -367,7 +367,12 @@ def find_worst_violation(parts: Iterable[Partition]) -> LogViolation | None:
     ]
     read = sum(fault.how == LOST and part.was_read(fault.at) for part, fault in anomalies)
     if read:
-        which = "" if read == count[LOST] == 1 else "all " if read == count[LOST] else f"{read:,} "
+        if read != count[LOST]:
+            which = f"{read:,} "
+        elif read > 1:
+            which = "all "
+        else:
+            which = ""
         phrases[0] += f", {which}after somebody had read {'it' if read == 1 else 'them'}"
     part, worst = min(anomalies, key=lambda pair: (FAULTS.index(pair[1].how), pair[1].at))
     return LogViolation("; ".join(phrases), part, worst)

@@ -15,7 +15,7 @@ import msgspec
 
 from capray.checkers.linearizability.check import DEFAULT_BUDGET, by_key, check_linearizable
 from capray.checkers.specs.base import REGISTERS, Model
-from capray.checkers.verdict import PROGRAM_ORDER, Verdict
+from capray.checkers.verdict import PROGRAM_ORDER, Status, Verdict
 from capray.checkers.weak.causal import check_causal_levels
 from capray.checkers.weak.sequential import check_sequential
 from capray.checkers.weak.sessions import sessions_verdicts
@@ -83,10 +83,15 @@ def _sequential_by_key(
         check_sequential(group, model, initial, budget // len(groups)) for group in groups.values()
     ]
     statuses = {verdict.status for verdict in verdicts}
+    status: Status
+    if "invalid" in statuses:
+        status = "invalid"
+    elif "unknown" in statuses:
+        status = "unknown"
+    else:
+        status = "valid"
     return Verdict(
-        status="invalid"
-        if "invalid" in statuses
-        else ("unknown" if "unknown" in statuses else "valid"),
+        status=status,
         consistency="sequential-by-key",
         algorithm="each key apart",
         ops=len(ops),
@@ -142,4 +147,6 @@ def strongest_valid_level(levels: Sequence[Verdict]) -> str:
         for v in levels
         if v.status == "valid" and v.consistency not in (*_CHAIN, "sequential-by-key")
     ]
-    return unsure + ", ".join(others) if others else ("unknown" if unsure else "none")
+    if others:
+        return unsure + ", ".join(others)
+    return "unknown" if unsure else "none"

@@ -35,7 +35,7 @@ import msgspec
 
 from capray.checkers.linearizability.check import check_linearizable
 from capray.checkers.specs.builtin import model_named
-from capray.checkers.verdict import Evidence, Verdict, require_success
+from capray.checkers.verdict import Evidence, Status, Verdict, require_success
 from capray.checkers.weak.causal import check_causal_levels, check_pram
 from capray.checkers.weak.eventual import check_eventual as check_eventual  # noqa: PLC0414
 from capray.checkers.weak.sequential import check_sequential, version_order
@@ -147,8 +147,15 @@ def _siblings(name: str, history: Sequence[Operation], positions: list[int]) -> 
 def check_no_stale_reads(history: Sequence[Operation]) -> Verdict:
     """Check the level `regular`, which holds if no read is stale."""
     stale = stale_reads(history, None)
+    status: Status
+    if stale is None:
+        status = "unknown"
+    elif stale:
+        status = "invalid"
+    else:
+        status = "valid"
     verdict = Verdict(
-        status="unknown" if stale is None else "invalid" if stale else "valid",
+        status=status,
         consistency="regular",
         algorithm="real-time order",
         ops=len(history),

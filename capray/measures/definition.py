@@ -68,9 +68,12 @@ def definitions_from_docstring(
     for definition in definitions:
         text, _, source = texts.get(definition.measure, (definition.text, "", definition.source))
         name = definition.measure + ("_us" if definition.how == "us" else "")
-        kinds = (
-            ("read", "write") if "{kind}" in definition.line else ("",) if definition.line else ()
-        )
+        if "{kind}" in definition.line:
+            kinds = ["read", "write"]
+        elif definition.line:
+            kinds = [""]
+        else:
+            kinds = []
         lines = {
             definition.line.format(kind=kind): metric_column_name(name, kind=kind) for kind in kinds
         }

@@ -27,7 +27,7 @@ from typing import Any, NamedTuple
 from capray.measures.consistency.list_anomalous_operations import wrong_answers
 from capray.measures.inputs.phases import intended_start_us, is_ok
 from capray.plain_data import Row
-from capray.record.record import Record
+from capray.record.record import Operation, Record
 from capray.replica import SECOND
 from capray.report.figures.static.canvas import PAGE, render_responsive
 from capray.report.figures.static.message_outcomes_by_config import MessageOutcomes, draw_messages
@@ -111,12 +111,19 @@ def sweep_of(given: Namespace) -> Sweep:
     )
 
 
+def _fate(append: Operation, is_lost: bool) -> str:
+    """Return the entry of `FATES` for the message that `append` sent."""
+    if is_lost:
+        return "lost"
+    return "arrived" if is_ok(append) else "no answer"
+
+
 def row_of(scenario: Scenario, record: Record) -> Row:
     """Compute the fractions of messages during the faults that arrived, were lost or got no ack."""
     wrong, began = wrong_answers(record), AT_S * SECOND
     ended = began + (ALONE_S + GONE_S) * SECOND
     fates = [
-        "lost" if i in wrong else "arrived" if is_ok(op) else "no answer"
+        _fate(op, is_lost=i in wrong)
         for i, op in enumerate(record.history)
         if op.f == "append" and began <= intended_start_us(op) < ended
     ]

@@ -197,11 +197,12 @@ def substitute_process_names(line: str, names: Names) -> str:
 
 def format_operation(op: Operation, names: Names) -> str:
     argument_text = "" if op.value is None else f" {op.value!r}"
-    result_text = (
-        f" -> {op.result!r}"
-        if op.type == "ok" and (op.result is not None or op.f in ASK_NOTHING)
-        else (" -> ?" if op.type == "info" else "")
-    )
+    if op.type == "ok" and (op.result is not None or op.f in ASK_NOTHING):
+        result_text = f" -> {op.result!r}"
+    elif op.type == "info":
+        result_text = " -> ?"
+    else:
+        result_text = ""
     return f"process {names.get(op.process, op.process)} {op.f}{argument_text}{result_text}"
 
 

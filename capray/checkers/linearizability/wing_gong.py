@@ -203,10 +203,13 @@ class TransitionTable:
 
     def _row(self, number: int) -> list[int]:
         state, numbers = self.states[number], self.numbers
-        return [
-            (number if gives is SAME else numbers[gives]) if needs is ANY or needs == state else -1
-            for needs, gives in zip(self.needs, self.gives)
-        ]
+        row = []
+        for needs, gives in zip(self.needs, self.gives):
+            if needs is ANY or needs == state:
+                row.append(number if gives is SAME else numbers[gives])
+            else:
+                row.append(-1)
+        return row
 
     def revives(self, reset: int, call: int) -> bool:
         if reset == _ANYTHING:

@@ -87,9 +87,9 @@ def _plain(answer: Any) -> Any:
     """Convert a result to a dictionary key that ignores case and distinguishes true from 1."""
     if isinstance(answer, bool):
         return ("bool", answer)
-    return (
-        answer.lower() if isinstance(answer, str) else answer if isinstance(answer, int) else None
-    )
+    if isinstance(answer, str):
+        return answer.lower()
+    return answer if isinstance(answer, int) else None
 
 
 def _yes_and_no(ops: Sequence[Operation], f: str) -> dict[Any, bool]:

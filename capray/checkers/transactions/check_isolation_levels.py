@@ -189,7 +189,9 @@ def _infer_initial_values(registers: Sequence[RegisterKey]) -> dict[Hashable, An
 def _strongest(levels: Sequence[Verdict]) -> str:
     unsure = "at least " if any(verdict.status == "unknown" for verdict in levels) else ""
     held = next((verdict.consistency for verdict in levels if verdict.status == "valid"), "")
-    return unsure + held if held else "unknown" if unsure else "none"
+    if held:
+        return unsure + held
+    return "unknown" if unsure else "none"
 
 
 class IsolationChecker:

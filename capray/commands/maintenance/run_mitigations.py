@@ -107,7 +107,9 @@ def describe_watched_outcome(watch: str, told: NarratedStory, seen: MeasuredReco
         raise invalid_value("watch", watch, "a metric of `capray run --all`")
     value = seen.measurement[column]
     if column.endswith("_us"):
-        return "never" if value is None else format_duration(value) if value else "0 s"
+        if value is None:
+            return "never"
+        return format_duration(value) if value else "0 s"
     return percent(value) if "availability" in column or "share" in column else f"{value or 0:,}"
 
 

@@ -79,7 +79,9 @@ def primary_at(record: Record, at_us: int) -> int:
     """
     led = [node for begins, _, node in sorted(leadership_spans(record)) if begins <= at_us]
     now = newest_leader_at(record, min(at_us, record.end - 1))
-    return now if now is not None else led[-1] if led else 0
+    if now is not None:
+        return now
+    return led[-1] if led else 0
 
 
 def final_ledger(record: Record) -> ServerLedger:

@@ -352,7 +352,12 @@ def make_animated_operation(
     pending.
     """
     at_once = end is not None and operation.type == "ok" and end[0] == operation.invoke
-    why = ALONE if at_once else end[1] if end else ""
+    if at_once:
+        why = ALONE
+    elif end:
+        why = end[1]
+    else:
+        why = ""
     return AnimatedOperation(
         node=operation.node,
         f=operation.f,

@@ -65,7 +65,12 @@ class Instant:
             look = self.look(node)
             if look.up:
                 value = look.holds.get(key)
-                values = value if isinstance(value, list) else [] if value is None else [value]
+                if isinstance(value, list):
+                    values = value
+                elif value is None:
+                    values = []
+                else:
+                    values = [value]
                 out[node] = sorted(map(str, values))
         return out
 

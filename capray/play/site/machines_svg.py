@@ -131,7 +131,12 @@ class MachinesDrawing:
                 f'<rect x="{x + 3:g}" y="{y:g}" width="{OWNER - 6}" height="26" rx="13" '
                 f'fill="{fill}" stroke="{self.colour(edge)}" stroke-width="{2 if mine else 1.2}"/>'
             )
-            more = " is still" if self.now.is_still(name) else " has it" if mine else ""
+            if self.now.is_still(name):
+                more = " is still"
+            elif mine:
+                more = " has it"
+            else:
+                more = ""
             self.text(x + OWNER / 2, y + 17.5, name + more, 13, "ink" if mine else "faint", mine)
         self.x, self.high = max(self.x, left + OWNER * len(people)), self.high + 36
 

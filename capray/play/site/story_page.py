@@ -75,7 +75,13 @@ def _key(side: VariantGroup) -> str:
         return f'<p class="faint">{KEY.replace(", with what it holds", "")} {COUNTS}</p>'
     animation = animations_of(side.shown)[0]
     locks_alone = has_locks(animation) and not any(fault.groups for fault in animation.faults)
-    return f'<p class="faint">{BANK if animation.bank else LOCKS if locks_alone else KEY}</p>'
+    if animation.bank:
+        legend = BANK
+    elif locks_alone:
+        legend = LOCKS
+    else:
+        legend = KEY
+    return f'<p class="faint">{legend}</p>'
 
 
 def render_story_table(side: VariantGroup) -> str:
@@ -110,10 +116,12 @@ def _cells(names: Sequence[str], cells: Sequence[EventOutcome], drawn: Sequence[
     """
     seen = {(cell[:3], picture) for cell, picture in zip(cells, drawn)}
     alike = len(seen) == 1 and len(cells) > 1
+    first_class = " same" if alike else ""
+    later_class = " again" if alike else ""
     return [
         CELL.format(
             kind=cell.kind,
-            same=(" again" if i else " same") if alike else "",
+            same=later_class if i else first_class,
             name=escape(name),
             told=escape(cell.told),
             small=_small(cell),

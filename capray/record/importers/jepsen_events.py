@@ -390,7 +390,9 @@ def request_and_answer(f: str, asked: Any, answered: Any) -> tuple[Any, Any]:
     )
     if f in ASK_NOTHING:
         return None if same else asked, answered
-    return asked, (True if f == "cas" else None) if same else answered
+    if not same:
+        return asked, answered
+    return asked, True if f == "cas" else None
 
 
 _SCALARS = frozenset((int, str, type(None), bool))

@@ -109,9 +109,7 @@ def translate_outcome_codes(name: str, cells: Sequence[Any]) -> Sequence[Any]:
         meanings = dict.fromkeys(_YES, yes) | dict.fromkeys(_NO, no)
         return [meanings.get(str(cell).lower(), cell) for cell in cells]
     if bare_name in FLAGS and numbers <= {0, 1, None}:
-        return [
-            None if cell is None else "ok" if coerce_integer(cell) else "info" for cell in cells
-        ]
+        return [_of_flag(cell) for cell in cells]
     codes = [number for number in numbers if number.__class__ is int]
     is_http = bool(codes) and all(100 <= code < 600 for code in codes)
     if codes and (is_http or bare_name in CODES):
@@ -124,6 +122,13 @@ def translate_outcome_codes(name: str, cells: Sequence[Any]) -> Sequence[Any]:
 
 def _are_plain(cells: Sequence[Any]) -> bool:
     return not any(isinstance(cell, (list, dict)) for cell in cells)
+
+
+def _of_flag(cell: Any) -> str | None:
+    """Return the outcome for a success flag of 1 or 0, or None for an empty cell."""
+    if cell is None:
+        return None
+    return "ok" if coerce_integer(cell) else "info"
 
 
 def _of_code(code: int) -> str:

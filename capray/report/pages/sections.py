@@ -132,7 +132,8 @@ def summarize_engines(manifest: Mapping[str, Any]) -> str:
     total = sum(ran_on.values())
     trials = "Every trial" if on_actors == total else f"{on_actors:,} of the {total:,} trials"
     is_checked = manifest.get("cross_checked") == on_actors
-    return f"{trials} ran on Ray actors{', with the same results as without actors' * is_checked}."
+    agreement = ", with the same results as without actors" if is_checked else ""
+    return f"{trials} ran on Ray actors{agreement}."
 
 
 def _describe_repetition(rows: Sequence[Row], manifest: Mapping[str, Any]) -> str:

@@ -156,4 +156,6 @@ def _key(key: Any) -> str:
     """Describe a key. A numeric key gets the prefix `key`, so that it is not mistaken for a
     value.
     """
-    return "it" if key is None else f"key {key}" if isinstance(key, int) else describe_value(key)
+    if key is None:
+        return "it"
+    return f"key {key}" if isinstance(key, int) else describe_value(key)

@@ -78,7 +78,9 @@ class ScheduleVerdict(NamedTuple):
     @property
     def verdict(self) -> str:
         """One of `agrees`, `differs` and `undecided`."""
-        return "undecided" if self.why_undecided else "differs" if self.differences else "agrees"
+        if self.why_undecided:
+            return "undecided"
+        return "differs" if self.differences else "agrees"
 
 
 def seeds_with_real_leader(scenario: Scenario, real: Record) -> list[int]:

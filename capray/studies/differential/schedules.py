@@ -146,7 +146,9 @@ def _random_faults(stream: Stream, purpose: str, timeout_s: int) -> list[_TimedF
         return [_TimedFault(ISOLATION, at_s, 4), _TimedFault(fields, at_s + 3, length_s)]
     main = _TimedFault(ISOLATION if purpose == "lose writes" else fields, at_s, length_s)
     has_second = stream.below(3) == 0
-    return [main, _random_fault(stream, at_s + 1 + stream.below(length_s))][: 1 + has_second]
+    # The second fault is drawn even if it is not used, because later draws depend on that.
+    second = _random_fault(stream, at_s + 1 + stream.below(length_s))
+    return [main, second] if has_second else [main]
 
 
 def _timeout_s(policy: str, settings: dict[str, Any]) -> int:

@@ -317,7 +317,12 @@ def cell_of(rung: LadderConfig, fault: FaultColumn, rows: list[Row]) -> LadderCe
     reorders = sum(bool(row["reordered_writes"]) for row in rows)
     statuses = {held[name] for name in (claim.level, claim.beside) if name not in (None, NONE)}
     broken = "invalid" in statuses or (loses > 0 and not claim.loses)
-    within = False if broken else None if "unknown" in statuses else True
+    if broken:
+        within = False
+    elif "unknown" in statuses:
+        within = None
+    else:
+        within = True
     return LadderCell(
         rung, fault, rows, claim, held, strongest_level(held), loses, reorders, within
     )

@@ -303,7 +303,12 @@ def answers_of(pool: PooledBatches, anchors: Iterable[PublishedValue]) -> Iterat
         (anchor.measure, anchor.at): anchor for anchor in anchors if anchor.label == pool.label
     }
     for t in sorted(pool.fresh):
-        measure = "p_fresh_0" if not t else "p_fresh_t" if t in pool.t_us else "p_fresh_curve"
+        if not t:
+            measure = "p_fresh_0"
+        elif t in pool.t_us:
+            measure = "p_fresh_t"
+        else:
+            measure = "p_fresh_curve"
         published = by_metric.get(("p_fresh_t", t) if t else ("p_fresh_0", None))
         yield _answer(pool, measure, pool.fresh_at(t), published, t_ms=t / 1000)
     for kind in ("read", "write"):

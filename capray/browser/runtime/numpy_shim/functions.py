@@ -177,8 +177,15 @@ def frompyfunc(does: Callable[..., Any], *_: int) -> Callable[..., Any]:
     return lambda *arguments: each(does, *arguments)
 
 
-abs, exp = frompyfunc(builtins.abs), frompyfunc(math.exp)
-log = frompyfunc(lambda x: math.log(x) if x > 0 else math.nan if x else -math.inf)
+def _log(x: float) -> float:
+    if x == 0:
+        return -math.inf
+    return math.log(x) if x > 0 else math.nan
+
+
+abs = frompyfunc(builtins.abs)
+exp = frompyfunc(math.exp)
+log = frompyfunc(_log)
 rint = frompyfunc(lambda x: float(round(x)))
 
 
@@ -186,8 +193,10 @@ def interp(given: Any, at: Any, values: Any, left: float, right: float) -> Any:
     xs, ys = list(at), list(values)
 
     def between(x: float) -> Any:
-        if not xs[0] <= x < xs[-1]:
-            return left if x < xs[0] else right if x > xs[-1] else ys[-1]
+        if x < xs[0]:
+            return left
+        if not x < xs[-1]:
+            return right if x > xs[-1] else ys[-1]
         i = bisect_right(xs, x) - 1
         return (ys[i + 1] - ys[i]) / (xs[i + 1] - xs[i]) * (x - xs[i]) + ys[i]
 

@@ -245,7 +245,9 @@ def show_value(x: float, how: str) -> str:
         if abs(x) >= 1000:
             return ("-" if x < 0 else "") + format_duration(abs(x))
         return show_us(round(x)) if abs(x) >= 0.5 else "0"
-    return percent(x) if how == "share" else f"{x:,.3g}" if abs(x) < 1000 else f"{x:,.0f}"
+    if how == "share":
+        return percent(x)
+    return f"{x:,.3g}" if abs(x) < 1000 else f"{x:,.0f}"
 
 
 class MenuChoice(NamedTuple):

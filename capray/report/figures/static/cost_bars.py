@@ -109,7 +109,9 @@ def _draw_cell(figure: Drawing, panel: _Panel, scale: float, row: CostRow) -> No
     typical, low, high = median(values), min(values), max(values)
     is_open = any(never_ended(trial, panel.column) for trial in row.simulated)
     text = f"up to {panel.show(high)}" if high and not typical else panel.show(typical)
-    figure.text(panel.left - 10, "≥ " * is_open + text, 12, anchor="end", down=13)
+    if is_open:
+        text = f"≥ {text}"
+    figure.text(panel.left - 10, text, 12, anchor="end", down=13)
     figure.path(f"M{panel.left} {middle:g}h{scale * typical:.1f}", panel.colour, BAR)
     if scale * (high - low) >= 1:
         start = f"M{panel.left + scale * low:.1f} {middle - 3:g}"

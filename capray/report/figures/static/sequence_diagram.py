@@ -186,7 +186,12 @@ class _SequenceLayout:
 
     def _draw_bar(self, index: int, x: float) -> None:
         request, (top, end) = self.excerpt.requests[index], self._span(index)
-        colour = "stale" if request.remark else "answered" if request.has_succeeded else "missing"
+        if request.remark:
+            colour = "stale"
+        elif request.has_succeeded:
+            colour = "answered"
+        else:
+            colour = "missing"
         look = 'class="request" stroke-linecap="round"'
         if request.end_us is None:
             look += ' stroke-dasharray="1 13"'
