@@ -119,8 +119,8 @@ def _page(title: str, links: str, body: str, *modules: str) -> str:
 def _links(pages: Mapping[str, str], here: str = "") -> str:
     current = {here: ' aria-current="page"'}
     return "".join(
-        f'<a href="{escape(to)}"{current.get(to, "")}>{escape(says)}</a>'
-        for to, says in pages.items()
+        f'<a href="{escape(to)}"{current.get(to, "")}>{escape(label)}</a>'
+        for to, label in pages.items()
     )
 
 
@@ -134,7 +134,8 @@ def _task_links(tasks: Sequence[Exercise], file: str = "") -> str:
 
 def _options(names: Mapping[str, str]) -> str:
     return "".join(
-        f'<option value="{escape(value)}">{escape(says)}</option>' for value, says in names.items()
+        f'<option value="{escape(value)}">{escape(label)}</option>'
+        for value, label in names.items()
     )
 
 

@@ -191,10 +191,10 @@ def _suggest_failed_updates(ops: Ops, model: Model, helps: Helps) -> Iterator[st
         return
     for op in failed[:_MOST_FAILED]:
         if helps(lambda some, op=op: _with_unknown_outcome(some, op)):
-            asked = "" if op.value is None else f" {op.value!r}"
+            argument_text = "" if op.value is None else f" {op.value!r}"
             why = f" ({op.error})" if op.error else ""
             yield (
-                f"the {op.f}{asked} by process {op.process} at time {op.invoke}, which is "
+                f"the {op.f}{argument_text} by process {op.process} at time {op.invoke}, which is "
                 f"recorded as failed{why}, had taken effect. {_FAIL}"
             )
             return
@@ -214,9 +214,9 @@ def _suggest_retry(ops: Ops, process: int, helps: Helps) -> Iterator[str]:
     for op in sorted(updates, key=lambda op: op.invoke - (op.complete or 0))[:_MOST_FAILED]:
         again = msgspec.structs.replace(op, process=process, result=None)
         if helps(lambda some, again=again: sorted([*some, again], key=attrgetter("invoke"))):
-            asked = "" if op.value is None else f" {op.value!r}"
+            argument_text = "" if op.value is None else f" {op.value!r}"
             yield (
-                f"the {op.f}{asked} at time {op.invoke} had taken effect twice. If a client "
+                f"the {op.f}{argument_text} at time {op.invoke} had taken effect twice. If a client "
                 "retries a request, record each attempt as an operation, and give an attempt "
                 "without a response the type info"
             )

@@ -180,11 +180,13 @@ class RecommendationText:
             wished = join_names([wish.text for wish in findings.wishes])
             if all(map(findings.grants, range(len(self.settings)))):
                 advice = _capitalize(self._advice(first))
-                said = f"Every configuration meets {wished}{warning}. {advice}."
+                sentence = f"Every configuration meets {wished}{warning}. {advice}."
             else:
                 cost = ", which loses acknowledged writes" if loses else ""
-                said = f"To meet {wished}, {self._advice(first, findings.deciding(first))}{cost}."
-            return " ".join([said, *self._describe_violating_trials(first)])
+                sentence = (
+                    f"To meet {wished}, {self._advice(first, findings.deciding(first))}{cost}."
+                )
+            return " ".join([sentence, *self._describe_violating_trials(first)])
         means = findings.required[first]
         nearest = join_names([f"{wish.name} is {wish.shown(means)}" for wish in conflicting])
         texts = join_names([wish.text for wish in conflicting])
@@ -298,12 +300,12 @@ class RecommendationText:
         something else.
         """
         findings = self.found
-        asked = is_cap_tradeoff(findings.excluded()) if findings.wishes else True
+        is_tradeoff = is_cap_tradeoff(findings.excluded()) if findings.wishes else True
         both = (
             findings.answers_all(candidate) and findings.tells_truth(candidate)
             for candidate in findings.best
         )
-        if CUT_OFF in findings.counts and asked and not any(both):
+        if CUT_OFF in findings.counts and is_tradeoff and not any(both):
             return CUT_WISH, CUT_WHY
         waits = [count for count in (NO_WRITE, LEADERS, LOST) if count in findings.counts]
         waits = [count for count in waits if findings.tells(count, findings.best)]

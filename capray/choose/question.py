@@ -88,50 +88,53 @@ class Candidate(NamedTuple):
     asked: TuningQuestion | None = None
 
 
-def split_by_cluster(asked: TuningQuestion) -> list[tuple[dict[str, str], TuningQuestion]]:
+def split_by_cluster(question: TuningQuestion) -> list[tuple[dict[str, str], TuningQuestion]]:
     """Split a tuning question into one for each combination of cluster file, size, link and disk.
 
     Each question is paired with the values that distinguish its cluster from the others.
     """
-    files = [asked._replace(beside=()), *asked.beside]
-    moved = {name: values for name, values in asked.moves.items() if name in OF_THE_CLUSTER}
+    files = [question._replace(beside=()), *question.beside]
+    moved = {name: values for name, values in question.moves.items() if name in OF_THE_CLUSTER}
     if bare := next((name for name, values in moved.items() if not values), ""):
         raise invalid_value("vary", bare, f"{bare}=VALUE,VALUE,...")
-    moves = {names: values for names, values in asked.moves.items() if names not in moved}
+    moves = {names: values for names, values in question.moves.items() if names not in moved}
     clusters = []
-    for question, values in product(files, product(*moved.values())):
+    for variant, values in product(files, product(*moved.values())):
         cluster_values = dict(zip(moved, values))
         fields = {
             name: int(value) if value.isdecimal() else value
             for name, value in cluster_values.items()
         }
         typed = (
-            *question.typed,
+            *variant.typed,
             *(word for name, value in cluster_values.items() for word in (f"--{name}", value)),
         )
-        single = question._replace(raw={**question.raw, **fields}, typed=typed, moves=moves)
+        single = variant._replace(raw={**variant.raw, **fields}, typed=typed, moves=moves)
         clusters.append(
-            ({CLUSTER: question.file, **cluster_values} if asked.beside else cluster_values, single)
+            (
+                {CLUSTER: variant.file, **cluster_values} if question.beside else cluster_values,
+                single,
+            )
         )
     return clusters
 
 
-def fill_question_defaults(asked: TuningQuestion) -> TuningQuestion:
+def fill_question_defaults(question: TuningQuestion) -> TuningQuestion:
     """Return the question with default faults and a default request rate if it has none.
 
     Raises InputError for a regional fault in a cluster without regions.
     """
-    validate_frequencies(asked.fears)
-    singles = [cluster for _, cluster in split_by_cluster(asked)]
+    validate_frequencies(question.fears)
+    singles = [cluster for _, cluster in split_by_cluster(question)]
     calm = [
         _baseline_scenario(cluster._replace(fears=()), cluster.stores[0]) for cluster in singles
     ]
-    fears = asked.fears
+    fears = question.fears
     zones = all(cluster.zones for cluster in calm)
     regions = all(cluster.regions and not cluster.zones for cluster in calm)
     if not fears and not any(cluster.raw.get("faults") for cluster in singles):
         sizes = {cluster.nodes for cluster in calm}
-        fears = tuple(default_fault_profiles(regions, bool(asked.beside), sizes, zones))
+        fears = tuple(default_fault_profiles(regions, bool(question.beside), sizes, zones))
     if not regions and (fear := next((it for it in fears if "region" in it.name), None)):
         raise invalid_value(
             "fault",
@@ -143,46 +146,46 @@ def fill_question_defaults(asked: TuningQuestion) -> TuningQuestion:
     ]
     rate = REQUESTS * 1e6 / max(cluster.nodes * cluster.load_us for cluster in plain)
     first, *beside = (
-        _at_rate(cluster._replace(fears=fears), rate) for cluster in (asked, *asked.beside)
+        _at_rate(cluster._replace(fears=fears), rate) for cluster in (question, *question.beside)
     )
     return first._replace(beside=tuple(beside))
 
 
-def _at_rate(asked: TuningQuestion, rate: float) -> TuningQuestion:
+def _at_rate(question: TuningQuestion, rate: float) -> TuningQuestion:
     """Lower the request rate to about `rate` per second.
 
     The question is unchanged if the user has set a rate, or if `rate` is not below the default.
     """
-    load = asked.raw.get("workload", {})
+    load = question.raw.get("workload", {})
     if "rate" in load or rate >= MOST_A_SECOND:
-        return asked
+        return question
     rate = float(f"{rate:.1g}")
-    raw = {**asked.raw, "workload": {**load, "rate": rate}}
-    return asked._replace(raw=raw, typed=(*asked.typed, "--rate", f"{rate:g}"))
+    raw = {**question.raw, "workload": {**load, "rate": rate}}
+    return question._replace(raw=raw, typed=(*question.typed, "--rate", f"{rate:g}"))
 
 
-def _scenario(asked: TuningQuestion, policy: str, settings: Mapping[str, str]) -> Scenario:
+def _scenario(question: TuningQuestion, policy: str, settings: Mapping[str, str]) -> Scenario:
     """Build the scenario for a policy with these settings, or raise InputError."""
-    raw = apply_setting_overrides({**asked.raw, "policy": policy}, settings)
+    raw = apply_setting_overrides({**question.raw, "policy": policy}, settings)
     with warnings.catch_warnings():  # Notes would repeat for every candidate.
         warnings.simplefilter("ignore", InputWarning)
-        if asked.fears:
-            raw = apply_fault_profiles(raw, asked.fears)
-        return from_dict(asked.config.with_planned_stops(raw) if asked.config else raw)
+        if question.fears:
+            raw = apply_fault_profiles(raw, question.fears)
+        return from_dict(question.config.with_planned_stops(raw) if question.config else raw)
 
 
-def _baseline_scenario(asked: TuningQuestion, policy: str) -> Scenario:
+def _baseline_scenario(question: TuningQuestion, policy: str) -> Scenario:
     """Build a policy's scenario with its customary settings and nothing varied."""
-    return _scenario(asked, policy, _fixed_settings(asked, policy))
+    return _scenario(question, policy, _fixed_settings(question, policy))
 
 
 # ---- which settings ------------------------------------------------------------------------------
-def enumerate_candidates(asked: TuningQuestion) -> list[Candidate]:
+def enumerate_candidates(question: TuningQuestion) -> list[Candidate]:
     """Return every valid combination of cluster, policy and varied settings.
 
     Raises InputError if there are fewer than two or more than `MOST` combinations.
     """
-    clusters = split_by_cluster(asked)
+    clusters = split_by_cluster(question)
     candidates = [
         candidate._replace(moved={**cluster_values, **candidate.moved})
         for cluster_values, single in clusters
@@ -191,18 +194,18 @@ def enumerate_candidates(asked: TuningQuestion) -> list[Candidate]:
     ]
     if len(candidates) < 2:
         takes = "NAME=VALUE,VALUE,... for a setting, because there is nothing to choose among"
-        raise invalid_value("vary", ", ".join(asked.moves) or "nothing", takes)
+        raise invalid_value("vary", ", ".join(question.moves) or "nothing", takes)
     if len(candidates) > MOST:
         raise invalid_value(
             "vary", f"{len(candidates)} configurations", f"at most {MOST}, so list fewer values"
         )
-    _note_ineffective_settings(asked, candidates)
+    _note_ineffective_settings(question, candidates)
     return candidates
 
 
-def _note_ineffective_settings(asked: TuningQuestion, candidates: Sequence[Candidate]) -> None:
+def _note_ineffective_settings(question: TuningQuestion, candidates: Sequence[Candidate]) -> None:
     """Print a note for each varied or typed setting that does not reach the trials."""
-    typed = [pair.partition("=")[0] for flag, pair in pairwise(asked.typed) if flag == "--set"]
+    typed = [pair.partition("=")[0] for flag, pair in pairwise(question.typed) if flag == "--set"]
     names = dict.fromkeys([*typed, *(name for candidate in candidates for name in candidate.moved)])
     notes = [
         note
@@ -218,22 +221,24 @@ def _note_ineffective_settings(asked: TuningQuestion, candidates: Sequence[Candi
 
 
 def _candidates_for_policy(
-    asked: TuningQuestion, policy: str, by_itself: bool
+    question: TuningQuestion, policy: str, by_itself: bool
 ) -> Iterator[Candidate]:
     """Yield the valid candidates of one policy on one cluster.
 
     If `by_itself` is true and the user named no settings to vary, the policy's usual ones vary.
     """
-    fixed = _fixed_settings(asked, policy)
-    moves = _moves(asked, policy) if by_itself or asked.moves else {}
+    fixed = _fixed_settings(question, policy)
+    moves = _moves(question, policy) if by_itself or question.moves else {}
     refused: list[InputError] = []
     moved = {
-        names: _accepted_values(asked, policy, fixed, names, moves[names], refused)
+        names: _accepted_values(question, policy, fixed, names, moves[names], refused)
         for names in moves
     }
     # Do not vary a setting if only one of its usual values is valid on this cluster.
     moved = {
-        names: values for names, values in moved.items() if len(values) > 1 or names in asked.moves
+        names: values
+        for names, values in moved.items()
+        if len(values) > 1 or names in question.moves
     }
     many = [name for names in moved for name in names.split()]
     count = 0
@@ -244,25 +249,25 @@ def _candidates_for_policy(
             for name, value in _split_joint_values(names, joined).items()
         }
         try:
-            scenario = _scenario(asked, policy, fixed | own)
+            scenario = _scenario(question, policy, fixed | own)
         except InputError as error:
             refused.append(error)
             continue
         # A usual setting that has no effect in this candidate's mode keeps its first value.
-        if not asked.moves and any(
+        if not question.moves and any(
             joined != moved[names][0] and all(reason_unused(scenario, n) for n in names.split())
             for names, joined in zip(moved, values)
         ):
             continue
         typed = tuple(f"{name}={value}" for name, value in (fixed | own).items())
-        yield Candidate(policy, {name: own[name] for name in many}, typed, scenario, asked)
+        yield Candidate(policy, {name: own[name] for name in many}, typed, scenario, question)
         count += 1
     if refused and not count:
         raise refused[0]
 
 
 def _accepted_values(
-    asked: TuningQuestion,
+    question: TuningQuestion,
     policy: str,
     fixed: Mapping[str, str],
     names: str,
@@ -277,22 +282,22 @@ def _accepted_values(
     accepted, fitting = [], []
     for value in values:
         try:
-            scenario = _scenario(asked, policy, {**fixed, **_split_joint_values(names, value)})
+            scenario = _scenario(question, policy, {**fixed, **_split_joint_values(names, value)})
         except InputError as error:
             refused.append(error)
-            if asked.moves.get(names):  # The user typed this value.
+            if question.moves.get(names):  # The user typed this value.
                 raise
             continue
         accepted.append(value)
         if not any(scenario.policy_settings.cluster_notes(scenario.nodes)):
             fitting.append(value)
-    return tuple(accepted if asked.moves.get(names) or not _fits(asked, policy) else fitting)
+    return tuple(accepted if question.moves.get(names) or not _fits(question, policy) else fitting)
 
 
-def _fits(asked: TuningQuestion, policy: str) -> bool:
+def _fits(question: TuningQuestion, policy: str) -> bool:
     """Return whether the user's own settings suit the size of the cluster."""
     try:
-        scenario = _baseline_scenario(asked, policy)
+        scenario = _baseline_scenario(question, policy)
     except InputError:  # A varied setting may make the configuration valid.
         return True
     return not any(scenario.policy_settings.cluster_notes(scenario.nodes))
@@ -311,11 +316,11 @@ def default_settings_to_vary(policy: str) -> Moves:
     return usual if isinstance(usual, Mapping) else {}
 
 
-def _fixed_settings(asked: TuningQuestion, policy: str) -> dict[str, str]:
+def _fixed_settings(question: TuningQuestion, policy: str) -> dict[str, str]:
     """Return the policy's usual settings that have one value and were neither set nor varied."""
     own = {
-        *asked.raw.get("settings", {}),
-        *(name for names in asked.moves for name in names.split()),
+        *question.raw.get("settings", {}),
+        *(name for names in question.moves for name in names.split()),
     }
     return {
         names: values[0]
@@ -324,7 +329,7 @@ def _fixed_settings(asked: TuningQuestion, policy: str) -> dict[str, str]:
     }
 
 
-def _moves(asked: TuningQuestion, policy: str) -> Moves:
+def _moves(question: TuningQuestion, policy: str) -> Moves:
     """Return the settings to vary for a policy, with their values.
 
     These are the settings from `--vary`, or else the policy's usual ones that the user has not set.
@@ -333,19 +338,19 @@ def _moves(asked: TuningQuestion, policy: str) -> Moves:
     usual = {
         names: values
         for names, values in default_transaction_settings(
-            asked.raw, default_settings_to_vary(policy), policy
+            question.raw, default_settings_to_vary(policy), policy
         ).items()
         if len(values) > 1
     }
-    if not asked.moves:
-        user_settings = asked.raw.get("settings", {})
+    if not question.moves:
+        user_settings = question.raw.get("settings", {})
         return {
             names: values
             for names, values in usual.items()
             if not user_settings.keys() & {*names.split()}
         }
     moves = {}
-    for names, values in asked.moves.items():
+    for names, values in question.moves.items():
         if not values:
             known = next((both for both in usual if names in both.split()), "")
             names, values = (known, usual[known]) if known else (names, _all_values(policy, names))
@@ -464,11 +469,11 @@ def _words(value: str) -> list[str]:
 
 
 # ---- the plain run -------------------------------------------------------------------------------
-def format_run_command(asked: TuningQuestion, setting: Candidate, seed: int) -> str:
+def format_run_command(question: TuningQuestion, setting: Candidate, seed: int) -> str:
     """Return the `capray run` command that reproduces a candidate's trial with this seed."""
-    asked = setting.asked or asked
-    words = ["capray", "run", *asked.typed]
-    words += ["--policy", setting.policy] if setting.policy != asked.raw.get("policy") else []
+    question = setting.asked or question
+    words = ["capray", "run", *question.typed]
+    words += ["--policy", setting.policy] if setting.policy != question.raw.get("policy") else []
     words += [word for pair in setting.typed for word in ("--set", pair)]
-    words += [word for fear in asked.fears for word in ("--fault", fear.typed)]
+    words += [word for fear in question.fears for word in ("--fault", fear.typed)]
     return shlex.join([*words, "--seed", str(seed)])

@@ -189,7 +189,7 @@ class Library(Replica):
         self.on_request(request)
 
     def _go_on(
-        self, update: Request, f: str, asked: Any, outcome: str, value: Any, error: str | None
+        self, update: Request, f: str, request: Any, outcome: str, value: Any, error: str | None
     ) -> None:
         """Continue, restart or finish a read-modify-write update after one of its steps has
         ended.
@@ -207,8 +207,8 @@ class Library(Replica):
         elif update.id in self.adding and (error or "").endswith(self.begins_again_after):
             self.begin_again(update)
         else:
-            read = asked[0] if f == "cas" else self.read.pop(update.id, None)
-            result = asked[1] if adds and outcome == "ok" else read
+            read = request[0] if f == "cas" else self.read.pop(update.id, None)
+            result = request[1] if adds and outcome == "ok" else read
             self.reply(update.id, "fail" if f == "read" else outcome, result, error)
 
     def _try_again(self, number: int) -> None:

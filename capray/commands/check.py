@@ -210,7 +210,11 @@ def _check_each(
         try:
             history = _read(group, request)
             checked, ops = check_loaded_history(name, history, request)
-            violation = None if json and figure is None else _told(checked, ops, history, request)
+            violation = (
+                None
+                if json and figure is None
+                else _narrate_evidence(checked, ops, history, request)
+            )
             proof = format_proof(checked, ops, history.names) if request.proof else ""
         except Exception as error:  # noqa: BLE001  # (a custom model may raise anything)
             counts["refused"] += 1
@@ -272,7 +276,7 @@ def _read(files: Sequence[str | Path], request: CheckOptions) -> HistoryFile:
     return read_merged_history(files, request.columns)
 
 
-def _told(
+def _narrate_evidence(
     checked: CheckReport, ops: Sequence[Operation], history: HistoryFile, request: CheckOptions
 ) -> NarratedRequest | None:
     """Describe the violation in a history for the user, or return None if there is no evidence."""
@@ -497,14 +501,16 @@ def _keys_that_look_alike(ops: Sequence[Operation]) -> str:
 def _excuses(
     ops: list[Operation], model: Model, start: Any, consistency: str, verdict: Verdict
 ) -> list[str]:
-    asked = "linearizable" if consistency == LADDER else consistency
+    requested_level = "linearizable" if consistency == LADDER else consistency
 
     def is_valid(some: Sequence[Operation], initial: Any) -> bool:
-        answer = _ask(list(some), model, initial, asked, _EXCUSE_BUDGET, None)
+        answer = _ask(list(some), model, initial, requested_level, _EXCUSE_BUDGET, None)
         return isinstance(answer, Verdict) and answer.status == "valid"
 
     key = verdict.evidence.key if verdict.evidence is not None else None
-    return suggest_history_fixes(ops, model, start, key, is_valid, asked == "linearizable")
+    return suggest_history_fixes(
+        ops, model, start, key, is_valid, requested_level == "linearizable"
+    )
 
 
 def _cut_off(

@@ -50,7 +50,7 @@ def render_player_page(
     URLs that are offered after the last step to their link texts. `command` is a shell command that
     the page suggests there, unless it is empty.
     """
-    links = [f'<a href="{html.escape(to)}">{html.escape(says)}</a>' for to, says in after.items()]
+    links = [f'<a href="{html.escape(to)}">{html.escape(label)}</a>' for to, label in after.items()]
     if command:
         links.append(f"<span>Now your own: <code>{html.escape(command)}</code></span>")
     data = (

@@ -106,10 +106,10 @@ def describe_fault_at_index(record: Record, index: int, names: Sequence[str] = (
 def _describe_activity(trial: Trial, node: int, called: Called) -> str:
     """Return a clause with what a replica reports that it is doing, or "" if it reports nothing."""
     replica = trial.nodes[node].replica
-    doing = getattr(replica, "replica", replica).doing() if trial.nodes[node].up else None
-    if doing is None:
+    status = getattr(replica, "replica", replica).doing() if trial.nodes[node].up else None
+    if status is None:
         return ""
-    return ", and now it " + re.sub(r"\{(\d+)\}", lambda it: called(int(it[1])), doing.says)
+    return ", and now it " + re.sub(r"\{(\d+)\}", lambda it: called(int(it[1])), status.says)
 
 
 def _describe_event(event: Entry, called: Called) -> str:
@@ -133,8 +133,10 @@ def _describe_request(trial: Trial, event: Entry, called: Called) -> str:
         return ""
     client = trial.nodes[event[1]].client
     newest = [*client.open.values(), *client.history[-1:]]
-    asked = next((op for op in reversed(newest) if op.invoke == event[0]), None)
-    return "" if asked is None else f"a client asked {called(event[1])} to {asked.f} {asked.key}"
+    request = next((op for op in reversed(newest) if op.invoke == event[0]), None)
+    return (
+        "" if request is None else f"a client asked {called(event[1])} to {request.f} {request.key}"
+    )
 
 
 def _describe_delivery(node: int, event: Entry, called: Called) -> str:

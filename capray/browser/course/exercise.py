@@ -258,8 +258,8 @@ def _save_check(folder: Path, check: str) -> Path:
 def _require_pass(check: str, called: str, code: str, claims: list[str]) -> None:
     """Raise InputError, prefixed with `called`, if the policy in `code` fails `check`."""
     with _errors_prefixed_with(called):
-        if says := first_complaint(load_policy_from_code(code), check, claims, technical=True):
-            raise InputError(says)
+        if complaint := first_complaint(load_policy_from_code(code), check, claims, technical=True):
+            raise InputError(complaint)
 
 
 @contextmanager

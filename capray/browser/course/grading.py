@@ -104,11 +104,11 @@ def _run_job(job: _Job) -> Grade:
         with guard_user_code():
             policy = load_policy_from_code(job.code)
             for check in job.exercise.checks:
-                says = first_complaint(policy, check, claims, technical=True) or first_complaint(
-                    policy, check, claims, job.seed, technical=True
-                )
-                result.survived += not says
-                result.says = result.says or says
+                complaint = first_complaint(policy, check, claims, technical=True)
+                if not complaint:
+                    complaint = first_complaint(policy, check, claims, job.seed, technical=True)
+                result.survived += not complaint
+                result.says = result.says or complaint
             result.says = result.says or _first_hidden_failure(policy, job)
     except UserCodeError as error:
         result.says = error.with_line().partition("\n")[0]
@@ -121,17 +121,21 @@ def _first_hidden_failure(policy: str, job: _Job) -> str:
     """Describe the first hidden schedule that `policy` fails. Return "" if it passes them all."""
     exercise = job.exercise
     for check in job.hidden_checks:
-        if says := first_complaint(policy, check, exercise.claims, technical=True):
+        if complaint := first_complaint(policy, check, exercise.claims, technical=True):
             story = tomllib.loads(check)
-            return f'The hidden check "{story["story"]}" failed on {story["nodes"]} nodes. {says}'
+            return (
+                f'The hidden check "{story["story"]}" failed on {story["nodes"]} nodes. {complaint}'
+            )
     for number, nodes in enumerate(exercise.sizes):
         share = len(range(number, job.searched, len(exercise.sizes)))
         how = {"schedules": share, "faults": exercise.faults, "seed": job.seed}
         if share and (
             counterexample := search_counterexample(policy, exercise.claims, nodes, **how)
         ):
-            says = first_complaint(policy, counterexample.story, exercise.claims, technical=True)
-            return f"A schedule search found a counterexample. {says or counterexample.says}"
+            complaint = first_complaint(
+                policy, counterexample.story, exercise.claims, technical=True
+            )
+            return f"A schedule search found a counterexample. {complaint or counterexample.says}"
     return ""
 
 

@@ -75,12 +75,12 @@ def _counterexample_as_story(counterexample: Counterexample, nodes: int) -> Coun
     story = story_of(
         Schedule(_at_requested_size(counterexample, nodes), counterexample.seed), "", []
     )
-    says = _describe_violation(
+    description = _describe_violation(
         counterexample.claim, counterexample.complaint, run(story.scenario(), story.seed), story
     )
     setup = {name: value for name, value in story.setup.items() if name != "policy"}
-    exported = Story(setup=setup, steps=story.steps, story=says, seed=story.seed)
-    return CounterexampleStory(story_toml(exported), says)
+    exported = Story(setup=setup, steps=story.steps, story=description, seed=story.seed)
+    return CounterexampleStory(story_toml(exported), description)
 
 
 def _at_requested_size(counterexample: Counterexample, nodes: int) -> dict[str, Any]:

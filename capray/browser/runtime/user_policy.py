@@ -69,8 +69,8 @@ def parse_user_code_error(reason: str) -> UserCodeError:
     UserCodeError. The line is kept only if it is in the user's code.
     """
     place = re.search(r", (\S+\.py):(\d+)$", reason)
-    says = reason[: place.start()] if place else reason
-    return UserCodeError(says[:LONGEST], int(place[2]) if place and place[1] == FILE else 0)
+    message = reason[: place.start()] if place else reason
+    return UserCodeError(message[:LONGEST], int(place[2]) if place and place[1] == FILE else 0)
 
 
 def load_policy_from_code(code: str) -> str:

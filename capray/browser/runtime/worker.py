@@ -135,12 +135,12 @@ class Worker:
                 return self._handle_session_request(path, spec, question)
             # The cached session uses the policy module that is about to be replaced.
             self.current_session = None
-            policy, asked = (
+            policy, request = (
                 load_policy_from_code(spec.code),
                 msgspec.json.decode(question, type=WorkerRequest),
             )
             does = self._break if path == "/break" else self._check
-            return 200, JSON, msgspec.json.encode(does(policy, spec.nodes, asked)).decode()
+            return 200, JSON, msgspec.json.encode(does(policy, spec.nodes, request)).decode()
 
     def _handle_session_request(
         self, path: str, spec: SessionSpec, question: str
@@ -163,10 +163,10 @@ class Worker:
             raise parse_user_code_error(summarize_traceback(failure))
         return status, kind, body.decode()
 
-    def _break(self, policy: str, nodes: int, asked: WorkerRequest) -> Outcome:
-        claims = asked.claims or claims_of(policy)
+    def _break(self, policy: str, nodes: int, request: WorkerRequest) -> Outcome:
+        claims = request.claims or claims_of(policy)
         outcome = Outcome(tried=0, survived=0, claims=claims)
-        ends = time.monotonic() + asked.seconds
+        ends = time.monotonic() + request.seconds
 
         def tell(tried: int, search: Any) -> None:
             outcome.tried = max(outcome.tried, tried)
@@ -177,7 +177,7 @@ class Worker:
 
         # The first schedules have no time limit, so a slow device finds and minimizes the same
         # counterexample as a fast device. The second search repeats them and then continues.
-        how = {"faults": asked.faults, "seed": asked.seed, "tell": tell}
+        how = {"faults": request.faults, "seed": request.seed, "tell": tell}
         breach = search_counterexample(policy, claims, nodes, schedules=LEAST_SCHEDULES, **how)
         if not breach and (left_s := int(ends - time.monotonic())) > 0:
             breach = search_counterexample(policy, claims, nodes, budget=f"{left_s}s", **how)
@@ -186,17 +186,21 @@ class Worker:
         outcome.survived = outcome.tried - bool(breach)
         return outcome
 
-    def _check(self, policy: str, nodes: int, asked: WorkerRequest) -> Outcome:
-        claims = asked.claims or claims_of(policy)
+    def _check(self, policy: str, nodes: int, request: WorkerRequest) -> Outcome:
+        claims = request.claims or claims_of(policy)
         failed = [
-            (check, says)
-            for check in asked.checks
-            if (says := first_complaint(policy, check, claims))
+            (check, complaint)
+            for check in request.checks
+            if (complaint := first_complaint(policy, check, claims))
         ]
-        failing_story, says = failed[0] if failed else ("", "")
-        tried = len(asked.checks)
+        failing_story, complaint = failed[0] if failed else ("", "")
+        tried = len(request.checks)
         return Outcome(
-            tried=tried, survived=tried - len(failed), claims=claims, told=failing_story, says=says
+            tried=tried,
+            survived=tried - len(failed),
+            claims=claims,
+            told=failing_story,
+            says=complaint,
         )
 
 

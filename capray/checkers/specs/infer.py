@@ -179,10 +179,10 @@ def _counts_versions(ops: Sequence[Operation]) -> bool:
     """Return whether every value is a pair [version, value] and every update has a null version in
     its request.
     """
-    asked = [op.value for op in ops if op.f != "read"]
-    pairs = [*asked, *(answer for answer in _answers(ops) if answer is not None)]
+    arguments = [op.value for op in ops if op.f != "read"]
+    pairs = [*arguments, *(answer for answer in _answers(ops) if answer is not None)]
     return (
-        bool(asked)
+        bool(arguments)
         and all(isinstance(pair, list) and len(pair) == 2 for pair in pairs)
-        and all(pair[0] is None for pair in asked)
+        and all(pair[0] is None for pair in arguments)
     )

@@ -96,10 +96,10 @@ def _bank_prepare(call: Call) -> Call:
         accounts = balances(call.result)
         legal = accounts is not None and min(accounts.values(), default=0) >= 0
         return Call("read", None, _held(accounts or {}) if legal else None, call.known)
-    asked = _transfer(call.value)
+    transfer = _transfer(call.value)
     return Call(
         "transfer",
-        (_account(asked["from"]), _account(asked["to"]), asked["amount"]),
+        (_account(transfer["from"]), _account(transfer["to"]), transfer["amount"]),
         None,
         True,
     )
@@ -131,9 +131,9 @@ def _bank_problem(call: Call) -> str:
             f"result: {call.result!r} is not accepted; it takes the balance of each account, "
             "because the model is a bank"
         )
-    asked = _transfer(call.value)
-    amount = asked.get("amount")
-    if {"from", "to"} <= asked.keys() and isinstance(amount, (int, float)):
+    transfer = _transfer(call.value)
+    amount = transfer.get("amount")
+    if {"from", "to"} <= transfer.keys() and isinstance(amount, (int, float)):
         return ""
     return f"value: {call.value!r} is not accepted; a transfer takes from, to and amount"
 
@@ -186,8 +186,8 @@ def _versioned_prepare(call: Call) -> Call:
     version = canonical(_pair(call.result)[0]) if call.known else None
     if call.f == "read":
         return Call("read", version, canonical(_pair(call.result)[1]), call.known)
-    asked_version, asked = _pair(call.value)
-    return Call(call.f, version or asked_version, canonical(asked), True)
+    requested_version, requested_value = _pair(call.value)
+    return Call(call.f, version or requested_version, canonical(requested_value), True)
 
 
 def _versioned_step(state: Any, call: Call) -> State:

@@ -176,8 +176,8 @@ class RegisterKey:
             runs.append(WriteChain(first, last, readers.get(last, ())))
         # An order inferred from reads holds only at snapshot isolation and above, so it gives no ww
         # edges.
-        is_told = runs[0].last == NOBODY or bool(self.replaced)
-        facts.follow(self.key, runs[0], runs[1:], is_told)
+        is_order_known = runs[0].last == NOBODY or bool(self.replaced)
+        facts.follow(self.key, runs[0], runs[1:], is_order_known)
 
     def _link_reads(self, facts: DependencyFacts) -> dict[int, list[int]]:
         """Add a wr edge for each read, record anomalous reads, and return the readers of each

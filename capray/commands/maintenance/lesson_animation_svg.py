@@ -103,8 +103,10 @@ def build_lesson_frames(shown: Mapping[str, Any]) -> list[LessonFrame]:
 
 def _request_of(animation: AnimationData, scene: Mapping[str, Any]) -> Mapping[str, Any] | None:
     """Return the request that a story step made, or None if the step is not a request."""
-    asked = (op for op in animation["asked"] if op["at"] == scene["at"] and op["f"] == scene["do"])
-    return next(asked, None)
+    requests = (
+        op for op in animation["asked"] if op["at"] == scene["at"] and op["f"] == scene["do"]
+    )
+    return next(requests, None)
 
 
 def _question(scene: Mapping[str, Any], asks: Sequence[Mapping[str, Any] | None]) -> str:
@@ -219,8 +221,8 @@ class LessonAnimation:
         for node, x in enumerate(xs):
             self._machine(out, animation, node, x, picture.at)
             if node in picture.told[number]:
-                asked, answer, colour = picture.told[number][node]
-                out.text(x, asked, 14, "faint", anchor="middle", down=48)
+                request_label, answer, colour = picture.told[number][node]
+                out.text(x, request_label, 14, "faint", anchor="middle", down=48)
                 out.text(x, answer, 18, colour, 700, "middle", 70)
         stopped = ask is not None and cut is not None and self._is_stopped(animation, ask)
         if stopped and not picture.ends:

@@ -285,10 +285,10 @@ def _clients(others: Sequence[Operation], record: Record) -> Iterator[StoryLine]
     turned = {t for fault in record.faults for t in (fault.at, fault.until) if t is not None}
     turns = sorted({0, *turned, record.end})
     for start, end in pairwise(turns):
-        asked = [op for op in others if start <= intended_start_us(op) < end]
+        requests = [op for op in others if start <= intended_start_us(op) < end]
         counts = []
         for kind in ("read", "write"):
-            ok = [is_ok(op) for op in asked if kind_of(op) == kind]
+            ok = [is_ok(op) for op in requests if kind_of(op) == kind]
             counts += [f"{sum(ok)} of {len(ok)} {kind}s"] if ok else []
         if counts:
             succeeded = " and ".join(counts)

@@ -56,9 +56,9 @@ def find_lock_holds(history: Sequence[Operation], end: int) -> dict[str, list[Lo
             who = operation.process if operation.session is None else operation.session
             events[operation.key, who].append(operation)
     by_lock: dict[str, list[LockHold]] = defaultdict(list)
-    for (key, who), asked in events.items():
-        ends = sorted(operation.invoke for operation in asked if operation.f != "acquire")
-        for got in asked:
+    for (key, who), lock_requests in events.items():
+        ends = sorted(operation.invoke for operation in lock_requests if operation.f != "acquire")
+        for got in lock_requests:
             if got.f == "acquire" and got.type == "ok" and got.complete is not None:
                 until = next((at for at in ends if at >= got.complete), end)
                 token = got.result if isinstance(got.result, int) else 0

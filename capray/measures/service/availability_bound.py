@@ -128,10 +128,12 @@ def availability_bound_columns(
         due[kind, node] += count
         allowed[kind, node] += count * has_enough_replicas(placement[key], within, needed)
     for kind in {kind for kind, _ in due}:
-        asked = [place for place in due if place[0] == kind]
-        total = sum(due[place] for place in asked)
-        row[f"allowed_availability_{kind}"] = sum(allowed[place] for place in asked) / total
-        row[f"allowed_worst_node_{kind}"] = min(allowed[place] / due[place] for place in asked)
+        due_of_kind = [place for place in due if place[0] == kind]
+        total = sum(due[place] for place in due_of_kind)
+        row[f"allowed_availability_{kind}"] = sum(allowed[place] for place in due_of_kind) / total
+        row[f"allowed_worst_node_{kind}"] = min(
+            allowed[place] / due[place] for place in due_of_kind
+        )
     return row
 
 

@@ -49,12 +49,12 @@ DEFINITIONS = definitions_from_docstring(
 def measure(seen: TrialData) -> Row:
     """Return the columns of each group of remote clients, or no columns without remote clients."""
     groups: dict[str, list[list[Operation]]] = defaultdict(list)
-    asked: dict[int, list[Operation]] = defaultdict(list)
+    requests_by_client: dict[int, list[Operation]] = defaultdict(list)
     for operation in seen.history if seen.record.visitors else ():
         if operation.session is not None and not operation.final:
-            asked[operation.session].append(operation)
+            requests_by_client[operation.session].append(operation)
     for number, visitor in enumerate(seen.record.visitors):
-        groups[visitor.group].append(asked[number])
+        groups[visitor.group].append(requests_by_client[number])
     row: Row = {}
     for group, clients in groups.items():
         row.update(_group(group, clients, seen.keys or {}, seen.calendar))
@@ -68,8 +68,8 @@ def _group(
     calendar: FaultTimeline,
 ) -> Row:
     begins, heals = calendar.begins, calendar.heals
-    asked = [operation for client in clients for operation in client]
-    during = [op for op in asked if (begins or 0) <= op.invoke < (heals or NEVER_US)]
+    requests = [operation for client in clients for operation in client]
+    during = [op for op in requests if (begins or 0) <= op.invoke < (heals or NEVER_US)]
     broken = [_count_session_violations(client, keys) for client in clients]
     row: Row = {
         metric_column_name("client_availability", "during", group): share(

@@ -26,9 +26,9 @@ def measure(seen: TrialData) -> Row:
     if there was no fault, a fault never ended or no write was sent afterwards.
     """
     ops, heal = seen.history, seen.calendar.heals
-    asked = ops.of["write"] & (ops.invoke >= (NEVER_US if heal is None else heal))
-    if heal is None or not asked.any():
+    is_write_after_heal = ops.of["write"] & (ops.invoke >= (NEVER_US if heal is None else heal))
+    if heal is None or not is_write_after_heal.any():
         return {"first_write_us": None, "first_write_censored": None}
-    first = int(ops.complete[asked & ops.ok].min(initial=NEVER_US))
+    first = int(ops.complete[is_write_after_heal & ops.ok].min(initial=NEVER_US))
     never = first == NEVER_US
     return {"first_write_us": None if never else first - heal, "first_write_censored": never}

@@ -48,14 +48,14 @@ def measure(seen: TrialData) -> Row:
     return row
 
 
-def _nodes_beside(ops: HistoryColumns, visitors: Sequence[ClientPlacement]) -> Times:
+def _nodes_beside(ops: HistoryColumns, remote_clients: Sequence[ClientPlacement]) -> Times:
     """Return, for each operation, the node next to which its client is placed.
 
     Node 0 stands in for a remote client that is not placed next to a particular node.
     """
-    if not visitors:
+    if not remote_clients:
         return ops.node
-    places = [max(visitor.beside, 0) for visitor in visitors]
+    places = [max(visitor.beside, 0) for visitor in remote_clients]
     return np.array(
         [
             node if op.session is None else places[op.session]

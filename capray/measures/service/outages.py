@@ -77,12 +77,12 @@ class OutageFinder:
             return None
         begins, ops = self.calendar.begins or 0, self.ops
         if nodes is None:
-            served, asked = self._on_side
+            served, requested = self._on_side
         else:
-            served = asked = np.array([node in nodes for node in ops.node.tolist()], bool)
+            served = requested = np.array([node in nodes for node in ops.node.tolist()], bool)
         succeeded, failed = self._outcomes
         good = succeeded & served & ops.of[kind] & (ops.complete >= begins)
-        sent = asked & ops.of[kind] & (ops.invoke >= begins)
+        sent = requested & ops.of[kind] & (ops.invoke >= begins)
         if not sent.any():
             return None
         requests = _Requests(self, good, sent, sent & failed)
@@ -120,14 +120,14 @@ class OutageFinder:
         nodes = np.minimum(ops.node, count)
         when_due = np.searchsorted(edges, ops.due, "right")
         served = running[np.searchsorted(edges, ops.complete, "right"), nodes]
-        asked = running[when_due, nodes]
+        requested = running[when_due, nodes]
         if self.seen.has_record and (clients := self.seen.record.visitors):
             beside = np.array(
                 [count if op.session is None else clients[op.session].beside for op in ops],
                 np.int64,
             )
-            asked |= ~ops.ok & ((beside < 0) | side[when_due, beside])
-        return served, asked
+            requested |= ~ops.ok & ((beside < 0) | side[when_due, beside])
+        return served, requested
 
     @cached_property
     def _shards(self) -> tuple[list[Hashable], Times | None]:

@@ -93,14 +93,14 @@ def add_transactions_to_animation(
     if not application_settings_by_host(scenario):
         return animation
     each, whole = outcomes_by_attempt(record), outcomes_by_transaction(record)
-    asked = [
+    requests = [
         _with_outcome(shown, original_request(op), each[op.value["id"]], whole.get(op.value["id"]))
         if is_transaction_attempt(op)
         else shown
         for shown, op in zip(animation.asked, record.history)
     ]
     if not rows_of(story):
-        return replace(animation, asked=asked)
+        return replace(animation, asked=requests)
     bank = _build_bank(animation, story, scenario, record)
     looks = [
         [
@@ -118,7 +118,7 @@ def add_transactions_to_animation(
         dataclasses.replace(person, servers_used=[(0, first), *person.servers_used[1:]])
         for person in animation.people
     ]
-    return replace(animation, asked=asked, looks=looks, judged=judged, people=people, bank=bank)
+    return replace(animation, asked=requests, looks=looks, judged=judged, people=people, bank=bank)
 
 
 def accounts_snapshot_time_us(animation: Animation, op: AnimatedOperation, before: int) -> int:
@@ -139,11 +139,11 @@ def accounts_snapshot_time_us(animation: Animation, op: AnimatedOperation, befor
 
 def _with_outcome(
     shown: AnimatedOperation,
-    asked: tuple[str, str | None, int | None],
+    request: tuple[str, str | None, int | None],
     fate: TransactionOutcome,
     whole: TransactionOutcome | None,
 ) -> AnimatedOperation:
-    f, key, amount = asked
+    f, key, amount = request
     why = "" if shown.ended is None else fate.more
     return replace(
         shown,

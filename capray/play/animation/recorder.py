@@ -203,25 +203,25 @@ class AnimationRecorder:
         up, paused = node.up, bool(node.paused)
         role = self.trial.network.roles.get(number, "") if up else ""
         held = [node.peek(key) for key in self.peeked]
-        doing = node.replica.doing() if up else None
+        status = node.replica.doing() if up else None
         for operation in node.client.history[len(ends) :]:
             ends.append((at, self._reason(number, operation, -1) if looks else ""))
-        seen = (up, paused, role, held, doing, self.turns)
+        seen = (up, paused, role, held, status, self.turns)
         if seen == self.seen[number]:
             return
         self.seen[number] = seen
         holds = {key: value for key, value in zip(self.peeked, held) if value is not None}
-        doing = doing or SILENT
-        says = describe_node_status(doing, number, self.names, self._reached(number))
-        look = NodeSnapshot(at, up, paused, role, holds, says, doing.alive)
+        status = status or SILENT
+        status_text = describe_node_status(status, number, self.names, self._reached(number))
+        look = NodeSnapshot(at, up, paused, role, holds, status_text, status.alive)
         if not looks or astuple(look)[1:] != astuple(looks[-1])[1:]:
             looks.append(look)
-            self.doings[number].append(doing)
+            self.doings[number].append(status)
 
     def _visit(self, at: int, event: Entry) -> None:
         """Record the newly completed operations of a remote client, and the server that it uses."""
         machine = self.trial.nodes[event[1]]
-        ends, asked = self.ends[event[1]], machine.replica.asked  # type: ignore[attr-defined]
+        ends, last_servers = self.ends[event[1]], machine.replica.asked  # type: ignore[attr-defined]
         answered = event[2] == DELIVERY and event[3] < self.scenario.nodes
         over = machine.client.history[len(ends) :]
         for operation in over:
@@ -230,49 +230,49 @@ class AnimationRecorder:
         servers_used = self.servers_used[event[1] - self.scenario.nodes]
         # A client library's background calls, such as lease renewals, do not move the client.
         under_way = machine.client.open
-        servers = [asked[request] for request in under_way if request in asked]
+        servers = [last_servers[request] for request in under_way if request in last_servers]
         servers = servers or [operation.node for operation in over]
         if (
             under_way and not servers
         ):  # The request waits for a preliminary call, such as the lease for a lock.
-            servers = list(asked.values())
+            servers = list(last_servers.values())
         if servers and servers[-1] != servers_used[-1][1]:
             servers_used.append((at, servers[-1]))
 
-    def _visitor_reason(self, machine: int, operation: Operation, said_at: int) -> str:
+    def _visitor_reason(self, machine: int, operation: Operation, responded_at: int) -> str:
         """Explain the result that a remote client received.
 
         Unless the client had no server or its server is unreachable or down, the explanation uses
-        the state of the server just before it responded at time `said_at`.
+        the state of the server just before it responded at time `responded_at`.
         """
         server, network = operation.node, self.trial.network
         if server is None:
             return "has no server to ask"
         who = self.people[machine - self.scenario.nodes] or "this client"
         looks = self.looks[server]
-        newest = max(0, bisect_left(looks, said_at, key=lambda look: look.at) - 1)
+        newest = max(0, bisect_left(looks, responded_at, key=lambda look: look.at) - 1)
         if operation.type != "ok":
             if network.are_separated(machine, server):
                 return f"cannot be reached by {who}"
             if not looks[-1].up:
                 return "is down"
             return self._reason(server, operation, newest)
-        says, doing = looks[newest].doing, self.doings[server][newest]
+        status_text, status = looks[newest].doing, self.doings[server][newest]
         return explain_from_prior_status(
-            says, doing, operation.f, self.names, self._reached(server)
+            status_text, status, operation.f, self.names, self._reached(server)
         )
 
     def _reason(self, node: int, operation: Operation, look: int) -> str:
         """Explain the result of an operation from the snapshot of `node` with the index `look`."""
-        says, doing = self.looks[node][look].doing, self.doings[node][look]
+        status_text, status = self.looks[node][look].doing, self.doings[node][look]
         if known := REFUSALS.get((operation.error or "").partition(" ")[0]):
             return known
         names, reached = self.names, self._reached(node)
         if operation.type == "ok":
-            return explain_success(says, doing, operation.f, reached)
+            return explain_success(status_text, status, operation.f, reached)
         if is_negative_response(operation):
             return "has another value"
-        return explain_failure(says, doing, operation.f, names, reached)
+        return explain_failure(status_text, status, operation.f, names, reached)
 
     def _reached(self, node: int) -> list[str]:
         """Return the names of the other nodes that are up and connected to `node` both ways."""

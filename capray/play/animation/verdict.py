@@ -249,17 +249,17 @@ def _describe_failed_requests(record: Record) -> str:
     success or its first fault, whichever is later, because the cluster may still be starting before
     then.
     """
-    asked = [op for op in record.history if not op.final]
-    if len(asked) > FEW:
-        since = min((op.invoke for op in asked if is_ok(op)), default=0)
+    requests = [op for op in record.history if not op.final]
+    if len(requests) > FEW:
+        since = min((op.invoke for op in requests if is_ok(op)), default=0)
         since = max(since, min((fault.at for fault in record.faults), default=0))
-        asked = [op for op in asked if op.invoke >= since]
-    failed = [op for op in asked if not is_ok(op)]
+        requests = [op for op in requests if op.invoke >= since]
+    failed = [op for op in requests if not is_ok(op)]
     if failed:
         aborted = sum(op.f == "txn" and (op.error or "").startswith(BUSY) for op in failed)
         counts = {"not answered": len(failed) - aborted, "aborted by a conflict": aborted}
         return " ".join(
-            f"{count:,} of {len(asked):,} requests {'was' if count == 1 else 'were'} {outcome}."
+            f"{count:,} of {len(requests):,} requests {'was' if count == 1 else 'were'} {outcome}."
             for outcome, count in counts.items()
             if count
         )
@@ -267,7 +267,7 @@ def _describe_failed_requests(record: Record) -> str:
         (cut := partition_active_at(record, op.invoke))
         and cut.until
         and (op.complete or 0) >= cut.until
-        for op in asked
+        for op in requests
     )
     return "Somebody had to wait until the network healed." if waited else ""
 
@@ -279,9 +279,11 @@ def _explain_untested_partition(record: Record, names: Sequence[str]) -> str:
     cuts = [fault for fault in record.faults if len(fault.groups) > 1]
     whole = [cut for cut in cuts if is_complete_partition(cut)]
     for cut in whole:
-        asked = {op.node for op in record.history if _is_during(op, cut)}
-        silent = sorted(node for side in cut.groups if not asked & {*side} for node in side)
-        if not asked:
+        contacted_nodes = {op.node for op in record.history if _is_during(op, cut)}
+        silent = sorted(
+            node for side in cut.groups if not contacted_nodes & {*side} for node in side
+        )
+        if not contacted_nodes:
             return "Nobody asked while the network was cut."
         if silent:
             where = join_names([names[node] for node in silent], "or")

@@ -43,123 +43,125 @@ _ANYWHERE = re.compile(rf"\b({'|'.join(_MAY)})\b")
 
 
 @lru_cache(maxsize=1000)  # Nodes repeat the same few status texts.
-def simplify_terms(says: str) -> str:
+def simplify_terms(status_text: str) -> str:
     """Replace technical terms in a policy's status text with plain words, such as "machine" for
     "node".
     """
     for word, plain in _WORDS.items():
-        says = re.sub(rf"{word}\b", plain, says)
-    return says
+        status_text = re.sub(rf"{word}\b", plain, status_text)
+    return status_text
 
 
-def to_past_tense(says: str) -> str:
+def to_past_tense(status_text: str) -> str:
     """Convert a node's status text from the present tense to the past tense.
 
     >>> to_past_tense("needs one other machine to agree, and can reach none")
     'needed one other machine to agree, and could reach none'
     """
-    says = _CLAUSE.sub(lambda match: match[1] + _DOES[match[2]], says)
-    return _ANYWHERE.sub(lambda match: _MAY[match[1]], says)
+    status_text = _CLAUSE.sub(lambda match: match[1] + _DOES[match[2]], status_text)
+    return _ANYWHERE.sub(lambda match: _MAY[match[1]], status_text)
 
 
 def describe_node_status(
-    doing: Doing, node: int, names: Sequence[str], reached: Sequence[str]
+    status: Doing, node: int, names: Sequence[str], reached: Sequence[str]
 ) -> str:
     """Describe what a node is doing, which unreachable nodes it waits for, and which nodes it
     considers down. If the node cannot reach a quorum, describe only that.
     """
-    if short := explain_missing_quorum(doing, reached):
+    if short := explain_missing_quorum(status, reached):
         return short
-    says = re.sub(r"\{(\d+)\}", lambda number: names[int(number[1])], simplify_terms(doing.says))
-    lost = [names[peer] for peer in doing.awaits if names[peer] not in (names[node], *reached)]
-    return says + _out_of_reach(doing, lost) + describe_suspected_nodes(doing, names, "; ")
+    status_text = re.sub(
+        r"\{(\d+)\}", lambda number: names[int(number[1])], simplify_terms(status.says)
+    )
+    lost = [names[peer] for peer in status.awaits if names[peer] not in (names[node], *reached)]
+    return status_text + _out_of_reach(status, lost) + describe_suspected_nodes(status, names, "; ")
 
 
-def _out_of_reach(doing: Doing, lost: Sequence[str]) -> str:
+def _out_of_reach(status: Doing, lost: Sequence[str]) -> str:
     """Return a clause that names the unreachable nodes (`lost`) that a node waits for. A node that
     still forwards writes is described as not having noticed yet.
     """
     if not lost:
         return ""
     cannot = f"{join_names(lost)} cannot be reached"
-    return f", until it notices that {cannot}" if _passes_writes_on(doing) else f"; {cannot}"
+    return f", until it notices that {cannot}" if _passes_writes_on(status) else f"; {cannot}"
 
 
-def describe_suspected_nodes(doing: Doing, names: Sequence[str], joined: str) -> str:
+def describe_suspected_nodes(status: Doing, names: Sequence[str], joined: str) -> str:
     """Return a clause, prefixed with `joined`, that names the nodes that a node considers down.
     Return "" if it considers all nodes alive.
     """
-    alive = range(len(names)) if doing.alive is None else doing.alive
+    alive = range(len(names)) if status.alive is None else status.alive
     dead = [name for peer, name in enumerate(names) if peer not in alive]
     return f"{joined}takes {join_names(dead)} for down" if dead else ""
 
 
-def explain_missing_quorum(doing: Doing, reached: Sequence[str]) -> str:
+def explain_missing_quorum(status: Doing, reached: Sequence[str]) -> str:
     """Explain why a node that can reach only the nodes in `reached` has no quorum. Return "" if it
     can reach enough nodes, or if its policy gives no quorum size.
 
     >>> explain_missing_quorum(Doing("leads: 2 of 3 nodes must write it down, 1 did", needs=2), [])
     'needs one other machine to agree, and can reach none'
     """
-    others = doing.more or doing.needs - 1
+    others = status.more or status.needs - 1
     if others <= len(reached):
         return ""
-    if doing.lacks:  # The quorum is needed for an election, not for the request.
-        return f"{doing.lacks}: to choose one it {_need(others, reached, '')}"
+    if status.lacks:  # The quorum is needed for an election, not for the request.
+        return f"{status.lacks}: to choose one it {_need(others, reached, '')}"
     return _need(others, reached)
 
 
-def explain_success(says: str, doing: Doing, f: str, reached: Sequence[str]) -> str:
-    """Explain why an operation of type `f` succeeded. `doing` is the node's status until then, and
-    `says` is that status as the page shows it.
+def explain_success(status_text: str, status: Doing, f: str, reached: Sequence[str]) -> str:
+    """Explain why an operation of type `f` succeeded. `status` is the node's status until then, and
+    `status_text` is that status as the page shows it.
     """
-    if doing.more:
+    if status.more:
         return ENOUGH
-    needed = doing.needs or _needed(doing, f)
+    needed = status.needs or _needed(status, f)
     if needed > 1:
         return _need(needed - 1, reached)
     if not needed:
-        return says.removesuffix(", and waits")
+        return status_text.removesuffix(", and waits")
     # A conditional operation, such as compare-and-set, needs a majority of the replicas.
     return ALONE if f in ("read", "write", "delete") or not reached else ENOUGH
 
 
 def explain_from_prior_status(
-    says: str, doing: Doing, f: str, names: Sequence[str], reached: Sequence[str]
+    status_text: str, status: Doing, f: str, names: Sequence[str], reached: Sequence[str]
 ) -> str:
     """Explain why a remote client's operation of type `f` succeeded, from the status that its
     server had just before. If the operation is not a read and the server forwards writes, name the
     node that the server asked.
     """
-    if _passes_writes_on(doing) and f != "read":
-        return f"has asked {names[doing.awaits[0]]}"
-    return explain_success(says, doing, f, reached)
+    if _passes_writes_on(status) and f != "read":
+        return f"has asked {names[status.awaits[0]]}"
+    return explain_success(status_text, status, f, reached)
 
 
 def explain_failure(
-    says: str, doing: Doing, f: str, names: Sequence[str], reached: Sequence[str]
+    status_text: str, status: Doing, f: str, names: Sequence[str], reached: Sequence[str]
 ) -> str:
     """Explain why an operation of type `f` failed, from the node's status until then."""
-    needed = _needed(doing, f)
+    needed = _needed(status, f)
     if needed - 1 > len(reached):
         return _need(needed - 1, reached)
-    down = describe_suspected_nodes(doing, names, ", and ")
+    down = describe_suspected_nodes(status, names, ", and ")
     if not needed or not down:
-        return says
-    if doing.copies == 1:
+        return status_text
+    if status.copies == 1:
         return f"needs the only copy{down}"
-    return f"needs {needed}{f' of {doing.copies}' if doing.copies else ''} copies to agree{down}"
+    return f"needs {needed}{f' of {status.copies}' if status.copies else ''} copies to agree{down}"
 
 
-def _needed(doing: Doing, f: str) -> int:
+def _needed(status: Doing, f: str) -> int:
     """Return the quorum size for an operation of type `f`, or 0 if the policy does not report
     it.
     """
-    return doing.reads if f == "read" else doing.writes
+    return status.reads if f == "read" else status.writes
 
 
-def _passes_writes_on(doing: Doing) -> bool:
-    return bool(doing.reads and not doing.writes and doing.awaits)
+def _passes_writes_on(status: Doing) -> bool:
+    return bool(status.reads and not status.writes and status.awaits)
 
 
 def _need(others: int, reached: Sequence[str], what: str = " to agree") -> str:

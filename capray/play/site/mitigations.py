@@ -211,9 +211,9 @@ def build_mitigation_table(incident: Path, raw: dict[str, Any]) -> MitigationTab
 
 
 def _story_cell(run: MitigationResult, was: MitigationResult) -> MitigationCell:
-    is_said = run.came.endswith(("lost", "out of date")) or run.came in run.wrong
+    names_anomaly = run.came.endswith(("lost", "out of date")) or run.came in run.wrong
     result = "ok, and kept" if (run.came, was.came) == ("ok", "ok, and lost") else run.came
-    return MitigationCell(result, "" if is_said else run.wrong, WRONG if run.wrong else "")
+    return MitigationCell(result, "" if names_anomaly else run.wrong, WRONG if run.wrong else "")
 
 
 def _partition_cell(outage: PartitionImpact) -> MitigationCell:

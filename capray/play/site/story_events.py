@@ -166,10 +166,10 @@ def _step_outcome(animation: Animation, scene: Scene, key: str, after: int) -> E
     """Describe what the clients of one database saw at one step of a story. `after` is the time of
     the next step.
     """
-    mends = scene.do == "heal" or (scene.do == "restart" and after == animation.until)
-    at = min(after - 1, scene.at + (MENDED_US if mends else CALM_US))
-    asked = (op for op in animation.asked if (op.at, op.f) == (scene.at, scene.f))
-    op = next(asked, None) if scene.f else None
+    ends_fault = scene.do == "heal" or (scene.do == "restart" and after == animation.until)
+    at = min(after - 1, scene.at + (MENDED_US if ends_fault else CALM_US))
+    requests = (op for op in animation.asked if (op.at, op.f) == (scene.at, scene.f))
+    op = next(requests, None) if scene.f else None
     if op is not None:
         cell = _operation_outcome(animation, op, at, after)
     elif notes := [fault.note for fault in animation.faults if _is_refused(fault, scene)]:
@@ -178,7 +178,7 @@ def _step_outcome(animation: Animation, scene: Scene, key: str, after: int) -> E
         ends = [fault.until for fault in animation.faults if fault.at == scene.at and fault.until]
         cell = _workload_outcome(animation, scene.at, min([after, *ends]), at)
     else:
-        cell = _recovery_outcome(animation, key, at) if mends else EventOutcome(at=at)
+        cell = _recovery_outcome(animation, key, at) if ends_fault else EventOutcome(at=at)
     leaders = Instant(animation, at).leaders
     if len(leaders) > 1 and cell.kind != NONE:
         return cell._replace(small=f"{join_names(leaders)} both lead")
@@ -260,13 +260,13 @@ def _workload_outcome(animation: Animation, since: int, until: int, at: int) -> 
 
     The summary gives the availability, and the number of lost writes or else of stale reads.
     """
-    asked = [op for op in animation.asked if since <= op.at < until]
-    if not asked:
+    requests = [op for op in animation.asked if since <= op.at < until]
+    if not requests:
         return EventOutcome(at=at)
-    answered = sum(op.type == "ok" for op in asked) / len(asked)
-    stale = sum(op.stale for op in asked)
+    answered = sum(op.type == "ok" for op in requests) / len(requests)
+    stale = sum(op.stale for op in requests)
     availability = "everybody answered" if answered == 1 else f"{percent(answered)} answered"
-    if lost := sum(op.lost for op in asked):
+    if lost := sum(op.lost for op in requests):
         return EventOutcome(
             f"{lost:,} write{'s' if lost > 1 else ''} lost", availability, WRONG, at
         )

@@ -110,7 +110,7 @@ class Alarm(Generic[T]):
         ring: Callable[[], None],
         waiting: Mapping[int, T],
         due_of: Callable[[T], int],
-        soonest_of: Callable[[T], int] = lambda asked: LONG_AGO_US,
+        soonest_of: Callable[[T], int] = lambda _: LONG_AGO_US,
     ) -> None:
         """Create a timer that calls `ring` when a query in `waiting` times out.
 
@@ -132,20 +132,20 @@ class Alarm(Generic[T]):
     def overdue(self) -> list[T]:
         """Return the queries that have timed out. Call this after the timer has fired."""
         self.due, now, late = 0, self.owner.elapsed, []
-        for asked in self.waiting.values():
-            if self.due_of(asked) <= now:
-                late.append(asked)
-            elif self.soonest_of(asked) > now:
+        for query in self.waiting.values():
+            if self.due_of(query) <= now:
+                late.append(query)
+            elif self.soonest_of(query) > now:
                 break
         return late
 
     def watch_the_rest(self) -> None:
         """Set the timer for the earliest timeout among the remaining queries."""
         first = NEVER_US
-        for asked in self.waiting.values():
-            if (due := self.due_of(asked)) < first:
+        for query in self.waiting.values():
+            if (due := self.due_of(query)) < first:
                 first = due
-            elif self.soonest_of(asked) >= first:
+            elif self.soonest_of(query) >= first:
                 break
         if self.waiting:
             self._set(first)

@@ -510,8 +510,8 @@ def _needs_keys(ops: Sequence[Operation]) -> bool:
     tuples = bool(ops) and all(op.key is not None for op in ops)
     if not tuples and any(op.key is not None for op in ops):
         return True
-    asked = [[_key(op.key), op.value] if tuples else op.value for op in ops]
-    return are_independent_tuples([op.f for op in ops], asked) != tuples
+    arguments = [[_key(op.key), op.value] if tuples else op.value for op in ops]
+    return are_independent_tuples([op.f for op in ops], arguments) != tuples
 
 
 def _key(key: str | None) -> int | str | None:

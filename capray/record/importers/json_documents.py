@@ -17,7 +17,7 @@ from capray.record.importers.history_columns import Row
 from capray.text_files import bare_column_name
 
 _LISTS = ("history", "operations", "ops", "events", "data")  # names of the array, most likely first
-_ASKED = frozenset(("f", "type", "input", *USUAL["f"]))
+_OPERATION_FIELDS = frozenset(("f", "type", "input", *USUAL["f"]))
 
 
 def rows_of_array(text: str, array: bytes = b"") -> list[Row]:
@@ -46,7 +46,10 @@ def rows_of_object(text: str, path: str | Path) -> list[Row] | None:
     except msgspec.MsgspecError:
         return None
     whole = {name: msgspec.json.decode(part) for name, part in parts.items()}
-    if any(bare_column_name(name) in _ASKED and isinstance(whole[name], str) for name in whole):
+    if any(
+        bare_column_name(name) in _OPERATION_FIELDS and isinstance(whole[name], str)
+        for name in whole
+    ):
         return [(1, whole)]
     lists = [name for name, part in whole.items() if _is_list_of(part, dict)]
     known = [name for word in _LISTS for name in lists if bare_column_name(name) == word]
@@ -71,7 +74,7 @@ def _of_pandas(whole: dict[str, Any]) -> list[dict[str, Any]]:
         return [dict(zip(whole, row)) for row in zip(*parts)]
     if not _is_list_of(parts, dict):
         return []
-    if not any(bare_column_name(name) in _ASKED for name in whole):
+    if not any(bare_column_name(name) in _OPERATION_FIELDS for name in whole):
         return parts
     if any(part.keys() != parts[0].keys() for part in parts):
         return []

@@ -67,14 +67,14 @@ def narrate_isolation_violation(
     places = [link.before for link in circle] or _taking_part(ops, evidence)
     labels = {at: f"T{number}" for number, at in enumerate(places, 1)}
     remarks = {link.before: _before(ops, link, labels) for link in circle[:MOST_SHOWN]}
-    guilty = {link.before for link in circle if link.why == RW} or set(evidence.offending)
+    offending = {link.before for link in circle if link.why == RW} or set(evidence.offending)
     if evidence.anomaly in _FOUND:
         templates = _FOUND[evidence.anomaly]
         remarks = {
-            at: templates[at not in guilty].format(value=_value(evidence.value)) for at in places
+            at: templates[at not in offending].format(value=_value(evidence.value)) for at in places
         }
     shown = places[:MOST_SHOWN]
-    requests = build_request_lines(ops, shown, remarks, guilty, names, timed)
+    requests = build_request_lines(ops, shown, remarks, offending, names, timed)
     for number, at in enumerate(shown):
         keys = {str(link.key) for link in circle if at in link[:2]} | {str(evidence.key)}
         steps, name = (
@@ -88,7 +88,7 @@ def narrate_isolation_violation(
         if len(places) > len(shown)
         else ""
     )
-    first = next((number for number, at in enumerate(shown) if at in guilty), 0)
+    first = next((number for number, at in enumerate(shown) if at in offending), 0)
     return NarratedRequest(
         f"{evidence.problem}.", _holds(strongest) + more, requests, first, circle=len(circle)
     )

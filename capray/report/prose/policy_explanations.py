@@ -15,9 +15,9 @@ __all__ = ["PartitionFacts", "explain_behaviour"]
 
 def explain_behaviour(policy: str, facts: PartitionFacts) -> str:
     """Return the first explanation that matches the policy and its measurements, or ""."""
-    for fits, says in registered_profile(policy).explanations:
+    for fits, explanation in registered_profile(policy).explanations:
         if fits(facts):
-            return says.format(
+            return explanation.format(
                 no_leader=format_duration(facts.no_leader_us),
                 oldest=format_duration(facts.oldest_us),
             )

@@ -18,7 +18,7 @@ _LONGEST = 40  # characters shown of a value
 _ITEMS = 6  # items shown of a list
 _HOUR_US = 3_600_000_000
 READS = ("read", "get")
-_ASKED = {
+_INVOCATION_TEMPLATES = {
     "write": "writes {key} = {value}",
     "put": "writes {key} = {value}",
     "read": "reads {key}",
@@ -134,7 +134,9 @@ def describe_invocation(op: Operation) -> str:
         if parts.keys() == {"from", "to", "amount"}:
             return "transfers {amount} from {from} to {to}".format(**parts)
     pair = op.value if isinstance(op.value, (list, tuple)) and len(op.value) == 2 else (None, None)
-    form = _ASKED.get(op.f, f"calls {op.f}" + ("" if op.value is None else " {value}"))
+    form = _INVOCATION_TEMPLATES.get(
+        op.f, f"calls {op.f}" + ("" if op.value is None else " {value}")
+    )
     if op.key is None and op.f in _NAMELESS:
         return form.format(key=_NAMELESS[op.f], value=describe_value(op.value))
     phrase = form.format(

@@ -97,8 +97,8 @@ class ViolationContext(NamedTuple):
         known = [operation_as_of(self.ops[i], end) for i in self.before]
         if bad.f == "cas":
             bad = replace(bad, f="read", value=None)
-        asked = [*known, replace(bad, result=answer)]
-        return self.judge(sorted(asked, key=lambda op: op.invoke))
+        candidate_history = [*known, replace(bad, result=answer)]
+        return self.judge(sorted(candidate_history, key=lambda op: op.invoke))
 
 
 def operation_as_of(op: Operation, end: int) -> Operation:
@@ -144,18 +144,18 @@ def narrate_violation(
         these = f"these {count} operations" if count <= MOST_SHOWN else f"{count:,} operations"
         these = these if count > 1 else "the operations"
         cause = cause._replace(problem=f"No valid order of {these} produces these results.")
-    guilty = at if cause.guilty is None else cause.guilty
-    first = {guilty, at, *evidence.offending, *cause.answers}
+    highlighted = at if cause.guilty is None else cause.guilty
+    first = {highlighted, at, *evidence.offending, *cause.answers}
     rest = sorted({*evidence.operations, *cause.beside} - first, key=lambda i: -ops[i].invoke)
-    shown = [*sorted(first, key=lambda i: (i != guilty, i != at, -ops[i].invoke)), *rest]
+    shown = [*sorted(first, key=lambda i: (i != highlighted, i != at, -ops[i].invoke)), *rest]
     order = sorted(shown[:MOST_SHOWN], key=lambda i: (ops[i].invoke, i))
-    wrong = {guilty, at, *cause.answers}
+    wrong = {highlighted, at, *cause.answers}
     requests = build_request_lines(ops, order, cause.answers, wrong, names, timed)
     return NarratedRequest(
         substitute_process_names(cause.problem, names),
         cause.one_copy,
         requests,
-        order.index(guilty),
+        order.index(highlighted),
         cause.since,
     )
 

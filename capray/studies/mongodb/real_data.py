@@ -26,8 +26,8 @@ class MeasurementSource(NamedTuple):
 
 def _describe_source(key: str, heading: str, rate: float, **client: Any) -> MeasurementSource:
     source = MEASUREMENTS.sources[key]
-    says = f"{heading} ({source.server}): {source.method.removesuffix('.')}"
-    return MeasurementSource(says, source.precision["longest"], rate, client)
+    summary = f"{heading} ({source.server}): {source.method.removesuffix('.')}"
+    return MeasurementSource(summary, source.precision["longest"], rate, client)
 
 
 NODE = {"connect_timeout": "30s"}  # The default of the Node.js driver.

@@ -196,13 +196,13 @@ def row_of(scenario: Scenario, record: Record) -> Row:
 def answers(sweep: Sweep | None, rows: Sequence[Row]) -> list[Answer]:
     """Return the metrics of each combination of concerns, followed by the real comparisons."""
     groups = group_by(rows, lambda row: str(row["label"]))
-    asked = [
+    measured = [
         answer_from(measure, [row[measure] for row in groups[choice.name]], choice.name)
         for choice in CHOICES
         if choice.name in groups
         for measure in ASKED
     ]
-    return asked + [
+    return measured + [
         _beside(real, measure, groups[real.name])
         for real in REAL
         if real.name in groups

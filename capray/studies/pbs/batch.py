@@ -359,7 +359,7 @@ class Batch:
                 out[f"p_within_{k}"] = round_significant(sum(self.behind[:k]) / self.samples)
             return out
         out["t_us"] = list(setup.t_us)
-        out["fresh"] = [[t, good, asked] for t, (good, asked) in self.fresh.items() if asked]
+        out["fresh"] = [[t, good, total] for t, (good, total) in self.fresh.items() if total]
         out["p_fresh_0"] = (
             round_significant(self.fresh[0][0] / self.fresh[0][1]) if self.fresh[0][1] else None
         )

@@ -205,9 +205,9 @@ class PooledBatches:
         self.samples = sum(row["samples"] for row in rows)
         self.t_us: list[int] = first.get("t_us", [])
         self.fresh: dict[int, tuple[int, int]] = {}  # Fresh and total reads by time t.
-        for t, good, asked in (counts_at_t for row in rows for counts_at_t in row.get("fresh", [])):
+        for t, good, total in (counts_at_t for row in rows for counts_at_t in row.get("fresh", [])):
             before = self.fresh.get(t, (0, 0))
-            self.fresh[t] = (before[0] + good, before[1] + asked)
+            self.fresh[t] = (before[0] + good, before[1] + total)
         self.behind: list[int] = list(map(sum, zip(*(row.get("behind", []) for row in rows))))
         self.latencies: dict[str, list[tuple[int, int]]] = {}  # Histograms by request kind.
         for kind in ("read", "write"):
@@ -251,10 +251,10 @@ def _sure(counts: list[tuple[int, int]], n: int, share: float) -> tuple[float, f
     return at(most + 1) if most < n else 0.0, at(fewest) if fewest else math.inf
 
 
-def _share(good: int, asked: int) -> SampledEstimate:
-    sure = wilson_interval(good, asked, SURE_Z)
+def _share(good: int, total: int) -> SampledEstimate:
+    sure = wilson_interval(good, total, SURE_Z)
     return SampledEstimate(
-        round_significant(good / asked), *wilson_interval(good, asked), asked, *sure
+        round_significant(good / total), *wilson_interval(good, total), total, *sure
     )
 
 
@@ -541,7 +541,7 @@ def study_of(given: Namespace, anchors: list[PublishedValue]) -> tuple[Study, bo
             "fit", given.fit, "the name of a latency fit, because --n, --r and --w require one"
         )
     times = [text if not text.replace(".", "", 1).isdigit() else f"{text}ms" for text in given.t]
-    asked = [us for text in times if (us := duration_us(text, "t"))]
+    read_times_us = [us for text in times if (us := duration_us(text, "t"))]
     samples = (
         (SAMPLES_ALONE if alone else SAMPLES)[scale] if given.samples is None else given.samples
     )
@@ -550,7 +550,7 @@ def study_of(given: Namespace, anchors: list[PublishedValue]) -> tuple[Study, bo
         batches = max(1, min(samples, max(2, -(-samples // BATCH))))
     study = Study(
         name={"ci": "ci-pbs-staleness", "full": "pbs-staleness-full"}.get(scale, "pbs-staleness"),
-        setups=tuple(setups(alone, anchors, asked)),
+        setups=tuple(setups(alone, anchors, read_times_us)),
         samples=samples,
         version_samples=max(min(VERSION_SAMPLES[scale], max(1, samples)), batches),
         batches=batches,

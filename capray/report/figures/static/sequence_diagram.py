@@ -42,7 +42,7 @@ class RequestBar(NamedTuple):
     node: int
     begin_us: int
     end_us: int | None
-    asked: str
+    invocation: str
     outcome: str
     has_succeeded: bool
     remark: str = ""
@@ -201,7 +201,7 @@ class _SequenceLayout:
         excerpt = self.excerpt
         if kind in (BEGIN, END):
             request = excerpt.requests[index]
-            text = request.asked if kind == BEGIN else request.outcome
+            text = request.invocation if kind == BEGIN else request.outcome
             if kind == BEGIN and request.end_us is None:
                 text += f", {request.outcome}"
             if request.remark and (kind == END or request.end_us is None):
