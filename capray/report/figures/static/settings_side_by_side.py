@@ -90,7 +90,8 @@ class SettingsGridDrawing(Drawing):
             for x, column in zip(self.places, self.shown.columns):
                 self.text(x, column.head, 12, "faint")
         if named:
-            self.y += 0 if self.wide else 15 if above else 20
+            if not self.wide:
+                self.y += 15 if above else 20
             self.text(0, named, 12, "faint")
         self.y += 6
 
