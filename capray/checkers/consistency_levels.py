@@ -15,7 +15,7 @@ import msgspec
 
 from capray.checkers.linearizability.check import DEFAULT_BUDGET, by_key, check_linearizable
 from capray.checkers.specs.base import REGISTERS, Model
-from capray.checkers.verdict import PROGRAM_ORDER, Status, Verdict
+from capray.checkers.verdict import AT_LEAST, PROGRAM_ORDER, Status, Verdict
 from capray.checkers.weak.causal import check_causal_levels
 from capray.checkers.weak.sequential import check_sequential
 from capray.checkers.weak.sessions import sessions_verdicts
@@ -141,7 +141,7 @@ def strongest_valid_level(levels: Sequence[Verdict]) -> str:
                 if verdict.status == "valid":
                     return f"{unsure}{name}"
                 if verdict.status == "unknown":
-                    unsure = "at least "
+                    unsure = AT_LEAST
     others = [
         v.consistency
         for v in levels

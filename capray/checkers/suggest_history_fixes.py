@@ -23,7 +23,13 @@ import msgspec
 from capray.checkers.specs.base import REGISTERS, Call, Model
 from capray.checkers.transactions.micro_ops import READ, steps_of, verb_of
 from capray.checkers.value_equality import canonical
-from capray.checkers.verdict import LONG_AGO_US, NEVER_US, Evidence, end_of
+from capray.checkers.verdict import (
+    GARBAGE_READ,
+    LONG_AGO_US,
+    NEVER_US,
+    Evidence,
+    end_of,
+)
 from capray.checkers.weak.jepsen_checks import weaker_guarantee_met
 from capray.errors import show_us
 from capray.record.record import Operation
@@ -88,7 +94,7 @@ def suggest_transaction_fixes(
     The correction explains a read of a value that no transaction wrote: a number was logged as a
     string, or the value is the initial value.
     """
-    if len(ops) > _MOST_OPERATIONS or evidence.anomaly != "garbage read":
+    if len(ops) > _MOST_OPERATIONS or evidence.anomaly != GARBAGE_READ:
         return []
     read = evidence.value
     twins = [

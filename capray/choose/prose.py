@@ -333,7 +333,7 @@ def _capitalize(text: str) -> str:
 
 def _join_with_or(numbers: set[int]) -> str:
     """Join numbers in ascending order, as in "3, 4 or 5"."""
-    return join_names([str(number) for number in sorted(numbers)]).replace(" and ", " or ")
+    return join_names([str(number) for number in sorted(numbers)], "or")
 
 
 def _parse_magnitude(value: str | None) -> float | None:

@@ -126,7 +126,7 @@ def first_complaint(
             judged = judge_answer(step.expect, operation_of_step(step, story, ended.record.history))
             if judged.holds:
                 continue
-            words = format_step_action(step).partition(", expect")[0]
+            words = format_step_action(step)
             if technical:
                 request = f'The request "{words}" at {format_duration(step.at_us)}'
                 return f"{request} should return {step.expect}, but its result is: {judged.found}"

@@ -17,7 +17,7 @@ from capray.checkers.linearizability.queues import judge_queue
 from capray.checkers.linearizability.wing_gong import Search
 from capray.checkers.linearizability.zones import build_value_clusters, check_zones
 from capray.checkers.specs.base import REGISTERS, Model
-from capray.checkers.verdict import PAIRS, Evidence, Verdict
+from capray.checkers.verdict import BUDGET_NOTE, KEY_NOTE, PAIRS, Evidence, Verdict
 from capray.record.record import Operation
 
 # The number of states that a search may explore. With 100 concurrent operations, this takes about
@@ -103,7 +103,7 @@ def _refute(answer: Verdict, key: str | None) -> None:
 
 
 def _about(key: str | None) -> str:
-    return "" if key is None else f"key {key}"
+    return "" if key is None else f"{KEY_NOTE}{key}"
 
 
 def _run_searches(searches: list[tuple[str | None, Search]], budget: int, answer: Verdict) -> None:
@@ -133,7 +133,7 @@ def _run_searches(searches: list[tuple[str | None, Search]], budget: int, answer
                 else f"{MEMORY_BYTES >> 20} MiB of memory"
             )
             answer.status = "unknown"
-            answer.note = f"The result is undecided after {reason} for " + (
+            answer.note = f"{BUDGET_NOTE} {reason} for " + (
                 ", ".join(_about(key) or "the whole history" for key, _ in undecided[:5])
             )
             return

@@ -17,6 +17,7 @@ from typing import Any, NamedTuple
 
 from capray.checkers.transactions.micro_ops import READ, steps_of, verb_of
 from capray.checkers.value_equality import canonical
+from capray.checkers.verdict import GARBAGE_READ, LOST_UPDATE
 from capray.record.record import Operation
 
 # The reasons why a transaction A must precede a transaction B.
@@ -76,7 +77,7 @@ class Anomaly(NamedTuple):
 
 
 ANOMALIES: Mapping[str, Anomaly] = {
-    "garbage read": Anomaly("A read returned a value that no transaction wrote", "", UNCOMMITTED),
+    GARBAGE_READ: Anomaly("A read returned a value that no transaction wrote", "", UNCOMMITTED),
     "duplicate write": Anomaly("One append took effect twice", "duplicate-elements", UNCOMMITTED),
     "dirty write": Anomaly("Transactions overwrote each other's writes in a cycle", "G0"),
     "aborted read": Anomaly(
@@ -101,7 +102,7 @@ ANOMALIES: Mapping[str, Anomaly] = {
     "circular reads": Anomaly(
         "Transactions read or overwrote each other's writes in a cycle", "G1c"
     ),
-    "lost update": Anomaly("A transaction overwrote an update that it had not seen", "", SNAPSHOT),
+    LOST_UPDATE: Anomaly("A transaction overwrote an update that it had not seen", "", SNAPSHOT),
     "missed own write": Anomaly("A transaction did not read its own write", "internal", SNAPSHOT),
     "non-repeatable read": Anomaly(
         "A transaction read one key twice and got different values", "internal", SNAPSHOT
@@ -212,7 +213,7 @@ def classify_cycle(circle: Sequence[Edge], ops: Sequence[Operation] = ()) -> str
     if RW not in whys:
         return "circular reads" if WR in whys else "dirty write"
     if whys.count(RW) == 1:
-        return "lost update" if WR not in whys and _overwrites_unseen(circle, ops) else "read skew"
+        return LOST_UPDATE if WR not in whys and _overwrites_unseen(circle, ops) else "read skew"
     return "write skew" if (RW, RW) in zip(whys, whys[1:] + whys[:1]) else "long fork"
 
 

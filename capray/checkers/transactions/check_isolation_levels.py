@@ -44,7 +44,15 @@ from capray.checkers.transactions.registers import MOST_WRITERS, RegisterKey
 from capray.checkers.transactions.strict_serializable import check_strict_serializable
 from capray.checkers.transactions.version_order_search import VersionOrderSearch
 from capray.checkers.value_equality import canonical
-from capray.checkers.verdict import Evidence, Link, Status, Verdict, evidence_of
+from capray.checkers.verdict import (
+    AT_LEAST,
+    LOST_UPDATE,
+    Evidence,
+    Link,
+    Status,
+    Verdict,
+    evidence_of,
+)
 from capray.checkers.weak.sequential import ties_in_a_process
 from capray.record.record import Operation
 
@@ -187,7 +195,7 @@ def _infer_initial_values(registers: Sequence[RegisterKey]) -> dict[Hashable, An
 
 
 def _strongest(levels: Sequence[Verdict]) -> str:
-    unsure = "at least " if any(verdict.status == "unknown" for verdict in levels) else ""
+    unsure = AT_LEAST if any(verdict.status == "unknown" for verdict in levels) else ""
     held = next((verdict.consistency for verdict in levels if verdict.status == "valid"), "")
     if held:
         return unsure + held
@@ -450,7 +458,7 @@ def _of_circle(ops: Sequence[Operation], circle: Sequence[Edge]) -> Evidence:
 def _of_finding(ops: Sequence[Operation], finding: NonCycleAnomaly) -> Evidence:
     involved = finding.transactions[:2]
     evidence = evidence_of(ops, involved[-1:], _problem(finding.name), involved)
-    if finding.name == "lost update":
+    if finding.name == LOST_UPDATE:
         first, second = involved
         evidence = _of_circle(
             ops, [(first, second, RW, finding.key), (second, first, RW, finding.key)]

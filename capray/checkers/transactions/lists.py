@@ -16,6 +16,7 @@ from typing import Any
 from capray.checkers.transactions.anomalies import NOBODY, RW, WR, WW, DependencyFacts, WriteChain
 from capray.checkers.transactions.micro_ops import APPEND, READ, BadStep, Use
 from capray.checkers.value_equality import canonical
+from capray.checkers.verdict import GARBAGE_READ, LOST_UPDATE
 from capray.record.record import Operation
 
 
@@ -107,7 +108,7 @@ class ListKey:
                     changers[canonical(own[0][2][2] or [])].append(at)
         for seen_list, transactions in changers.items():
             if len(transactions) > 1:
-                facts.find("lost update", self.key, seen_list, *transactions)
+                facts.find(LOST_UPDATE, self.key, seen_list, *transactions)
 
     def _doubt(self, reader: int, read: Sequence[Any], facts: DependencyFacts) -> None:
         """Record the anomalies in the elements of one read, such as unwritten, duplicate or aborted
@@ -118,7 +119,7 @@ class ListKey:
         for element in map(canonical, read):
             writer = self.writers.get(element, NOBODY)
             if writer == NOBODY:
-                facts.find("garbage read", self.key, element, reader)
+                facts.find(GARBAGE_READ, self.key, element, reader)
             elif element in seen:
                 facts.find("duplicate write", self.key, element, writer, reader)
             elif facts.is_refused(writer):

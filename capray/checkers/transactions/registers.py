@@ -16,7 +16,7 @@ from typing import Any
 from capray.checkers.transactions.anomalies import NOBODY, RW, WR, WW, DependencyFacts, WriteChain
 from capray.checkers.transactions.micro_ops import READ, Step, Use
 from capray.checkers.value_equality import canonical
-from capray.checkers.verdict import NEVER_US, end_of
+from capray.checkers.verdict import GARBAGE_READ, LOST_UPDATE, NEVER_US, end_of
 from capray.record.record import Operation
 
 MOST_WRITERS = 64  # The largest number of writers of one value that are tried individually.
@@ -187,7 +187,7 @@ class RegisterKey:
         for read in self.reads:
             writer = read.writer
             if not read.writers:
-                facts.find("garbage read", key, read.value, read.at)
+                facts.find(GARBAGE_READ, key, read.value, read.at)
             elif writer is None:
                 continue
             elif writer == read.at:
@@ -214,7 +214,7 @@ class RegisterKey:
             changers = [at for at in dict.fromkeys(transactions) if at in self.last]
             former |= dict.fromkeys(changers, writer)
             if len(changers) > 1:
-                facts.find("lost update", key, None, *changers)
+                facts.find(LOST_UPDATE, key, None, *changers)
         read_from = dict(former)
         for at, writer in self.replaced.items():
             if facts.happened[at] and writer != at:
@@ -227,7 +227,7 @@ class RegisterKey:
             after[writer].append(at)
         for writer, transactions in after.items():
             if len(transactions) > 1 and any(read_from.get(at) != writer for at in transactions):
-                facts.find("lost update", key, None, *transactions)
+                facts.find(LOST_UPDATE, key, None, *transactions)
             for reader in readers.get(writer, ()):
                 facts.link(reader, transactions[0], RW, key)
         return dict(after)

@@ -28,7 +28,13 @@ from typing import Any
 from capray.checkers.linearizability.check import DEFAULT_BUDGET, MEMORY_BYTES, check_linearizable
 from capray.checkers.specs.base import ILLEGAL, REGISTERS, Call, Model
 from capray.checkers.value_equality import canonical
-from capray.checkers.verdict import Evidence, Verdict, evidence_of, verdict_on
+from capray.checkers.verdict import (
+    BUDGET_NOTE,
+    Evidence,
+    Verdict,
+    evidence_of,
+    verdict_on,
+)
 from capray.checkers.weak.precedence import NotDistinct, Precedence, positions_by_invocation
 from capray.checkers.weak.sequential_by_write_order import (
     can_complete_write_order,
@@ -92,7 +98,7 @@ def check_sequential(
     if verdict.status == "unknown":
         verdict.note = (
             verdict.note + "\n" if verdict.note else ""
-        ) + f"The result is undecided after {verdict.states} states."
+        ) + f"{BUDGET_NOTE} {verdict.states} states."
     elif verdict.status == "invalid":
         verdict.evidence = Evidence(
             problem=(

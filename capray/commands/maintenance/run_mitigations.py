@@ -23,12 +23,14 @@ import msgspec
 from capray.atomic_write import replace_file
 from capray.commands.support.narrate_story import narrate_story, simulate_in_process
 from capray.errors import InputError, duration_us, invalid_value
+from capray.measures.consistency.list_anomalous_operations import LOST
 from capray.measures.inputs.phases import is_ok
 from capray.measures.measure import measure
 from capray.measures.story_expectations import MeasuredRecord, judge
 from capray.play.animation.verdict import NOBODY_ASKED
 from capray.play.site.incidents import file_of, incidents
 from capray.play.site.mitigations import (
+    ACKNOWLEDGED_AND_LOST,
     SEEDS,
     WAITED_US,
     WRITES_A_SECOND,
@@ -116,6 +118,8 @@ def describe_watched_outcome(watch: str, told: NarratedStory, seen: MeasuredReco
 def summarize_response(line: StoryLine) -> str:
     """Summarize a request's result for a table cell, in the plain words of the play pages."""
     answer = line.answer.partition(" (")[0]
+    if answer == "ok" and line.wrong == LOST:
+        return ACKNOWLEDGED_AND_LOST
     if line.wrong:
         return f"ok, and {line.wrong}" if answer == "ok" else f"{answer}, {line.wrong}"
     is_late = line.took_us is not None and line.took_us > SLOW_US and answer == "ok"

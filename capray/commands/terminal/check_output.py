@@ -20,7 +20,7 @@ from capray.checkers.linearizability.check import DEFAULT_BUDGET
 from capray.checkers.linearizability.evidence import format_evidence
 from capray.checkers.transactions.anomalies import SESSION_SNAPSHOT, SNAPSHOT
 from capray.checkers.transactions.micro_ops import steps_of
-from capray.checkers.verdict import Evidence
+from capray.checkers.verdict import BUDGET_NOTE, KEY_NOTE, Evidence
 from capray.display_table import DisplayTable, TableCell, TableRow
 from capray.record.record import Operation
 from capray.report.prose.log_violation import describe_log_problem
@@ -80,7 +80,7 @@ def print_answer(
 def _lines(checked: Any, violation: NarratedRequest | None, proof: str, ascii: bool) -> list[Text]:
     lines = [Text(line, TERMINAL["answer"]) for line in _answer(checked, violation)]
     notes = map(describe_note, checked.note.splitlines())
-    lines += [Text(note) for note in notes if violation is None or not note.startswith("key ")]
+    lines += [Text(note) for note in notes if violation is None or not note.startswith(KEY_NOTE)]
     if checked.strongest is not None and checked.levels is not None and not checked.vacuous:
         lines.append(Text(f"Strongest level that holds: {_strongest(checked)}"))
         levels = DisplayTable(list(checked.levels.items()), gaps=(4, 1), min_widths=(22,))
@@ -128,7 +128,7 @@ def _answer(checked: Any, violation: NarratedRequest | None) -> list[str]:
                 f"{checked.strongest}."
             )
         ]
-    if checked.verdict == "unknown" and checked.note and "undecided after" not in checked.note:
+    if checked.verdict == "unknown" and checked.note and BUDGET_NOTE not in checked.note:
         return [f"{checked.file}: unknown ({level})."]  # The note gives the reason.
     if checked.verdict == "unknown":
         longer = max(10 * DEFAULT_BUDGET, 10 * checked.states)

@@ -20,11 +20,13 @@ from capray.commands.terminal.story_outcome_text import REJECTED, TIMED_OUT
 from capray.commands.terminal.wrap_and_progress import columns
 from capray.display_table import DisplayTable
 from capray.errors import TrialsFailed, duration_us
+from capray.measures.consistency.list_anomalous_operations import LOST, OLD
 from capray.measures.measure import measure
 from capray.measures.story_expectations import MeasuredRecord
 from capray.plain_data import Raw
 from capray.play.site.incidents import file_of, incidents
 from capray.play.site.mitigations import (
+    ACKNOWLEDGED_AND_LOST,
     SEEDS,
     WRITES_A_SECOND,
     Mitigation,
@@ -44,7 +46,7 @@ from capray.theme import format_duration, join_names, percent
 # The verb phrase for a failed request, by its answer in the story language.
 UNANSWERED = {"refused": "is rejected", "no answer": "gets no successful response"}
 # The standard terms for the plain words in the stored results of mitigations.
-OUTCOME_TERMS = {"refused": REJECTED, "and lost": "later lost", "out of date": "stale"}
+OUTCOME_TERMS = {"refused": REJECTED, ACKNOWLEDGED_AND_LOST: "ok, later lost", OLD: "stale"}
 MOST_NAMED = 3  # The most newly failing requests that are named.
 
 
@@ -148,7 +150,7 @@ def _compare_with_original(
     gained = [now for old, now in pairs if _unanswered(old) and not _unanswered(now)]
     price = [now for old, now in pairs if _unanswered(now) and not _unanswered(old)]
     if was.wrong or narrated.wrong:
-        cured = "no write was lost" if was.wrong.endswith(" lost") else "there was no violation"
+        cured = "no write was lost" if was.wrong.endswith(LOST) else "there was no violation"
         now, old = narrated.violation or cured, was.violation or "there was no violation"
         yield f"{changes}, {now}. In the original incident, {old}."
     elif helps is not None and _is_watched(helps.watch, was):
@@ -223,7 +225,7 @@ def _describe_mitigations(incident: Incident, table: MitigationTable, width: int
     stored = mitigation_results_path(incident.file).read_bytes()
     results = msgspec.json.decode(stored, type=list[MitigationResult])
     outcomes = [_outcome_cell(tried, result) for tried, result in zip(table.tried, results)]
-    if outcomes[0] == "ok, later lost":
+    if results[0].came == ACKNOWLEDGED_AND_LOST:
         outcomes = ["ok, kept" if outcome == "ok" else outcome for outcome in outcomes]
     spec = parse_mitigation_spec(incident.was)
     under_load = _columns_under_load(spec.outages if spec else (), results)

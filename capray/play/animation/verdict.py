@@ -17,6 +17,7 @@ import msgspec
 from capray.checkers.check import check
 from capray.measures.applications.bank_anomalies import find_bank_anomalies
 from capray.measures.applications.locks import find_lock_holds, overlapping_holds
+from capray.measures.consistency.list_anomalous_operations import LOST
 from capray.measures.inputs.phases import is_ok
 from capray.measures.inputs.transaction_ledger import BUSY, transaction_attempts
 from capray.measures.inputs.trial_data import LOCKS
@@ -166,7 +167,7 @@ def _find_violations(
         yield ConsistencyViolation(
             since,
             f"no: {len(anomalies.lost)} lost",
-            f"{_format_count(len(anomalies.lost), 'write')} lost",
+            f"{_format_count(len(anomalies.lost), 'write')} {LOST}",
         )
     if anomalies.unread:
         description = f"{_format_count(len(anomalies.unread), 'update')} lost to others"

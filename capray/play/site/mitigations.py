@@ -15,6 +15,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from capray.errors import InputError, duration_us
+from capray.measures.consistency.list_anomalous_operations import LOST, OLD
 from capray.policies.common.render_config_files import render_config_files
 from capray.scenario.stories.story import apply_variant
 from capray.theme import format_duration, percent
@@ -28,6 +29,7 @@ METHOD = (
     f"the mean of {SEEDS} runs with {WRITES_A_SECOND} writes and as many reads a second. Out of "
     "date (stale) is a share of the reads that were answered, no answer one of all requests."
 )
+ACKNOWLEDGED_AND_LOST = f"ok, and {LOST}"  # The stored outcome of a watched write that was lost.
 FEW = 0.005  # A smaller fraction of unanswered requests is not mentioned.
 WRONG = "stale"  # The CSS class of a cell that reports lost writes or stale reads.
 
@@ -211,8 +213,8 @@ def build_mitigation_table(incident: Path, raw: dict[str, Any]) -> MitigationTab
 
 
 def _story_cell(run: MitigationResult, was: MitigationResult) -> MitigationCell:
-    names_anomaly = run.came.endswith(("lost", "out of date")) or run.came in run.wrong
-    result = "ok, and kept" if (run.came, was.came) == ("ok", "ok, and lost") else run.came
+    names_anomaly = run.came.endswith((LOST, OLD)) or run.came in run.wrong
+    result = "ok, and kept" if (run.came, was.came) == ("ok", ACKNOWLEDGED_AND_LOST) else run.came
     return MitigationCell(result, "" if names_anomaly else run.wrong, WRONG if run.wrong else "")
 
 

@@ -55,7 +55,7 @@ def pick_key_events(
     first = worst_event_index(events) if still is None else still
     kind, end = events[first].cells[0].kind, len(events) - 1
     like = [i for i, event in enumerate(events) if i > first and event.cells[0].kind == kind]
-    gone = [i for i in like if events[i].cells[0].told.endswith(" gone")]
+    gone = [i for i in like if events[i].cells[0].has_lost_values]
     last = (gone or like or [end])[-1]
     between = range(first + 1, last)
     turns = [i for i in between if events[i].between]

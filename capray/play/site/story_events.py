@@ -43,6 +43,7 @@ class EventOutcome(NamedTuple):
         at: The time at which the nodes are drawn.
         answered: The number of requests that each node answered until the next step. It is set only
             if there are too many requests to show values.
+        has_lost_values: Whether values are gone after the recovery from a fault.
     """
 
     told: str = ""
@@ -50,6 +51,7 @@ class EventOutcome(NamedTuple):
     kind: str = ""
     at: int = 0
     answered: tuple[int, ...] = ()
+    has_lost_values: bool = False
 
 
 class StoryEvent(NamedTuple):
@@ -291,7 +293,11 @@ def _recovery_outcome(animation: Animation, key: str, at: int) -> EventOutcome:
     gone = [str(op.value) for op in animation.asked if op.key == key and op.at <= at and op.lost]
     if gone:
         return EventOutcome(
-            f"{join_names(gone)} {'are' if len(gone) > 1 else 'is'} gone", all_say, WRONG, at
+            f"{join_names(gone)} {'are' if len(gone) > 1 else 'is'} gone",
+            all_say,
+            WRONG,
+            at,
+            has_lost_values=True,
         )
     return EventOutcome(all_say, "", OK, at)
 

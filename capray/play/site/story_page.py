@@ -24,10 +24,8 @@ from capray.play.site.story_events import (
 from capray.play.site.story_presentation import StoryPresentation, VariantGroup
 from capray.theme import ValueColours, format_duration
 
-KEY = (
-    "A circle is a machine (a node), with what it holds. ★ leads. "
-    "The dashed line is the cut (a network partition)."
-)
+_SYMBOLS = "★ leads. The dashed line is the cut (a network partition)."
+KEY = f"A circle is a machine (a node), with what it holds. {_SYMBOLS}"
 COUNTS = "The number in a machine counts the requests that it answered ok until the next step."
 BANK = "Each line of boxes is what a server shows. A padlock says who has the row locked."
 LOCKS = "Who takes the lock for their own is filled."
@@ -72,7 +70,7 @@ def shows_counts(side: VariantGroup) -> bool:
 
 def _key(side: VariantGroup) -> str:
     if shows_counts(side):
-        return f'<p class="faint">{KEY.replace(", with what it holds", "")} {COUNTS}</p>'
+        return f'<p class="faint">A circle is a machine (a node). {_SYMBOLS} {COUNTS}</p>'
     animation = animations_of(side.shown)[0]
     locks_alone = has_locks(animation) and not any(fault.groups for fault in animation.faults)
     if animation.bank:

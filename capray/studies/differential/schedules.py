@@ -11,6 +11,7 @@ from __future__ import annotations
 import math
 import zlib
 from collections.abc import Sequence
+from enum import Enum, auto
 from typing import Any, NamedTuple, TypeVar
 
 from capray.replica import SECOND
@@ -30,16 +31,36 @@ SEEDS_PER_SCHEDULE = 1000
 # Most requests are writes, because an outage is measured only as precisely as writes follow each
 # other. Each of Kafka's three brokers leads the topic partition of one key.
 WORKLOAD = {"rate": 6, "read_share": 0.25, "keys": 3}
-PURPOSES = ("lose writes", "fail over", "lose writes", "stop cleanly", "lose writes", "anything")
+
+
+class Purpose(Enum):
+    """What the main fault of a schedule is meant to cause."""
+
+    LOSE_WRITES = auto()
+    LOSE_AND_KILL = auto()
+    KILL = auto()
+    FAIL_OVER = auto()
+    STOP_CLEANLY = auto()
+    ANYTHING = auto()
+
+
+PURPOSES = (
+    Purpose.LOSE_WRITES,
+    Purpose.FAIL_OVER,
+    Purpose.LOSE_WRITES,
+    Purpose.STOP_CLEANLY,
+    Purpose.LOSE_WRITES,
+    Purpose.ANYTHING,
+)
 # Kafka's clients wait for an unreachable leader for their own timeout, however soon it is replaced.
 # The broker's timeout therefore decides an outage only if the leader's process is killed.
 _KAFKA_PURPOSES = (
-    "lose writes",
-    "kill",
-    "lose and kill",
-    "stop cleanly",
-    "lose and kill",
-    "anything",
+    Purpose.LOSE_WRITES,
+    Purpose.KILL,
+    Purpose.LOSE_AND_KILL,
+    Purpose.STOP_CLEANLY,
+    Purpose.LOSE_AND_KILL,
+    Purpose.ANYTHING,
 )
 BLOCKED_LINKS = (
     *(["0-1"], ["0-2"], ["1-2"], ["0>1"], ["1>0"], ["2>0"]),
@@ -132,19 +153,21 @@ def _random_fault(stream: Stream, at_s: int) -> _TimedFault:
     return _TimedFault(_pick(stream, faults), at_s, _pick(stream, FAULT_DURATIONS_S))
 
 
-def _random_faults(stream: Stream, purpose: str, timeout_s: int) -> list[_TimedFault]:
+def _random_faults(stream: Stream, purpose: Purpose, timeout_s: int) -> list[_TimedFault]:
     """Draw two or three faults of any kind, or a long fault of the leader and perhaps another."""
-    if purpose == "anything":
+    if purpose == Purpose.ANYTHING:
         seconds = range(FIRST_FAULT_S, LAST_FAULT_S + 1)
         starts = sorted({_pick(stream, seconds) for _ in range(_pick(stream, (2, 3)))})
         return [_random_fault(stream, at_s) for at_s in starts]
-    kinds = {"stop cleanly": ("stop",), "fail over": NODE_FAULTS}.get(purpose, ("crash-process",))
+    kinds = {Purpose.STOP_CLEANLY: ("stop",), Purpose.FAIL_OVER: NODE_FAULTS}.get(
+        purpose, ("crash-process",)
+    )
     fields = {"kind": _pick(stream, kinds), "nodes": ["leader"]}
     # The fault outlasts the timeout, and also a random delay or an election that follows it.
     at_s, length_s = FIRST_FAULT_S + stream.below(3), timeout_s + 6 + _pick(stream, (0, 3, 6))
-    if purpose == "lose and kill":
+    if purpose == Purpose.LOSE_AND_KILL:
         return [_TimedFault(ISOLATION, at_s, 4), _TimedFault(fields, at_s + 3, length_s)]
-    main = _TimedFault(ISOLATION if purpose == "lose writes" else fields, at_s, length_s)
+    main = _TimedFault(ISOLATION if purpose == Purpose.LOSE_WRITES else fields, at_s, length_s)
     has_second = stream.below(3) == 0
     # The second fault is drawn even if it is not used, because later draws depend on that.
     second = _random_fault(stream, at_s + 1 + stream.below(length_s))
@@ -186,7 +209,8 @@ def random_schedule(policy: str, number: int) -> Variant:
     """
     stream = Stream(number, "schedule", zlib.crc32(policy.encode()))
     purpose = (_KAFKA_PURPOSES if policy == "kafka" else PURPOSES)[number % len(PURPOSES)]
-    lossy = LOSSY_SETTINGS.get(policy) if purpose.startswith("lose") else None
+    loses_writes = purpose in (Purpose.LOSE_WRITES, Purpose.LOSE_AND_KILL)
+    lossy = LOSSY_SETTINGS.get(policy) if loses_writes else None
     settings = _pick(stream, lossy or SETTINGS[policy])
     faults = _random_faults(stream, purpose, _timeout_s(policy, settings))
     return _as_variant(f"{policy}-{number}", policy, settings, faults, _first_seed(policy, number))
@@ -197,7 +221,9 @@ def long_timeout_schedule(policy: str, number: int) -> Variant:
     stream = Stream(number, "long timeout", zlib.crc32(policy.encode()))
     settings = _pick(stream, LONG_TIMEOUTS[policy])
     timeout_s = _timeout_s(policy, settings)
-    fault = _random_faults(stream, _pick(stream, ("lose writes", "fail over")), timeout_s)[0]
+    fault = _random_faults(
+        stream, _pick(stream, (Purpose.LOSE_WRITES, Purpose.FAIL_OVER)), timeout_s
+    )[0]
     if policy == "etcd":  # With a doubled timeout, its first election can take this long.
         fault = fault._replace(at_s=fault.at_s + 2 * timeout_s)
     seed = _first_seed(policy, number) + SEEDS_PER_SCHEDULE // 2

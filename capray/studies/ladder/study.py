@@ -33,6 +33,7 @@ import plotly.graph_objects as go
 from capray.checkers.linearizability import evidence
 from capray.checkers.linearizability.check import check_linearizable
 from capray.checkers.specs.builtin import model_named
+from capray.checkers.verdict import AT_LEAST
 from capray.errors import InputError
 from capray.guarantees.documented import FaultColumn, LadderConfig
 from capray.guarantees.trial_levels import BUDGET, CHAIN, LEVELS, has_merge_versions
@@ -283,7 +284,7 @@ def cell_label(cell: LadderCell, letters: int = COLUMN // LETTER) -> str:
     A `!` marks lost or reordered acknowledged writes. If only some trials were not linearizable,
     the last line gives their number.
     """
-    plain = cell.level.removeprefix("at least ")
+    plain = cell.level.removeprefix(AT_LEAST)
     parts = [CODES[part] for part in plain.split(", ")]
     lines = [("≥" if plain != cell.level else "") + parts[0]]
     for part in parts[1:]:

@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 from itertools import product
 from typing import Any, NamedTuple
 
-from capray.checkers.verdict import Evidence
+from capray.checkers.verdict import AT_LEAST, Evidence
 from capray.guarantees.documented import Claim, FaultColumn, LadderConfig
 from capray.guarantees.trial_levels import (
     BESIDE,
@@ -116,8 +116,8 @@ def strongest_level(statuses: Mapping[str, str]) -> str:
         if statuses[name] == "valid":
             return unsure + ", ".join([name, *(also("regular") if name != CHAIN[0] else ())])
         if statuses[name] == "unknown":
-            unsure = "at least "
-    unsure = unsure or ("at least " if statuses["causal"] == "unknown" else "")
+            unsure = AT_LEAST
+    unsure = unsure or (AT_LEAST if statuses["causal"] == "unknown" else "")
     held = also(*CHAIN[2:]) or also(*BESIDE) or also(*SESSIONS)
     return unsure + (", ".join(held + also("regular", "eventual")) or NONE)
 
@@ -131,7 +131,7 @@ def rank(level: str) -> int:
     Sequential is 1, causal memory 2, causal consistency or PRAM 3, a session guarantee or regular
     4, and eventual 5.
     """
-    first = level.removeprefix("at least ").split(", ")[0]
+    first = level.removeprefix(AT_LEAST).split(", ")[0]
     return next(
         place
         for place, names in enumerate(RANKS)
