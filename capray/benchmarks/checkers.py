@@ -59,9 +59,6 @@ def bench(most_ops: int = 1_000_000) -> list[Figure]:
     return rows
 
 
-checker_figures = bench  # An earlier name of `bench`.
-
-
 def _cost_us(check: Callable[[list[Operation]], Any], ops: list[Operation]) -> float:
     """Return a checker's CPU time per operation in microseconds, as the best of three runs."""
     best = float("inf")

@@ -38,12 +38,12 @@ class Servers(Replica):
     Settings = RedlockSettings
     settings: RedlockSettings
 
-    def __init__(self, node: int, nodes: int, settings: Any, stream: Any) -> None:
+    def __init__(self, node: int, nodes: int, settings: RedlockSettings, stream: Any) -> None:
         super().__init__(node, nodes, settings, stream)
         self.rows: dict[str, Any] = {}
 
     @classmethod
-    def answers(cls, settings: Any) -> tuple[str, ...]:
+    def answers(cls, settings: RedlockSettings) -> tuple[str, ...]:
         return "acquire", "release"
 
     def peek(self, key: str) -> Any:
