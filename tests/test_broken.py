@@ -52,6 +52,7 @@ def trial(bug: Bug, broken: bool, seed: int) -> Record:
 def test_checkers_detect_every_deliberately_broken_policy(bug: Bug) -> None:
     """By every seed of the table; in the quick run by one, so that a protocol whose random draws
     move does not break the suite."""
+    assert bug.seeds
     exposed = (bool(broken_claims(trial(bug, True, seed), [bug.keeps])) for seed in bug.seeds)
     assert all(exposed) if FULL else any(exposed)
 

@@ -348,6 +348,7 @@ def test_checker_benchmark_time_grows_linearly_with_history_size(
     # it takes longer than the checks, where other tests have left much to look through
     monkeypatch.setattr("gc.collect", lambda: 0)
     rows = bench(most_ops=20_000)
+    assert rows
     assert all(
         set(row) == {"name", "value", "unit", "baseline", "baseline_value", "ratio"} for row in rows
     )

@@ -109,6 +109,8 @@ def test_sends_happen_before_receives_and_dropped_messages_are_never_received(
 
 def test_shiviz_log_order_is_consistent_with_happens_before(record: Record) -> None:
     events = parsed(format_shiviz_log(record))
+    assert len(events) >= 120
+    assert any(before(events[0][2], later) for _, _, later in events[1:120])
     for i, (_, _, clock) in enumerate(events[:120]):
         assert not any(before(later, clock) for _, _, later in events[i + 1 : 120])
 

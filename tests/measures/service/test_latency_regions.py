@@ -54,6 +54,7 @@ def test_latency_counts_for_the_clients_region_and_not_the_servers():
 
 def test_a_region_without_a_node_has_no_columns():
     found = row([read(0, 0, 10)], nodes=1, regions=REGIONS)
+    assert found["region_latency_p50_oslo_read_us"] == 10
     assert not any("lima" in name for name in found)
 
 

@@ -86,7 +86,8 @@ def test_mean_intervals_between_heartbeats_are_about_the_gossip_interval() -> No
 
 def test_no_node_is_marked_down_in_a_healthy_cluster() -> None:
     link = gossiping(5, 120)
-    assert all(all(link.replica(node).gossiper.alive) for node in range(5))
+    for node in range(5):
+        assert link.replica(node).gossiper.alive == [True] * 5
 
 
 def test_an_asymmetric_partition_goes_undetected_while_gossip_has_another_route() -> None:
@@ -143,7 +144,7 @@ def test_a_node_marks_no_peer_down_right_after_its_own_pause() -> None:
     for window in gossiper.windows:
         window.last -= 30 * S
     link.run_for(S)
-    assert all(gossiper.alive)
+    assert gossiper.alive == [True] * 3
 
 
 def test_seed_nodes_are_spread_over_the_cluster() -> None:

@@ -211,13 +211,14 @@ def drawn(seed: int) -> list[Clock]:
 def test_a_merged_vector_clock_is_the_least_upper_bound_of_its_inputs() -> None:
     """4.4: the client's context covers the versions that it read, whatever their order, and nothing
     else."""
-    for seed in range(200):
-        given = drawn(seed)
+    samples = [drawn(seed) for seed in range(200)]
+    assert any(vector_clock.merge(given) not in given for given in samples if given)
+    for given in samples:
         merged = vector_clock.merge(given)
         assert all(vector_clock.descends(merged, clock) for clock in given), given
-        assert all(
-            any(entry[:2] == told[:2] for clock in given for told in clock) for entry in merged
-        ) and list(merged) == sorted(merged), given
+        entries = {entry[:2] for clock in given for entry in clock}
+        assert {entry[:2] for entry in merged} <= entries, given
+        assert list(merged) == sorted(merged), given
 
 
 def test_the_version_sort_key_follows_vector_clock_descent_regardless_of_timestamps() -> None:

@@ -421,10 +421,9 @@ def test_each_node_gossips_with_a_random_peer_every_second() -> None:
     asked = [
         line.split("ms ")[1][:6] for line in link.log if "Gossip(" in line and "reply=True" in line
     ]
-    assert (
-        all(19 <= sum(pair.startswith(f"{node} -> ") for pair in asked) <= 21 for node in range(5))
-        and len(set(asked)) == 20
-    )
+    assert len(set(asked)) == 20
+    for node in range(5):
+        assert 19 <= sum(pair.startswith(f"{node} -> ") for pair in asked) <= 21
 
 
 def test_n_above_the_node_count_and_r_or_w_above_n_are_rejected() -> None:
