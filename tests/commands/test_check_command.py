@@ -25,7 +25,7 @@ from capray.commands.check import check, check_file
 from capray.errors import InputError
 from capray.record.history_files import write_history
 from capray.record.record import Operation
-from capray.report.figures.violation import timeline
+from capray.report.figures.interactive.evidence_timeline import timeline
 
 SEEDS = 200 if os.environ.get("CAPRAY_FULL") else 80
 

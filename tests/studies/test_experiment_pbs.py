@@ -19,18 +19,9 @@ from capray.errors import InputError
 from capray.rendering.results_directory import write_report as draw_any
 from capray.simulation.trial import Trial
 from capray.studies.pbs import study as script
-from capray.studies.pbs.batch import (
-    Batch,
-    Setup,
-    batch_row,
-    bucket_bounds_us,
-    latency_bucket,
-    miss_probability,
-    quantile,
-    readers,
-    scenario_of,
-    writers,
-)
+from capray.studies.pbs.batch import Batch, batch_row
+from capray.studies.pbs.cluster_setup import Setup, miss_probability, readers, scenario_of, writers
+from capray.studies.pbs.latency_histogram import bucket_bounds_us, latency_bucket, quantile
 from capray.studies.pbs.page import draw
 from capray.studies.pbs.study import (
     Job,

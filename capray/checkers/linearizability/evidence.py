@@ -196,6 +196,11 @@ def substitute_process_names(line: str, names: Names) -> str:
 
 
 def format_operation(op: Operation, names: Names) -> str:
+    return f"process {names.get(op.process, op.process)} {format_call(op)}"
+
+
+def format_call(op: Operation) -> str:
+    """Format an operation's function, argument and result, as in `read -> 1`."""
     argument_text = "" if op.value is None else f" {op.value!r}"
     if op.type == "ok" and (op.result is not None or op.f in ASK_NOTHING):
         result_text = f" -> {op.result!r}"
@@ -203,7 +208,7 @@ def format_operation(op: Operation, names: Names) -> str:
         result_text = " -> ?"
     else:
         result_text = ""
-    return f"process {names.get(op.process, op.process)} {op.f}{argument_text}{result_text}"
+    return f"{op.f}{argument_text}{result_text}"
 
 
 def shown_operations(ops: Sequence[Operation], evidence: Evidence) -> list[int]:

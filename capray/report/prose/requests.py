@@ -11,7 +11,7 @@ from collections.abc import Container, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from capray.measures.inputs.phases import is_unanswered
-from capray.record.record import Operation
+from capray.record.record import Operation, Outcome
 
 _KEYWORD = re.compile(r":[A-Za-z][\w.-]*")  # an EDN keyword
 _LONGEST = 40  # characters shown of a value
@@ -46,7 +46,8 @@ class RequestLine(NamedTuple):
     """One operation in the explanation of a violation: its time, its request and its result.
 
     `end` is None if the operation never completed. `wrong` marks a result that contradicts the
-    history. For a transaction, `parts` holds its name followed by its steps.
+    history. For a transaction, `parts` holds its name followed by its steps. `outcome` is the
+    operation's type, but `fail` also for an update that was rejected.
     """
 
     when: str
@@ -56,6 +57,12 @@ class RequestLine(NamedTuple):
     end: int | None
     wrong: bool = False
     parts: tuple[str, ...] = ()
+    outcome: Outcome = "ok"
+
+    @property
+    def is_unknown(self) -> bool:
+        """Whether the client never learned if the operation took effect."""
+        return self.end is None or self.outcome == "info"
 
 
 class NarratedRequest(NamedTuple):
@@ -101,6 +108,7 @@ def build_request_lines(
             ops[i].invoke,
             ops[i].complete,
             i in wrong,
+            outcome="fail" if ops[i].type == "ok" and ops[i].result is False else ops[i].type,
         )
         for i, clock in zip(places, clocks)
     ]

@@ -32,7 +32,7 @@ from capray.studies.framework.drawing import make_panels, make_scatter
 from capray.studies.framework.measured_vs_published import Answer, describe_agreement
 from capray.studies.framework.page import Page, write_study
 from capray.studies.framework.study import all_answers_section
-from capray.studies.pbs.batch import VERSIONS, miss_probability
+from capray.studies.pbs.cluster_setup import VERSIONS, miss_probability
 from capray.studies.pbs.study import (
     PooledBatches,
     PublishedValue,

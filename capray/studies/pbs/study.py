@@ -31,15 +31,15 @@ from capray.engines.engine import ENGINES
 from capray.errors import duration_us, invalid_value
 from capray.plain_data import Row
 from capray.studies.framework.measured_vs_published import Answer, group_by, intervals_overlap
-from capray.studies.pbs.batch import (
+from capray.studies.pbs.batch import batch_row
+from capray.studies.pbs.cluster_setup import (
     MOST_COORDINATORS,
     VERSIONS,
     Setup,
-    batch_row,
     miss_probability,
-    quantile,
     scenario_of,
 )
+from capray.studies.pbs.latency_histogram import quantile
 from capray.sweep.provenance import build_provenance
 from capray.sweep.results import Manifest, ResultsWriter, new_manifest, sort_rows_by_key
 from capray.sweep.run import Progress
