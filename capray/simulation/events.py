@@ -139,7 +139,7 @@ REFUSED: Final = -3
 
 
 class Delivery(NamedTuple):
-    """The event for a message that arrives at `dst` at time `due`, or for a connection notice."""
+    """The arrival at `dst`, at time `due`, of a message or of news about a TCP connection."""
 
     due: int
     dst: int

@@ -85,7 +85,7 @@ _time_and_node: Final = itemgetter(0, 1)
 
 
 def arrivals_decoder(scenario: Scenario) -> msgspec.msgpack.Decoder[list[Entry]]:
-    """Return the decoder that turns a node's encoded arrivals into the policy's messages."""
+    """Return the decoder that turns a node's incoming bytes into the policy's messages."""
     return _build_arrivals_decoder(scenario.messages)
 
 
@@ -448,7 +448,7 @@ class WindowedTrial:
         return first_node_event
 
     def _latest_safe_window_end(self, limit: int) -> int:
-        """Return the latest window end, up to `limit`, before which no new message can arrive."""
+        """Return the latest time, up to `limit`, before which no new message can arrive."""
         next_times = self.next_event_times
         for next_time, node in sorted(zip(next_times, range(len(next_times)))):
             if next_time >= limit:
@@ -542,7 +542,7 @@ class WindowedTrial:
 
 
 def simulate_in_windows(scenario: Scenario, seed: int, plain: bool = False) -> Record:
-    """Run a trial in windows like the `actors` engine, but in one process. Tests use this."""
+    """Run a trial with the `actors` engine's algorithm, but in one process, for tests."""
     host = NodeHost()
     trial = WindowedTrial(scenario, seed, 0, plain)
     host.open([(0, node, scenario, seed) for node in range(scenario.hosts)])

@@ -105,7 +105,7 @@ class Fleet:
         )
 
     def estimated_load(self) -> float:
-        """Return the estimated cost of the fleet's unfinished trials."""
+        """Return the estimated CPU cost of the unfinished trials on this group of actors."""
         return sum(estimate_trial_cost(scenario) for _, scenario, _ in self.unfinished.values())
 
     def assign(self, job: JobTuple, prediction: Prediction | None = None) -> None:
@@ -147,11 +147,11 @@ class Fleet:
     def run(
         self, jobs: Iterable[JobTuple], in_flight: int = DEFAULT_IN_FLIGHT
     ) -> Iterator[JobResult]:
-        """Run all `jobs` on this fleet alone, and yield each job when it finishes."""
+        """Run all `jobs` on this group of actors, and yield each result when it is ready."""
         return drive_runs_and_yield_finished_jobs(FleetRun([self], jobs, in_flight))
 
     def close(self) -> None:
-        """Stop the fleet's actors and release its CPUs."""
+        """Stop the network actor and its node actors, and release their reserved CPUs."""
         self.calls.clear()  # A pending call would fail, which a run would take for a death.
         if ray.is_initialized():
             ray.kill(self.network)
@@ -170,7 +170,7 @@ class Fleets:
         title: str = "",
         ray_calls: bool = False,
     ) -> None:
-        """Plan `number` fleets, or as many as the cluster has CPUs for if `number` is 0."""
+        """Plan `number` groups of actors, or as many as the CPUs allow if `number` is 0."""
         self.number = number
         self.nodes_per_actor = nodes_per_actor
         self.placement = placement
@@ -201,7 +201,7 @@ class Fleets:
 
     @cached_property
     def fleets(self) -> list[Fleet]:
-        """Return the fleets, starting their network actors on first use."""
+        """Return the groups of actors, starting their network actors on first use."""
         machine_ids = choose_machines_for_fleets(self.number)
         title = self.title
         sweep_number = next(_sweep_numbers)
@@ -231,13 +231,13 @@ class Fleets:
         )
 
     def close(self) -> None:
-        """Stop the fleets that have been started."""
+        """Stop all network actors and node actors that have been started."""
         for fleet in vars(self).pop("fleets", ()):
             fleet.close()
 
 
 def choose_machines_for_fleets(number: int = 0) -> list[str]:
-    """Choose a machine for each of `number` fleets, and return Ray's ids of those machines.
+    """Choose a machine for each of `number` groups of actors (fleets), and return their Ray ids.
 
     Each fleet goes to the machine with the most CPUs per fleet. If `number` is 0, there is one
     fleet for every `CPUS_PER_FLEET` CPUs of a machine, and at least one fleet.
@@ -302,7 +302,7 @@ class FleetRun:
         self.suspect_tasks = TaskRun([], 1, then, sites)
 
     def submit_waiting_jobs(self) -> list[Any]:
-        """Assign waiting jobs to the least loaded fleets, and return the pending Ray calls."""
+        """Assign waiting jobs to the least loaded actors, and return the pending Ray calls."""
         # A fleet gets a few spare jobs, so that it can continue without waiting for the driver.
         most_jobs = self.in_flight_per_fleet + self.in_flight_per_fleet // 8 + 1
         while self.waiting:
@@ -359,7 +359,7 @@ class FleetRun:
         return apply_postprocess(scenario, _record_decoder.decode(record), self.then)
 
     def _restart_fleet(self, fleet: Fleet, error: RayError) -> None:
-        """Restart the dead `fleet`, and queue its unfinished jobs again."""
+        """Replace a group of actors that has died, and queue its unfinished jobs again."""
         self.fleet_deaths += 1
         if self.fleet_deaths >= MOST_STARTS * len(self.fleets):
             raise InputError(

@@ -133,7 +133,7 @@ class Lane:
         return self.loss_stream is not None and self.loss_stream.chance(ppm)
 
     def oldest_unacked_time(self) -> int:
-        """Return when the oldest unacknowledged message on this lane was sent."""
+        """Return when the oldest unacknowledged message in this direction was sent."""
         return self.unacked_since if self.unacked else self.held[0].sent
 
     def first_held_message_was_alone(self, rto_us: int) -> bool:
@@ -229,7 +229,7 @@ class PresampledLatencies:
         return floor + level[i] + ((level[i + 1] - level[i]) * (word >> 1 & 0x1FF) >> 9)
 
     def _sample_next_latency_block(self, lane: Lane) -> Block:
-        """Sample a lane's next block of latencies.
+        """Sample the next batch of message latencies for a one-way link (lane).
 
         The first block is sampled together with those of the source's other lanes, because one
         numpy call for many lanes costs little more than a call for one.

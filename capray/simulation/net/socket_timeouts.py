@@ -1,4 +1,4 @@
-"""Choose the parameters of TCP's timers for a lane.
+"""Choose the parameters of TCP's timers for one direction of a connection (a lane).
 
 `capray/replica/tcp.py` has the kernel's rules. `SocketTimeouts`, the base class of `Sockets`,
 supplies what those rules need from the trial: a link's round-trip time, a host's uptime and the
@@ -62,7 +62,7 @@ class SocketTimeouts:
         return first_timeout_us(2 * median_latency_us, stream)
 
     def _user_timeout(self, lane: Lane) -> int:
-        """Return a lane's TCP_USER_TIMEOUT, which is 0 on connections with remote clients."""
+        """Return a connection's TCP_USER_TIMEOUT, which is 0 if one end is a remote client."""
         return self.user_timeout if max(lane.src, lane.dst) < self.network.scenario.nodes else 0
 
     def _host_uptime_at_start(self, host: int) -> int:

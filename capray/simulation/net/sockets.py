@@ -80,7 +80,7 @@ class Sockets(SocketTimeouts):
         return connection
 
     def lane_of_connection(self, src: int, dst: int, name: str) -> Lane:
-        """Return the lane from `src` to `dst` of the connection called `name`."""
+        """Return the one-way link (lane) from `src` to `dst` of the connection called `name`."""
         return self._get_connection(src, dst, name).lanes[int(src > dst)]
 
     def get_connection_and_disable_fast_path(self, a: int, b: int, name: str = "") -> Connection:
@@ -365,7 +365,7 @@ class Sockets(SocketTimeouts):
 
     # ---- Timeouts and orphaned sockets -----------------------------------------------------------
     def abort_on_timeout(self, t: int, lane: Lane, sent: int) -> None:
-        """Abort the sender's side of a connection if TCP has timed out on the held messages."""
+        """Abort the sender's side of a connection if TCP has given up retransmitting."""
         if not lane.held or lane.held[0].sent != sent:
             return
         if t < (due := self._connection_abort_time(lane)):
@@ -458,7 +458,7 @@ class Sockets(SocketTimeouts):
         lane.last_arrival = max(lane.last_arrival, newest)
 
     def _pop_held_messages(self, lane: Lane) -> list[Delivery]:
-        """Remove and return the messages held on `lane`."""
+        """Remove and return the messages that await retransmission on a one-way link."""
         held = lane.held
         lane.held = []
         return held

@@ -140,7 +140,7 @@ class Transport(Wire):
         return lane
 
     def _new_lane(self, row: int, dst: int, name: str) -> Lane:
-        """Create a lane whose random streams depend only on the seed, its ends and its name.
+        """Create a one-way link whose randomness depends only on the seed, its ends and its name.
 
         The same link therefore gets the same latencies in clusters of any size.
         """
@@ -160,7 +160,7 @@ class Transport(Wire):
         return lane
 
     def get_or_create_named_lane(self, row: int, dst: int, name: str) -> Lane:
-        """Return the lane of the connection called `name`, creating it if needed."""
+        """Return the direction towards `dst` of the connection `name`, creating it if needed."""
         if not name:
             return self._default_lane(row, dst)
         name_code = connection_name_code(name)
@@ -181,13 +181,13 @@ class Transport(Wire):
         return lane
 
     def lane_of_message(self, message: Delivery) -> Lane:
-        """Return the lane of the connection that a message or a connection notice belongs to."""
+        """Return the one-way link (lane) on which `message` travels."""
         kind = message.kind
         name = message.body.name if kind < 0 else self.connection_names[kind - kind % NAMED]
         return self.lane_between(message.src, message.dst, name)
 
     def lane_between(self, src: int, dst: int, name: str = "") -> Lane:
-        """Return the lane from `src` to `dst` of the connection called `name`."""
+        """Return the one-way link (lane) from `src` to `dst` of the connection called `name`."""
         if name:
             return self.sockets.lane_of_connection(src, dst, name)
         return self._default_lane(src, dst)

@@ -150,7 +150,7 @@ class Node(StoppableProcess):
             self._count_dropped("closed")
 
     def handle_connection_notice(self, t: int, peer: int, kind: int, news: Notice) -> None:
-        """Call `on_disconnected` and `on_connected` for the changes that a notice reports."""
+        """Tell the replica that its TCP connection with `peer` has closed, opened or both."""
         ended, opened = self.peers.apply_connection_notice(peer, kind, news)
         replica = self.replica
         untyped: Any = replica  # The handlers may have an extra `name` parameter.
@@ -226,7 +226,7 @@ class Node(StoppableProcess):
             self._deliver_hold_or_fail_request(t, request=queued[FIELD_ARGUMENTS])
 
     def _apply_effects_after_disk_sync(self, t: int, waiting: list[tuple[Any, ...]]) -> None:
-        """Carry out the effects that were waiting for a disk sync."""
+        """Carry out the sends, replies and callbacks that were waiting for a disk sync."""
         self.replica.now = self.clock(t)
         if len(waiting) == 1 and waiting[0][0] == SYNCED:  # A faster equivalent of `apply_effects`.
             self._run_callback_after_sync(waiting[0][1], waiting[0][2])

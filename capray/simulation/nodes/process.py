@@ -59,7 +59,7 @@ SYNCED: Final = -1  # Replaces the tag WHEN_SYNCED in effects that are waiting f
 
 
 class Process(Machine):
-    """The part of a simulated node that carries out effects and collects the replica's reports."""
+    """The part of a simulated node that performs the replica's sends, timers and disk writes."""
 
     __slots__ = (
         *("client", "clients_outside", "counter", "kinds_and_sizes", "members", "name_codes"),
