@@ -9,7 +9,7 @@ finder ignores every module outside capray, and it does two things:
   renamed definitions (`renamed/`), moved definitions (`moved_definitions.py`) and removed constants
   (`removed_constants.py`). It also applies the patches in `patches.py`.
 
-The rest of capray therefore never has to mention an old name.
+Moving or renaming a definition therefore needs no alias in the module that holds it.
 """
 
 from __future__ import annotations

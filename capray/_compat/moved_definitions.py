@@ -115,6 +115,10 @@ GIVEN_AWAY: dict[str, tuple[str, ...]] = {
     "capray.report.figures.interactive.sweep_figures": ("capray._compat.legacy_figures",),
     "capray.report.figures.interactive.timeline": ("capray.report.figures.violation",),
     "capray.report.figures.static.curves_svg": ("capray.report.figures.static.plot_frame",),
+    "capray.report.figures.violation": (
+        "capray.report.record_violation",
+        "capray.report.figures.interactive.evidence_timeline",
+    ),
     "capray.report.pages.first_screen": ("capray.report.pages.figure_html",),
     "capray.report.pages.html": ("capray.report.pages.figure_html",),
     "capray.report.pages.sections": ("capray.report.pages.theory_section",),
@@ -158,6 +162,10 @@ GIVEN_AWAY: dict[str, tuple[str, ...]] = {
     "capray.studies.pacelc": ("capray.studies.pacelc.trials",),
     "capray.studies.partition_sweep": ("capray._compat.legacy_sweep_constants",),
     "capray.studies.pbs": ("capray.studies.pbs.batch",),
+    "capray.studies.pbs.batch": (
+        "capray.studies.pbs.cluster_setup",
+        "capray.studies.pbs.latency_histogram",
+    ),
     "capray.studies.kafka_cuts.real_data": ("capray._compat.measured_tables.kafka",),
     "capray.studies.kafka_cuts.study": ("capray._compat.measured_tables.kafka",),
     "capray.studies.mongodb.real_data": ("capray._compat.measured_tables.mongodb",),

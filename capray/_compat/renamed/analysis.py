@@ -278,6 +278,7 @@ RENAMED: dict[str, dict[str, str]] = {
     "capray.sweep.comparable_spec": {
         "TOLD": "DISPLAY_FIELDS",
         "deciding": "without_display_fields",
+        "first_difference": "describe_first_difference",
     },
     "capray.sweep.compare": {
         "COORDINATES": "NON_METRIC_COLUMNS",
@@ -364,7 +365,6 @@ RENAMED: dict[str, dict[str, str]] = {
         "tidy": "round_significant",
     },
     "capray.sweep.storage.manifest": {"FIRST": "LABEL_SAMPLE_SIZE"},
-    "capray.sweep.storage.resume_checks": {"first_difference": "describe_first_difference"},
     "capray.sweep.study_registry": {
         "mistakes_named": "convert_study_errors_to_input_errors",
         "module_of": "import_study_module",

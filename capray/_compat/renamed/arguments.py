@@ -14,6 +14,9 @@ if TYPE_CHECKING:
     from typing import Any
 
 _TOLD = {"told": "narration"}
+_ASKED = {"asked": "question"}
+_SAYS = {"says": "status_text"}
+_DOING = {"doing": "status"}
 _FILM = {"film": "animation"}
 _CAST = {"cast": "value_colours"}
 _STAGE = {"stage": "session"}
@@ -39,6 +42,26 @@ RENAMED_ARGUMENTS: dict[str, dict[str, dict[str, str]]] = {
     "capray.play.animation.select_compared_policies": {"build_session_from_file": _SETUP},
     "capray.play.animation.snapshot": {"Instant.__init__": _FILM, "has_locks": _FILM},
     "capray.play.player_requests": {"handle_page_request": _STAGE},
+    "capray.choose.question": {
+        "enumerate_candidates": _ASKED,
+        "fill_question_defaults": _ASKED,
+        "format_run_command": _ASKED,
+        "split_by_cluster": _ASKED,
+    },
+    "capray.report.figures.violation": {
+        "draw_violation": {"told": "explanation"},
+        "write_violation_figure": {"told": "explanation"},
+    },
+    "capray.play.prose.explain_response": {
+        "describe_node_status": _DOING,
+        "describe_suspected_nodes": _DOING,
+        "explain_failure": _SAYS | _DOING,
+        "explain_from_prior_status": _SAYS | _DOING,
+        "explain_missing_quorum": _DOING,
+        "explain_success": _SAYS | _DOING,
+        "simplify_terms": _SAYS,
+        "to_past_tense": _SAYS,
+    },
     "capray.play.server": {"Server.__init__": _STAGE},
     "capray.play.site.machines_svg": {
         "MachinesDrawing.__init__": _CAST,

@@ -110,6 +110,7 @@ RENAMED_MEMBERS: dict[str, dict[str, dict[str, str]]] = {
     "capray.play.animation.remote_clients": {
         "AnimatedClient": {"ails": "outages", "stands": "servers_used"}
     },
+    "capray.studies.pbs.batch": {"Batch": {"asked": "scheduled_count", "left": "unfinished_count"}},
     "capray.play.animation.snapshot": {"Instant": {"film": "animation"}},
     "capray.play.server": {"Server": {"stage": "session"}},
     "capray.play.site.machines_svg": {"MachinesDrawing": {"cast": "value_colours"}},

@@ -114,10 +114,10 @@ RENAMED: dict[str, dict[str, str]] = {
         "draw_choice": "draw_settings_grid",
     },
     "capray.report.figures.static.transaction_cycle": {"draw_circle": "draw_transaction_cycle"},
+    "capray.report.figures.interactive.evidence_timeline": {"evidence_of": "plot_record_violation"},
+    "capray.report.record_violation": {"told_of": "explain_record_violation"},
     "capray.report.figures.violation": {
         "draw_told": "draw_violation",
-        "evidence_of": "plot_record_violation",
-        "told_of": "explain_record_violation",
         "write_told": "write_violation_figure",
     },
     "capray.report.pages.comparison_page": {"versus_section": "comparison_section"},

@@ -232,11 +232,13 @@ RENAMED: dict[str, dict[str, str]] = {
         "said": "format_outcome_cell",
     },
     "capray.studies.partition_sweep": {"main_job": "build_partition_sweep"},
-    "capray.studies.pbs.batch": {
+    "capray.studies.pbs.cluster_setup": {
         "beyond": "miss_probability",
+        "level": "consistency_level_for",
+    },
+    "capray.studies.pbs.latency_histogram": {
         "bounds": "bucket_bounds_us",
         "bucket": "latency_bucket",
-        "level": "consistency_level_for",
     },
     "capray.studies.pbs.page": {
         "answers": "load_pools_and_published",
