@@ -22,11 +22,12 @@ from capray.report.figures.interactive.spacetime import build_spacetime_dict
 from capray.report.figures.interactive.timeline import build_timeline_dict
 from capray.report.figures.static.canvas import PAGE
 from capray.report.figures.static.request_strips import draw_trial
-from capray.report.figures.violation import draw_violation, explain_record_violation
+from capray.report.figures.violation import draw_violation
 from capray.report.pages.figure_html import adapt_for_phone, split_off_title
 from capray.report.pages.html import as_json, embed_json, height_of
 from capray.report.prose.trial import TrialSummary, summarize_trial
 from capray.report.prose.trial_faults import UNASKED, FaultDetails
+from capray.report.record_violation import explain_record_violation
 
 TRIAL_BYTES = 5_000_000  # before compression, which leaves less than a third
 KEPT = 32  # the number of cached trials, because a running sweep's report is redrawn often
