@@ -22,6 +22,7 @@ from capray.studies.raft_elections import (
 )
 from capray.sweep.grid import Grid, Sweep, Variant, sweep_from_manifest
 from capray.sweep.run import run_sweep
+from capray.sweep.storage.manifest import Manifest
 
 
 def run_elections(
@@ -50,7 +51,7 @@ def judged_split(share: float, rows: Sequence[Row]) -> dict[str, Any]:
     return answer_for_split_vote(share, rows).as_json(COLUMNS)
 
 
-def unpublished(manifest: dict[str, Any]) -> set[str]:
+def unpublished(manifest: Manifest) -> set[str]:
     """Return the labels of a manifest's timeout ranges that have no published result.
 
     Their setup differs from that of figure 16 in the Raft paper.
