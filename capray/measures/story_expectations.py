@@ -114,8 +114,8 @@ def classify_response(operation: Operation) -> str:
     """
     if operation.type == "ok":
         return "ok"
-    is_told = operation.type == "fail" and operation.error not in ("timeout", UNSENT)
-    return "refused" if is_told else "no answer"
+    is_rejected = operation.type == "fail" and operation.error not in ("timeout", UNSENT)
+    return "refused" if is_rejected else "no answer"
 
 
 def judge_answer(expect: str, operation: Operation) -> ExpectationResult:
@@ -213,14 +213,14 @@ def _lost(parts: re.Match[str], seen: MeasuredRecord, at_us: int | None) -> Answ
 def _last(parts: re.Match[str], seen: MeasuredRecord, at_us: int | None) -> Answer:
     node = None if parts["node"] is None else node_number(parts["node"], seen.names)
     f = {"send": "append"}.get(parts["f"], parts["f"])
-    asked = [
+    requests = [
         op
         for op in seen.record.history
         if op.f == f and parts["key"] in (None, op.key) and node in (None, op.node)
     ]
-    if not asked:
+    if not requests:
         return False, f"no matching {parts['f']} was sent"
-    judged = judge_answer(parts["answer"], asked[-1])
+    judged = judge_answer(parts["answer"], requests[-1])
     return judged.holds, judged.found
 
 
@@ -271,13 +271,13 @@ def _all_answer(parts: re.Match[str], seen: MeasuredRecord, at_us: int | None) -
     record = seen.record
     since = max((fault.at for fault in record.faults), default=0)
     late = [op for op in record.history if op.invoke >= since]
-    asked = [op for op in late if op.final] or {op.node: op for op in late}.values()
-    live = {op.node for op in asked if op.node is not None and op.error not in DOWN}
-    answered = {op.node for op in asked if op.type == "ok" or "reset" in (op.error or "")}
+    last_reads = [op for op in late if op.final] or {op.node: op for op in late}.values()
+    live = {op.node for op in last_reads if op.node is not None and op.error not in DOWN}
+    answered = {op.node for op in last_reads if op.type == "ok" or "reset" in (op.error or "")}
     if silent := [seen.names[node] for node in sorted(live - answered)]:
         return False, f"{', '.join(silent)} did not answer"
     running = FaultTimeline(record.faults, record.nodes).up_at(record.end)
-    if unasked := [seen.names[node] for node in sorted(running - {op.node for op in asked})]:
+    if unasked := [seen.names[node] for node in sorted(running - {op.node for op in last_reads})]:
         return False, f"{UNKNOWN}no request was sent to {', '.join(unasked)} at the end"
     return bool(live), "every node answered" if live else "every node is down"
 
