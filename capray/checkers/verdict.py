@@ -34,6 +34,11 @@ GARBAGE_READ = "garbage read"
 LOST_UPDATE = "lost update"
 
 
+def negated_level(level: str) -> str:
+    """Return the words that begin the report of a violated level, such as `not linearizable`."""
+    return f"not {level}"
+
+
 class Link(NamedTuple):
     """A dependency that orders the transaction at position `before` ahead of the one at `after`.
 

@@ -20,7 +20,7 @@ import msgspec
 
 from capray.checkers import CHECKERS
 from capray.checkers.check import check
-from capray.checkers.verdict import describe_unknown, require_success
+from capray.checkers.verdict import describe_unknown, negated_level, require_success
 from capray.checkers.weak.eventual import DOWN, check_eventual
 from capray.errors import duration_us, invalid_value, show_us
 from capray.measures.conditions import (
@@ -174,7 +174,7 @@ def _consistency(parts: re.Match[str], seen: MeasuredRecord, at_us: int | None) 
         verdict = require_success(check(history, level), history)
     if verdict.status == "unknown":
         return False, UNKNOWN + describe_unknown(verdict)
-    observed = level if verdict.status == "valid" else f"not {level}"
+    observed = level if verdict.status == "valid" else negated_level(level)
     holds = verdict.status == ("invalid" if parts["not"] else "valid")
     if not holds and verdict.evidence is not None:
         observed += f": {verdict.evidence.problem}"

@@ -29,7 +29,7 @@ from capray.checkers.check import check
 from capray.checkers.linearizability.check import check_linearizable, linearizable_register
 from capray.checkers.specs.builtin import MODELS
 from capray.checkers.value_equality import canonical
-from capray.checkers.verdict import Verdict, describe_unknown, require_success
+from capray.checkers.verdict import Verdict, describe_unknown, negated_level, require_success
 from capray.checkers.weak.eventual import check_eventual, describe_missing_final_reads
 from capray.checkers.weak.sequential import check_sequential, version_order
 from capray.errors import InputError, invalid_value, show_us, unknown_name
@@ -84,13 +84,13 @@ def _consistency(name: str) -> Callable[[FinishedTrial], str]:
         if verdict.status == "unknown":
             return Undecided(describe_unknown(verdict))
         if ended.trial.scenario.keeps_logs and (lost := _keeps_acknowledged(ended)):
-            return f"not {name}: {lost}"
+            return f"{negated_level(name)}: {lost}"
         if name == "linearizable":
-            return f"not {name}: {describe_trial_violation(ended.record)}"
+            return f"{negated_level(name)}: {describe_trial_violation(ended.record)}"
         history = checkable_history(ended)
         if name in OF_SINGLE_VALUES and not has_merge_versions(ended.record):
             history = split_sibling_reads(history)  # The evidence refers to this history.
-        return f"not {name}: {describe_level_violation(history, name, verdict.evidence)}"
+        return f"{negated_level(name)}: {describe_level_violation(history, name, verdict.evidence)}"
 
     return complaint
 
@@ -568,3 +568,8 @@ def check_expectation(record: Record, sentence: str) -> str:
     if not judged.holds and judged.found.startswith(story_expectations.UNKNOWN):
         return Undecided(judged.found.removeprefix(story_expectations.UNKNOWN))
     return "" if judged.holds else f"{sentence} does not hold: {judged.found}"
+
+
+def violation_detail(claim: str, complaint: str) -> str:
+    """Return the first line of a claim's complaint, without the words that name the claim."""
+    return complaint.splitlines()[0].removeprefix(negated_level(claim)).lstrip(": ")

@@ -18,7 +18,7 @@ from capray.record.record import Operation
 from capray.scenario.stories.steps import ASKS, Step, format_step_action
 from capray.scenario.stories.story import Story, story_from_dict, story_toml
 from capray.searching.api import ClaimViolation, withstands
-from capray.searching.claims import claim_named
+from capray.searching.claims import claim_named, violation_detail
 from capray.searching.counterexample import Counterexample, parse_scenario_quietly
 from capray.searching.evaluate import RUNS, run, run_and_check_claim
 from capray.searching.finished_trial import FinishedTrial
@@ -117,7 +117,7 @@ def first_complaint(
     for claim in (*claims, *story.expect):
         if complaint := claim_named(claim)[0](ended):
             if technical:
-                detail = complaint.splitlines()[0].removeprefix(f"not {claim}").lstrip(": ")
+                detail = violation_detail(claim, complaint)
                 violated = f'The property "{claim}" is violated'
                 return f"{violated}: {name_nodes_by_letter(detail)}" if detail else violated
             return _describe_violation(claim, complaint, ended, story)
@@ -146,9 +146,7 @@ def _describe_violation(claim: str, complaint: str, ended: FinishedTrial, story:
     history, names = ended.record.history, story.node_names()
     stale = stale_reads(history) if claim in OF_STALE_READS else None
     if not stale:
-        detail = name_nodes_by_letter(
-            complaint.splitlines()[0].removeprefix(f"not {claim}").lstrip(": ")
-        )
+        detail = name_nodes_by_letter(violation_detail(claim, complaint))
         return WORDS.get(claim) or f"It does not keep “{claim}”" + (f": {detail}" if detail else "")
     stale_read, age_us = history[stale[0].position], stale[0].age_us
     done = ("write", stale_read.key, "ok", stale_read.invoke - age_us)

@@ -12,6 +12,7 @@ from typing import Any
 
 import msgspec
 
+from capray.checkers.verdict import negated_level
 from capray.commands.terminal.story_outcome_text import (
     describe_failure,
     describe_violation,
@@ -118,10 +119,11 @@ def _judge_and_explain(
     nodes and times instead of in the checker's terms.
     """
     judged = judge(sentence, seen, at_us)
-    if not judged.found.startswith("not linearizable: "):
+    prefix = negated_level("linearizable") + ": "
+    if not judged.found.startswith(prefix):
         return judged
     violation = name_nodes(describe_trial_violation(seen.record), seen.names)
-    return msgspec.structs.replace(judged, found=f"not linearizable: {violation}")
+    return msgspec.structs.replace(judged, found=prefix + violation)
 
 
 def simulate_in_process(scenario: Scenario, seed: int) -> Record:
