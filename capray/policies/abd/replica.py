@@ -79,7 +79,7 @@ class Abd(Replica):
     Settings = AbdSettings
     MESSAGES = (Ask, Newest, Store, Stored)
 
-    def __init__(self, node: int, nodes: int, settings: Any, stream: Any) -> None:
+    def __init__(self, node: int, nodes: int, settings: AbdSettings, stream: Any) -> None:
         super().__init__(node, nodes, settings, stream)
         self.majority = majority(nodes)
         self.write_back: bool = settings.write_back
@@ -90,7 +90,7 @@ class Abd(Replica):
         self.running: dict[int, PendingOperation] = {}  # request id -> operation
 
     @classmethod
-    def needs(cls, nodes: int, settings: Any) -> tuple[int | str, int | str]:
+    def needs(cls, nodes: int, settings: AbdSettings) -> tuple[int | str, int | str]:
         return majority(nodes), majority(nodes)
 
     def peek(self, key: str) -> Any:
