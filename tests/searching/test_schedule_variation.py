@@ -112,6 +112,8 @@ def test_a_sampled_membership_change_has_no_duration() -> None:
     plan = build_search_space(
         load("etcd"), {"policy": "etcd", "nodes": 3}, ["cut", *["members"] * 9]
     )
+    durations_us = set()
     for number in range(200):
         faults = generate_schedule(Stream(0, "search", number), plan, 6).raw["faults"]
-        assert not any(fault["for_us"] for fault in faults if "kind" in fault)
+        durations_us.update(fault["for_us"] for fault in faults if "kind" in fault)
+    assert durations_us == {0}

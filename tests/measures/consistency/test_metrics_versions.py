@@ -469,7 +469,7 @@ def test_persistent_lag_counts_as_divergence_under_continuous_writes() -> None:
     story = [write(i, 0, i * 50 * MS, i * 50 * MS + 10) for i in range(1, 60)]
     versions = [applied(i * 50 * MS, 0, i, i, *([i - 1] if i > 1 else [])) for i in range(1, 60)]
     points = divergence_curve(record(story, versions, nodes=2, end=2 * S))
-    assert all(point.differing == 1 for point in points if point.at >= 50 * MS + GRACE_US)
+    assert {point.differing for point in points if point.at >= 50 * MS + GRACE_US} == {1}
 
 
 def test_partition_sides_that_both_keep_writing_count_as_diverged() -> None:
@@ -489,11 +489,9 @@ def test_partition_sides_that_both_keep_writing_count_as_diverged() -> None:
         point.at: point.differing
         for point in divergence_curve(record(story, versions, nodes=2, end=3 * S))
     }
-    assert all(
-        differing == (1 if 300 * MS <= at < 2 * S else 0)
-        for at, differing in points.items()
-        if at != 200 * MS
-    )
+    assert {count for at, count in points.items() if at < 300 * MS and at != 200 * MS} == {0}
+    assert {count for at, count in points.items() if 300 * MS <= at < 2 * S} == {1}
+    assert {count for at, count in points.items() if at >= 2 * S} == {0}
 
 
 def test_replica_with_the_newest_write_has_not_diverged_by_skipping_an_older_write() -> None:
@@ -501,14 +499,14 @@ def test_replica_with_the_newest_write_has_not_diverged_by_skipping_an_older_wri
     points = divergence_curve(
         record(story, [applied(5, 0, 1, 1), applied(25, 0, 2, 2, 1), applied(26, 1, 2, 2)], nodes=2)
     )
-    assert all(point.differing == 0 for point in points)
+    assert {point.differing for point in points} == {0}
     later = [
         applied(5, 0, 1, 1),
         applied(25, 0, 2, 2, 1),
         applied(26, 1, 2, 2),
         applied(S, 1, 1, 1, kind="late"),
     ]
-    assert all(point.differing == 0 for point in divergence_curve(record(story, later, nodes=2)))
+    assert {point.differing for point in divergence_curve(record(story, later, nodes=2))} == {0}
 
 
 def test_only_live_replicas_of_the_key_are_compared() -> None:

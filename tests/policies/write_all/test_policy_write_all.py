@@ -361,12 +361,10 @@ def test_all_nodes_reach_a_decision_once_crashed_nodes_restart() -> None:
         link.restart(1)
         link.restart(0)
         link.run_for(5 * S)
-        assert (
-            not any(
-                link.replica(node).in_doubt or link.replica(node).transactions for node in range(3)
-            )
-            and len(set(link.values("x"))) == 1
-        )
+        for node in range(3):
+            assert not link.replica(node).in_doubt
+            assert not link.replica(node).transactions
+        assert len(set(link.values("x"))) == 1
 
 
 def test_a_commit_takes_four_messages_per_participant_and_an_abort_is_not_acknowledged() -> None:
