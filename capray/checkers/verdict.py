@@ -24,9 +24,10 @@ LONG_AGO_US, NEVER_US = -(1 << 62), 1 << 62
 # These algorithms produce complete evidence, so `explain` need not search for a failing window.
 EXPLAINED = (DISTINCT_ANSWERS, PROGRAM_ORDER, PAIRS)
 NOTHING_SUCCEEDED = "no operation succeeded"
-# The beginnings of a verdict's notes that name the failing key and the budget that was used up.
+# The beginnings of a verdict's notes on the failing key, a used-up budget and a refuted witness.
 KEY_NOTE = "key "
 BUDGET_NOTE = "The result is undecided after"
+WITNESS_NOTE = "The order in the field ts does not explain the results: "
 # The prefix of the strongest valid level if a stronger level is undecided.
 AT_LEAST = "at least "
 # The values of `Evidence.anomaly` that get a treatment of their own.

@@ -51,7 +51,10 @@ from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.stats import MetricSummary
 from capray.theme import LINES
 
-PARTS = ("hints", "read repair", "anti-entropy")
+HINTS = "hints"
+READ_REPAIR = "read repair"
+ANTI_ENTROPY = "anti-entropy"
+PARTS = (HINTS, READ_REPAIR, ANTI_ENTROPY)
 CUTS = {
     "ci": ("20s", "60s"),
     "default": ("2s", "10s", "20s", "60s", "120s"),
@@ -110,7 +113,7 @@ def sweep_of(given: Namespace) -> Sweep:
             *(variant(" + ".join(parts) or "nothing", parts, every) for parts in combinations),
             *(
                 replace(
-                    variant(f"hint window {length}", ("hints",), every, max_hint_window=length),
+                    variant(f"hint window {length}", (HINTS,), every, max_hint_window=length),
                     about={"window": length},
                 )
                 for length in windows
@@ -131,9 +134,9 @@ def variant(label: str, parts: Sequence[str], repair_every: str, **more: Any) ->
         "write_consistency": "ONE",
         "read_consistency": "QUORUM",
         "replication_factor": 3,
-        "hinted_handoff": "hints" in parts,
-        "read_repair": "blocking" if "read repair" in parts else "none",
-        "anti_entropy_interval": repair_every if "anti-entropy" in parts else "0s",
+        "hinted_handoff": HINTS in parts,
+        "read_repair": "blocking" if READ_REPAIR in parts else "none",
+        "anti_entropy_interval": repair_every if ANTI_ENTROPY in parts else "0s",
     }
     return Variant(label=label, policy="cassandra", settings={**settings, **more})
 

@@ -30,6 +30,7 @@ from capray.checkers.specs.base import ILLEGAL, REGISTERS, Call, Model
 from capray.checkers.value_equality import canonical
 from capray.checkers.verdict import (
     BUDGET_NOTE,
+    WITNESS_NOTE,
     Evidence,
     Verdict,
     evidence_of,
@@ -70,7 +71,7 @@ def check_sequential(
         if refuted is None:
             verdict.status, verdict.algorithm = "valid", "witness verified"
             return verdict
-        verdict.note = f"The order in the field ts does not explain the results: {refuted.problem}"
+        verdict.note = WITNESS_NOTE + refuted.problem
     if not ties_in_a_process(ops):
         plain = check_linearizable(ops, model, initial, budget // 4)
         verdict.states = plain.states

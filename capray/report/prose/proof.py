@@ -9,6 +9,8 @@ from __future__ import annotations
 
 import re
 
+from capray.checkers.verdict import WITNESS_NOTE
+
 _BAD_PATTERNS = "ThinAirRead|CyclicCO|WriteCOInitRead|WriteCORead|WriteHBInitRead|CyclicHB|CyclicCF"
 
 # Each rule is a pattern for a whole description and the text that replaces it. The first rule that
@@ -100,8 +102,7 @@ _PHRASES = {
     " whatever the state was at its start": ", whatever the state was at the start",
 }
 
-# Reasons why the version order of `--witness` fails, which a checker appends to this prefix.
-_WITNESS_PREFIX = "The order in the field ts does not explain the results: "
+# Reasons why the version order of `--witness` fails, which a checker appends to `WITNESS_NOTE`.
 _WITNESS_RULES = (
     (r"(.*) has no place in it", r"The \1 has no ts."),
     (r"two operations have the same place in it", "Two updates have the same ts."),
@@ -124,9 +125,9 @@ def describe_evidence(problem: str) -> str:
 
 def describe_note(note: str) -> str:
     """Return one line of a verdict's note, reworded if it reports a failure of `--witness`."""
-    if not note.startswith(_WITNESS_PREFIX):
+    if not note.startswith(WITNESS_NOTE):
         return note
-    reason = _reword(note.removeprefix(_WITNESS_PREFIX), _WITNESS_RULES)
+    reason = _reword(note.removeprefix(WITNESS_NOTE), _WITNESS_RULES)
     return f"The order in the field ts does not explain the results, so it was ignored. {reason}"
 
 
