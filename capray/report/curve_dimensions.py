@@ -160,7 +160,12 @@ def _setting_dimension(rows: Sequence[Row], name: str) -> Dimension:
         texts = [str(value).lower() if type(value) is bool else str(value) for value in ordered]
         ticks, unit = {value: Tick(i + 1, texts[i]) for i, value in enumerate(ordered)}, ""
     title = noun[0].upper() + noun[1:] + (f" ({unit})" if unit else "")
-    suffix = "%" if unit.startswith("%") else "" if unit in ("", "nodes") else f" {unit}"
+    if unit.startswith("%"):
+        suffix = "%"
+    elif unit in ("", "nodes"):
+        suffix = ""
+    else:
+        suffix = f" {unit}"
     phrases = {tick: f"{noun} {tick.text}{suffix}" for tick in ticks.values()}
     return Dimension(stem, noun, title, column, ticks, phrases, LOG_FROM if is_numeric else 0)
 

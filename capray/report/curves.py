@@ -212,7 +212,12 @@ def metric_for(column: str) -> Metric:
         if metric.column == column:
             return metric
     definition = definition_of(column)
-    how = "us" if column.endswith("_us") else "count" if definition is None else definition.how
+    if column.endswith("_us"):
+        how = "us"
+    elif definition is None:
+        how = "count"
+    else:
+        how = definition.how
     units = {"us": "seconds", "share": SHARE_UNITS.get(column.partition("_")[0], "")}
     if column.startswith("availability") and column.endswith(("_read", "_write")):
         units["share"] = f"% of {column.rpartition('_')[2]}s"
@@ -324,7 +329,9 @@ def _points(axis: CurveAxis, label: str) -> Iterator[tuple[str, int, str]]:
 
 def _series_style(number: int) -> LineStyle:
     """Return the style of a swept value. Lines that coincide stay visible through dashes and rings."""
-    marker = MARKERS[(number + number // len(PALETTE)) % len(MARKERS)] + "-open" * (number % 2)
+    marker = MARKERS[(number + number // len(PALETTE)) % len(MARKERS)]
+    if number % 2:
+        marker += "-open"
     return LineStyle(PALETTE[number % len(PALETTE)], marker, DASHES[number % len(DASHES)])
 
 

@@ -329,7 +329,12 @@ def _summarize_configuration(rows: Sequence[Row], name: str) -> DatabaseSummary:
     lost_writes = _mean(rows, "lost_writes", "lost_writes_during") or 0.0
     # A log has no verdict, but it can still have lost records or stale reads.
     wrong = "invalid" in verdicts or lost or (old and old.mean) or lost_writes
-    truth = False if wrong else True if set(verdicts) == {"valid"} else None
+    if wrong:
+        truth = False
+    elif set(verdicts) == {"valid"}:
+        truth = True
+    else:
+        truth = None
     sides = tuple(_side(rows, side, machines, old) for side, machines in _sides(rows))
     stale_shares = _values(rows, "stale_share_ordered_during", "stale_share_during")
     lost_counts = _values(rows, "lost_writes", "lost_writes_during")

@@ -144,7 +144,8 @@ def _consistency_columns(cut: PartitionSummary) -> list[SweepColumn]:
     if any(store.lost_writes or store.overwrites for store in stores):
         lost = [column("count", lambda store: store.lost_counts, format_mean_count)]
         for store in stores:
-            lost[0].cells[store.label] += "*" * store.overwrites
+            if store.overwrites:
+                lost[0].cells[store.label] += "*"
         if any(store.lost_time_us for store in stores):  # Earlier releases stored only the count.
             lost.append(column("RPO", lambda store: store.lost_times_us, _format_lost_time))
         table += [*lost[:-1], lost[-1]._replace(above="Lost writes")]

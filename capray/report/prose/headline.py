@@ -84,7 +84,12 @@ def describe_cluster_and_workload(cut: PartitionSummary) -> str:
     """
     # The workload of an imported history is not known.
     has_workload = any(store.workload for store in cut.stores)
-    kind = "real node" if cut.is_real else "simulated node" if has_workload else "node"
+    if cut.is_real:
+        kind = "real node"
+    elif has_workload:
+        kind = "simulated node"
+    else:
+        kind = "node"
     cluster = format_count(cut.nodes, kind)
     if len(cut.sides) > 1:
         cluster += f", split {'|'.join(map(str, cut.sides))}"

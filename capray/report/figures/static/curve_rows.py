@@ -114,7 +114,8 @@ class RowsDrawing:
         labels = [line.label for line in self.curves.printed_lines]
         estimates = [estimate for side in panel.drawn for estimate in side.estimates(labels)]
         ticks = value_ticks_for(panel.metric, estimates, 3)
-        unit = ", ".join(filter(None, (panel.metric.unit, "log scale" * is_log_scale(ticks))))
+        scale_note = "log scale" if is_log_scale(ticks) else ""
+        unit = ", ".join(filter(None, (panel.metric.unit, scale_note)))
         return Column(panel.metric.title, unit, panel.drawn, ticks)
 
     def pen(self, metric: Metric) -> Pen:
@@ -319,7 +320,12 @@ class RowsDrawing:
         least = 10 ** axis_range(axis)[0] if axis.is_log else 0
         is_inside = least < mark.position <= axis.ticks[-1].position
         left, right = frame.area.left, frame.area.left + frame.area.width
-        x = frame.x(mark.position) if is_inside else left if mark.position <= least else right
+        if is_inside:
+            x = frame.x(mark.position)
+        elif mark.position <= least:
+            x = left
+        else:
+            x = right
         if is_inside and axis.name == DURATION:
             self.figure.path(f"M{x:g} {frame.top - 2:g}V{frame.bottom:g}", "faint", 1, DOTTED)
         if has_text:

@@ -208,7 +208,8 @@ def draw_curve_panel(
     for number, text in enumerate(axis_title):
         y = frame.bottom + 32 + 14 * number
         frame.write(area.left + area.width / 2, y, text, 12, "ink", "middle")
-    unit = ", ".join(filter(None, (panel.metric.unit, "log scale" * is_log_scale(value_ticks))))
+    scale_note = "log scale" if is_log_scale(value_ticks) else ""
+    unit = ", ".join(filter(None, (panel.metric.unit, scale_note)))
     place = f"translate({area.left - 44:g} {frame.top + area.height / 2:g}) rotate(-90)"
     figure.parts.append(
         f'<text transform="{place}" font-size="11" text-anchor="middle" '
