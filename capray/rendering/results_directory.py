@@ -281,7 +281,7 @@ def _lesson() -> str:
     )
 
 
-def _told_story(manifest: Mapping[str, Any]) -> StorySection | None:
+def _story_section(manifest: Mapping[str, Any]) -> StorySection | None:
     """Build the report section for the story that a trial ran, or return None without a story.
 
     The table of steps is omitted if the story has a busy workload.
@@ -374,7 +374,7 @@ def write_report(
     shown = list(_chosen(manifest, rows, known, directory)) if has_trials else []
     trials = [(title, record) for _, title, record in shown]
     scenarios = [scenario_of_row(manifest, row) for row, _, _ in shown]
-    asked = [
+    fault_details = [
         extract_fault_details(scenario, record)
         for scenario, (_, _, record) in zip(scenarios, shown)
     ]
@@ -386,9 +386,9 @@ def write_report(
     if manifest["kind"] == "run" and shown:
         [row], [(_, _, record)] = rows, shown
         name = database_name(row["policy"], asdict(scenarios[0].policy_settings), record.nodes)
-        story = _told_story(manifest)
+        story = _story_section(manifest)
         why = _why_section(directory, row, record)
-        write_run(row, manifest, (name, record), page, notes[0], asked[0], story, why)
+        write_run(row, manifest, (name, record), page, notes[0], fault_details[0], story, why)
         return page
     if manifest["kind"] == "recorded":
         trials = list(iter_first_record_per_label(manifest, directory))
@@ -399,7 +399,7 @@ def write_report(
 
     custom_figures = load_custom_figures(directory)
     sweep_page.write_report(
-        rows, manifest, trials, page, custom_figures, (), at_last, asked, x, by, notes
+        rows, manifest, trials, page, custom_figures, (), at_last, fault_details, x, by, notes
     )
     return page
 

@@ -523,5 +523,8 @@ def _lost(rows: Sequence[Row], side: str) -> float:
     lost.
     """
     where = f"during_{side}" if side else "during"
-    lost, asked = _mean(rows, f"lost_writes_{where}"), _mean(rows, f"operations_{where}_write")
-    return lost / asked if lost and asked else 0.0
+    lost, write_count = (
+        _mean(rows, f"lost_writes_{where}"),
+        _mean(rows, f"operations_{where}_write"),
+    )
+    return lost / write_count if lost and write_count else 0.0

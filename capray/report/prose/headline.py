@@ -136,7 +136,7 @@ def _headline(cut: PartitionSummary) -> tuple[str, str]:
     clauses = _contrast_groups(groups) if len(groups) > 1 else _contrast_members(stores)
     listed = f"{', '.join(clauses[:-1])}, and {clauses[-1]}" if len(clauses) > 1 else clauses[0]
     if did_both:
-        return f"D{during[1:]}, {listed}.", _explain_doing_both(did_both)
+        return f"D{during[1:]}, {listed}.", _explain_consistent_and_available(did_both)
     is_general = cut.shows_theorem and len({store.policy for store in stores}) > 1
     return f"D{during[1:]}, {listed}.", THEOREM if is_general else ""
 
@@ -257,10 +257,10 @@ def _headline_where_all_did_both(during: str, stores: Sequence[DatabaseSummary])
     """Return the headline and its explanation if no configuration gave anything up."""
     caveat = "" if all(store.truth for store in stores) else ", as far as could be checked"
     sentence = f"Every configuration stayed both available and linearizable {during}{caveat}."
-    return sentence, _explain_doing_both(stores)
+    return sentence, _explain_consistent_and_available(stores)
 
 
-def _explain_doing_both(stores: Sequence[DatabaseSummary]) -> str:
+def _explain_consistent_and_available(stores: Sequence[DatabaseSummary]) -> str:
     """Say why the CAP theorem allowed these configurations to stay available and linearizable."""
     names = join_names([store.name for store in stores])
     return (

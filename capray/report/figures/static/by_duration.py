@@ -83,8 +83,8 @@ def draw_duration_panels(
             lines.append(PanelLine("stale", 3, "of reads were stale", stale))
         if any(summary.lost for summary in by_duration.values()):
             lost = {length: _lost(summary) for length, summary in by_duration.items()}
-            said = "of acknowledged writes were lost in total"
-            lines.append(PanelLine("stale", 3, said, lost, DASHED))
+            caption = "of acknowledged writes were lost in total"
+            lines.append(PanelLine("stale", 3, caption, lost, DASHED))
         omitted = (
             max(
                 by_duration[length].trials - value.trials
