@@ -38,6 +38,7 @@ from capray.report.prose.curves_caption import (
     describe_missing_values,
     describe_omitted_points,
     describe_real_servers,
+    restrict_caption_to_lines,
 )
 from capray.report.summary_by_database import default_size_and_duration
 from capray.sweep.results import resolve_metric_column
@@ -482,8 +483,7 @@ def add_real_trials(curves: Curves, rows: Sequence[Row]) -> Curves:
                 points.setdefault(label, []).extend(_single_points(tick, summary))
         return panel._replace(real_points=points, sides=list(map(with_real_points, panel.sides)))
 
-    of_lines = curves.caption.replace("The trials are simulated", "The lines are simulated")
-    of_lines = of_lines.replace("Points are", "The lines join")
+    of_lines = restrict_caption_to_lines(curves.caption)
     caption = f"{of_lines} Each filled marker is one real trial. {describe_real_servers(rows)}"
     columns = (panel.metric.column for panel in curves.panels[0])
     caption = " ".join([caption, *describe_missing_values(rows, columns, "on real servers")])

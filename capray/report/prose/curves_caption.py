@@ -17,6 +17,8 @@ from capray.sweep.partition_side_sizes import side_sizes
 from capray.theme import format_count, join_names
 
 DISTINCT_OUTCOMES = "Rings show the single trials of a point if their outcomes are distinct."
+_SIMULATED = "The trials are simulated."
+_POINTS_ARE = "Points are"
 _RATE = re.compile(r"([\d.]+) (requests/s) per node(.*)")
 
 
@@ -40,6 +42,12 @@ def describe_curves(
         describe_unsettled_trials(rows, with_example=False),
     ]
     return " ".join(sentence for sentence in sentences if sentence)
+
+
+def restrict_caption_to_lines(caption: str) -> str:
+    """Adapt a caption of `describe_curves` to a figure whose markers are real trials."""
+    caption = caption.replace(_SIMULATED, "The lines are simulated.")
+    return caption.replace(_POINTS_ARE, "The lines join")
 
 
 def _describe_each_dimension(
@@ -129,7 +137,7 @@ def describe_real_servers(rows: Sequence[Row]) -> str:
 def _describe_source(
     manifest: Mapping[str, Any], columns: Sequence[str], rows: Sequence[Row]
 ) -> str:
-    sources = {"sweep": "The trials are simulated.", "recorded": "The histories were recorded."}
+    sources = {"sweep": _SIMULATED, "recorded": "The histories were recorded."}
     source = sources.get(manifest.get("kind", ""), "")
     source = describe_real_servers(rows) or source
     partitioned = [bool(row["duration_us"]) for row in rows]
@@ -207,5 +215,5 @@ def _describe_seeds(counts: Sequence[int], has_medians: bool) -> str:
         return "Each point is a single trial and therefore has no confidence interval."
     seeds = str(most) if fewest == most else f"{fewest} to {most}"
     if has_medians:
-        return f"Points are medians of {seeds} seeds, and bars show their range."
-    return f"Points are means of {seeds} seeds with 95% confidence intervals."
+        return f"{_POINTS_ARE} medians of {seeds} seeds, and bars show their range."
+    return f"{_POINTS_ARE} means of {seeds} seeds with 95% confidence intervals."

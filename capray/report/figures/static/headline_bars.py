@@ -321,11 +321,15 @@ def format_stale_reads(store: DatabaseSummary) -> str:
 def format_lost_writes(store: DatabaseSummary) -> str:
     """Return the number of lost writes, or else of the writes that last-write-wins overwrote."""
     if store.overwrites and not store.lost_writes:
-        counts = store.discarded_counts
-        return f"{format_mean_count(fmean(counts)) if counts else 'some'} overwritten"
+        return f"{_format_overwritten_count(store)} overwritten"
     if not store.lost_counts:
         return NOT_MEASURED
     return format_mean_count(fmean(store.lost_counts))
+
+
+def _format_overwritten_count(store: DatabaseSummary) -> str:
+    counts = store.discarded_counts
+    return format_mean_count(fmean(counts)) if counts else "some"
 
 
 def format_verdict(store: DatabaseSummary) -> str:
@@ -339,21 +343,25 @@ def format_verdict(store: DatabaseSummary) -> str:
 
 def _list_results(store: DatabaseSummary) -> str:
     """Return the columns of the wide layout as one line."""
-    lost, stale, verdict = (
-        format_lost_writes(store),
-        format_stale_reads(store),
-        format_verdict(store),
-    )
-    parts = (
-        f"{lost} {'write' if lost == '1' else 'writes'} lost" if store.lost_writes else "",
-        lost.replace(" overwritten", " writes overwritten") if "overwritten" in lost else "",
-        f"loss {NOT_MEASURED}" if lost == NOT_MEASURED else "",
-        f"{stale} stale reads" if store.stale else stale if stale.endswith("lag") else "",
-        {"yes": "linearizable", "no": "not linearizable"}.get(
-            verdict, f"linearizability {verdict}"
-        ),
-    )
-    return ", ".join(filter(None, parts))
+    parts = []
+    lost = format_lost_writes(store)
+    if store.lost_writes:
+        parts.append(f"{lost} {'write' if lost == '1' else 'writes'} lost")
+    elif store.overwrites:
+        parts.append(f"{_format_overwritten_count(store)} writes overwritten")
+    if lost == NOT_MEASURED:
+        parts.append(f"loss {NOT_MEASURED}")
+    if store.stale:
+        parts.append(f"{format_stale_reads(store)} stale reads")
+    elif store.consumer_lag_us and not store.stale_shares:
+        parts.append(format_stale_reads(store))
+    if store.linearizable < store.checked:
+        parts.append("not linearizable")
+    elif store.checked == store.trials:
+        parts.append("linearizable")
+    else:
+        parts.append(f"linearizability {format_verdict(store)}")
+    return ", ".join(parts)
 
 
 def _describe_figure(cut: PartitionSummary, has_real: bool, has_trials: bool) -> Iterator[str]:

@@ -43,7 +43,8 @@ LETTER = 8.0  # the width of a bold character, in pixels
 GAP = 8.0  # pixels between the dots and the partition line
 SAID = 104.0  # pixels that "available 100%" takes
 SHORT = "Available and consistent"
-TITLE = "Outcomes of requests during the network partition"
+TITLE_WITHOUT_PARTITION = "Outcomes of requests"
+TITLE = f"{TITLE_WITHOUT_PARTITION} during the network partition"
 
 
 class DotLayout(NamedTuple):
@@ -108,7 +109,7 @@ def draw_headline_dots(
         figure.last_line()
     if cut.workload:
         figure.caption()
-    return figure.svg(TITLE if cut.length else TITLE.partition(" during")[0])
+    return figure.svg(TITLE if cut.length else TITLE_WITHOUT_PARTITION)
 
 
 def draw_narrow(cut: PartitionSummary, colours: Mapping[str, str]) -> tuple[str, str]:
