@@ -496,11 +496,11 @@ def test_the_cap_triangle_uses_the_worst_largest_side_availability_over_all_shap
 
 def test_names_are_shown_as_text_not_as_markup(rows: list[dict[str, Any]]) -> None:
     named = plots.plot_sweep_figures([{**r, "label": "<b>x</b>"} for r in rows])
-    assert all(
-        "<b>x" not in (trace.name or "") and "<b>x" not in (trace.hovertemplate or "")
-        for figure in named.values()
-        for trace in figure.data
-    )
+    traces = [trace for figure in named.values() for trace in figure.data]
+    assert any("&lt;b&gt;x" in (trace.name or "") for trace in traces)
+    for trace in traces:
+        assert "<b>x" not in (trace.name or "")
+        assert "<b>x" not in (trace.hovertemplate or "")
 
 
 def test_zero_trials_give_no_figures_and_a_single_trial_gives_a_single_figure() -> None:
