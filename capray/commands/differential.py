@@ -5,9 +5,8 @@ from __future__ import annotations
 import json
 import sys
 from argparse import Namespace
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from pathlib import Path
-from typing import Any
 
 from capray.atomic_write import replace_file
 from capray.commands.support.experiment_script_cli import Help, Parser
@@ -30,6 +29,7 @@ from capray.studies.differential.predictions import (
 from capray.studies.differential.schedules import SETTINGS, build_sweep
 from capray.sweep.results import Results
 from capray.sweep.run import run_sweep
+from capray.sweep.storage.manifest import Manifest
 from capray.sweep.trial_replay import scenario_toml
 
 MOST_SCHEDULES = 1000  # Real trials of so many schedules of one database take about ten hours.
@@ -112,7 +112,7 @@ def _run_real_trials(given: Namespace) -> None:
 
 
 def _write_disagreements(
-    folder: Path, manifest: Mapping[str, Any], verdicts: Sequence[ScheduleVerdict]
+    folder: Path, manifest: Manifest, verdicts: Sequence[ScheduleVerdict]
 ) -> None:
     """Write a scenario file for each schedule that differs, and remove those of the others."""
     for verdict in verdicts:

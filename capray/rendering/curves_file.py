@@ -41,6 +41,7 @@ from capray.report.pages.curves_html import curves_as_page
 from capray.report.pages.sweep_page import add_display_names, variants_of
 from capray.report.plot_series import normalize_rows, sort_rows
 from capray.sweep.results import LazyRows, Results
+from capray.sweep.storage.manifest import NO_MANIFEST, Manifest
 from capray.sweep.storage.rows import results_directory
 from capray.theme import DARK, LIGHT
 
@@ -307,12 +308,12 @@ def load_curves(
     return curves
 
 
-def _read(results: ResultsSource) -> tuple[list[Row], Mapping[str, Any]]:
+def _read(results: ResultsSource) -> tuple[list[Row], Manifest]:
     """Return the rows and their manifest, which is empty for rows without a directory."""
     is_returned = isinstance(results, tuple) and any(isinstance(it, LazyRows) for it in results)
     if is_returned or isinstance(results, str | Path | LazyRows):
         results = Results(results_directory(results, "results"))
-    manifest: Mapping[str, Any] = results.manifest() if isinstance(results, Results) else {}
+    manifest: Manifest = results.manifest() if isinstance(results, Results) else NO_MANIFEST
     rows: list[Any] = list(results.ordered() if isinstance(results, Results) else results)
     if not rows or not all(isinstance(row, dict) for row in rows):
         source = str(results.path) if isinstance(results, Results) else type(results).__name__

@@ -35,6 +35,7 @@ from capray.sweep.grid import variant_display_names
 from capray.sweep.import_runs import iter_first_record_per_label
 from capray.sweep.results import LazyRows, Results, require_coordinate_columns
 from capray.sweep.run import message_trace_window
+from capray.sweep.storage.manifest import Manifest
 from capray.sweep.storage.rows import results_directory
 from capray.sweep.trial_replay import replay, scenario_of_row
 from capray.theme import database_name
@@ -55,7 +56,7 @@ FIGURE_FILE_NAMES = {
 
 
 def replay_featured_trials(
-    manifest: Mapping[str, Any], rows: Collection[Row], known: dict[str, Record] | None = None
+    manifest: Manifest, rows: Collection[Row], known: dict[str, Record] | None = None
 ) -> list[tuple[str, Record]]:
     """Replay the trial of each configuration that the report shows as a timeline.
 
@@ -68,7 +69,7 @@ def replay_featured_trials(
 
 
 def _chosen(
-    manifest: Mapping[str, Any],
+    manifest: Manifest,
     rows: Collection[Row],
     known: dict[str, Record] | None,
     directory: Path | None = None,
@@ -109,7 +110,7 @@ def distance_from_featured(
     return not is_default, -duration_us, abs(nodes - 5)
 
 
-def _traced(manifest: Mapping[str, Any], row: Row) -> Record:
+def _traced(manifest: Manifest, row: Row) -> Record:
     """Replay a row's trial with messages traced around the start of the first fault."""
     return replay(manifest, row, message_trace_window(scenario_of_row(manifest, row)))
 
@@ -281,7 +282,7 @@ def _lesson() -> str:
     )
 
 
-def _story_section(manifest: Mapping[str, Any]) -> StorySection | None:
+def _story_section(manifest: Manifest) -> StorySection | None:
     """Build the report section for the story that a trial ran, or return None without a story.
 
     The table of steps is omitted if the story has a busy workload.

@@ -6,8 +6,8 @@ specification, and policies without a profile, get no marks.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
-from typing import Any
+from collections.abc import Iterator, Sequence
+from typing import TYPE_CHECKING
 
 from capray.errors import InputError
 from capray.plain_data import Row
@@ -17,14 +17,15 @@ from capray.sweep.grid import build_trial_scenario, points, sweep_from_manifest
 from capray.sweep.partition_side_sizes import needs_zones
 from capray.theme import format_duration
 
+if TYPE_CHECKING:
+    from capray.sweep.storage.manifest import Manifest
 
-def find_axis_marks(
-    axes: Sequence[CurveAxis], manifest: Mapping[str, Any]
-) -> dict[tuple[str, str], Tick]:
+
+def find_axis_marks(axes: Sequence[CurveAxis], manifest: Manifest) -> dict[tuple[str, str], Tick]:
     """Return the position and the text of each mark, by the axis's name and the line's label."""
     if manifest.get("kind") != "sweep":
         return {}
-    sweep = sweep_from_manifest(dict(manifest))
+    sweep = sweep_from_manifest(manifest)
     planned = {(point.variant.label, point.nodes, point.duration): point for point in points(sweep)}
 
     def marks_at(axis: CurveAxis, row: Row) -> Iterator[Tick]:

@@ -43,6 +43,7 @@ from capray.report.prose.curves_caption import (
 from capray.report.summary_by_database import default_size_and_duration
 from capray.sweep.results import resolve_metric_column
 from capray.sweep.stats import is_censored
+from capray.sweep.storage.manifest import Manifest
 from capray.text_files import format_csv
 from capray.theme import bracket_qualifier, join_names
 
@@ -239,7 +240,7 @@ def require_metric(name: str, rows: Sequence[Row]) -> Metric:
 
 def build_curves(
     rows: Sequence[Row],
-    manifest: Mapping[str, Any],
+    manifest: Manifest,
     metrics: Sequence[Metric] = (),
     title: str = TITLE,
     labels: Sequence[str] = (),

@@ -11,15 +11,19 @@ from __future__ import annotations
 import math
 import re
 from collections import Counter
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from functools import cache
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from capray.errors import duration_us, show_us
 from capray.measures.measure import definition_of
 from capray.plain_data import Row
 from capray.sweep.stats import MetricSummary, is_censored, mean_interval, wilson_interval
 from capray.sweep.user_measures import AXIS_PREFIX, is_user_measure_column
+
+if TYPE_CHECKING:
+    from capray.sweep.storage.manifest import Manifest
+
 
 OF_RESULT = "of result"  # the column that names a row's result in a comparison
 WORKLOAD = "workload in words"  # The column that describes a point's workload for captions.
@@ -370,7 +374,7 @@ def partitioned_rows(rows: Iterable[Row], deadline_us: int) -> list[Row]:
     return [row for row in rows if row["duration_us"] > deadline_us]
 
 
-def deadline_of(manifest: Mapping[str, Any]) -> int:
+def deadline_of(manifest: Manifest) -> int:
     """Return the clients' timeout in microseconds from a result's manifest, or else the default."""
     spec = manifest.get("spec") or {}
     for holder in (spec.get("base"), spec.get("scenario")):

@@ -10,8 +10,8 @@ order is unknown, because it cannot prove the reads of a side stale while that s
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Any, NamedTuple
+from collections.abc import Callable, Iterable, Sequence
+from typing import TYPE_CHECKING, NamedTuple
 
 from capray.errors import duration_us
 from capray.plain_data import Row
@@ -36,6 +36,10 @@ from capray.report.prose.policy_explanations import PartitionFacts, explain_beha
 from capray.report.prose.unsettled_trials import describe_unsettled_trials
 from capray.sweep.partition_side_sizes import puts_leader_in_minority, side_sizes
 from capray.sweep.user_measures import AXIS_PREFIX
+
+if TYPE_CHECKING:
+    from capray.sweep.storage.manifest import Manifest
+
 
 ALL = 0.95  # A side counts as available if at least this fraction of its requests succeeded.
 SEEN = 0.01  # A smaller fraction of stale reads, or difference between two, is negligible.
@@ -284,7 +288,7 @@ def durations_by_size(rows: Iterable[Row]) -> dict[int, list[str]]:
     return out
 
 
-def default_size_and_duration(manifest: Mapping[str, Any], rows: Iterable[Row]) -> tuple[int, str]:
+def default_size_and_duration(manifest: Manifest, rows: Iterable[Row]) -> tuple[int, str]:
     """Return the cluster size and the partition duration that a sweep's report opens with.
 
     The point has the sweep's worst outcome, which is a lost write or else any inconsistency. Among

@@ -87,7 +87,7 @@ def _sample_faults(dice: Stream, plan: SearchSpace, nodes: int, names: Sequence[
     at_ms = dice.between(3_000, 10_000)
     for name in names:
         for_ms = pick_duration_ms(dice, plan) + pick_random(dice, (0, plan.takeover_ms))
-        fault = {"at_us": at_ms * MS, "for_us": for_ms * MS}
+        fault: Raw = {"at_us": at_ms * MS, "for_us": for_ms * MS}
         fault |= sample_fault_kind(dice, plan, nodes, name)
         kind = _kind_of(fault)
         if kind.erases_disk and plan.has_leader and dice.below(2):

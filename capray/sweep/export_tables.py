@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import errno
 import os
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from itertools import groupby
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -18,6 +18,7 @@ from capray.atomic_write import temporary_folder
 from capray.plain_data import Row
 from capray.replica import majority
 from capray.sweep.stats import summarize_metric
+from capray.sweep.storage.manifest import NO_MANIFEST, Manifest
 from capray.sweep.user_measures import AXIS_PREFIX
 from capray.text_files import FORMULA_START, escape_formula
 from capray.vocabulary import metric_name
@@ -60,7 +61,7 @@ def fill_display_name_placeholders(name: str, nodes: int) -> str:
     return name.replace("{nodes}", str(nodes)).replace("{majority}", str(majority(nodes)))
 
 
-def make_display_name_lookup(manifest: Mapping[str, Any]) -> DisplayNameOf:
+def make_display_name_lookup(manifest: Manifest) -> DisplayNameOf:
     """Return a function that gives the display name of a result row of this manifest.
 
     The name is the row's label if the manifest has no name for that configuration.
@@ -106,7 +107,7 @@ def write_tables(
     rows: Sequence[Row],
     directory: Path,
     wanted: Sequence[str] = TABLES,
-    manifest: Mapping[str, Any] = {},
+    manifest: Manifest = NO_MANIFEST,
 ) -> None:
     """Write the tables named in `wanted` atomically. Raise OSError if that fails.
 

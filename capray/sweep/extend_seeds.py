@@ -23,6 +23,7 @@ from capray.real.stored_records import is_real
 from capray.sweep.growth import describe_obstacle_to_growth
 from capray.sweep.provenance import code_digest
 from capray.sweep.ran_on import RAN_ON_FILE
+from capray.sweep.storage.manifest import Manifest
 
 if TYPE_CHECKING:
     from capray.sweep.grid import Sweep
@@ -61,7 +62,7 @@ def keep_stored_fixed_seed_count(sweep: Sweep, directory: Path) -> Sweep:
     return sweep
 
 
-def reuse_trials_of_fewer_seeds(manifest: Mapping[str, Any], directory: Path) -> Path | None:
+def reuse_trials_of_fewer_seeds(manifest: Manifest, directory: Path) -> Path | None:
     """Create `directory` from a sibling directory that ran the same sweep with fewer seeds or points.
 
     The sibling must come from the same code. Returns the sibling's path, or None if there is no

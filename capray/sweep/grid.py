@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from itertools import product
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import msgspec
 
@@ -44,6 +44,10 @@ from capray.sweep.export_tables import fill_display_name_placeholders
 from capray.sweep.study_registry import load_study
 from capray.sweep.user_measures import load_user_measure
 from capray.version import VERSION
+
+if TYPE_CHECKING:
+    from capray.sweep.storage.manifest import Manifest
+
 
 DEFAULT_AFTER_US = 20_000_000
 _NOT_GIVEN = -1
@@ -512,17 +516,22 @@ def sweep_from_dict(raw: dict[str, Any], name: str) -> Sweep:
     return sweep
 
 
-def sweep_from_manifest(manifest: Mapping[str, Any]) -> Sweep:
+def sweep_from_manifest(manifest: Manifest) -> Sweep:
     """Return the sweep stored in a manifest. Raises InputError if this version cannot read it."""
+    return sweep_from_stored_spec(manifest["spec"], manifest.get("version", ""))
+
+
+def sweep_from_stored_spec(spec: Mapping[str, Any], version: str = "") -> Sweep:
+    """Return the sweep for a manifest's `spec`, which that `version` of capray wrote."""
     try:
-        return msgspec.convert(manifest["spec"], Sweep)
+        return msgspec.convert(spec, Sweep)
     except msgspec.ValidationError as error:
-        writer = manifest.get("version", "an unknown version")
+        writer = version or "an unknown version"
         problem = f"capray {VERSION} cannot read the sweep specification ({error})"
         raise InputError(f"manifest: {problem}; it was written by {writer}") from None
 
 
-def variant_display_names(manifest: Mapping[str, Any], nodes: int) -> dict[str, str]:
+def variant_display_names(manifest: Manifest, nodes: int) -> dict[str, str]:
     """Map each label of a results directory to its display name at a given cluster size.
 
     The mapping is empty if the directory does not hold a sweep.

@@ -14,7 +14,7 @@ from typing import Any
 import msgspec
 
 from capray.sweep.comparable_spec import DISPLAY_FIELDS, describe_first_difference
-from capray.sweep.grid import Point, points, sweep_from_manifest
+from capray.sweep.grid import Point, points, sweep_from_stored_spec
 
 GROWING_FIELDS = ("variants", "grids", "seeds")
 
@@ -30,8 +30,8 @@ def describe_obstacle_to_growth(stored: Mapping[str, Any], wanted: Mapping[str, 
     )
     if difference := describe_first_difference(old_fields, new_fields, "spec"):
         return difference
-    old = sweep_from_manifest({"spec": stored})
-    new = sweep_from_manifest({"spec": wanted})
+    old = sweep_from_stored_spec(stored)
+    new = sweep_from_stored_spec(wanted)
     # The rounds of a stopping rule depend on the initial number of seeds.
     if new.seeds < old.seeds or (old.until and new.seeds != old.seeds):
         return describe_first_difference(old.seeds, new.seeds, "spec.seeds")

@@ -122,7 +122,7 @@ def _run_to_dict(run: RecordedRun) -> dict[str, Any]:
     return plain if run.origin else {name: plain[name] for name in plain if name != "origin"}
 
 
-def runs_listed_in_manifest(manifest: Mapping[str, Any]) -> list[RecordedRun]:
+def runs_listed_in_manifest(manifest: Manifest) -> list[RecordedRun]:
     """Return the imported runs that a manifest lists."""
     return msgspec.convert(manifest["spec"]["runs"], list[RecordedRun])
 

@@ -15,7 +15,7 @@ import tokenize
 from collections.abc import Iterable, Mapping
 from functools import cache
 from pathlib import Path
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from capray._compat.model_corrections import REVISION as REVISION_OF_MODELS
 from capray.errors import NOTED
@@ -33,6 +33,9 @@ from capray.sweep.user_sources import (
     read_module_and_local_import_sources,
     read_profile_and_client_sources,
 )
+
+if TYPE_CHECKING:
+    from capray.sweep.storage.manifest import Manifest
 
 # These folders only display results, so a change in them cannot change a row. Every other Python
 # file of the package is part of capray's digest, which therefore covers a new folder by default.
@@ -135,9 +138,7 @@ def changed_sources(there: Mapping[str, str], now: Mapping[str, str]) -> list[st
     return sorted(name for name in names if there.get(name) != now.get(name))
 
 
-def rows_to_rerun_before_resuming(
-    manifest: Mapping[str, Any], rows: Iterable[Row]
-) -> Iterable[Row]:
+def rows_to_rerun_before_resuming(manifest: Manifest, rows: Iterable[Row]) -> Iterable[Row]:
     """Return the stored rows that must give the same results again before a sweep may resume.
 
     A corrected metric or model can change one trial in a hundred, so a sample is not enough after

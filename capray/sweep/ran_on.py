@@ -21,12 +21,16 @@ from collections.abc import Collection, Iterable, Mapping
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import msgspec
 
 from capray.engines.engine import MOST_NODE_ACTORS
 from capray.engines.trial_jobs import SITE_KINDS, Site
+
+if TYPE_CHECKING:
+    from capray.sweep.storage.manifest import Manifest
+
 
 RAN_ON_FILE = "ran_on.jsonl"
 PHRASES = {"actors": "on Ray node actors", "tasks": "in Ray tasks", "local": "locally without Ray"}
@@ -69,7 +73,7 @@ class RanOnLog:
                 entry = msgspec.json.decode(line, type=_LogLine)
                 self.entries[entry.key] = entry
 
-    def restore_from_totals(self, keys: Collection[str], manifest: Mapping[str, Any]) -> None:
+    def restore_from_totals(self, keys: Collection[str], manifest: Manifest) -> None:
         """Rebuild a missing log for the rows `keys` from the totals in their manifest.
 
         A repository often keeps only the manifest and the rows. The totals then stay right when
@@ -151,7 +155,7 @@ def _max_nodes_per_actor_by_cluster_size(entries: list[_LogLine]) -> dict[str, i
     return {str(nodes): most for nodes, most in pairs} if all(nodes for nodes, _ in pairs) else {}
 
 
-def describe_where_trials_ran(manifest: Mapping[str, Any]) -> str:
+def describe_where_trials_ran(manifest: Manifest) -> str:
     """Say where a sweep's trials ran, whether repeated runs agreed, and which sizes used actors.
 
     The text is empty if the manifest does not have the counts, because the sweep is not complete
@@ -184,7 +188,7 @@ def describe_where_trials_ran(manifest: Mapping[str, Any]) -> str:
     return f"{sentence}.{_describe_actor_use_by_cluster_size(manifest.get('nodes_per_actor'))}"
 
 
-def describe_default_engine(manifest: Mapping[str, Any]) -> str:
+def describe_default_engine(manifest: Manifest) -> str:
     """Say what the default engine does, or return "" if no trial of the sweep ran in that way."""
     if manifest.get("engine") != "mixed" or not manifest.get("cross_checked"):
         return ""

@@ -10,7 +10,7 @@ from __future__ import annotations
 import shlex
 from collections.abc import Mapping
 from functools import lru_cache
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import msgspec
 import tomli_w
@@ -30,8 +30,11 @@ from capray.sweep.grid import (
     sweep_from_manifest,
 )
 
+if TYPE_CHECKING:
+    from capray.sweep.storage.manifest import Manifest
 
-def scenario_toml(manifest: Mapping[str, Any], row: Row) -> str | None:
+
+def scenario_toml(manifest: Manifest, row: Row) -> str | None:
     """Return the scenario of a sweep's row as TOML, or None if the manifest does not describe a
     sweep that contains the row.
     """
@@ -44,9 +47,7 @@ def scenario_toml(manifest: Mapping[str, Any], row: Row) -> str | None:
     return format_toml(build_scenario_dict(sweep, point, partition_us))
 
 
-def _find_sweep_and_point_of_row(
-    manifest: Mapping[str, Any], row: Row
-) -> tuple[Sweep, Point | None]:
+def _find_sweep_and_point_of_row(manifest: Manifest, row: Row) -> tuple[Sweep, Point | None]:
     """Return a manifest's sweep and the point of `row`, which is None if the sweep lacks it."""
     spec_fields = {name: manifest[name] for name in ("spec", "version") if name in manifest}
     sweep, by_coordinates = _parse_sweep_and_index_points(msgspec.json.encode(spec_fields))
@@ -61,7 +62,7 @@ def _parse_sweep_and_index_points(spec_fields: bytes) -> tuple[Sweep, dict[Any, 
     }
 
 
-def replay_command(manifest: Mapping[str, Any], row: Row) -> str:
+def replay_command(manifest: Manifest, row: Row) -> str:
     """Return the shell command that replays the trial of a result row.
 
     The row's own `replay` column takes precedence. If the trial's scenario cannot be rebuilt, the
@@ -90,7 +91,7 @@ def _without_nulls(value: Any) -> Any:
     return [_without_nulls(item) for item in value] if isinstance(value, (list, tuple)) else value
 
 
-def scenario_of_row(manifest: Mapping[str, Any], row: Row) -> Scenario:
+def scenario_of_row(manifest: Manifest, row: Row) -> Scenario:
     """Rebuild the scenario of a result row from the manifest of its directory."""
     if manifest["kind"] == "run":
         try:
@@ -107,9 +108,7 @@ def scenario_of_row(manifest: Mapping[str, Any], row: Row) -> Scenario:
     return build_trial_scenario(sweep, point, row["seed"])
 
 
-def replay(
-    manifest: Mapping[str, Any], row: Row, trace_us: tuple[int, int] | None = None
-) -> Record:
+def replay(manifest: Manifest, row: Row, trace_us: tuple[int, int] | None = None) -> Record:
     """Simulate the trial of a result row again, and return its record.
 
     Messages are traced in the optional time window `trace_us`. Raises InputError if the trial ran

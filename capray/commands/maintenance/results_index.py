@@ -47,6 +47,7 @@ from capray.studies.framework.study import figures, read_study_results, study_na
 from capray.studies.pbs import page as pbs
 from capray.studies.pbs.study import answers_of
 from capray.sweep.results import Results
+from capray.sweep.storage.manifest import Manifest
 from capray.sweep.study_registry import STUDIES, import_study_module
 from capray.sweep.trial_replay import scenario_of_row
 
@@ -138,7 +139,7 @@ class StoredResult(NamedTuple):
     """A results directory with its manifest."""
 
     path: Path
-    manifest: Mapping[str, Any]
+    manifest: Manifest
 
     @property
     def has_own_figure(self) -> bool:
@@ -328,7 +329,8 @@ def _describe_agreement(path: Path) -> str:
 
 def _draw_real_against_simulated(result: StoredResult) -> str:
     """Draw the simulation as lines, and each real trial as a marker."""
-    trials, manifest = _simulate_real_trials(result.path), {**result.manifest, "engine": "local"}
+    trials = _simulate_real_trials(result.path)
+    manifest: Manifest = {**result.manifest, "engine": "local"}
     rows = [row for _, _, simulated in trials for row in simulated]
     named = normalize_rows(add_display_names(rows, manifest))
     curves = build_curves(named, manifest, title="Real servers and the simulation", overlay=True)
@@ -350,7 +352,7 @@ def draw_plot(result: StoredResult) -> None:
         replace_file(plot, f"{svg}\n{result.stamp}")
         return
     drawn = (pbs.figures if result.manifest["kind"] == "pbs" else figures)(results)
-    name = FIGURE_OF_STUDY.get(result.manifest["spec"].get("study"), next(iter(drawn)))
+    name = FIGURE_OF_STUDY.get(result.manifest["spec"].get("study", ""), next(iter(drawn)))
     if problem := write_pictures({plot: drawn[name]}):
         raise InputError(f"{result.path.name}/{problem}")
     svg = plot.read_text(encoding="utf-8")

@@ -26,7 +26,7 @@ import sys
 import threading
 import time
 from collections import Counter
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 from select import select
@@ -52,6 +52,7 @@ from capray.scenario.faults import FIELD_DURATIONS
 from capray.sweep.grid import Point, points, sweep_from_manifest, trial_key
 from capray.sweep.results import Results, parse_json_line
 from capray.sweep.run import run_one_trial
+from capray.sweep.storage.manifest import Manifest
 
 ALONE_S = 10.0  # a trial that takes longer is left to the sweep's engine
 # With more configurations, no trials run here, because they would take half of the sweep's time.
@@ -164,7 +165,7 @@ def _place(point: Point) -> tuple[str, int, str]:
     return point.variant.label, point.nodes, point.duration
 
 
-def status_words(where: dict[str, Any], running: bool, manifest: Mapping[str, Any]) -> str:
+def status_words(where: dict[str, Any], running: bool, manifest: Manifest) -> str:
     """Return the status line of the live report as HTML."""
     done, total, failed = (f"{where[name]:,}" for name in ("done", "total", "failed"))
     counts = f"<b>{done} of {total} trials</b>" + (f", {failed} failed" if where["failed"] else "")
@@ -177,7 +178,7 @@ def status_words(where: dict[str, Any], running: bool, manifest: Mapping[str, An
     return f"{counts}: {describe_how_to_resume(manifest)}"
 
 
-def describe_how_to_resume(manifest: Mapping[str, Any]) -> str:
+def describe_how_to_resume(manifest: Manifest) -> str:
     """Say in HTML that the sweep was stopped, and give the command that resumes the sweep."""
     command = re.sub(r" --fresh(?= |$)", "", str(manifest.get("command", "")))
     return f"the sweep was stopped. To resume it, run <code>{html.escape(command)}</code>"
@@ -252,7 +253,7 @@ class SweepStatusReader:
                 raise EOFError
 
 
-def mark_page_as_stopped(page: Path, manifest: Mapping[str, Any]) -> None:
+def mark_page_as_stopped(page: Path, manifest: Manifest) -> None:
     """Make a live report say that its sweep was stopped, without rendering the report again."""
     stopped = describe_how_to_resume(manifest)
     text = re.sub(r"data-renew=\d+ data-written=\d+", "", page.read_text("utf-8"), count=1)

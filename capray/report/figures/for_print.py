@@ -6,8 +6,8 @@ cover more cluster sizes and partition durations than its figure shows.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from typing import Any
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Any
 
 from capray.plain_data import Row
 from capray.report.curve_points import summarize_point
@@ -46,6 +46,10 @@ from capray.report.summary_by_database import (
 from capray.text_files import format_csv
 from capray.theme import DARK, LIGHT
 
+if TYPE_CHECKING:
+    from capray.sweep.storage.manifest import Manifest
+
+
 NARROW_PX = 500  # Below this width, a figure uses its narrow layout.
 HEAD = (
     "database",
@@ -82,7 +86,7 @@ COLUMNS = {name: caption.columns for name, caption in CAPTIONS.items()}
 
 
 def build_print_figures(
-    rows: Sequence[Row], manifest: Mapping[str, Any], width: int = 0, x: str = "", by: str = ""
+    rows: Sequence[Row], manifest: Manifest, width: int = 0, x: str = "", by: str = ""
 ) -> tuple[dict[str, Any], dict[str, str]]:
     """Return a sweep's figures (plotly or SVG) by name, and their data as CSV by the same names.
 

@@ -19,6 +19,7 @@ from capray.report.pages.trial_table import trials_table
 from capray.report.plot_series import DEFAULT_DEADLINE_US, OF_RESULT, sort_rows
 from capray.report.prose.comparison import Change, NarratedComparison
 from capray.sweep.comparison.point_differences import describe_left_out_trials
+from capray.sweep.storage.manifest import NO_MANIFEST, Manifest
 
 MOST_DIFFERENCES = 500
 NUMBER = {"class": "n"}  # The attributes of a right-aligned cell.
@@ -44,7 +45,7 @@ def write_comparison(
     table: Sequence[Mapping[str, Any]],
     path: Path,
     narration: NarratedComparison | None = None,
-    manifests: tuple[Mapping[str, Any], Mapping[str, Any]] = ({}, {}),
+    manifests: tuple[Manifest, Manifest] = (NO_MANIFEST, NO_MANIFEST),
     pairs: Mapping[str, str] | None = None,
     measures: Sequence[str] = (),
 ) -> None:
@@ -98,7 +99,7 @@ def _trials_of_both(results: Sequence[Sequence[Row]], names: Sequence[str]) -> s
         for row in sort_rows(result_rows)
     ]
     rows.sort(key=lambda row: str(row["label"]))
-    return trials_table(rows, {}, DEFAULT_DEADLINE_US)
+    return trials_table(rows, NO_MANIFEST, DEFAULT_DEADLINE_US)
 
 
 def _count_differences(count: int) -> str:

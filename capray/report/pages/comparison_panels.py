@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from html import escape
-from typing import Any
 
 from capray.plain_data import Row
 from capray.report.configuration_styles import GREY
@@ -36,6 +35,7 @@ from capray.report.plot_series import normalize_rows, sort_rows
 from capray.report.prose.curves_caption import describe_curves
 from capray.report.summary_by_database import default_size_and_duration
 from capray.sweep.stats import verdict_to_bool
+from capray.sweep.storage.manifest import NO_MANIFEST, Manifest
 from capray.sweep.user_measures import AXIS_PREFIX
 
 WIDTH = 240  # pixels of a panel
@@ -45,7 +45,7 @@ ZERO_NOTE = (
 )
 
 
-def rows_for_plotting(rows: Sequence[Row], manifest: Mapping[str, Any]) -> list[Row]:
+def rows_for_plotting(rows: Sequence[Row], manifest: Manifest) -> list[Row]:
     """Return one result's rows in the order of its sweep, with display names and Boolean verdicts."""
     named = add_display_names(sort_rows(rows, variants_of(manifest)), manifest)
     return normalize_rows(
@@ -54,7 +54,7 @@ def rows_for_plotting(rows: Sequence[Row], manifest: Mapping[str, Any]) -> list[
 
 
 def merge_results(
-    results: Sequence[Sequence[Row]], manifests: Sequence[Mapping[str, Any]], names: Sequence[str]
+    results: Sequence[Sequence[Row]], manifests: Sequence[Manifest], names: Sequence[str]
 ) -> list[Row]:
     """Return the rows of two results, labelled so that each configuration has two adjacent lines."""
     by_configuration: dict[str, list[Row]] = {}
@@ -91,7 +91,7 @@ def render_comparison_panels(
     if not first:
         return ""
     rows = [*first, *second]
-    axes = find_curve_axes(rows, default_size_and_duration({}, rows))
+    axes = find_curve_axes(rows, default_size_and_duration(NO_MANIFEST, rows))
     axes.sort(key=lambda axis: all(point_of(row) != largest for row in axis.rows))
     axes, left_out = axes[:MOST_ROWS], axes[MOST_ROWS:]
     requested = [metric_for(column) for column in columns]
@@ -200,7 +200,7 @@ def _figure(
     if not groups:
         return ""
     caption = describe_curves(
-        [axis], {}, [metric.column for metric in metrics], has_medians(panels)
+        [axis], NO_MANIFEST, [metric.column for metric in metrics], has_medians(panels)
     )
     for name, pen in trial_legend(panels, GREY):
         sample = f"<svg width=28 height=16 aria-hidden=true>{pen.sample(0, 8)}</svg>"

@@ -26,6 +26,7 @@ from capray.report.summary_by_database import (
     rows_of_point,
     summarize_partition,
 )
+from capray.sweep.storage.manifest import Manifest
 
 MOST_CUTS = 60  # Beyond this many choices of size and duration, the menu omits some durations.
 FIRST = """
@@ -129,7 +130,7 @@ def _option(value: str, text: str, chosen: bool, missing: bool = False) -> str:
     return f"<option value='{escape(value)}'{state}>{escape(text)}</option>"
 
 
-def build_sweep_overview(rows: Sequence[Row], manifest: Mapping[str, Any]) -> SweepOverview:
+def build_sweep_overview(rows: Sequence[Row], manifest: Manifest) -> SweepOverview:
     """Summarize a sweep's normalized rows by cluster size and partition duration.
 
     If the sweep has more than `MOST_CUTS` such combinations, some durations are skipped.

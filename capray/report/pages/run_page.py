@@ -7,10 +7,10 @@ trial.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from html import escape
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from capray.display_table import DisplayTable, TableCell, TableRow
 from capray.measures.measure import censoring_of
@@ -24,6 +24,7 @@ from capray.report.pages.trial_section import trial_section
 from capray.report.prose.trial import summarize_trial
 from capray.report.prose.trial_faults import UNASKED, FaultDetails
 from capray.report.prose.trial_headline import describe_trial_outcome, list_recovery, list_verdicts
+from capray.sweep.storage.manifest import Manifest
 from capray.theme import make_units_nonbreaking
 
 KICKER = "{title}. <a href={lesson}>New to the CAP theorem? Play the lesson</a>"
@@ -39,7 +40,7 @@ class StorySection(NamedTuple):
 
 def write_run(
     row: Row,
-    manifest: Mapping[str, Any],
+    manifest: Manifest,
     trial: tuple[str, Record],
     path: Path,
     notes: Sequence[str] = (),

@@ -20,6 +20,7 @@ from capray.report.pages.labels_and_captions import CAPTIONS, DEFINITIONS, defin
 from capray.report.plot_series import normalize_rows
 from capray.report.prose.curves_caption import describe_real_servers
 from capray.sweep.ran_on import describe_default_engine, describe_where_trials_ran
+from capray.sweep.storage.manifest import Manifest
 
 CAPTION = """
 <p class=caption>{text}</p>
@@ -89,12 +90,13 @@ def caption(name: str) -> str:
     )
 
 
-def run_section(rows: Sequence[Row], manifest: Mapping[str, Any]) -> str:
+def run_section(rows: Sequence[Row], manifest: Manifest) -> str:
     """Return the HTML section with the command, the manifest and the specification of the
     results.
     """
     first = ("name", "digest", "kind", "engine", "version")
-    details = {name: manifest[name] for name in first if manifest.get(name)} | {"trials": len(rows)}
+    details = {name: manifest.get(name) for name in first if manifest.get(name)}
+    details["trials"] = len(rows)
     for name, value in manifest.items():
         plain = isinstance(value, (str, int, float)) and value != ""
         if plain and name not in {*first, "command", "trials", "format"}:
@@ -124,7 +126,7 @@ def run_section(rows: Sequence[Row], manifest: Mapping[str, Any]) -> str:
     )
 
 
-def summarize_engines(manifest: Mapping[str, Any]) -> str:
+def summarize_engines(manifest: Manifest) -> str:
     """Say in one sentence how many trials ran on Ray actors. `run_section` gives the details."""
     ran_on = manifest.get("ran_on")
     if not isinstance(ran_on, Mapping) or not (on_actors := ran_on.get("actors")):
@@ -136,7 +138,7 @@ def summarize_engines(manifest: Mapping[str, Any]) -> str:
     return f"{trials} ran on Ray actors{agreement}."
 
 
-def _describe_repetition(rows: Sequence[Row], manifest: Mapping[str, Any]) -> str:
+def _describe_repetition(rows: Sequence[Row], manifest: Manifest) -> str:
     """Return a paragraph that says whether running the command again gives the same results.
 
     Return "" for a single simulated trial.

@@ -8,10 +8,11 @@ from __future__ import annotations
 
 import re
 from base64 import b64encode
-from collections.abc import Mapping
 from html import escape
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import NamedTuple
+
+from capray.sweep.storage.manifest import Manifest
 
 ANSWER = "answer.txt"
 PLOT = "plot.svg"
@@ -28,7 +29,7 @@ class StoredAnswer(NamedTuple):
     section: str
 
 
-def digest_stamp(manifest: Mapping[str, Any]) -> str:
+def digest_stamp(manifest: Manifest) -> str:
     """Return the comment at the end of a plot that says which results the plot shows."""
     return f"<!-- digest {manifest.get('digest')} -->\n"
 
@@ -38,7 +39,7 @@ def first_sentence(text: str) -> str:
     return re.split(r"(?<!et al\.)(?<=\.) (?=[A-Z])", text)[0]
 
 
-def load_stored_answer(directory: Path, manifest: Mapping[str, Any]) -> StoredAnswer | None:
+def load_stored_answer(directory: Path, manifest: Manifest) -> StoredAnswer | None:
     """Return a directory's answer, or None if it has none that belongs to its current trials."""
     if not ((directory / ANSWER).is_file() and (directory / PLOT).is_file()):
         return None

@@ -16,7 +16,6 @@ import html
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
-from typing import Any
 
 from capray.plain_data import Row
 from capray.record.record import Record
@@ -83,6 +82,7 @@ from capray.sweep.grid import (
     sweep_from_manifest,
     variant_display_names,
 )
+from capray.sweep.storage.manifest import Manifest
 from capray.theme import database_name
 
 DRAWN_FROM = (  # the columns that the report needs, besides the per-side columns
@@ -103,12 +103,12 @@ BY = f"{{drawn}}<p class=caption>{MENU_CAPTION}</p>"
 
 def write_report(
     rows: Sequence[Row],
-    manifest: Mapping[str, Any],
+    manifest: Manifest,
     trials: Sequence[tuple[str, Record]],
     path: Path,
     own: Sequence[tuple[str, str]] = (),
     notes: Sequence[str] = (),
-    at_last: Callable[[], Mapping[str, Any]] | None = None,
+    at_last: Callable[[], Manifest] | None = None,
     asked: Sequence[FaultDetails] = (),
     x: str = "",
     by: str = "",
@@ -174,7 +174,7 @@ def write_report(
 
 def write_early_report(
     rows: Sequence[Row],
-    manifest: Mapping[str, Any],
+    manifest: Manifest,
     trials: Sequence[tuple[str, Record]],
     path: Path,
     status: Status,
@@ -200,7 +200,7 @@ def _count_trials_by_digest(rows: Sequence[Row]) -> dict[str, int]:
     return {str(row.get("record")): runs[place] for row, place in zip(rows, places)}
 
 
-def _timeout_section(tidied: Sequence[Row], manifest: Mapping[str, Any]) -> dict[str, str]:
+def _timeout_section(tidied: Sequence[Row], manifest: Manifest) -> dict[str, str]:
     """Return the section on failover times by its name, or an empty dictionary unless the sweep
     varies timing settings and has a partition longer than the clients' timeout.
     """
@@ -247,7 +247,7 @@ def _write(
     overview: SweepOverview,
     sections: Mapping[str, str],
     rows: Sequence[Row],
-    manifest: Mapping[str, Any],
+    manifest: Manifest,
     own: Sequence[tuple[str, str]],
     status: Status | None = None,
     answer: StoredAnswer | None = None,
@@ -285,7 +285,7 @@ def _write(
     )
 
 
-def _kicker(rows: Sequence[Row], manifest: Mapping[str, Any]) -> str:
+def _kicker(rows: Sequence[Row], manifest: Manifest) -> str:
     """Return the line above the heading, such as `9 configurations of 4 databases, 1,224
     trials`.
     """
@@ -302,15 +302,13 @@ def _kicker(rows: Sequence[Row], manifest: Mapping[str, Any]) -> str:
     return html.escape(f"{configurations_text} of {databases_text}, {trials_text}{source}{note}")
 
 
-def summarize_default_partition(
-    rows: Sequence[Row], manifest: Mapping[str, Any]
-) -> PartitionSummary:
+def summarize_default_partition(rows: Sequence[Row], manifest: Manifest) -> PartitionSummary:
     """Summarize a sweep at the cluster size and partition duration that its report opens with."""
     return summarize_default_and_sizes(rows, manifest)[0]
 
 
 def summarize_default_and_sizes(
-    rows: Iterable[Row], manifest: Mapping[str, Any]
+    rows: Iterable[Row], manifest: Manifest
 ) -> tuple[PartitionSummary, list[PartitionSummary]]:
     """Summarize a sweep at its default partition duration: for the default size and for each
     size.
@@ -325,7 +323,7 @@ def summarize_default_and_sizes(
     return next(cut for cut in sizes if cut.nodes == nodes), sizes
 
 
-def add_display_names(rows: Sequence[Row], manifest: Mapping[str, Any]) -> list[Row]:
+def add_display_names(rows: Sequence[Row], manifest: Manifest) -> list[Row]:
     """Add each row's display name, its zone count, and descriptions of its workload and other faults.
 
     A display name is left out if two configurations of the same cluster size would share it. The
@@ -363,11 +361,11 @@ def add_display_names(rows: Sequence[Row], manifest: Mapping[str, Any]) -> list[
     return list(map(named, rows))
 
 
-def _count_zones(manifest: Mapping[str, Any]) -> dict[tuple[str, int, str], int]:
+def _count_zones(manifest: Manifest) -> dict[tuple[str, int, str], int]:
     """Return the number of zones at each point of a sweep."""
     if manifest.get("kind") != "sweep":
         return {}
-    sweep = sweep_from_manifest(dict(manifest))
+    sweep = sweep_from_manifest(manifest)
     counts = {}
     for point in points(sweep):
         scenario = build_scenario_dict(sweep, point, 0)
@@ -375,7 +373,7 @@ def _count_zones(manifest: Mapping[str, Any]) -> dict[tuple[str, int, str], int]
     return counts
 
 
-def _names(manifest: Mapping[str, Any], nodes: int) -> dict[str, str]:
+def _names(manifest: Manifest, nodes: int) -> dict[str, str]:
     """Map the labels of a sweep or a single run to display names for clusters of `nodes` nodes."""
     ran = (manifest.get("spec") or {}).get("scenario") if manifest.get("kind") == "run" else None
     if not isinstance(ran, dict) or not isinstance(policy := ran.get("policy"), str):
@@ -384,20 +382,20 @@ def _names(manifest: Mapping[str, Any], nodes: int) -> dict[str, str]:
 
 
 def _with_display_names(
-    trials: Sequence[tuple[str, Record]], manifest: Mapping[str, Any]
+    trials: Sequence[tuple[str, Record]], manifest: Manifest
 ) -> list[tuple[str, Record]]:
     """Replace the label of each record with its configuration's display name."""
     return [(_names(manifest, record.nodes).get(title, title), record) for title, record in trials]
 
 
-def variants_of(manifest: Mapping[str, Any]) -> list[str]:
+def variants_of(manifest: Manifest) -> list[str]:
     """Return a sweep's configuration labels in the order of its specification.
 
     The list is empty if the manifest does not describe a sweep.
     """
     spec = manifest.get("spec") or {}
     if any(isinstance(grid, dict) and grid.get("over") for grid in spec.get("grids") or ()):
-        return list(variant_display_names(dict(manifest), 0))  # one label for each swept value
+        return list(variant_display_names(manifest, 0))  # one label for each swept value
     return [
         str(variant.get("label"))
         for variant in spec.get("variants") or ()

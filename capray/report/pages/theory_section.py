@@ -6,14 +6,14 @@ expected behaviour, which is the `note` in the sweep specification.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from html import escape
-from typing import Any
 
 from capray.plain_data import Row
 from capray.report.cap_points import counterexamples
 from capray.report.pages.html import collapsible_section
 from capray.report.plot_series import deadline_of, names_by_label, partitioned_rows
+from capray.sweep.storage.manifest import Manifest
 
 EXPECTED = "<h3>Why each configuration behaves as it does</h3><dl class=theory>{lines}</dl>"
 NOT_TESTED = """
@@ -29,9 +29,7 @@ partition: {names}. The CAP theorem allows that only if the partition separated 
 replicas that it needs, so check which links the partition blocked.</p>"""
 
 
-def theorem_section(
-    tidied: Sequence[Row], manifest: Mapping[str, Any], shown: tuple[int, str]
-) -> str:
+def theorem_section(tidied: Sequence[Row], manifest: Manifest, shown: tuple[int, str]) -> str:
     """Return the folded section on the CAP theorem, for the cluster size and duration `shown`."""
     own = [row for row in tidied if (row["nodes"], row["duration"]) == shown]
     body = render_theorem_verdict(tidied, deadline_of(manifest)) + render_expectations(
@@ -51,7 +49,7 @@ def render_theorem_verdict(tidied: Sequence[Row], deadline_us: int) -> str:
     return HOLDS.format(groups=groups, trials=f"{len(cut):,}")
 
 
-def render_expectations(rows: Sequence[Row], manifest: Mapping[str, Any]) -> str:
+def render_expectations(rows: Sequence[Row], manifest: Manifest) -> str:
     """Return HTML that lists each configuration's expected behaviour.
 
     All `rows` must have the same cluster size and partition duration. Return "" if no configuration

@@ -7,13 +7,14 @@ with more than `MOST_ROWS` trials is shown as one row of means for each grid poi
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from itertools import chain, groupby
 from typing import Any
 
 from capray.plain_data import Row
 from capray.report.pages.html import collapsible_section, embed_json
 from capray.report.pages.labels_and_captions import CAPTIONS, DEFINITIONS, SUMMARY, definition_of
+from capray.sweep.storage.manifest import Manifest
 from capray.sweep.trial_replay import replay_command
 
 COORDINATES = ("label", "nodes", "duration", "shape", "seed")
@@ -60,7 +61,7 @@ FIRST = (  # the columns that have priority if not all columns fit
 
 
 def trials_table(
-    rows: Sequence[Row], manifest: Mapping[str, Any], deadline_us: int, stand_for: int = 0
+    rows: Sequence[Row], manifest: Manifest, deadline_us: int, stand_for: int = 0
 ) -> str:
     """Return the folded HTML section with the table of trials.
 
@@ -93,7 +94,7 @@ def trials_table(
     )
 
 
-def _template(manifest: Mapping[str, Any], row: Row) -> str:
+def _template(manifest: Manifest, row: Row) -> str:
     """Return a trial's replay command with `{seed}` in place of the seed, so that seeds share
     it.
     """
@@ -101,7 +102,7 @@ def _template(manifest: Mapping[str, Any], row: Row) -> str:
     return command.replace(seed, "--seed {seed} ", 1) if command.count(seed) == 1 else command
 
 
-def average_rows_by_point(rows: Iterable[Row], manifest: Mapping[str, Any]) -> list[Row]:
+def average_rows_by_point(rows: Iterable[Row], manifest: Manifest) -> list[Row]:
     """Average the main metrics over the trials of each grid point, whose rows must be adjacent."""
     out = []
     for _, group in groupby(rows, key=lambda row: tuple(row.get(name) for name in PICKERS)):

@@ -9,7 +9,7 @@ from __future__ import annotations
 import math
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from capray.errors import duration_us, show_us
 from capray.plain_data import Row
@@ -37,6 +37,10 @@ from capray.sweep.grid import variant_display_names
 from capray.sweep.stats import describe_censoring
 from capray.theme import format_duration, join_names, percent
 from capray.vocabulary import metric_column
+
+if TYPE_CHECKING:
+    from capray.sweep.storage.manifest import Manifest
+
 
 Both = tuple[Sequence[Row], Sequence[Row]]  # the rows of the first result, and of the second
 MINUS = "\u2212"
@@ -115,7 +119,7 @@ class NarratedComparison(NamedTuple):
 
 def narrate_comparison(
     rows: Both,
-    manifests: tuple[Mapping[str, Any], Mapping[str, Any]],
+    manifests: tuple[Manifest, Manifest],
     folders: tuple[str, str],
     table: Sequence[Line],
     spec_differences: Sequence[str] = (),
@@ -273,7 +277,7 @@ def _place_of(line: Line) -> Place:
 
 
 def _name_points(
-    table: Sequence[Line], manifest: Mapping[str, Any], rows: Sequence[Row]
+    table: Sequence[Line], manifest: Manifest, rows: Sequence[Row]
 ) -> dict[Place, str]:
     """Name each point by its configuration's display name, and by the coordinates that vary."""
     places = set(map(_place_of, table))
@@ -308,7 +312,7 @@ def _describe_duration(duration: str) -> str:
 
 
 def name_compared_results(
-    manifests: tuple[Mapping[str, Any], Mapping[str, Any]], folders: tuple[str, str]
+    manifests: tuple[Manifest, Manifest], folders: tuple[str, str]
 ) -> tuple[str, str]:
     """Name two results by their databases, by the setting that differs, or else by their
     folders.

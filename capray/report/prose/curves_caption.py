@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from typing import Any
+from collections.abc import Callable, Collection, Iterable, Sequence
+from typing import TYPE_CHECKING
 
 from capray.errors import InputError
 from capray.plain_data import Row
@@ -16,6 +16,10 @@ from capray.report.prose.unsettled_trials import describe_unsettled_trials
 from capray.sweep.partition_side_sizes import side_sizes
 from capray.theme import format_count, join_names
 
+if TYPE_CHECKING:
+    from capray.sweep.storage.manifest import Manifest
+
+
 DISTINCT_OUTCOMES = "Rings show the single trials of a point if their outcomes are distinct."
 _SIMULATED = "The trials are simulated."
 _POINTS_ARE = "Points are"
@@ -24,7 +28,7 @@ _RATE = re.compile(r"([\d.]+) (requests/s) per node(.*)")
 
 def describe_curves(
     axes: Sequence[CurveAxis],
-    manifest: Mapping[str, Any],
+    manifest: Manifest,
     columns: Sequence[str],
     has_medians: bool = False,
 ) -> str:
@@ -134,9 +138,7 @@ def describe_real_servers(rows: Sequence[Row]) -> str:
     return sentence
 
 
-def _describe_source(
-    manifest: Mapping[str, Any], columns: Sequence[str], rows: Sequence[Row]
-) -> str:
+def _describe_source(manifest: Manifest, columns: Sequence[str], rows: Sequence[Row]) -> str:
     sources = {"sweep": _SIMULATED, "recorded": "The histories were recorded."}
     source = sources.get(manifest.get("kind", ""), "")
     source = describe_real_servers(rows) or source

@@ -7,12 +7,15 @@ if the same requests are spread over thousands of keys instead of five.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from capray.report.prose.sweep_faults import Place
 from capray.sweep.grid import build_scenario_dict, points, sweep_from_manifest
 from capray.sweep.workload_and_fault_spec import OfferedLoad, offered_load_of_point
 from capray.theme import format_count, format_duration, percent
+
+if TYPE_CHECKING:
+    from capray.sweep.storage.manifest import Manifest
 
 
 def describe_workload(load: OfferedLoad, key_noun: str = "key") -> str:
@@ -31,14 +34,14 @@ def describe_workload(load: OfferedLoad, key_noun: str = "key") -> str:
     return f"{rate} requests/s per {sender}, {reads} reads, {keys}, {timeout}"
 
 
-def describe_sweep_workloads(manifest: Mapping[str, Any]) -> dict[Place, str]:
+def describe_sweep_workloads(manifest: Manifest) -> dict[Place, str]:
     """Return the workload of each point of a sweep. Other kinds of results have no entries.
 
     A point is left out if another version of capray stored workload fields that are unknown here.
     """
     if manifest.get("kind") != "sweep":
         return {}
-    sweep = sweep_from_manifest(dict(manifest))
+    sweep = sweep_from_manifest(manifest)
     return {
         (point.variant.label, point.nodes, point.duration): describe_workload(load)
         + _describe_scheduled(build_scenario_dict(sweep, point, 0))

@@ -20,6 +20,7 @@ from capray.report.pages.figure_html import figure_as_html, split_off_title
 from capray.report.pages.html import collapsible_section, write_page
 from capray.report.pages.trial_table import trials_table
 from capray.report.plot_series import deadline_of
+from capray.sweep.storage.manifest import Manifest
 
 __all__ = ["Page", "Part", "split_off_title", "write_study"]
 
@@ -66,7 +67,7 @@ class Page(msgspec.Struct, frozen=True, kw_only=True):
 
 def write_study(
     path: Path,
-    manifest: Mapping[str, Any],
+    manifest: Manifest,
     rows: Sequence[Row],
     question: str,
     page: Page,
@@ -84,7 +85,7 @@ def write_study(
     if drawn and not first:
         _, _, first = drawn.pop(0)
     others = [(anchor_of(part.heading), *part) for part in page.parts if part.text]
-    run_details = {name: str(manifest[name]) for name in TOLD if manifest.get(name)}
+    run_details = {name: str(manifest.get(name)) for name in TOLD if manifest.get(name)}
     run_details.setdefault("digest", "none, because the sweep is not complete")
     run = "".join(
         f"<dt>{name}</dt><dd class={name}>{html.escape(value)}</dd>"

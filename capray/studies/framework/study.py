@@ -33,6 +33,7 @@ from capray.studies.framework.page import Page, Part, write_study
 from capray.sweep.grid import Sweep, sweep_from_manifest
 from capray.sweep.results import Results
 from capray.sweep.run import build_default_row
+from capray.sweep.storage.manifest import Manifest
 from capray.sweep.study_registry import convert_study_errors_to_input_errors, load_study
 from capray.sweep.trial_replay import replay, scenario_of_row
 
@@ -125,7 +126,7 @@ def study_named(name: str) -> Study:
     return study
 
 
-def backfill_study_columns(study: Study, manifest: Mapping[str, Any], row: Row) -> Row:
+def backfill_study_columns(study: Study, manifest: Manifest, row: Row) -> Row:
     """Rerun the trial of `row` to add the study's columns that the stored row lacks.
 
     The columns are None if the trial can no longer be reproduced.
@@ -140,7 +141,7 @@ class StudyResults(NamedTuple):
     """The contents of a study's results directory, with the answers and report derived from it."""
 
     study: Study
-    manifest: Mapping[str, Any]
+    manifest: Manifest
     rows: Sequence[Row]
     answers: list[Answer]
     page: Page

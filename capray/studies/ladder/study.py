@@ -25,8 +25,7 @@ from __future__ import annotations
 
 import html
 from argparse import ArgumentParser, Namespace
-from collections.abc import Mapping, Sequence
-from typing import Any
+from collections.abc import Sequence
 
 import plotly.graph_objects as go
 
@@ -65,6 +64,7 @@ from capray.studies.ladder.verdict_table import (
 )
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.run import build_sweep_manifest
+from capray.sweep.storage.manifest import Manifest
 from capray.sweep.trial_replay import replay_command
 from capray.theme import bracket_qualifier, join_names
 
@@ -455,7 +455,7 @@ EXAMPLE = """
 <pre>{command}</pre></details>"""
 
 
-def counterexamples(table: Sequence[LadderCell], manifest: Mapping[str, Any]) -> str:
+def counterexamples(table: Sequence[LadderCell], manifest: Manifest) -> str:
     """Render a counterexample and its replay command for each configuration and violated level.
 
     The counterexample is the first violating trial, in the order of the faults and then of the
@@ -481,7 +481,7 @@ def counterexamples(table: Sequence[LadderCell], manifest: Mapping[str, Any]) ->
     return EXAMPLES.format(blocks="".join(blocks))
 
 
-def smallest_window(manifest: Mapping[str, Any], row: Row) -> str:
+def smallest_window(manifest: Manifest, row: Row) -> str:
     """Replay a trial, and render the smallest time window that proves it is not linearizable.
 
     Return "" if the trial's updates merge, as a counter's do, or if the checker gives no evidence.
@@ -490,7 +490,7 @@ def smallest_window(manifest: Mapping[str, Any], row: Row) -> str:
     from capray.sweep.trial_replay import replay
 
     try:
-        record = replay(dict(manifest), row)
+        record = replay(manifest, row)
     # Another version made the trial, so only the explanation stored in the row is available.
     except InputError as error:
         return f"<p class=faint>{html.escape(str(error))}</p>"

@@ -20,7 +20,12 @@ LABEL_SAMPLE_SIZE = 500  # the number of trials whose labels are read along with
 SOURCES: Final = "sources"
 
 
-class Manifest(TypedDict):
+# Two optional fields whose stored names do not suit a class body: the notes on how input files were
+# interpreted, and the file name and content of the story that a trial ran.
+_InputFields = TypedDict("_InputFields", {"read as": str, "told": dict[str, Any]}, total=False)
+
+
+class Manifest(_InputFields):
     """The content of manifest.json. Earlier releases wrote only the required fields.
 
     Attributes:
@@ -55,6 +60,11 @@ class Manifest(TypedDict):
     cross_checked: NotRequired[int]
     predicted: NotRequired[int]
     nodes_per_actor: NotRequired[dict[str, int]]
+
+
+# The stand-in for rows that have no results directory. A function that accepts such rows tests
+# `manifest.get("kind")` before it reads other fields.
+NO_MANIFEST: Final = cast(Manifest, {})
 
 
 def new_manifest(

@@ -21,7 +21,7 @@ from capray.sweep.export_tables import (
     row_positions_in_table_order,
     select_row_cells,
 )
-from capray.sweep.storage.manifest import read_manifest
+from capray.sweep.storage.manifest import NO_MANIFEST, read_manifest
 from capray.sweep.storage.trial_lines import read_rows_at_offsets
 from capray.sweep.user_measures import AXIS_PREFIX
 from capray.vocabulary import metric_column
@@ -69,7 +69,8 @@ class LazyRows(Sequence[Row]):
         import polars
 
         has_manifest = self.path.with_name("manifest.json").exists()
-        name_of = make_display_name_lookup(read_manifest(self.path.parent) if has_manifest else {})
+        manifest = read_manifest(self.path.parent) if has_manifest else NO_MANIFEST
+        name_of = make_display_name_lookup(manifest)
         rows = self.in_table_order()
         schema = infer_table_schema(rows, has_names=not measures)
         columns = {name: name for name in schema}

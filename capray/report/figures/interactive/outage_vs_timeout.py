@@ -7,8 +7,8 @@ setting of one policy. `report/curve_points.py` summarizes the trials of each ma
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
-from typing import Any, NamedTuple
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from capray.plain_data import Row
 from capray.replica import SECOND as S
@@ -32,6 +32,10 @@ from capray.report.plot_series import (
 )
 from capray.theme import LIGHT, LINES
 from capray.vocabulary import metric_column
+
+if TYPE_CHECKING:
+    from capray.sweep.storage.manifest import Manifest
+
 
 TITLE = "Failover time by timeout"
 DURATION = re.compile(r"\d+(\.\d+)?(us|ms|s|min|h)")
@@ -60,7 +64,7 @@ SERIES = tuple(
 ROW, LEFT, TOP, BELOW = 74, 210, 60, 110  # pixels: the height of a row, then three margins
 
 
-def is_timeout_sweep(manifest: Mapping[str, Any]) -> bool:
+def is_timeout_sweep(manifest: Manifest) -> bool:
     """Return whether a sweep's configurations differ in some policy settings, all of which concern
     timing.
 
