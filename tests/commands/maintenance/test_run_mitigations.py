@@ -78,6 +78,7 @@ def test_incident_output_ends_with_the_recommended_mitigation(
                 "With synchronous=true, no write was lost. "
                 "In the original incident, 1 acknowledged write was lost.\n"
                 "In return, the write at 12 s times out.\n"
+                "The repmgr model was never compared with real servers.\n"
             ),
         ),
         (
