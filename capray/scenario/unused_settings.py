@@ -55,7 +55,7 @@ def _all_groups_set_read_share(load: Workload, scenario: Scenario) -> bool:
 SHARED_LIBRARY_RULES = dict.fromkeys(
     ("jdbc", "libpq", "jdbc-transactions", "transactions"), (lock_rule("locks"),)
 )
-WORKLOAD_RULES = (
+WORKLOAD_RULES: tuple[Rule[Workload], ...] = (
     Rule(
         "read_share delete_share update_share updates increments ttl levels key_distribution "
         "arrivals",
@@ -87,12 +87,12 @@ WORKLOAD_RULES = (
 )
 
 
-def policy_rules(profile: DatabaseProfile) -> tuple[Rule, ...]:
+def policy_rules(profile: DatabaseProfile) -> tuple[Rule[Any], ...]:
     """Return the rules for the settings of a database's policy."""
     return getattr(profile.part("unused_settings"), "RULES", ())
 
 
-def library_rules(library: str, profile: DatabaseProfile) -> tuple[Rule, ...]:
+def library_rules(library: str, profile: DatabaseProfile) -> tuple[Rule[Any], ...]:
     """Return the rules for the client library `library` in a scenario with this profile."""
     if library in SHARED_LIBRARY_RULES:
         return SHARED_LIBRARY_RULES[library]
@@ -102,7 +102,7 @@ def library_rules(library: str, profile: DatabaseProfile) -> tuple[Rule, ...]:
     return next((table[library] for table in tables if library in table), ())
 
 
-def _reason(rules: Iterable[Rule], name: str, settings: Any, scenario: Scenario) -> str:
+def _reason(rules: Iterable[Rule[Any]], name: str, settings: Any, scenario: Scenario) -> str:
     """Return the reason of the first rule that finds the setting `name` unused, or ""."""
     name = name.removesuffix("_us")
     applicable = (rule for rule in rules if name in rule.names.split())
