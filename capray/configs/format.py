@@ -109,6 +109,7 @@ class ConfigFormat:
         charts: The Helm charts that can be read.
         images: The known images, of which the first with a matching name applies.
         image_keys: The keys without a setting that only an image's scripts act on.
+        proxies: The database's own routers, each with a pattern for its images and services.
         container_homes: Where a container takes a missing key. Each item has a pattern for the
             image, the database's own file, and the prefix of variables or "" for flags.
         prepare: A function that selects and orders the sections before their keys are converted.
@@ -160,6 +161,7 @@ class ConfigFormat:
     formerly: str = ""
     images: Sequence[Image] = ()
     image_keys: tuple[str, ...] = ()
+    proxies: Mapping[str, str] = field(default_factory=dict)
 
     @cached_property
     def _prefix(self) -> re.Pattern[str]:

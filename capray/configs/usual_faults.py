@@ -133,7 +133,7 @@ def _partly_resumed_us(scenario: Scenario, timeout_us: int) -> int:
     that has regained its followers.
     """
     elapsed_us = 0
-    wait_us = scenario.link.rto_us
+    wait_us = scenario.link_used.rto_us
     while elapsed_us + wait_us < min(timeout_us, MAX_LENGTH_US):
         elapsed_us += wait_us
         wait_us = min(2 * wait_us, RTO_MAX_US)

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Sequence
+from functools import cache
 
 from capray.configs.parsing.loader import Loader
 from capray.configs.parsing.yaml_files import Tree, as_mapping
+from capray.configs.products import formats
 from capray.theme import join_names
 
 # For each proxy, a pattern for the lower-case names of its images, services, values and files.
@@ -17,7 +19,6 @@ _PROXIES = {
     "PgCat": "pgcat",
     "Odyssey": "odyssey",
     "ProxySQL": "proxysql",
-    "MySQL Router": "(?:mysql|community).?router",
     "MaxScale": "maxscale",
     "Twemproxy": "twemproxy|nutcracker",
     "Predixy": "predixy",
@@ -29,9 +30,17 @@ _PROXIES = {
 _NAMING_KEYS = ("image", "repository", "kind")
 
 
+@cache
+def _all_proxies() -> dict[str, str]:
+    own = {name: sign for one in formats().values() for name, sign in one.proxies.items()}
+    return _PROXIES | own
+
+
 def proxy_named(name: str) -> str:
     """Return the proxy that the name of an image, a service or a file refers to, or ""."""
-    return next((proxy for proxy, sign in _PROXIES.items() if re.search(sign, name.lower())), "")
+    return next(
+        (proxy for proxy, sign in _all_proxies().items() if re.search(sign, name.lower())), ""
+    )
 
 
 def find_proxies(tree: Tree | None) -> Iterator[str]:

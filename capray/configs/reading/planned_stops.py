@@ -42,6 +42,9 @@ def read_planned_stops(draft: Draft) -> tuple[dict[str, Any], list[str]]:
             draft.notes.append(f"Planned stops have grace={grace}, from {key}.")
     if any(section.switches_over for section in draft.sections):
         settings["switchover_first"] = True
+        draft.notes.append(
+            "In a rolling restart, the operator switches over before it stops the leader."
+        )
     return settings, unread
 
 

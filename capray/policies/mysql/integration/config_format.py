@@ -240,6 +240,7 @@ FORMAT = ConfigFormat(
         Image("bitnami", "MYSQL_EXTRA_FLAGS|MYSQL_REPLICATION_MODE", is_complete=False),
         Image(""),
     ),
+    proxies={"MySQL Router": "(?:mysql|community).?router"},
     image_keys=("replication_mode",),
     complete=complete_mysql,
 )
