@@ -72,7 +72,7 @@ class PrimaryCopy(Replica):
         self.send_all(tuple(range(1, self.nodes)) if self.node == 0 else (), write)
         if write.origin == self.node and write.request in self.waiting:
             self.waiting.remove(write.request)
-            self.never(self.give_up, write.request)
+            self.cancel_later(self.give_up, write.request)
             self.reply(write.request, "ok")
 
     def store(self, write: Write) -> None:

@@ -163,7 +163,7 @@ class Jdbc(Libpq):
 
     def _ask_host(self, host: int) -> None:
         super()._ask_host(host)
-        self.never(self._try_next)
+        self.cancel_later(self._try_next)
         if timeout := self.timeouts.response_timeout_us(host):
             self.later(timeout, self._try_next)
 

@@ -158,7 +158,7 @@ class Libpq(Library):
 
     def pass_over(self) -> None:
         """Skip the current host and try the next host."""
-        self.never(self._try_next)
+        self.cancel_later(self._try_next)
         self._try(self.turn + 1)
 
     def _try(self, turn: int) -> None:
@@ -203,7 +203,7 @@ class Libpq(Library):
         if outcome != "ok":
             self.pass_over()
             return
-        self.never(self._try_next)
+        self.cancel_later(self._try_next)
         self.server, self.turn = self.round[self.turn], NOBODY
         for request in self.take_unplaced():
             self._query(request)

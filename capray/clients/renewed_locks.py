@@ -66,8 +66,8 @@ class RenewedLocks(Library):
             self.since[request.key] = self.now
             return replace(request, value=(self.node, self.settings.ttl_us))
         if request.f == "release":
-            self.never(self._give_up, request.key)
-            self.never(self._renew, request.key)
+            self.cancel_later(self._give_up, request.key)
+            self.cancel_later(self._renew, request.key)
             return replace(request, value=self.node)
         return request
 
@@ -103,5 +103,5 @@ class RenewedLocks(Library):
             self.lose_lock(lock, TIME_IS_UP)
 
     def _give_up(self, lock: str) -> None:
-        self.never(self._renew, lock)
+        self.cancel_later(self._renew, lock)
         self.lose_lock(lock, TIME_IS_UP)

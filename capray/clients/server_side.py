@@ -137,5 +137,5 @@ class RemoteCallAdapter(Replica):
     def peek(self, key: str) -> Any:
         return self.replica.peek(key)
 
-    def doing(self) -> Doing | None:
-        return self.replica.doing()
+    def describe_activity(self) -> Doing | None:
+        return self.replica.describe_activity()

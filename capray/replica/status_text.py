@@ -10,7 +10,7 @@ import msgspec
 
 
 class Doing(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """A description of a replica's current activity, as `Replica.doing` returns it.
+    """A description of a replica's current activity, as `Replica.describe_activity` returns it.
 
     Only the field `says`, which describes the activity in words, is required. The numeric fields
     let `capray play` explain why a request succeeds or fails. The node counts in the fields

@@ -106,7 +106,9 @@ def describe_fault_at_index(record: Record, index: int, names: Sequence[str] = (
 def _describe_activity(trial: Trial, node: int, called: Called) -> str:
     """Return a clause with what a replica reports that it is doing, or "" if it reports nothing."""
     replica = trial.nodes[node].replica
-    status = getattr(replica, "replica", replica).doing() if trial.nodes[node].up else None
+    status = (
+        getattr(replica, "replica", replica).describe_activity() if trial.nodes[node].up else None
+    )
     if status is None:
         return ""
     return ", and now it " + re.sub(r"\{(\d+)\}", lambda it: called(int(it[1])), status.says)

@@ -71,7 +71,7 @@ SAID = {
 def doing(cluster: Cluster, node: int) -> Doing:
     """What a node says now."""
     assert isinstance(cluster.engine, LocalInteractiveTrial)
-    said = cluster.engine.trial.nodes[node].replica.doing()
+    said = cluster.engine.trial.nodes[node].replica.describe_activity()
     assert said is not None
     return said
 
@@ -105,4 +105,4 @@ def test_the_status_lists_live_peers_according_to_the_nodes_own_failure_detector
 
 
 def test_the_default_replica_has_no_status_text() -> None:
-    assert Replica(0, 1, None, Stream(0, "replica")).doing() is None
+    assert Replica(0, 1, None, Stream(0, "replica")).describe_activity() is None

@@ -34,11 +34,11 @@ class Club(Replica):
 
     def on_start(self) -> None:
         self.roster = self.first_members
-        self.counts(self.roster)
+        self.report_members(self.roster)
 
     def on_restart(self, journal: list[Any]) -> None:
         self.roster = tuple(journal[-1]) if journal else self.first_members
-        self.counts(self.roster)
+        self.report_members(self.roster)
 
     def on_join(self, wiped: bool) -> None:
         self.roster = ()
@@ -61,7 +61,7 @@ class Club(Replica):
             self.received(1000)
         self.roster = message.members
         self.persist(list(self.roster))
-        self.counts(self.roster)
+        self.report_members(self.roster)
         if self.node not in self.roster:
             self.exit("removed", removed=True)
 

@@ -35,7 +35,7 @@ class MockHintNode:
     def later(self, delay_us: int, method: Any, *arguments: Any) -> None:
         self.timers[method.__name__, *arguments] = self.now + delay_us
 
-    def never(self, method: Any, *arguments: Any) -> None:
+    def cancel_later(self, method: Any, *arguments: Any) -> None:
         self.timers.pop((method.__name__, *arguments), None)
 
     def persist(self, record: Any, sync: bool = True) -> None:

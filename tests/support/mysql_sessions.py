@@ -76,7 +76,7 @@ class WithSessions(MySql):
     def on_outcome(self, src: int, outcome: sql.Outcome) -> None:
         session = outcome.session
         position = self.queues[session].popleft()
-        self.never(self.mark_waiting, session)
+        self.cancel_later(self.mark_waiting, session)
         for _, row, value, *_ in (step for step in outcome.steps if step[0] == "r"):
             self.read[session, row] = value
             self.trace[position] += f">{str(value).lower()}"

@@ -24,6 +24,9 @@ _SETUP = {"setup": "overrides"}
 _MOMENT = {"moment": "event"}
 _MOMENTS = {"moments": "events"}
 RENAMED_ARGUMENTS: dict[str, dict[str, dict[str, str]]] = {
+    "capray.policies.cassandra.conditions": {"with_expiry": {"asked": "value_and_ttl"}},
+    "capray.policies.zookeeper.zab_messages": {"is_majority_mask": {"voters": "server_mask"}},
+    "capray.policies.zookeeper.replica": {"ZooKeeper.is_quorum": {"voters": "server_mask"}},
     "capray.commands.terminal.compare_output": {"print_versus": _TOLD},
     "capray.report.pages.comparison_page": {"comparison_section": _TOLD, "write_comparison": _TOLD},
     "capray.report.prose.comparison": {
@@ -96,6 +99,8 @@ def accept_old_arguments(module: ModuleType) -> None:
 def _translate_keywords(function: Any, renamed: dict[str, str]) -> Any:
     @wraps(function)
     def call(*args: Any, **keywords: Any) -> Any:
+        if not keywords:
+            return function(*args)
         current = {renamed[old]: keywords.pop(old) for old in renamed if old in keywords}
         return function(*args, **keywords, **current)
 

@@ -14,6 +14,10 @@ TYPE_CHECKING = False  # `import capray` is faster if it does not load the typin
 if TYPE_CHECKING:
     from typing import Any
 
+# A user's policy may have had a method of its own under one of these names before `Replica` did.
+# The policy's calls of the old name must then still reach `Replica`.
+NEW_IN_REPLICA = ("cancel_later", "describe_activity", "report_members")
+
 
 def add_old_members(cls: Any, renamed: dict[str, str]) -> None:
     """Add the old names in `renamed` to `cls` and its subclasses. A second call does no harm."""
@@ -46,11 +50,13 @@ def link_overrides(subclass: type, methods: dict[str, str]) -> None:
     """Define each method that `subclass` overrides under one of its names under the other too."""
     # Both names are the same function. If the old name forwarded to the current name instead, an
     # old override that calls `super().old_name()` would call itself without end.
-    own = vars(subclass)
+    is_built_in = subclass.__module__.startswith("capray.")
     for old, new in methods.items():
+        # The override may come from a mixin, which is no subclass and so has only one of the names.
+        own = next(names for names in map(vars, subclass.__mro__) if old in names or new in names)
         if old in own and new not in own:
             setattr(subclass, new, own[old])
-        elif new in own and old not in own:
+        elif old not in own and (is_built_in or new not in NEW_IN_REPLICA):
             setattr(subclass, old, own[new])
 
 

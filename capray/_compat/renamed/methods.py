@@ -6,6 +6,15 @@ it, because `member_aliases.py` extends the old name to all subclasses.
 """
 
 RENAMED_MEMBERS: dict[str, dict[str, dict[str, str]]] = {
+    "capray.replica.replica": {
+        "Replica": {
+            "counts": "report_members",
+            "doing": "describe_activity",
+            "never": "cancel_later",
+        }
+    },
+    "capray.policies.common.sql_driver": {"Driver": {"doing": "describe_activity"}},
+    "capray.policies.mysql.server": {"Server": {"doing": "describe_activity"}},
     "capray.browser.runtime.worker": {"Worker": {"staged": "current_session"}},
     "capray.checkers.weak.set_visibility_solver": {
         "CommutingHistory": {"unanswered": "missing_adds"}
@@ -27,7 +36,9 @@ RENAMED_MEMBERS: dict[str, dict[str, dict[str, str]]] = {
     "capray.policies.zookeeper.integration.client": {"Kazoo": {"asked_us": "requested_timeout_us"}},
     "capray.policies.zookeeper.zab_learner": {"Learner": {"aside": "buffered"}},
     "capray.policies.zookeeper.replica": {"ZooKeeper": {"voters": "voter_count"}},
-    "capray.policies.zookeeper.zab_leader": {"Leader": {"voters": "completed_mask"}},
+    "capray.policies.zookeeper.zab_leader": {
+        "Leader": {"doing": "describe_activity", "voters": "completed_mask"}
+    },
     "capray.engines.actors.channels": {
         "RayCallChannel": {
             "answer": "receive_answer",

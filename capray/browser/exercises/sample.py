@@ -89,5 +89,5 @@ class Copies(Replica):
     def peek(self, key: str) -> Any:
         return self.data[key].value if key in self.data else None
 
-    def doing(self) -> Doing:
+    def describe_activity(self) -> Doing:
         return Doing("keeps a copy" if self.node else "orders all writes")

@@ -206,7 +206,7 @@ class Application(Libpq):
         transaction.
         """
         attempt, settings, self.program = self.queue.popleft(), self.settings, None
-        self.never(self._proceed)
+        self.cancel_later(self._proceed)
         retries = {
             "fail": settings.retry != "never",
             "info": settings.retry in ("blindly", "with_key"),
@@ -256,14 +256,14 @@ class Application(Libpq):
             self._skip_host()
         else:
             self.is_open = True
-            self.never(self._on_connect_timeout)
+            self.cancel_later(self._on_connect_timeout)
             self._begin()
 
     def _close(self) -> None:
         """Close the session. The kernel keeps retransmitting unsent data for `ORPHAN_US`."""
         socket, self.socket = self.socket, None
-        self.never(self._try_host)
-        self.never(self._on_connect_timeout)
+        self.cancel_later(self._try_host)
+        self.cancel_later(self._on_connect_timeout)
         if socket is not None and self.is_open:
             socket.send(sql.Terminate(socket.name))
             socket.forget()

@@ -87,7 +87,7 @@ class JdbcApplication(Application, Jdbc):
     def on_connected(self, peer: int, name: str = "") -> None:
         super().on_connected(peer, name)
         if self.session_timeouts and self.socket is not None and self.socket.name == name:
-            self.never(self._on_connect_timeout)
+            self.cancel_later(self._on_connect_timeout)
             if timeout := self.session_timeouts.response_timeout_us(peer):
                 self.later(timeout, self._on_connect_timeout)
 

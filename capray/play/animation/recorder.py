@@ -203,7 +203,7 @@ class AnimationRecorder:
         up, paused = node.up, bool(node.paused)
         role = self.trial.network.roles.get(number, "") if up else ""
         held = [node.peek(key) for key in self.peeked]
-        status = node.replica.doing() if up else None
+        status = node.replica.describe_activity() if up else None
         for operation in node.client.history[len(ends) :]:
             ends.append((at, self._reason(number, operation, -1) if looks else ""))
         seen = (up, paused, role, held, status, self.turns)

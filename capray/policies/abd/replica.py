@@ -96,7 +96,7 @@ class Abd(Replica):
     def peek(self, key: str) -> Any:
         return self.data.get(key, (None, None))[1]
 
-    def doing(self) -> Doing:
+    def describe_activity(self) -> Doing:
         most = self.majority
         needed = f"{most} of {self.nodes} nodes"
         if not self.running:

@@ -311,7 +311,7 @@ class Membership:
         host = self.host
         if self.awaited:
             return
-        host.never(self.fetch)
+        host.cancel_later(self.fetch)
         status = host.gossiper.moves.get(host.node)
         if not self.joined and status is not None:
             self.joined = True
@@ -320,7 +320,7 @@ class Membership:
             self.drop_order(host.node)
             host.gossiper.move(host.node, (NORMAL, status[1], -1))
         elif status is not None and status[0] == LEAVING:
-            host.never(self.give)
+            host.cancel_later(self.give)
             host.gossiper.move(host.node, HAS_LEFT)
             host.later(self.delay_us, host.exit, "decommissioned", True)
         else:
@@ -513,7 +513,9 @@ class Membership:
             return
         if departed not in (-1, host.node):
             host.gossiper.forget(departed)
-        host.counts(tuple(sorted(topology.normal.values())), tuple(sorted(topology.joining)))
+        host.report_members(
+            tuple(sorted(topology.normal.values())), tuple(sorted(topology.joining))
+        )
         removed_by_another = status[0] == LEAVING and status[2] >= 0
         if removed_by_another and any(
             host.node in topology.heirs(place) for place in range(topology.places)

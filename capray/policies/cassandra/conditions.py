@@ -85,12 +85,12 @@ CONDITIONS: dict[str, Callable[[Any], Condition]] = {
 }
 
 
-def with_expiry(asked: Any, now: int) -> tuple[Any, int, str]:
-    """Return the stored form of a write with a TTL. `asked` is (value, TTL in microseconds).
+def with_expiry(value_and_ttl: Any, now: int) -> tuple[Any, int, str]:
+    """Return the stored form of a write with a TTL, given (value, TTL in microseconds).
 
     Cassandra counts a TTL in whole seconds.
     """
-    value, ttl_us = asked
+    value, ttl_us = value_and_ttl
     ttl_seconds = max(1, ttl_us // SECOND_US)
     expires_at = (now // SECOND_US + ttl_seconds) * SECOND_US
     return value, expires_at, ENDS

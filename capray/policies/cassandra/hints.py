@@ -244,7 +244,7 @@ class Hints:
             self.host.persist(("hints-sent", target, number), sync=False)
             if len(store.files) <= (1 if store.writer else 0):
                 store.dispatch = None
-                self.host.never(self._page_due, target)
+                self.host.cancel_later(self._page_due, target)
                 self._dispatch_next()
                 return
         pause = self._throttled_duration_us(sent_bytes) - (self.host.elapsed - dispatch.started)

@@ -216,7 +216,7 @@ class Paxos:
         (RequestTime.computeTimeout).
         """
         self.open.pop(txn.id, None)
-        self.host.never(self._timed_out, txn.id)
+        self.host.cancel_later(self._timed_out, txn.id)
         txn.id = self.host.new_id()
         self.open[txn.id] = txn
         txn.phase = phase
@@ -418,7 +418,7 @@ class Paxos:
         self._next_phase(txn, PREPARE)
         # Two coordinators that retried at once would keep invalidating each other's promises.
         self.host.later(self.host.stream.below(CONTENTION_SLEEP_US), self._prepare_again, txn.id)
-        self.host.never(self._timed_out, txn.id)
+        self.host.cancel_later(self._timed_out, txn.id)
 
     def _prepare_again(self, number: int) -> None:
         """Prepare a transaction again, or fail it if `cas_contention_timeout` has passed."""
@@ -446,7 +446,7 @@ class Paxos:
     def _finish(self, txn: Transaction, outcome: str, result: Any, error: str | None) -> None:
         host = self.host
         del self.open[txn.id]
-        host.never(self._timed_out, txn.id)
+        host.cancel_later(self._timed_out, txn.id)
         if txn.read:
             # In legacyReadWithPaxos, the whole transaction counts as read latency.
             self.reads.percentile.add(host.elapsed, max(1, host.elapsed - txn.started))

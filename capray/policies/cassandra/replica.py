@@ -117,7 +117,7 @@ class Cassandra(Server):
     def deletes(cls, settings: CassandraSettings) -> str:
         return "delete"
 
-    def doing(self) -> Doing:
+    def describe_activity(self) -> Doing:
         return describe_node(self)
 
     # ---- Start, restart and requests -------------------------------------------------------------

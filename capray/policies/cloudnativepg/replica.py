@@ -130,10 +130,14 @@ class CloudNativePg(Replica):
     def peek(self, key: str) -> Any:
         return self.server.peek(key)
 
-    def doing(self) -> Doing:
+    def describe_activity(self) -> Doing:
         server = self.server
         if self.node not in self.servers:
-            return Doing("runs Kubernetes and the operator") if self.plane else self.driver.doing()
+            return (
+                Doing("runs Kubernetes and the operator")
+                if self.plane
+                else self.driver.describe_activity()
+            )
         if not server.state:
             return Doing("is down, and waits to learn its role", (self.caller.api_node,))
         if server.is_primary and self.manager.is_terminating:

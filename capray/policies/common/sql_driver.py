@@ -361,7 +361,7 @@ class Driver(Pool):
         # the idle connections whose liveness check is pending
         self.looked_at: dict[int, tuple[int, str]] = {}
 
-    def doing(self) -> Doing:
+    def describe_activity(self) -> Doing:
         """Return the status text of a node that only runs this driver."""
         if self.pending:
             return Doing(f"asks {node_placeholder(self.server)}, and waits", (self.server,))

@@ -87,7 +87,7 @@ class Crdt(Replica):
         state = self.states.get(key)
         return None if state is None else self.lattice.read(state)
 
-    def doing(self) -> Doing:
+    def describe_activity(self) -> Doing:
         status = "answers alone, and tells the others by and by"
         return Doing(status, tuple(p for p in self.peers if self.acked[p] < self.sequence))
 

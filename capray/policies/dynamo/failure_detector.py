@@ -80,7 +80,7 @@ class Membership:
         else:
             if self.probing[src]:
                 self.probing[src] = False
-                self.host.never(self.unanswered, src)
+                self.host.cancel_later(self.unanswered, src)
             self.answered(src)
 
     def suspect(self, peer: int, ended: bool = False) -> None:
@@ -136,5 +136,5 @@ class Membership:
         self.connected[peer] = True
         if self.suspected[peer]:
             self.suspected[peer] = False
-            self.host.never(self.retry, peer)
+            self.host.cancel_later(self.retry, peer)
             self.host.recovered(peer)

@@ -83,7 +83,7 @@ class Handoff:
         if waiting is None or waiting[0] != number:
             return
         del self.under_way[target]
-        self.host.never(self.unanswered, target)
+        self.host.cancel_later(self.unanswered, target)
         self.drop(target, waiting[1])
         self.host.persist(("handed", target, waiting[1]), sync=False)
         self.deliver(target)

@@ -119,7 +119,7 @@ class Renewals:
         raft = self.member.raft
         if self.lessor.counts and raft.state != LEADER and not self._is_unaware():
             self.lessor.demote()
-            self.member.never(self.look_for_expired)
+            self.member.cancel_later(self.look_for_expired)
         # A new leader keeps them waiting until it has applied all entries of earlier terms.
         if self.waiting and raft.lead != NONE and (self.lessor.counts or raft.state != LEADER):
             waiting, self.waiting = self.waiting, []

@@ -246,7 +246,7 @@ class Members:
         raft.configure(tuple(sorted(voters)), tuple(sorted(learners)))
         if server.replaying:
             return
-        server.counts(raft.voters, raft.learners)
+        server.report_members(raft.voters, raft.learners)
         if node == server.node:
             self.on_own_change(how)
         elif how == "remove":
@@ -282,7 +282,7 @@ class Members:
     def go_on(self, fault: int, how: str) -> None:
         """Complete an administrator's command, or continue a replacement with its "add" step."""
         server, change = self.server, self.commands[fault]
-        server.never(self.on_timeout, fault)
+        server.cancel_later(self.on_timeout, fault)
         if how == "remove" and change.what == "replace":
             self.ask(fault, "add", change.by)
         else:

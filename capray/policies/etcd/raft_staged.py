@@ -58,7 +58,7 @@ class Staged(Etcd):
         raft.lead = self.ready.known_lead = OLD_LEADER
         raft.start_clock()
         if self.node == OLD_LEADER:
-            self.never(raft.on_election_timer)
+            self.cancel_later(raft.on_election_timer)
             for peer in raft.peers:
                 self.streams.post(peer, Heartbeat(1, 0, NONE, 0))
             within = self.stream.below(self.settings.heartbeat_interval_us)

@@ -135,7 +135,7 @@ class Streams:
         """Mark the stream from a peer as open, and stop trying to reconnect."""
         self.reads[src] = True
         self.stream_stands(src)
-        self.server.never(self.dial, src)
+        self.server.cancel_later(self.dial, src)
 
     def stream_stands(self, peer: int) -> None:
         """Mark a peer as active because a stream has opened (peerStatus.activate)."""
@@ -182,7 +182,7 @@ class Streams:
         """Close all connections to a member that has been removed from the cluster (RemovePeer)."""
         if peer in self.peers:
             self.peers.remove(peer)
-            self.server.never(self.dial, peer)
+            self.server.cancel_later(self.dial, peer)
             self.connected[peer] = self.reads[peer] = self.writes[peer] = self.pipes[peer] = False
             self.server.close(peer)
             self.server.close_named(peer, self.name)

@@ -123,7 +123,7 @@ class Broker:
 
     def _close(self, then: Callable[[], None]) -> None:
         """Stop serving, sync all logs, and write the clean-shutdown marker (LogManager.shutdown)."""
-        self.owner.never(self._close, then)
+        self.owner.cancel_later(self._close, then)
         self.up, epoch = False, self.life.epoch
         self.life.end()
         while self.fetchers:

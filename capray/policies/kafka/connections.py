@@ -139,7 +139,7 @@ class Connections:
         self.awake = self.owner.elapsed
         if self.due:
             self.due = 0
-            self.owner.never(self._ring)
+            self.owner.cancel_later(self._ring)
         if self.awake >= self.calm_until:
             for node, link in list(self.links.items()):
                 if self._overdue(link):

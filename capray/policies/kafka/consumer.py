@@ -146,7 +146,7 @@ class Consumer(Client):
             poll.reached_leader = reached_leader
         while place.undecided:
             poll = place.undecided.pop(0)
-            self.owner.never(self._give_up, place, poll)
+            self.owner.cancel_later(self._give_up, place, poll)
             self._end_empty_poll(poll, reached_leader)
 
     def act(self) -> None:

@@ -189,7 +189,7 @@ class Lifecycle:
     def end(self) -> None:
         """Stop the heartbeats, and give up the registration."""
         self.epoch, self.is_running = NOBODY, False
-        self.owner.never(self.beat)
+        self.owner.cancel_later(self.beat)
         self.channel.waiting.clear()
         self.channel.net.end()
 

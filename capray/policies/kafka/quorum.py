@@ -250,7 +250,7 @@ class Quorum:
         if self.others:
             self._wait(self._check_us())
         else:  # LeaderState.timeUntilCheckQuorumExpires
-            self.owner.never(self._time_is_up)
+            self.owner.cancel_later(self._time_is_up)
         # Without a record of this epoch, the records of earlier epochs could not be committed.
         self.append([None], lambda _: None)
         # Replication is pulled, so the voters must be told from whom to fetch.

@@ -177,7 +177,7 @@ class Kafka(Replica):
             None if replica is None else [v for batch in replica.log.batches for v in batch.values]
         )
 
-    def doing(self) -> Doing:
+    def describe_activity(self) -> Doing:
         return status_text.describe_status(self)
 
     # ---- starting and restarting -----------------------------------------------------------------

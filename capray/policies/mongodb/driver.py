@@ -93,9 +93,9 @@ class Driver:
         operation = self.operations.pop(request, None)
         if operation is None:
             return
-        self.owner.never(self.forget, request)
+        self.owner.cancel_later(self.forget, request)
         if self.unplaced.pop(request, None) is not None:
-            self.owner.never(self._no_server, request)
+            self.owner.cancel_later(self._no_server, request)
         if operation.line is not None and operation.line.then is not None:
             operation.line.close()
 
@@ -118,7 +118,7 @@ class Driver:
         node = request.to if request.to != NOBODY else self.topology.choose(self._prefers(request))
         if node is not None:
             if self.unplaced.pop(request.id, None) is not None:
-                self.owner.never(self._no_server, request.id)
+                self.owner.cancel_later(self._no_server, request.id)
             self._send(operation, node)
             return
         for monitor in self.topology.monitors.values():

@@ -104,7 +104,7 @@ class Peer:
     def beat(self) -> None:
         """Send a heartbeat now, and cancel the scheduled heartbeat."""
         me = self.me
-        me.never(self.beat)
+        me.cancel_later(self.beat)
         if not self.tries:
             self.began, self.tries = me.elapsed, TRIES
         left = self.began + me.settings.heartbeat_timeout_us - me.elapsed

@@ -183,7 +183,7 @@ class MongoDB(Replica):
     def peek(self, key: str) -> Any:
         return self.oplog.read(key, self.oplog.applied)
 
-    def doing(self) -> Doing:
+    def describe_activity(self) -> Doing:
         return describe_status(self)
 
     # ---- starting and restarting -----------------------------------------------------------------

@@ -99,7 +99,7 @@ class GroupMember(Server):
         for kind in (Alive, Xcom, Read, Learn, Join, Install):
             self.handlers[kind] = lambda src, message: self.channel.on_message(src, message)
 
-    def doing(self) -> Doing:
+    def describe_activity(self) -> Doing:
         if self.state != ONLINE:
             texts = {RECOVERING: "has rejoined the group, and catches up", OFFLINE: "is offline"}
             return Doing(texts.get(self.state, "is outside the group, and is read-only"))
@@ -227,10 +227,10 @@ class GroupMember(Server):
         """Take the role that a new view gives this member."""
         node = self.owner.node
         if view.number:
-            self.owner.counts(tuple(sorted(view.members)))
+            self.owner.report_members(tuple(sorted(view.members)))
         if self.is_joining:
             self.is_joining = self.is_startup = False
-            self.owner.never(self._join_failed)
+            self.owner.cancel_later(self._join_failed)
             self._set_state(RECOVERING)
             self.owner.later(self._sample_us(self.recovery_us), self._finish_recovery)
         elif self.state == RECOVERING and node not in view.recovering:
@@ -270,7 +270,7 @@ class GroupMember(Server):
         self.channel.leave()
         if self.switchover is not None:
             self.switchover.advance()
-        self.owner.never(self._finish_recovery)
+        self.owner.cancel_later(self._finish_recovery)
         self.primary, self.recovery_us = -1, RECOVERY_US
         self.barriers.clear()
         self.held.clear()
@@ -303,7 +303,7 @@ class GroupMember(Server):
     def on_added(self) -> None:
         """Wait for XCom's snapshot, because the group has added this restarted server."""
         boot_us = self._sample_us(BOOT_US if self.had_left else BOOT_AFTER_CRASH_US)
-        self.owner.never(self._join_failed)
+        self.owner.cancel_later(self._join_failed)
         self.owner.later(boot_us, self._finish_boot)
 
     def _finish_boot(self) -> None:
@@ -335,7 +335,7 @@ class GroupMember(Server):
         """Propose this member's own removal, and give up if no majority has decided it in time."""
         self.is_joining, self.stopped_at = False, self.owner.elapsed
         for timer in (self._join, self._join_failed, self._finish_boot, self._finish_recovery):
-            self.owner.never(timer)
+            self.owner.cancel_later(timer)
         if self.channel.view is None:
             self.close_port()
         else:

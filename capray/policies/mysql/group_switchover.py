@@ -93,5 +93,5 @@ class GroupSwitchover:
         member = self.member
         member.switchover = None
         member.channel.proposals.pop((SET_PRIMARY, self.target), None)
-        member.owner.never(self.advance)
+        member.owner.cancel_later(self.advance)
         member.owner.finish_action(self.action, why)

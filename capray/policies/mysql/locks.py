@@ -110,7 +110,7 @@ class RowLocks:
     def _dequeue(self, request: LockRequest) -> None:
         del self.waiting[request.holder]
         self.queues[request.row].remove(request)
-        self.owner.never(self.interrupt, request.holder, MYSQL_LOCK_TIMEOUT)
+        self.owner.cancel_later(self.interrupt, request.holder, MYSQL_LOCK_TIMEOUT)
 
     def _wake(self, rows: list[str]) -> None:
         is_outermost = not self.woken  # otherwise an outer call is already running the loop below

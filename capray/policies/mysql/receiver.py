@@ -52,8 +52,8 @@ class Receiver:
         if self.state in (CONNECTING, STREAMING):
             self.owner.close_named(self.source, self.name)
         self.state, self.stream = IDLE, -1
-        self.owner.never(self._check_silence)
-        self.owner.never(self._connect)
+        self.owner.cancel_later(self._check_silence)
+        self.owner.cancel_later(self._connect)
 
     def _connect(self) -> None:
         self.state, self.heard_at = CONNECTING, self.owner.elapsed

@@ -146,10 +146,12 @@ class MySql(Replica):
     def peek(self, key: str) -> Any:
         return self.server.values.get(key, self.server.innodb.peek(key))
 
-    def doing(self) -> Doing:
+    def describe_activity(self) -> Doing:
         if self.server.is_stopping:
             return Doing("shuts down")
-        return self.server.doing() if self.has_server else self.driver.doing()
+        return (
+            self.server.describe_activity() if self.has_server else self.driver.describe_activity()
+        )
 
     def on_start(self) -> None:
         self._start(restarted=False)

@@ -131,7 +131,7 @@ class Server:
         self.innodb.disconnected(name)
         self.unaccepted.pop((peer, name), None)
 
-    def doing(self) -> Doing:
+    def describe_activity(self) -> Doing:
         """Return the server's status text."""
         return Doing("is the one server, and answers alone")
 

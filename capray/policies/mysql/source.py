@@ -84,7 +84,7 @@ class ReplicatingServer(Server):
             HandoverEnded: self.switchovers.on_ended,
         }
 
-    def doing(self) -> Doing:
+    def describe_activity(self) -> Doing:
         source = node_placeholder(self.source)
         if self.source != self.owner.node:
             verbs = {STREAMING: "copies the log of", STOPPED: "has stopped trying to reach"}

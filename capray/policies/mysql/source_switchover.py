@@ -90,7 +90,7 @@ class SourceSwitchover:
         self.step, self.statuses, self.began_at = step, {}, self.owner.elapsed
 
     def _choose(self) -> None:
-        self.owner.never(self._choose)
+        self.owner.cancel_later(self._choose)
         progress = {
             node: sum(status.executed.values())
             for node, status in self.statuses.items()
@@ -117,7 +117,7 @@ class SourceSwitchover:
         self._end(TOO_SLOW)
 
     def _end(self, why: str) -> None:
-        self.owner.never(self._give_up)
+        self.owner.cancel_later(self._give_up)
         self.operator.switchover = None
         self.owner.send_named(self.source, SWITCHOVER, HandoverEnded(self.request.number, why))
 

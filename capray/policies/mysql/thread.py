@@ -93,7 +93,7 @@ class XcomThread:
         if peer != self.blocked_by:
             return
         self.blocked_by = None
-        self.owner.never(self.end_attempt, peer, False)
+        self.owner.cancel_later(self.end_attempt, peer, False)
         self.owner.close_named(peer, self.name)
         if is_connected:
             self.pauses_us.pop(peer, None)

@@ -101,7 +101,7 @@ class Slots:
     def end_wait_after_stall(self) -> None:
         """Release the messages at once if the last silent member is back, and uses its own slots."""
         if self.has_stalled and self.held and not self.fillers():
-            self.owner.never(self.thread.run, self._fill)
+            self.owner.cancel_later(self.thread.run, self._fill)
             self._fill()
 
     def _propose(self) -> None:

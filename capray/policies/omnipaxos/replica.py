@@ -88,7 +88,7 @@ class OmniPaxos(Sessions):
     def peek(self, key: str) -> Any:
         return self.store.get(key, (None, 0))[0]
 
-    def doing(self) -> Doing:
+    def describe_activity(self) -> Doing:
         paxos, most = self.paxos, self.paxos.majority
         needed, leaderless = f"{most} of {self.nodes} nodes", "has no leader"
         if paxos.role == LEADER:

@@ -155,7 +155,7 @@ class EtcdMember(Etcd):
         self.owner.later(delay_us, self.run, self.on_timer, name)
 
     def cancel_timer(self, name: Any) -> None:
-        self.owner.never(self.run, self.on_timer, name)
+        self.owner.cancel_later(self.run, self.on_timer, name)
 
     def when_synced(self, method: Callable[..., None], *about: Any) -> None:
         self.owner.when_synced(self.run, method, *about)

@@ -59,7 +59,7 @@ class Receiver:
         """
         self._hang_up()
         for due in (self.check_silence, self.dial):
-            self.owner.never(due)
+            self.owner.cancel_later(due)
 
     def dial(self) -> None:
         """Start a new connection attempt to the upstream server."""

@@ -96,7 +96,7 @@ class Replay:
     def finish(self) -> None:
         """Replay all flushed records at once, as a promotion requires."""
         self.busy = False
-        self.owner.never(self.advance)
+        self.owner.cancel_later(self.advance)
         while self.applied < self.server.flushed:
             self.applied += 1
             self.server.sessions.show(self.applied)

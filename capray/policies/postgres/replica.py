@@ -145,14 +145,14 @@ class Postgres(Replica):
     def peek(self, key: str) -> Any:
         return self.server.peek(key)
 
-    def doing(self) -> Doing:
+    def describe_activity(self) -> Doing:
         server = self.server
         if server.is_empty:
             return Doing("has no data yet: copies the primary's", self.others)
         if server.process:
             return Doing("shuts down", tuple(server.senders.connected))
         if not server.state:
-            return self.driver.doing()
+            return self.driver.describe_activity()
         if server.state == STANDBY:
             what = "copies" if server.streams else "asks for"
             upstream = server.upstream
@@ -247,7 +247,7 @@ class Postgres(Replica):
         self.changed(change, why)
         if not why:
             newcomer = {change.newcomer} - {-1}
-            self.counts(tuple(sorted(manager.registered | newcomer | {self.node})))
+            self.report_members(tuple(sorted(manager.registered | newcomer | {self.node})))
 
     def _refusal(self, change: Change) -> str:
         """Return why a membership change is rejected, or an empty string if the change is allowed.

@@ -289,7 +289,7 @@ class Server:
         self.sessions.show_up_to(self.log.lsn)
         self.receiver.stop()
         self.replay.busy = False
-        self.owner.never(self.replay.advance)
+        self.owner.cancel_later(self.replay.advance)
         self.process, self.state, self.upstream = STOPPING, "", -1
         self.owner.role("down")
         if fast and self.was_primary:

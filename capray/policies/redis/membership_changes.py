@@ -132,7 +132,7 @@ class Members:
 
     def tell(self) -> None:
         """Write the nodes that this Sentinel counts as members to the record and to disk."""
-        self.owner.counts(tuple(sorted(self.sentinel.known | {self.owner.node})))
+        self.owner.report_members(tuple(sorted(self.sentinel.known | {self.owner.node})))
         self._save()
 
     def on_change(self, change: Change) -> None:

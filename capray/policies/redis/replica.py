@@ -211,7 +211,7 @@ class Redis(Replica):
     def peek(self, key: str) -> Any:
         return written_value(self.server.read(key))
 
-    def doing(self) -> Doing:
+    def describe_activity(self) -> Doing:
         down = {instance.node for instance in self.sentinel.redis if instance.s_down}
         alive = tuple(node for node in range(self.nodes) if node not in down)
         master, elected = self.server.master, self.sentinel.failover.promoted

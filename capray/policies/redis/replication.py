@@ -176,7 +176,7 @@ class Server:
     def stop(self) -> None:
         """End this process while its node runs on: stop the timer and close the replication links."""
         self.is_running = False
-        self.owner.never(self.on_cron)
+        self.owner.cancel_later(self.on_cron)
         self._detach_all()
         self._hang_up()
 

@@ -152,7 +152,7 @@ class Sentinel:
     def stop(self) -> None:
         """End this process while its node runs on: stop the timer and close the connections."""
         self.is_running = False
-        self.owner.never(self.on_timer)
+        self.owner.cancel_later(self.on_timer)
         self.failover.end_command("the Sentinel was stopped")
         for instance in [*self.redis, *self.sentinels]:
             instance.reset(self.owner.now, instance.master)

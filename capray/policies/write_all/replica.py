@@ -122,7 +122,7 @@ class WriteAll(Replica):
         row = self.rows.get(key)
         return None if row is None else row.value
 
-    def doing(self) -> Doing:
+    def describe_activity(self) -> Doing:
         for write in reversed(self.transactions.values()):
             missing = tuple(peer for peer in self.others if write.missing >> peer & 1)
             if write.phase == PREPARING:
@@ -232,7 +232,7 @@ class WriteAll(Replica):
         """
         write.phase = DECIDED
         write.version += 1
-        self.never(self._time_is_up, self._prepare_timeout, write.request)
+        self.cancel_later(self._time_is_up, self._prepare_timeout, write.request)
         patience = self.settings.confirm_timeout_us
         self.later(patience, self._time_is_up, self._confirm_timeout, write.request)
         decision = Decision(self._tid(write), write.key, write.value, write.version)
@@ -248,7 +248,7 @@ class WriteAll(Replica):
     def _prepare_timeout(self, write: Transaction) -> None:
         """Reject and abort a write that was not prepared on all nodes in time."""
         del self.transactions[write.request]
-        self.never(self._time_is_up, self._lock_or_queue, write.request)
+        self.cancel_later(self._time_is_up, self._lock_or_queue, write.request)
         self.reply(write.request, "fail", None, "not prepared everywhere")
         self._withdraw(write)
 
@@ -295,7 +295,7 @@ class WriteAll(Replica):
         """
         del self.transactions[write.request]
         if not write.answered:
-            self.never(self._time_is_up, self._confirm_timeout, write.request)
+            self.cancel_later(self._time_is_up, self._confirm_timeout, write.request)
             self.reply(write.request, "ok")
         self.persist(End(self._tid(write)), sync=False)
 

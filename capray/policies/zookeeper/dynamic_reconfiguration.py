@@ -124,7 +124,7 @@ class Members:
         """Report whether a membership change succeeded, and submit the next waiting change."""
         self.peer.changed(self.requested.pop(fault), refusal)
         self._store_requested()
-        self.peer.never(self.ask)
+        self.peer.cancel_later(self.ask)
         self.ask_anew()
 
     def ask_anew(self) -> None:
@@ -223,7 +223,7 @@ class Members:
         self._plan(message.ensemble, message.revision)
         self.is_new = False
         if message.ensemble == peer.ensemble:
-            peer.never(self.restart)
+            peer.cancel_later(self.restart)
         else:
             peer.later(message.wait_us, self.restart)
 

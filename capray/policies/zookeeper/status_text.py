@@ -17,7 +17,7 @@ def describe_server(peer: ZooKeeper) -> Doing:
     if peer.is_inactive:
         return Doing("is exiting" if peer.process.is_exiting else "is loading its data")
     if peer.leader is not None:
-        return peer.leader.doing()
+        return peer.leader.describe_activity()
     quorum = majority(peer.voter_count)
     needed = f"{quorum} of {peer.voter_count} nodes"
     if peer.learner is None:

@@ -99,7 +99,7 @@ class Channels:
         """Resend the last vote on a new connection, in case the peer missed it (SendWorker)."""
         self.up[to] = True
         self.dialling[to] = False
-        self.peer.never(self.give_up, to)
+        self.peer.cancel_later(self.give_up, to)
         last = self.last[to]
         if last is not None:
             self.peer.send_named(to, VOTES, last)
@@ -113,7 +113,7 @@ class Channels:
         was_up = self.up[to]
         self.up[to] = False
         self.dialling[to] = False
-        self.peer.never(self.give_up, to)
+        self.peer.cancel_later(self.give_up, to)
         last = self.last[to]
         if was_up and self.peer.state == LOOKING and last is not None:
             self.tell(to, last)
@@ -153,7 +153,7 @@ class Election:
     def start_after(self, delay_us: int) -> None:
         """Start a new election round after a delay, and ignore all votes until then."""
         self.is_delayed = True
-        self.peer.never(self.on_timer)
+        self.peer.cancel_later(self.on_timer)
         self.peer.later(delay_us, self.start)
 
     def update_epoch(self, epoch: int) -> None:
@@ -322,7 +322,7 @@ class Election:
     def _decide(self, vote: Notification) -> None:
         """End the election, and lead or follow according to the winning `vote`."""
         self.finalizing = False
-        self.peer.never(self.on_timer)
+        self.peer.cancel_later(self.on_timer)
         state = LEADING if vote.leader == self.peer.node else FOLLOWING
         self.vote = Notification(vote.leader, vote.zxid, vote.epoch, vote.round, state)
         self.peer.elected(vote.leader)

@@ -72,7 +72,7 @@ class Socket:
 
     def disarm(self) -> None:
         """Cancel the read timeout."""
-        self.peer.never(self.method, *self.about)
+        self.peer.cancel_later(self.method, *self.about)
 
     def timed_out(self) -> bool:
         """Return whether the read timeout has expired, and restart its timer if it has not."""
@@ -122,7 +122,7 @@ class Learner:
         """
         self.stage = GONE
         self.socket.disarm()
-        self.peer.never(self.register)
+        self.peer.cancel_later(self.register)
         if not closed:
             self.peer.close(self.leader)
 

@@ -36,9 +36,9 @@ def starts_epoch(zxid: int) -> bool:
     return not zxid & COUNTER
 
 
-def is_majority_mask(voters: int, nodes: int) -> bool:
-    """Return whether the bit mask `voters` has a majority of `nodes` servers (QuorumMaj)."""
-    return voters.bit_count() >= majority(nodes)
+def is_majority_mask(server_mask: int, nodes: int) -> bool:
+    """Return whether `server_mask` has a majority of `nodes` servers (QuorumMaj)."""
+    return server_mask.bit_count() >= majority(nodes)
 
 
 # ---- election ------------------------------------------------------------------------------------

@@ -102,5 +102,5 @@ class Equals(Replica):
     def peek(self, key: str) -> Any:
         return self.held(key)[1]
 
-    def doing(self) -> Doing:
+    def describe_activity(self) -> Doing:
         return Doing("keeps a copy")

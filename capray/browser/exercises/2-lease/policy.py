@@ -124,7 +124,7 @@ class Leases(Replica):
     def peek(self, key: str) -> Any:
         return self.data[key].value if key in self.data else None
 
-    def doing(self) -> Doing:
+    def describe_activity(self) -> Doing:
         return Doing(
             "asks for leases" if self.node else "orders all writes"
         )

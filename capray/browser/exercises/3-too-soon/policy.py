@@ -72,5 +72,5 @@ class Keeper(Replica):
     def peek(self, key: str) -> Any:
         return self.data.get(key)
 
-    def doing(self) -> Doing:
+    def describe_activity(self) -> Doing:
         return Doing("asks A" if self.node else "keeps all data")

@@ -140,7 +140,7 @@ class CassandraDriver(RenewedLocks):
 
     def on_connected(self, peer: int) -> None:
         super().on_connected(peer)
-        self.never(self._hang_up, peer)
+        self.cancel_later(self._hang_up, peer)
         self._ask_for_peers(peer)
 
     def on_message(self, src: int, message: Any) -> None:
@@ -223,7 +223,7 @@ class CassandraDriver(RenewedLocks):
 
         The driver's internal requests, such as heartbeats, fail instead.
         """
-        self.never(self._hang_up, server)
+        self.cancel_later(self._hang_up, server)
         self.dial_again(server, 2, MOST_PAUSE_US, jitter=0.15)
         for request in requests:
             if request.id < 0:

@@ -200,7 +200,7 @@ class EtcdClient(Library):
         Pending lock requests are repeated in a new session.
         """
         self.lease = 0
-        self.never(self._keep_alive)
+        self.cancel_later(self._keep_alive)
         self.lose_locks(LEASE_OVER)
         for request in self.in_line():
             self.choose(request)

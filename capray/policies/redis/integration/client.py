@@ -207,7 +207,7 @@ class SentinelClient(RenewedLocks):
 
     def _forget_command(self, number: int) -> None:
         self.sent.pop(number, None)
-        self.never(self._overdue, number)
+        self.cancel_later(self._overdue, number)
 
     def _lose(self, request: Request, why: str) -> None:
         self._forget_command(request.id)
@@ -262,7 +262,7 @@ class SentinelClient(RenewedLocks):
         self, pool: Pool, outcome: str, servers: list[int], error: str | None
     ) -> None:
         """Handle a Sentinel's list of the servers that are up, or the failure of its connection."""
-        self.never(self._on_sentinel_timeout, pool.wanted)
+        self.cancel_later(self._on_sentinel_timeout, pool.wanted)
         if outcome != "ok":
             self._ask_again(pool)
             return

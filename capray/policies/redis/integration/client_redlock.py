@@ -59,7 +59,7 @@ class Redlock(RenewedLocks):
         """
         votes.append(outcome == "ok")
         if len(votes) == len(self.servers) and self.votes.get(number) is votes:
-            self.never(self._count, number)
+            self.cancel_later(self._count, number)
             self._count(number)
 
     def _count(self, number: int) -> None:

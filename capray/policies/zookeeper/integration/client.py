@@ -133,7 +133,7 @@ class Kazoo(Library):
         Requests to acquire a lock stay pending, and locks are suspended only with
         `trust_suspended`.
         """
-        self.never(self._on_silence)
+        self.cancel_later(self._on_silence)
         for request in list(self.waiting.values()):
             if request.id < 0:
                 self.forget(request.id)
