@@ -13,6 +13,7 @@ from collections.abc import Sequence
 from functools import lru_cache
 
 from capray.replica import Doing
+from capray.replica.status_text import AND_WAITS
 from capray.theme import join_names
 
 ALONE = "needs no other machine to agree"
@@ -121,7 +122,7 @@ def explain_success(status_text: str, status: Doing, f: str, reached: Sequence[s
     if needed > 1:
         return _need(needed - 1, reached)
     if not needed:
-        return status_text.removesuffix(", and waits")
+        return status_text.removesuffix(AND_WAITS)
     # A conditional operation, such as compare-and-set, needs a majority of the replicas.
     return ALONE if f in ("read", "write", "delete") or not reached else ENOUGH
 

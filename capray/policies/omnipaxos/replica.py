@@ -43,7 +43,7 @@ from capray.policies.omnipaxos.paxos import ACCEPT, ASKED, FOLLOWER, LEADER, Seq
 from capray.policies.omnipaxos.sessions import Sessions
 from capray.policies.omnipaxos.settings import OmniPaxosSettings
 from capray.replica import Doing, PendingWork, Request
-from capray.replica.status_text import node_placeholder
+from capray.replica.status_text import AND_WAITS, node_placeholder
 
 ROUND, RESEND, RECONNECTED = "round", "resend", "reconnected"  # events other than messages
 ELECTIONS: dict[str, type[Election]] = {"0.2.2": Election, "paper": PaperElection}
@@ -107,7 +107,7 @@ class OmniPaxos(Sessions):
             status = f"{leaderless}: one must reach {needed}"
             return Doing(status, paxos.others, needs=most, lacks=leaderless)
         status = (
-            f"has asked {node_placeholder(leader)}, and waits"
+            f"has asked {node_placeholder(leader)}{AND_WAITS}"
             if self.own
             else f"follows {node_placeholder(leader)}"
         )
