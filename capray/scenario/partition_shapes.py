@@ -408,9 +408,12 @@ def resolve_nodes(
     for prefix in REGION:
         if text.startswith(prefix):
             name = text.removeprefix(prefix).lower()
-            number = (
-                int(name) if name.isdecimal() else regions.index(name) if name in regions else -1
-            )
+            if name.isdecimal():
+                number = int(name)
+            elif name in regions:
+                number = regions.index(name)
+            else:
+                number = -1
             if number < 0 <= leader and name == WHO_LEADS and regions:
                 number = leader % len(regions)
             if 0 <= number < len(regions):

@@ -132,7 +132,8 @@ def list_seeds(seeds: Sequence[int]) -> str:
     ('seed 3', 'seeds 0, 1, 2, 3, 4 and 2 more')
     """
     more = f" and {len(seeds) - MOST_LISTED} more" if len(seeds) > MOST_LISTED else ""
-    return f"seed{'s' * (len(seeds) > 1)} {', '.join(map(str, seeds[:MOST_LISTED]))}{more}"
+    noun = "seeds" if len(seeds) > 1 else "seed"
+    return f"{noun} {', '.join(map(str, seeds[:MOST_LISTED]))}{more}"
 
 
 def format_seeds_summary(

@@ -154,7 +154,11 @@ def print_story(title: str, told: NarratedStory, heading: str, width: int = 80) 
         if line.kind in ACROSS:  # The line's text follows its time and spans the other columns.
             text = f"{text[: 2 + widths[0]]}  {line.said}".rstrip()
         failed = line.judged is not None and not line.judged.holds
-        style = "bold red" if failed else "yellow" if line.wrong else ACROSS.get(line.kind)
+        style = ACROSS.get(line.kind)
+        if failed:
+            style = "bold red"
+        elif line.wrong:
+            style = "yellow"
         console.print(text, style=style)
         if held and len(held) > room:
             below = " " * (widths[0] + widths[1] + 8) + held
@@ -184,9 +188,16 @@ def _columns(line: StoryLine) -> tuple[str, str, str, str]:
 
 def _briefly(us: int) -> str:
     """Format a duration with three significant digits, such as `568us`, `2.22ms` or `44.0s`."""
-    size, unit = (1e6, "s") if us >= 999_500 else (1e3, "ms") if us >= 1000 else (1, "us")
+    if us < 1000:
+        return f"{us:.0f}us"
+    size, unit = (1e6, "s") if us >= 999_500 else (1e3, "ms")
     number = us / size
-    digits = 0 if unit == "us" or number >= 99.95 else 1 if number >= 9.995 else 2
+    if number >= 99.95:
+        digits = 0
+    elif number >= 9.995:
+        digits = 1
+    else:
+        digits = 2
     return f"{number:.{digits}f}{unit}"
 
 

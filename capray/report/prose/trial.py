@@ -209,7 +209,12 @@ def _requests(
     for i, op in enumerate(record.history):
         if op.final or id(op) not in booted:
             continue
-        mark = MARKS[wrong[i].how] if i in wrong else "answered" if is_ok(op) else "missing"
+        if i in wrong:
+            mark = MARKS[wrong[i].how]
+        elif is_ok(op):
+            mark = "answered"
+        else:
+            mark = "missing"
         node = last_node.get(op.session, 0) if op.node is None else op.node
         last_node[op.session] = node
         waits = 0 if op.complete is None else op.complete - intended_start_us(op)

@@ -114,7 +114,12 @@ def _action(op: Operation) -> str:
         if op.result is None:
             return f"found no value for {op.key}"
         return f"read {op.key} = {describe_value(op.result)}"
-    verb = "received" if op.type != "ok" else "rejected" if op.result is False else "acknowledged"
+    if op.type != "ok":
+        verb = "received"
+    elif op.result is False:
+        verb = "rejected"
+    else:
+        verb = "acknowledged"
     if op.f == "write":
         return f"{verb} the write {op.key} = {describe_value(op.value)}"
     return f"{verb} a request that {describe_invocation(op)}"

@@ -144,7 +144,12 @@ class Story(msgspec.Struct, frozen=True, kw_only=True):
     def _request(self, step: Step) -> dict[str, Any]:
         f, value = step_request(step)
         request = {"at_us": step.at_us, "f": f, "key": step.key, "value": value}
-        server = LEADER if step.on == "leader" else None if step.on == ANY else self.node(step.on)
+        if step.on == "leader":
+            server = LEADER
+        elif step.on == ANY:
+            server = None
+        else:
+            server = self.node(step.on)
         if step.who:
             place = {"node": self.nodes + self.people().index(step.who), "to": server}
         else:

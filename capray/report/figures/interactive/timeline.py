@@ -203,7 +203,9 @@ def _outcome(op: Operation, wrong: WrongAnswer | None) -> str:
     if op.type != "ok":
         # A read that timed out has the type `fail` too, but no server rejected it.
         return "info" if is_unanswered(op) else "fail"
-    return wrong.how if wrong else "read" if op.f == "read" else "write"
+    if wrong:
+        return wrong.how
+    return "read" if op.f == "read" else "write"
 
 
 def _ticks(

@@ -175,7 +175,12 @@ class StripsDrawing(Drawing):
             self.trial.end / most,
         )
         for i in range(int(self.trial.end / step) + 1):
-            anchor = "end" if self.width - self.at(i * step) < 16 else "middle" if i else "start"
+            if self.width - self.at(i * step) < 16:
+                anchor = "end"
+            elif i:
+                anchor = "middle"
+            else:
+                anchor = "start"
             self.text(self.at(i * step), f"{i * step:g} s", 12, "faint", anchor=anchor, down=20)
         self.y += 46
 
