@@ -163,8 +163,8 @@ def find_failure_causes(stage: PlayerSession) -> list[FailureCause]:
         if cause is not None and cause.turn is not None:
             # The play pages use plainer words than the terminal.
             event = f": {cause.events[0].said}" if cause.events else ""
-            says = f"{store.title}: This is where it went wrong{event}."
-            causes.append(FailureCause(at=cause.turn[1].at, says=says))
+            caption = f"{store.title}: This is where it went wrong{event}."
+            causes.append(FailureCause(at=cause.turn[1].at, says=caption))
     show_progress_line("")
     return causes
 

@@ -205,7 +205,7 @@ def fix_sentence(table: FaultTable) -> str:
         if not any(table.worst.outcome):
             return ""
         return "None of the usual changes of settings improved this result without a worse harm."
-    mended = worst_of_family(table.fix.rows, table.worst.fault)
+    fixed = worst_of_family(table.fix.rows, table.worst.fault)
     remaining = worst_row(table.fix.rows)
     loss = "simulated loss" if describe_unsafe_keys(table.config) else "loss"
     if remaining.outcome.lost_us:
@@ -215,14 +215,14 @@ def fix_sentence(table: FaultTable) -> str:
     elif table.worst.outcome.lost_us:
         effect = f"prevents the {loss}"
     elif not table.worst.outcome.outage_us:
-        share = mended.outcome.stale_share
+        share = fixed.outcome.stale_share
         effect = (
             f"reduces stale reads to {_format_share(share)}"
             if share
             else "prevents the stale reads"
         )
-    elif mended.outcome.outage_us:
-        effect = f"shortens that outage to {format_duration(mended.outcome.outage_us)}"
+    elif fixed.outcome.outage_us:
+        effect = f"shortens that outage to {format_duration(fixed.outcome.outage_us)}"
     else:
         effect = f"shortens that outage to less than {format_duration(LEAST_OUTAGE_US)}"
     longest = max(table.fix.rows, key=lambda row: row.outcome.outage_us)
@@ -233,7 +233,7 @@ def fix_sentence(table: FaultTable) -> str:
         cost = f" If {longest.fault.name}, writes {word} fail {_describe_outage(longest)}."
     elif longest.outcome.outage_us and (
         table.worst.outcome.lost_us
-        or format_duration(longest.outcome.outage_us) != format_duration(mended.outcome.outage_us)
+        or format_duration(longest.outcome.outage_us) != format_duration(fixed.outcome.outage_us)
     ):
         cost = f" The longest write outage is then {format_duration(longest.outcome.outage_us)}."
     if table._replace(rows=table.fix.rows).manual_promotion_loss_us:

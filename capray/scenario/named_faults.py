@@ -122,8 +122,8 @@ class FaultProfile(NamedTuple):
         if zone := options.pop("zone", ""):
             who = f"each node in {whose} zone" if zone == WHO_LEADS else f"each node in zone {zone}"
             whose = f"on {who}, the"
-        said = self.template.said.format(who=who, whose=whose, long=format_duration(self.us))
-        return f"{said} ({', '.join(map('='.join, options.items()))})" if options else said
+        clause = self.template.said.format(who=who, whose=whose, long=format_duration(self.us))
+        return f"{clause} ({', '.join(map('='.join, options.items()))})" if options else clause
 
 
 def parse_fault_profile(text: str) -> FaultProfile:

@@ -77,10 +77,10 @@ def with_transaction_libraries(scenario: Scenario) -> tuple[ClientGroup, ...]:
     A group whose library is not in WITH_TRANSACTIONS stays unchanged. A group's own settings
     override those of `[transactions]`.
     """
-    asked = {request.f for request in scenario.requests}
-    if not scenario.transactions and asked.isdisjoint(TRANSACTS):
+    functions = {request.f for request in scenario.requests}
+    if not scenario.transactions and functions.isdisjoint(TRANSACTS):
         return scenario.clients
-    shared = {"work": "on_call"} if "leave" in asked else {}
+    shared = {"work": "on_call"} if "leave" in functions else {}
     shared |= scenario.transactions
     return tuple(
         replace(group, library=WITH_TRANSACTIONS[group.library], settings=shared | group.settings)
@@ -157,8 +157,12 @@ def transaction_problems(scenario: Scenario) -> Iterator[str]:
     plain = not (load.delete_share or load.update_share or load.increments or load.ttl_us)
     works = sorted({how.work for how in running.values()})
     libraries = [group.library for group in scenario.clients for _ in range(group.count)]
-    asked = {request.node - scenario.nodes for request in named if request.node not in running}
-    unable = [name for client, name in enumerate(libraries) if client in asked or not running]
+    requesting_clients = {
+        request.node - scenario.nodes for request in named if request.node not in running
+    }
+    unable = [
+        name for client, name in enumerate(libraries) if client in requesting_clients or not running
+    ]
     checks: list[Check] = [
         ("policy", scenario.policy, able, "" if able else _describe_transactional_policies()),
         *(("clients.library", name, False, LIBRARIES) for name in unable[:1]),

@@ -7,7 +7,7 @@ import pytest
 import capray
 from capray.choose.constraints import parse_constraint
 from capray.configs import describe
-from capray.configs.advice.find_fix import Fix, candidate_fixes, mends
+from capray.configs.advice.find_fix import Fix, candidate_fixes, is_improvement
 from capray.configs.cluster import ClusterConfig
 from capray.configs.fault_table import FaultTable, build_fault_table
 from capray.configs.fault_trials import (
@@ -321,7 +321,7 @@ def test_a_failover_beside_a_live_primary_is_a_split_brain_that_loses_writes(sim
 )
 def test_fix_is_rejected_if_another_fault_gets_a_worse_outcome(before, mended, other, is_fix):
     column = next(at for at, value in enumerate(before.outcome) if value)
-    assert mends(before, mended, [mended, other], column) is is_fix
+    assert is_improvement(before, mended, [mended, other], column) is is_fix
 
 
 def test_quorum_is_recommended_only_together_with_a_third_replica(simulate):

@@ -94,13 +94,13 @@ def summarize_metrics(
 ) -> list[MetricOverSeeds]:
     """Summarize the headline metrics that the trials have, and all required and custom metrics."""
     headline = {it.measure: it for it in map(parse_constraint, HEADLINE)}
-    asked = {name: Constraint(name, name, "", 0) for name in custom}
-    asked |= {it.measure: it for it in required}
-    metrics = [_summarize(trials, it) for it in (headline | asked).values()]
+    constraints = {name: Constraint(name, name, "", 0) for name in custom}
+    constraints |= {it.measure: it for it in required}
+    metrics = [_summarize(trials, it) for it in (headline | constraints).values()]
     return [
         metric
         for metric in metrics
-        if metric.column in asked
+        if metric.column in constraints
         or any(value or metric.name != "discarded_writes" for value in metric.values.values())
     ]
 

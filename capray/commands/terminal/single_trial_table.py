@@ -169,10 +169,10 @@ def _format_latency(us: int | None) -> str:
 
 
 def _dots(row: OutcomeRow, kind: str, ascii: bool, count: int) -> Text:
-    asked, answered, wrong = row.by_kind[kind]
-    if not asked:
+    total, answered, wrong = row.by_kind[kind]
+    if not total:
         return Text()
-    counts = allocate_dots(count, answered / asked, wrong / asked)
+    counts = allocate_dots(count, answered / total, wrong / total)
     text = Text(terminal_symbol("answered", ascii) * counts.answered)
     text.append(terminal_symbol("stale", ascii) * counts.stale, TERMINAL["stale"])
     return text.append(terminal_symbol("missing", ascii) * counts.missing)

@@ -129,8 +129,10 @@ def _whole(
         for note in profile.describe_known_differences(scenario.policy_settings, record):
             console.print(f"  {note}", markup=False)
     if len(record.history) <= MOST_TOLD:
-        asked = FaultDetails() if scenario is None else extract_fault_details(scenario, record)
-        trial, name = summarize_trial(record, asked), _display_name(record, scenario)
+        fault_details = (
+            FaultDetails() if scenario is None else extract_fault_details(scenario, record)
+        )
+        trial, name = summarize_trial(record, fault_details), _display_name(record, scenario)
         outcome = describe_trial_outcome(trial, name, record, bool(describe_disk_stalls(scenario)))
         console.print(outcome, style="bold", markup=False)
         for label, text in list_verdicts(trial, record, answer["measurement"]):
@@ -211,10 +213,10 @@ def by_phase(measurement: Measurement, phases: Sequence[str]) -> Iterator[tuple[
 def by_region(measurement: Measurement, regions: Sequence[str]) -> Iterator[tuple[str, list[str]]]:
     """Yield each region that has clients, with one cell for each column of `LATENCIES`."""
     for region in regions:
-        asked = LATENCIES.values()
+        latency_metrics = LATENCIES.values()
         names = [
             metric_column_name(f"region_latency_{at}_us", side=region, kind=kind)
-            for at, kind in asked
+            for at, kind in latency_metrics
         ]
         if any(measurement.get(name) is not None for name in names):
             yield region, [format_measure_value(name, measurement.get(name)) for name in names]

@@ -90,7 +90,9 @@ def find_fix(runner: FaultRunner, config: ClusterConfig, rows: list[FaultRow]) -
     tried = runner.run(
         "Trying fixes", [(one_length, fix, [worst.worst_seed]) for fix in candidates]
     )
-    helping = [pair for pair in zip(candidates, tried) if mends(worst, pair[1], [pair[1]], column)]
+    helping = [
+        pair for pair in zip(candidates, tried) if is_improvement(worst, pair[1], [pair[1]], column)
+    ]
     # The sort is stable, so the smaller change wins among fixes with about the same result.
     helping.sort(key=lambda pair: _rank(pair[1].outcome, column))
     same_level = [row for row in rows if row.level == worst.level and not row.fault.shortened_from]
@@ -102,7 +104,7 @@ def find_fix(runner: FaultRunner, config: ClusterConfig, rows: list[FaultRow]) -
             for row in same_level
         ]
         verified = with_worst_lengths(runner.run("Verifying the fix", wanted))
-        if mends(worst, worst_of_family(verified, worst.fault), verified, column):
+        if is_improvement(worst, worst_of_family(verified, worst.fault), verified, column):
             lines, check = checked_lines(config, settings)
             return Fix(settings, lines, verified, runner.scenario(settings), check)
     return None
@@ -116,10 +118,10 @@ def _after_change(row: FaultRow, changed: UsualFault | None) -> FaultRow:
     return row.with_fault(variants=variants, other_lengths_us=changed.other_lengths_us)
 
 
-def mends(worst: FaultRow, mended: FaultRow, rows: Sequence[FaultRow], column: int) -> bool:
+def is_improvement(worst: FaultRow, fixed: FaultRow, rows: Sequence[FaultRow], column: int) -> bool:
     """Return whether a change reduces the worst row's harm without causing a worse harm.
 
-    `mended` and `rows` are the worst row and all rows after the change. `column` is the index of
+    `fixed` and `rows` are the worst row and all rows after the change. `column` is the index of
     the worst kind of harm in `Outcome`, so no row had a harm of an earlier kind before the change.
     """
     trials = [trial for row in rows for trial in row.all_trials]
@@ -128,7 +130,7 @@ def mends(worst: FaultRow, mended: FaultRow, rows: Sequence[FaultRow], column: i
         return False
     before, after = worst.outcome[column], max(row.outcome[column] for row in rows)
     # Two faults often cause the same outage, and shortening one of them is still worth having.
-    reduced = after if column == 0 else mended.outcome[column]
+    reduced = after if column == 0 else fixed.outcome[column]
     is_harmless = not any(any(row.outcome[:column]) for row in rows)
     return is_harmless and after <= before and reduced <= IMPROVEMENT * before
 

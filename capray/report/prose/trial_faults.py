@@ -129,9 +129,11 @@ def _describe_partition(record: Record, fault: FaultWindow) -> str:
     return _fill_wording(fault, _name_nodes(record, fault, few), many=len(few) > 1) + again
 
 
-def _describe_node_fault(record: Record, fault: FaultWindow, asked: FaultDetails) -> str:
-    nodes = asked.nodes or fault.nodes
-    return _fill_wording(fault, _name_nodes(record, fault, nodes), len(nodes) > 1, asked.manner)
+def _describe_node_fault(record: Record, fault: FaultWindow, fault_details: FaultDetails) -> str:
+    nodes = fault_details.nodes or fault.nodes
+    return _fill_wording(
+        fault, _name_nodes(record, fault, nodes), len(nodes) > 1, fault_details.manner
+    )
 
 
 def _fill_wording(fault: FaultWindow, who: str, many: bool, manner: str = "") -> str:

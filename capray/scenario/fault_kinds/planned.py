@@ -50,10 +50,10 @@ class _Planned(FaultKind, frozen=True):
 
     @classmethod
     def policy_problems(cls, fault: Fault, policy: type[Replica], name: str) -> list[str]:
-        is_asked = getattr(fault.what, "switchover_first", False)
+        wants_switchover = getattr(fault.what, "switchover_first", False)
         is_known = Switchover.action_name in policy.operator_actions
         accepts = f"only false, because {name} has no command for a switchover"
-        check = ("switchover_first", True, is_known or not is_asked, accepts)
+        check = ("switchover_first", True, is_known or not wants_switchover, accepts)
         return describe_failed_checks([check], "fault.settings.")
 
     @classmethod
