@@ -34,6 +34,8 @@ UNITS_US = {
 # An error lists all accepted names if there are this few. The second limit applies if no name is
 # similar to what the user typed.
 FEW_NAMES, MOST_NAMES = 10, 20
+NOT_ACCEPTED = "is not accepted"  # These words mark the message of an invalid value.
+ONE_OF = "one of"  # These words introduce a list of accepted names.
 _DURATION = re.compile(r"\s*([0-9]+(?:\.[0-9]+)?)\s*(us|ms|s|min|h|d)\s*")
 
 
@@ -70,7 +72,7 @@ class TrialFailure(str):
     @property
     def refuses(self) -> bool:
         """Whether the trial failed because of invalid input that was only detected at run time."""
-        return "is not accepted" in self and "\n" not in self
+        return NOT_ACCEPTED in self and "\n" not in self
 
 
 class InputWarning(UserWarning):
@@ -129,7 +131,7 @@ def invalid_value(field: str, value: object, accepts: str) -> InputError:
     """
     if field.endswith("_us") and isinstance(value, int):
         field, value = field.removesuffix("_us"), show_us(value) if value else "0s"
-    return InputError(f"{field}: {value!r} is not accepted; it takes {accepts}")
+    return InputError(f"{field}: {value!r} {NOT_ACCEPTED}; it takes {accepts}")
 
 
 def refused_because(field: str, value: object, reason: str) -> InputError:
@@ -138,7 +140,7 @@ def refused_because(field: str, value: object, reason: str) -> InputError:
     >>> print(refused_because("seeds", 5, "real servers do not repeat a seed"))
     seeds: 5 is not accepted, because real servers do not repeat a seed
     """
-    return InputError(f"{field}: {value!r} is not accepted, because {reason}")
+    return InputError(f"{field}: {value!r} {NOT_ACCEPTED}, because {reason}")
 
 
 def unknown_name(
@@ -167,7 +169,7 @@ def describe_names(typed: str, names: Iterable[str], what: str = "", also: str =
     names = list(names)
     near = nearest_names(str(typed), names)
     if len(names) <= (FEW_NAMES if near else MOST_NAMES):
-        lead = f"{what}:" if what.startswith("one of") else "one of"
+        lead = f"{what}:" if what.startswith(ONE_OF) else ONE_OF
         accepts = f"{lead} {', '.join(names)}"
     else:
         accepts = what or f"one of {len(names)} names"
@@ -245,7 +247,7 @@ def translate_msgspec_error(
         near = nearest_names(name, fields)
         listed_fields = "" if near and len(fields) > FEW_NAMES else ", ".join(fields)
         accepts = (listed_fields or "its own fields") + ask_if_meant(near)
-        return InputError(f"{where}: unknown field {name!r} is not accepted; it takes {accepts}")
+        return InputError(f"{where}: unknown field {name!r} {NOT_ACCEPTED}; it takes {accepts}")
     listed = choices.get(field.rpartition(".")[2])
     accepts = (
         describe_names(str(value), listed)

@@ -18,6 +18,8 @@ _STATEMENT = re.compile(r"\{%[^{\n]{0,500}%\}|\{#[^{\n]{0,500}#\}|<%[^<\n]{0,500
 _ONLY_EXPRESSIONS = re.compile(rf"(?m)^[ \t]*(?:{re.escape(UNRESOLVED)}[ \t]*)+$")
 _SECRET = re.compile(r"(?i)pass|pwd|secret|token|credential|auth|cert|private|jaas|keyfile|\.key")
 
+DEFAULT_OF = "default of"  # The beginning of `Entry.file` for a value that no file sets.
+
 
 class Place(msgspec.Struct, frozen=True):
     """Where a key stands in a file that was read, or where a missing key would go.
@@ -174,7 +176,7 @@ def as_running(entries: Iterable[Entry]) -> list[Entry]:
 
 def defaults(owner: str, values: Mapping[str, object]) -> list[Entry]:
     """Return entries for the values that an operator or a chart sets unless the user does."""
-    return [Entry(key, str(value), file=f"default of {owner}") for key, value in values.items()]
+    return [Entry(key, str(value), file=f"{DEFAULT_OF} {owner}") for key, value in values.items()]
 
 
 def printable(name: str) -> str:

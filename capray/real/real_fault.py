@@ -38,6 +38,7 @@ if TYPE_CHECKING:
     from capray.real.network_actor import RealNetworkActor
 
 FAULT_ENDS, FAULT_BEGINS, REQUEST = range(3)  # The order of the events that are due at one instant.
+HOST_LOST = "host lost"  # The state in which a fault holds a node whose machine has crashed.
 
 
 class RealFault:
@@ -219,7 +220,7 @@ class RealFault:
 
     def crash(self, *nodes: int, host: bool = False) -> None:
         """Kill the servers of `nodes`. With `host`, their peers see only silence."""
-        state = "host lost" if host else "crashed"
+        state = HOST_LOST if host else "crashed"
         self.network.hold(nodes, state)
         self.undo_steps.append(partial(self.network.release, nodes, state))
         self._note_affected_nodes(nodes)

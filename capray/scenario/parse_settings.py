@@ -13,6 +13,7 @@ from typing import Annotated, Any, TypeVar, cast, get_args, get_origin
 import msgspec
 
 from capray.errors import (
+    ONE_OF,
     InputError,
     duration_us,
     extract_violated_bound,
@@ -102,7 +103,7 @@ def unknown_setting(field: str, name: str, owner: str, known: Collection[str]) -
         return invalid_value(field, name, f"no value, because {owner} has no settings")
     listed = f" (`capray policies {owner}` lists them)" if owner in POLICIES else ""
     names = [setting.removesuffix("_us") for setting in known]
-    return unknown_name(field, name, names, f"one of {owner}'s settings{listed}")
+    return unknown_name(field, name, names, f"{ONE_OF} {owner}'s settings{listed}")
 
 
 def _typed(value: Any, kind: Any) -> Any:

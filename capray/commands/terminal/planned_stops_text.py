@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from capray.record.record import FaultWindow, NodeStop, Record
 from capray.replica import Replica
-from capray.report.prose.trial_faults import describe_unfinished_restart, format_seconds
+from capray.report.prose.trial_faults import format_seconds, unfinished_restart_outcome
 from capray.report.prose.trial_headline import Measurement, Pair
 from capray.scenario.fault_kinds import kind_named
 from capray.scenario.scenario import Scenario
@@ -73,8 +73,8 @@ def _describe_stop_rules(policy: type[Replica]) -> str:
 
 def list_stop_results(record: Record, measurement: Measurement) -> Iterator[Pair]:
     """Yield the total time of a rolling restart, and each stop's stages."""
-    if unfinished := describe_unfinished_restart(record):
-        yield "Restart", unfinished.removeprefix("The rolling restart ").removesuffix(".")
+    if unfinished := unfinished_restart_outcome(record):
+        yield "Restart", unfinished
     elif (total_us := measurement.get("restart_time_us")) is not None:
         yield "Restart", f"{format_seconds(total_us)} in all"
     stops = [(fault, stop) for fault in record.faults for stop in fault.stops or ()]

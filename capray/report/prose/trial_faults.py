@@ -58,9 +58,15 @@ def describe_server_stop(record: Record) -> str:
 
 def describe_unfinished_restart(record: Record) -> str:
     """Return a sentence on the first rolling restart that did not finish, or ""."""
+    outcome = unfinished_restart_outcome(record)
+    return f"The rolling restart {outcome}." if outcome else ""
+
+
+def unfinished_restart_outcome(record: Record) -> str:
+    """Return a phrase without a subject on why a rolling restart did not finish, or ""."""
     for fault in record.faults:
         if kind_named(fault.kind).is_procedure and fault.until is None:
-            return f"The rolling restart did not finish, because {fault.note}."
+            return f"did not finish, because {fault.note}"
     return ""
 
 

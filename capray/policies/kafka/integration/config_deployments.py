@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import re
 
-from capray.configs.entries import Entry, Section
+from capray.configs.entries import DEFAULT_OF, Entry, Section
 from capray.configs.parsing.bitnami import (
     GRACE,
     chart_section,
@@ -195,7 +195,7 @@ def read_bitnami_chart(values: Cursor) -> list[Section]:
             block.mark_inactive()
     for topic in provisioning["topics"].children() if provisioning["enabled"].is_on() else ():
         factor = topic["replicationFactor"] or provisioning["replicationFactor"]
-        own = factor.entry(FACTOR) or [Entry(FACTOR, "1", file="default of the chart")]
+        own = factor.entry(FACTOR) or [Entry(FACTOR, "1", file=f"{DEFAULT_OF} the chart")]
         sections.append(_topic(own, topic["config"].mapping()))
         sections[-1].homes["default_replication_factor"] = factor.own_place()
         for entry in sections[-1].entries[1:]:

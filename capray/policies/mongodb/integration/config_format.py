@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 
 from capray.configs.cluster import Draft
-from capray.configs.entries import Entry, Section, as_running, normalize
+from capray.configs.entries import DEFAULT_OF, Entry, Section, as_running, normalize
 from capray.configs.format import Chart, ConfigFormat, Image
 from capray.configs.topology import (
     count_listed,
@@ -117,7 +117,7 @@ def complete_mongodb(draft: Draft) -> None:
     if draft.set_nodes(len(members) or (seeds if seeds > 1 else 0)) and members:
         _apply_roles(draft, members)
     _apply_version(draft)
-    if not draft.is_set("w") or draft.used.get("w", "").startswith("default of"):
+    if not draft.is_set("w") or draft.used.get("w", "").startswith(DEFAULT_OF):
         draft.decide(
             "clients use the default write concern",
             "capray found no connection string that sets w, so the default write concern applies.",
@@ -157,7 +157,7 @@ def _apply_version(draft: Draft) -> None:
     is_added = draft.has_image("bitnami") and draft.value("replica_set_mode")
     is_bitnami = draft.nodes > 1 and (is_added or draft.has_kind("bitnami"))
     if is_bitnami and draft.settings.get("version") != 4 and not draft.is_set("w"):
-        draft.settings["w"], draft.used["w"] = "majority", "default of Bitnami's image: w"
+        draft.settings["w"], draft.used["w"] = "majority", f"{DEFAULT_OF} Bitnami's image: w"
 
 
 def _apply_roles(draft: Draft, members: list[dict[str, str]]) -> None:
