@@ -22,7 +22,7 @@ RECORDS, DISTURBED = "records", "disturbed.jsonl"
 REAL_COLUMNS = ("real_server", "max_lag_us", "machine_cpu_usage", "machine_busy")
 
 
-def is_real(manifest: Mapping[str, Any]) -> bool:
+def is_real(manifest: Mapping[str, object]) -> bool:
     """Return whether a results directory with this manifest holds trials on real servers."""
     return manifest.get("engine") == "real"
 

@@ -6,34 +6,34 @@ faults are read from the manifest, because result rows do not contain them.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
-from typing import Any
+from collections.abc import Iterator, Sequence
 
 from capray.record.record import FaultWindow
 from capray.report.prose.trial_faults import fault_wording
 from capray.sweep.grid import points, sweep_from_manifest
 from capray.sweep.import_runs import runs_listed_in_manifest
 from capray.sweep.partition_side_sizes import needs_zones, side_sizes
+from capray.sweep.storage.manifest import Manifest
 from capray.sweep.workload_and_fault_spec import LEADER_ZONE, planned_fault_windows
 from capray.theme import format_duration
 
 Place = tuple[str, int, str]  # label, cluster size, partition duration
 
 
-def describe_sweep_faults(manifest: Mapping[str, Any]) -> dict[Place, str]:
+def describe_sweep_faults(manifest: Manifest) -> dict[Place, str]:
     """Map each grid point that has additional faults to a phrase that describes these faults."""
     return {
         place: describe_faults(faults, place[1]) for place, faults in _faults(manifest) if faults
     }
 
 
-def _faults(manifest: Mapping[str, Any]) -> Iterator[tuple[Place, Sequence[FaultWindow]]]:
+def _faults(manifest: Manifest) -> Iterator[tuple[Place, Sequence[FaultWindow]]]:
     if manifest.get("kind") == "recorded":
-        for run in runs_listed_in_manifest(dict(manifest)):
+        for run in runs_listed_in_manifest(manifest):
             others = [fault for fault in run.faults if fault.kind != "partition"]
             yield (run.label, run.nodes, run.duration), others
     elif manifest.get("kind") == "sweep":
-        sweep = sweep_from_manifest(dict(manifest))
+        sweep = sweep_from_manifest(manifest)
         for point in points(sweep):
             place = point.variant.label, point.nodes, point.duration
             yield place, planned_fault_windows(sweep, point)
