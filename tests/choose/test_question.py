@@ -135,7 +135,9 @@ def test_a_comma_in_brackets_or_quotes_belongs_to_its_value(text, values):
 @given(st.text("ab=,() '\"\\", max_size=12))
 def test_arbitrary_vary_argument_is_parsed_or_raises_input_error(text):
     with suppress(InputError):
-        assert all(parse_settings_to_vary([text]))
+        names = list(parse_settings_to_vary([text]))
+        assert len(names) == 1
+        assert names[0]
 
 
 def test_value_with_spaces_reaches_the_policy_and_is_quoted_in_the_command():
