@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import json
 import sys
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator
 from functools import cache
 from pathlib import Path
 from typing import Any
@@ -394,7 +394,7 @@ def write_report(
     if manifest["kind"] == "recorded":
         trials = list(iter_first_record_per_label(manifest, directory))
 
-    def at_last() -> Mapping[str, Any]:
+    def at_last() -> Manifest:
         ended()
         return results.manifest()
 
