@@ -47,6 +47,7 @@ nav:
       - adding-a-database.md
   - Results:
       - main-experiment.md
+      - cluster-size.md
       - validation.md
       - postgres.md
       - mysql.md
