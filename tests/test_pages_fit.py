@@ -154,6 +154,6 @@ def test_page_text_has_no_overflow_overlap_or_low_contrast_at_any_width(
         if name == "report":
             browser.js(UNFOLD)
             browser.until(DRAWN)
-        assert browser.js("document.body.innerText.trim().length") > 0
+        assert browser.js("return document.body.innerText.trim().length") > 0
         found[width, theme] = browser.js(FAULTS)
     assert not any(found.values()), {where: what for where, what in found.items() if what}

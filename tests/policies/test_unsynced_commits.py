@@ -17,7 +17,6 @@ def lost_keys(policy: str, settings: dict, kind: str) -> str:
         "nodes": 1,
         "start_time": "0s",
         "settings": settings,
-        "start_time": 0,
         "workload": {"rate": 0},
         "requests": writes + [{"at": "42s", "key": key} for key in WRITTEN_AT],
         "faults": [{"kind": kind, "nodes": [0], "at": "40s", "for": "1s"}],

@@ -162,11 +162,9 @@ def test_a_leader_ignores_responses_from_an_older_term(message: Any) -> None:
     for progress in member.raft.progress.values():
         progress.active = False
     member.on_message(1, message)
-    assert (
-        not any(progress.active for progress in member.raft.progress.values())
-        and member.raft.unconfirmed
-        and (member.raft.state, member.raft.term) == ("leader", 1)
-    )
+    assert {progress.active for progress in member.raft.progress.values()} == {False}
+    assert member.raft.unconfirmed
+    assert (member.raft.state, member.raft.term) == ("leader", 1)
 
 
 def test_a_leader_without_responses_steps_down_at_its_first_quorum_check() -> None:
