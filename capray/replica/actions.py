@@ -11,7 +11,7 @@ BY_SETTING = -1  # The value of `Action.fault` if one of the policy's settings s
 
 
 class Action(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """A request to one node to carry out a fault, which `Replica.on_action` receives.
+    """An operator's action on one node, such as a switchover, as `Replica.on_action` receives it.
 
     Attributes:
         what: One of the policy's `operator_actions`, such as `switchover`.

@@ -14,7 +14,10 @@ LONG_US = 1_000_000  # A shorter outage or staleness is not worth mentioning.
 
 
 class PartitionFacts(NamedTuple):
-    """The measurements of a configuration during a partition, as means over seeds."""
+    """The metrics of one database configuration during a network partition, averaged over seeds.
+
+    The HTML report uses them to choose a sentence that explains the configuration's behaviour.
+    """
 
     truth: bool | None  # whether every trial was linearizable, or None if that is unknown
     smaller: float  # availability on the smallest side
@@ -30,7 +33,11 @@ Explanation = tuple[Callable[[PartitionFacts], bool], str]
 
 
 def always(_: PartitionFacts) -> bool:
-    """Return True. This is the condition of a database's default explanation."""
+    """Return True for any measurements.
+
+    `DatabaseProfile.explanations` pairs conditions with sentences for the report, and the first
+    match applies. Use this condition for the fallback sentence.
+    """
     return True
 
 

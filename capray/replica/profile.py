@@ -54,7 +54,9 @@ class Reaction(NamedTuple):
 
 
 class Placement(NamedTuple):
-    """The nodes of a role whose side of a network partition can decide a trial's outcome.
+    """The nodes that have a special role, such as Kafka's controllers.
+
+    A trial's outcome can depend on which side of a network partition these nodes are on.
 
     Attributes:
         role: A noun without an article, such as `failover tool` or `controllers`.
@@ -206,7 +208,9 @@ class DatabaseProfile:
         return ()
 
     def placements(self, settings: Any, nodes: int) -> tuple[Placement, ...]:
-        """Return the roles that only some nodes have, and whose placement can decide an outcome.
+        """Return which nodes have special roles, such as controllers or a failover tool.
+
+        List a role if the outcome of a network partition can depend on which side its nodes are on.
 
         Args:
             settings: An instance of the policy's `Settings`.
@@ -215,7 +219,9 @@ class DatabaseProfile:
         return ()
 
     def sampling_warning(self, settings: Any, nodes: int, keys: int) -> str:
-        """Return a sentence if too few keys or tokens make a result unrepresentative, or else "".
+        """Return a warning if the keys or ring tokens are too few to be representative, or "".
+
+        With few keys, for example, availability depends on which nodes happen to store them.
 
         Args:
             settings: An instance of the policy's `Settings`.
@@ -285,7 +291,7 @@ class DatabaseProfile:
 
 
 def _packages_of(profile: type[DatabaseProfile]) -> tuple[str, ...]:
-    """Return the packages that define a profile and the profiles that it extends."""
+    """Return the Python packages that define a database's profile class and its base classes."""
     owners = profile.__mro__[: profile.__mro__.index(DatabaseProfile)]
     return tuple(filter(None, (owner.__module__.rpartition(".")[0] for owner in owners)))
 

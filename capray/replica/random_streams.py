@@ -77,7 +77,8 @@ _SECOND = np.uint64(0x94D049BB133111EB)
 def generate_outputs(state: int | Outputs, count: int) -> Outputs:
     """Return the next `count` random numbers after the generator state `state`, as uint64.
 
-    `count` is at most MOST. If `state` is a column of states, the result has one row for each.
+    `count` must not exceed the constant `MOST`. If `state` is a column vector of states, the result
+    has one row for each.
     """
     z: Outputs = (np.uint64(state) if isinstance(state, int) else state) + _STEPS[:count]
     z = (z ^ (z >> _30)) * _FIRST

@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 
 class PendingWork(NamedTuple):
-    """The reason why a replica has not settled after a fault (see `Replica.pending_work`).
+    """The reason why a replica has not yet recovered from a fault (see `Replica.pending_work`).
 
     Attributes:
         what: The rest of a sentence that begins with "Node 2", in the past tense and without a full

@@ -113,7 +113,8 @@ def timer_expires_at(start: int, pause: int, boot: int) -> int:
 def kernel_phase(seed: int, host: int, one_kernel: bool) -> int:
     """Return a host's random uptime at virtual time 0, modulo the coarsest timer granularity.
 
-    With `one_kernel`, all hosts share one kernel and get the same result.
+    The uptime decides how Linux rounds the expiry of TCP timers. With `one_kernel`, all hosts share
+    one kernel and get the same result.
     """
     return Stream(seed, "boot", 0 if one_kernel else host).below(WHEEL_US)
 

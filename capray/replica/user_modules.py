@@ -20,9 +20,10 @@ KEPT_MAIN = "capray_main"  # The name under which a results directory stores a c
 
 
 def import_user_module(field: str, name: str, module: str) -> ModuleType:
-    """Import the user's `module`, which the value `name` of the input `field` refers to.
+    """Import a user's Python module, such as one that defines a custom policy.
 
-    If the import fails, raise an InputError of one line that names the place of the error.
+    The user has referred to `module` by giving the value `name` for the option or scenario field
+    `field`. If the import fails, raise an InputError of one line that names the place of the error.
     """
     try:
         imported = import_module(module)
@@ -70,7 +71,10 @@ def name_functions(
 
 
 def _with_qualified_name(function: Callable[..., Any]) -> Callable[..., Any]:
-    """Wrap a `partial` or a callable object so that it has the module and name of its code."""
+    """Wrap a `partial` or a callable object so that it has a module and a name like a function.
+
+    Both are taken from the underlying function or class.
+    """
     if hasattr(function, "__qualname__"):
         return function
     inner: Any = function.func if isinstance(function, partial) else function

@@ -73,7 +73,10 @@ def takes_connection_name(policy: Any, handler: str) -> bool:
 
 
 def call_connection_handler(handler: Callable[..., None], peer: int, name: str) -> None:
-    """Call a replica's `on_connected` or `on_disconnected`, with the name if it takes one."""
+    """Call a replica's `on_connected` or `on_disconnected` handler for `peer`.
+
+    The connection's `name` is passed only if the handler has a parameter for it.
+    """
     replica: Any = getattr(handler, "__self__", None)
     policy: Any = type(replica)
     if name and takes_connection_name(policy, handler.__name__):
@@ -163,7 +166,10 @@ def _misspelt_handler(policy: type) -> str:
 
 
 def _hidden_method(policy: type) -> str:
-    """Return an error message if an attribute hides a `Replica` method that is called, or ""."""
+    """Return an error message if a policy shadows a `Replica` method that it calls, or else "".
+
+    For example, a policy that assigns `self.role` can no longer call `self.role("leader")`.
+    """
     contract = {name for name in dir(Replica) if not name.startswith("_")}
     hidden: dict[str, str] = {}
     called: set[str] = set()

@@ -27,6 +27,9 @@ _encode: Final = msgspec.msgpack.Encoder().encode
 class PredictedWindow(NamedTuple):
     """The messages that each node is expected to receive in one interval of virtual time.
 
+    The messages were recorded in another run. Knowing them in advance lets the nodes run on Ray
+    actors without waiting for each other.
+
     The interval begins where the previous one ended and excludes `end_us`. `arrivals` has one
     encoded list for each node.
     """
@@ -39,7 +42,10 @@ Prediction = list[PredictedWindow]  # Consecutive windows from the beginning of 
 
 
 def encode_fault(entry: Entry) -> Entry:
-    """Return a fault event in the shape of a message, so that a node actor needs one decoder."""
+    """Convert a node's fault event, such as a crash, to the tuple format of an arriving message.
+
+    The Ray actor that runs the node then needs only one decoder for both.
+    """
     return (*entry[:5], _encode(entry[5:]), 0, 0, 0)
 
 
@@ -58,7 +64,7 @@ def encode_arrivals(events: list[Entry], nodes: int) -> tuple[bytes, ...]:
 
 
 def prediction_size_in_bytes(prediction: Prediction) -> int:
-    """Return the size of the encoded arrivals of a prediction."""
+    """Return the size in bytes of the message arrivals that were recorded to speed up a rerun."""
     return sum([len(encoded) for window in prediction for encoded in window.arrivals])
 
 

@@ -35,7 +35,11 @@ _LOW_21_BITS = 0x1FFFFF
 
 
 class BatchSampler:
-    """A vectorised sampler for one inverse CDF table, with a cache of latency blocks."""
+    """A sampler that draws many durations at once from one distribution, using numpy.
+
+    The distribution is given as a table of its inverse CDF. Batches of message latencies are cached
+    for other trials with the same seed.
+    """
 
     def __init__(self, table: InverseCdf) -> None:
         self.table = table
@@ -100,7 +104,7 @@ class BatchSampler:
         rows: list[list[int]],
         lanes: list[tuple[int, int]],
     ) -> list[int]:
-        """Resample the latencies above the quantile 63/64 from the distribution's finer tail.
+        """Resample the slowest 1/64 of a batch of latencies from a finer table of the tail.
 
         `rows` has the latencies of each link and is changed in place. Returns how many random
         numbers each link has used.
@@ -118,10 +122,12 @@ class BatchSampler:
     def _fill_tail_samples_of_lane(
         self, draws: list[int], words: Integers, row: list[int], floor: int
     ) -> int:
-        """Resample one link's tail latencies in `row`, and return the count of random numbers used.
+        """Resample the tail latencies in one link's batch, and return the count of numbers used.
 
-        Each tail sample consumes the next unused random number, whose own three samples are
-        removed. The block is shortened if a tail sample needs a number beyond its end.
+        `row` has three latencies for each 64-bit random number in `words`, and `draws` has the
+        indexes of those in the distribution's tail. Each tail sample consumes the next unused
+        random number, whose own three latencies are removed from `row`. The batch is shortened if
+        `words` runs out.
         """
         consumed: list[int] = []
         source = -1
@@ -148,12 +154,12 @@ class BatchSampler:
 
 @lru_cache(maxsize=8)
 def shared_sampler_for_table(table: InverseCdf) -> BatchSampler:
-    """Return this process's shared `BatchSampler` for a table."""
+    """Return the `BatchSampler` for a distribution, which all trials in this process share."""
     return BatchSampler(table)
 
 
 def _iter_random_number_blocks(stream: Stream) -> Iterator[Outputs]:
-    """Yield the remaining random numbers of `stream` in blocks."""
+    """Yield the future random numbers of `stream` as an endless series of numpy arrays."""
     state = stream.state
     length = MOST // 4
     while True:
@@ -163,7 +169,7 @@ def _iter_random_number_blocks(stream: Stream) -> Iterator[Outputs]:
 
 
 def sample_time_batches(table: InverseCdf, stream: Stream) -> Iterator[list[int]]:
-    """Yield lists of times sampled from `table` with the remaining numbers of `stream`."""
+    """Yield lists of random durations from the distribution `table`, drawn with `stream`."""
     for words in _iter_random_number_blocks(stream):
         yield shared_sampler_for_table(table).sample_times(words)
 
@@ -171,7 +177,11 @@ def sample_time_batches(table: InverseCdf, stream: Stream) -> Iterator[list[int]
 def sample_request_batches(
     client: Client, gaps: InverseCdf
 ) -> Iterator[Iterator[tuple[str, str, Any, int]]]:
-    """Yield blocks of the remaining requests of a client that only reads and writes."""
+    """Yield batches of random requests for a client that only reads and writes.
+
+    Each request is (operation, key, value, microseconds until the next request). `gaps` is the
+    distribution of the time between requests.
+    """
     names = client.key_names
     for words in _iter_random_number_blocks(client.stream):
         request_words = words[::2]

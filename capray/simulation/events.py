@@ -139,7 +139,10 @@ REFUSED: Final = -3
 
 
 class Delivery(NamedTuple):
-    """The arrival at `dst`, at time `due`, of a message or of news about a TCP connection."""
+    """The event in which a message reaches the node `dst` at the time `due`.
+
+    The same event type notifies a node that a TCP connection has opened or closed.
+    """
 
     due: int
     dst: int

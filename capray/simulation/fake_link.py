@@ -435,7 +435,7 @@ class FakeLink:
         return True
 
     def _run_fault_event(self, node: int, what: str, *arguments: int) -> None:
-        """Run the fault event `what` on a node now."""
+        """Apply a fault event, such as a crash or a restart, to `node` now. `what` is its name."""
         self._run_and_log_node_event((self.now, node, FAULT, -1, 0, what, *arguments))
 
     def _block_links(self, pairs: list[tuple[int, int]], mode: Mode | None) -> None:

@@ -39,16 +39,19 @@ class ScriptedNetwork(Network):
             self._send_slow_path(message, self.lane_of_message(message))
 
     def invalidate_fast_paths(self) -> None:
-        """Disable the fast path for good, so that every message is checked against the faults."""
+        """Make the network check every message against the faults, for the rest of the test.
+
+        In a normal trial, messages on healthy links skip those checks (the fast path).
+        """
         self.slow_path_only = True
 
     def report_role_exit_or_sync(self, t: int, node: int, name: str) -> None:
-        """Add a node's new role to the transcript, and pass it on to the network."""
+        """Add a node's new role to the test's text log, and inform the simulated network."""
         self.link.note(f"{node} becomes {name}")
         super().report_role_exit_or_sync(t, node, name)
 
     def close(self, t: int, src: int, dst: int, name: str = "") -> None:
-        """Close one end of a connection, and add that to the transcript if the end was open."""
+        """Close one end of a connection, and note that in the test's text log if it was open."""
         if self.tcp:
             connection = self.sockets.get_connection_and_disable_fast_path(src, dst, name)
             if connection.up[int(src > dst)]:
@@ -75,7 +78,7 @@ class ScriptedNetwork(Network):
             super().drop_or_hold(message, lane)
 
     def drop(self, message: Delivery, why: str) -> None:
-        """Drop a message, and add the loss to the transcript."""
+        """Drop a message, and note the loss in the test's text log."""
         super().drop(message, why)
         if message.kind >= 0:
             self.link.note(f"{message.src} -x {message.dst} {message.body!r} {why}")

@@ -43,7 +43,7 @@ MOST_ARRIVALS = 30_000
 
 
 def run_turn_on_node_host(host: NodeHost, orders: bytes) -> bytes:
-    """Run one batch of work (a turn) in a node actor, and return the encoded results.
+    """Run one batch of work (a turn) in a Ray actor that hosts nodes, and encode the results.
 
     The actor creates the nodes of new trials, returns the records of finished trials, and advances
     the other nodes by one window of virtual time.
@@ -58,7 +58,8 @@ def run_turn_on_node_host(host: NodeHost, orders: bytes) -> bytes:
 def _urgency_from_remaining_windows(trial: WindowedTrial) -> float:
     """Return a trial's scheduling priority, which grows with its estimated remaining work.
 
-    The priority is the cube of the number of time windows that the trial still needs.
+    A trial on Ray actors advances in short intervals of virtual time (windows). The priority is the
+    cube of the number of windows that the trial still needs.
     """
     time_left = max(0, trial.until - trial.window_end)
     windows_left = (trial.window_count + 1) * time_left / (trial.window_end + 1) + 1
@@ -67,7 +68,11 @@ def _urgency_from_remaining_windows(trial: WindowedTrial) -> float:
 
 
 class TrialBatch:
-    """The trials that one network actor is running, with the pending work for each node actor."""
+    """A set of trials that run concurrently on the same Ray actors.
+
+    One actor (the network actor) holds this object and routes all messages. The other actors (node
+    actors) run the simulated nodes, and this object queues the work for each of them.
+    """
 
     def __init__(self, hosts: int, nodes_per_host: int) -> None:
         """Create an empty batch for `hosts` node actors, each with `nodes_per_host` nodes."""
@@ -91,13 +96,19 @@ class TrialBatch:
         self.weighed_orders = [0] * hosts
 
     def begin(self, key: int, scenario: Scenario, seed: int, plain: bool = False) -> None:
-        """Start or restart the trial `key`, and queue its first work for the node actors."""
+        """Start or restart the trial `key`, and queue work for the actors that run its nodes.
+
+        If `plain` is true, the trial uses no speculative execution, so it never has to restart.
+        """
         self._plan_next_window_or_end_trial(self._create_trial(key, scenario, seed, plain))
 
     def begin_trial_with_predicted_arrivals(
         self, key: int, scenario: Scenario, seed: int, prediction: Prediction
     ) -> None:
-        """Start the trial `key`, using the message arrivals that an earlier run has recorded."""
+        """Start the trial `key`, using the message arrivals that an earlier run has recorded.
+
+        The recording lets the nodes run without waiting for each other's messages.
+        """
         trial = self._create_trial(key, scenario, seed, plain=True)
         trial.start_with_predicted_windows(prediction)
         self._plan_next_window_or_end_trial(trial)
@@ -105,9 +116,9 @@ class TrialBatch:
     def begin_trials_with_shared_prefix(self, family: Sequence[tuple[int, Scenario, int]]) -> None:
         """Start trials that differ only in the duration of their network partition.
 
-        Each item of `family` is (key, scenario, seed). Only the trial with the longest partition
-        runs at once. The others wait, so that they can reuse its message arrivals up to their own
-        heal.
+        Each item of `family` is (key, scenario, seed). These trials are identical until a partition
+        heals, so only the trial with the longest partition starts at once. Each other trial waits,
+        and then reuses that trial's message arrivals up to the end of its own partition.
         """
         if len(family) == 1:
             self.begin(*family[0])
@@ -134,8 +145,9 @@ class TrialBatch:
     def _start_trials_waiting_for_prefix(self, leader: WindowedTrial) -> None:
         """Start the waiting trials that can now reuse the beginning of the trial `leader`.
 
-        A trial is ready once `leader` has passed the time at which that trial's partition heals.
-        All trials start if `leader` has ended or has stored too many messages.
+        The waiting trials differ from `leader` only in having a shorter network partition, so their
+        messages are the same until it heals. Each starts once `leader` has passed that time. All
+        start if `leader` has ended or has stored too many messages.
         """
         followers = self.followers[leader.slot]
         arrivals = leader.arrivals or []
@@ -156,10 +168,11 @@ class TrialBatch:
         leader.arrivals = None
 
     def _request_final_node_records(self, trial: WindowedTrial) -> None:
-        """Ask the node actors for the records of a trial that has ended.
+        """Ask the Ray actors for the results that each node of a finished trial has recorded.
 
-        If the nodes ran ahead on a wrong assumption about which messages would arrive, restart the
-        trial without such assumptions instead.
+        To save time, nodes may run speculatively, based on a prediction of when messages will reach
+        them. If the trial stopped because such a prediction was wrong, it is restarted without
+        speculation instead.
         """
         if trial.slot in self.followers:
             self._start_trials_waiting_for_prefix(trial)
@@ -171,11 +184,12 @@ class TrialBatch:
             self.ended_nodes[node // self.nodes_per_actor].append((trial.slot, node))
 
     def choose_next_actor_turn(self) -> tuple[int, bytes]:
-        """Choose the idle node actor with the most urgent work, and return (index, encoded work).
+        """Choose the idle Ray actor with the most urgent work, and return (index, encoded work).
 
-        The index is -1 if no idle actor has work. The trials with the most windows left decide how
-        many turns the whole batch needs, so their actors go first and other trials share those
-        turns. For the built-in sweep this takes a third fewer turns than a fixed rotation.
+        The index is -1 if no idle actor has work. In one call (a turn), an actor advances its nodes
+        of several trials. The trials with the most steps left decide how many turns the whole batch
+        needs, so their actors go first and other trials share those turns. For the built-in sweep
+        this takes a third fewer turns than a fixed rotation.
         """
         if not self.turns % REWEIGH_TURNS:
             for key in list(self.followers):
@@ -217,7 +231,10 @@ class TrialBatch:
         return best, turn
 
     def apply_actor_answer(self, answered: bytes) -> list[FinishedTrial]:
-        """Process the reply of the longest-busy node actor, and return the finished trials."""
+        """Process a Ray actor's results, and return the trials that are now complete.
+
+        `answered` must come from the actor that has been busy for the longest time.
+        """
         del self.busy_actors[0]
         trials = self.trials
         by_node = self.orders_by_node

@@ -18,7 +18,10 @@ FORK_FIRST_WRITE = 1 << 32  # Write counters restart here, so that written value
 
 
 def reseed_trial(trial: Trial, luck: int) -> None:
-    """Reseed all random streams of `trial`. Each value of `luck` gives a different fork."""
+    """Reseed all random streams of a running trial, so that it continues differently from here.
+
+    Each value of `luck` gives a different continuation.
+    """
     seed = Stream(trial.seed, "luck", luck).bits() % SEED_LIMIT
     network = trial.network
     network.reseed(seed)

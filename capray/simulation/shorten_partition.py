@@ -32,8 +32,9 @@ from capray.simulation.trial import Trial
 def scenario_key_without_partition_duration(scenario: Scenario) -> tuple[str, int] | None:
     """Return a key that is equal for scenarios that differ only in their partition's duration.
 
-    The clients must continue for the same time after the partition heals. The result is None unless
-    the scenario's only fault is a partition that begins and heals at fixed times.
+    Two scenarios get the same key only if their workloads also last equally long after the
+    partition heals. The result is None unless the scenario's only fault is a partition that begins
+    and heals at fixed times.
     """
     if len(scenario.faults) != 1 or scenario.trace_us:  # The digest does not cover `trace_us`.
         return None

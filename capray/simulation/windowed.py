@@ -98,7 +98,7 @@ def _build_arrivals_decoder(
 
 
 class HostedNode:
-    """One node of one running trial inside a node actor, with its own event queue."""
+    """One simulated node of one trial, which runs inside a Ray actor with its own event queue."""
 
     __slots__ = ("decode", "lookahead", "node", "queue", "wire")
 
@@ -147,14 +147,17 @@ class HostedNode:
 
 @mypyc_attr(allow_interpreted_subclasses=True)  # Ray subclasses this for its actors.
 class NodeHost:
-    """The state of one node actor, which hosts its nodes for all trials that are running."""
+    """The state of a Ray actor that runs simulated nodes (a node actor), for all running trials."""
 
     def __init__(self) -> None:
         self.hosted: dict[tuple[int, int], HostedNode] = {}
         self.open_errors: dict[tuple[int, int], Exception] = {}
 
     def open(self, trials: list[tuple[int, int, Scenario, int]]) -> None:
-        """Create a node for each (trial id, node, scenario, seed), replacing an old one."""
+        """Create a simulated node for each (trial id, node, scenario, seed) in `trials`.
+
+        An existing node with the same trial id and number is replaced.
+        """
         for slot, node, scenario, seed in trials:
             self.hosted[slot, node] = HostedNode(scenario, node, seed)
 
@@ -169,8 +172,9 @@ class NodeHost:
     def run_windows(self, orders: bytes | msgspec.Raw) -> bytes:
         """Advance the nodes in `orders` by one window of virtual time, and return what they sent.
 
-        `orders` is a list of `Order`, and the result is a list of (slot, node, time of the next
-        event, network calls). Both are encoded as MessagePack.
+        `orders` is a list of `Order`, each with a node's incoming messages and the time up to which
+        it may run. The result is a list of (trial id, node, time of the next event, network calls).
+        Both are encoded as MessagePack.
         """
         hosted = self.hosted
         reports: list[Entry] = []
@@ -194,7 +198,7 @@ class NodeHost:
             return encode([_make_report_encodable(report) for report in reports])
 
     def finish(self, slot: int, node: int) -> bytes:
-        """Remove a node whose trial has ended, and return its encoded part of the record."""
+        """Remove a node whose trial has ended, and return its encoded history and counters."""
         if self.open_errors.pop((slot, node), None) is not None:
             return b""  # A failed trial has no record.
         finished = self.hosted.pop((slot, node)).node
@@ -202,7 +206,7 @@ class NodeHost:
         return encode(build_node_record(finished, finished.scenario.end_us + extension_us))
 
     def encode_node_record_so_far(self, slot: int, node: int, end: int) -> bytes:
-        """Return a node's encoded part of the record up to time `end`, and keep the node."""
+        """Return a node's encoded history and counters up to the time `end`, and keep the node."""
         return encode(build_node_record(self.hosted[slot, node].node, end))
 
     def peek(self, slot: int, node: int, key: str) -> Any:
@@ -212,7 +216,11 @@ class NodeHost:
     def call(
         self, slot: int, node: int, at: int, f: str, key: str, value: Any
     ) -> tuple[int, bytes]:
-        """Submit an interactive request, and return its id and the node's encoded report."""
+        """Submit a request from a user of the interactive `Cluster` to a node at the time `at`.
+
+        Returns the request's id and an encoded report, which has the time of the node's next event
+        and the node's network calls, such as the messages that it sent.
+        """
         hosted_node = self.hosted[slot, node]
         request = hosted_node.node.call(at, f, key, value)
         calls = hosted_node.wire.outbox
@@ -221,18 +229,24 @@ class NodeHost:
         return request, encode([(slot, node, next_time, calls)])
 
     def get_operation_if_completed(self, slot: int, node: int, request: int) -> Operation | None:
-        """Return the operation of the latest interactive request, or None while it is pending."""
+        """Return the history entry of the latest request from `Cluster`, or None while pending."""
         client = self.hosted[slot, node].node.client
         return None if request in client.open else client.history[-1]
 
 
 def _build_policy_failure_report(slot: int, node: int, error: Exception) -> Entry:
-    """Build the report for a node whose policy raised an exception."""
+    """Build the result that a Ray actor returns for a node whose policy raised an exception.
+
+    The result carries the error's text in place of the messages that the node has sent.
+    """
     return slot, node, FAILED, [(0, 0, 0, 0, ANNOUNCE_CALL, 0, error_text(error))]
 
 
 def _make_report_encodable(report: Entry) -> Entry:
-    """Return `report` in a form that MessagePack can encode, or else a report of the failure."""
+    """Make a node's `report` of the messages that it has sent encodable as MessagePack.
+
+    If that is impossible, the result is a report that describes the error.
+    """
     try:
         calls = [(*call[:6], pack_if_integers_exceed_64_bits(call[6])) for call in report[3]]
         report = (*report[:3], calls)
@@ -243,13 +257,17 @@ def _make_report_encodable(report: Entry) -> Entry:
 
 
 def _message_class_name(body: msgspec.Raw) -> str:
-    """Return the class name of an encoded message, which is stored in its first items."""
+    """Return the class name of a MessagePack-encoded message, by reading its leading tag."""
     items = msgspec.msgpack.decode(body)
     return str(items[1] if items[0] == WIDE_TAG else items[0])
 
 
 class WindowedTrial:
-    """The network actor's part of a trial, which routes messages and advances virtual time."""
+    """The coordinator of a trial whose nodes run on separate Ray actors.
+
+    It lets the nodes run independently for a short interval of virtual time (a window), routes the
+    messages that they have sent, and plans the next window.
+    """
 
     __slots__ = (
         *("arrivals", "calls", "calls_need_sorting", "extends_windows", "failure", "is_over"),
@@ -261,8 +279,9 @@ class WindowedTrial:
     def __init__(self, scenario: Scenario, seed: int, slot: int, plain: bool = False) -> None:
         """Create the network of the trial whose id is `slot`.
 
-        If `plain` is true, the nodes never run further ahead of each other than the smallest link
-        latency, so the trial never has to restart.
+        By default, nodes may run speculatively, and the trial restarts if a message arrives at a
+        time that its receiver has already passed. If `plain` is true, no node gets ahead of another
+        by more than the smallest link latency, so that cannot happen.
         """
         self.scenario = scenario
         self.seed = seed
@@ -297,11 +316,15 @@ class WindowedTrial:
 
     @property
     def end_us(self) -> int:
-        """The time at which the trial ends. It grows for as long as the cluster has not settled."""
+        """The time at which the trial ends, which is postponed while the cluster is recovering."""
         return self.scenario.end_us + self.network.settling.extension_us
 
     def start_with_predicted_windows(self, prediction: Prediction) -> None:
-        """Make the trial use the message arrivals that an earlier run recorded, while they last."""
+        """Speed up this trial with the message arrivals that an earlier run has recorded.
+
+        Up to the end of the recording, the nodes receive the recorded messages instead of waiting
+        for each other. The trial restarts without the recording if its real arrivals differ.
+        """
         self.predicted_windows = prediction[::-1]
         self.was_predicted = bool(prediction) and prediction[-1].end_us > self.until
 
@@ -314,8 +337,10 @@ class WindowedTrial:
     def plan_next_window(self, by_node: list[list[Order]]) -> bool:
         """Route the messages that the nodes have sent, and plan the next window of virtual time.
 
-        Each node's order is appended to its list in `by_node`. Returns False if the trial has no
-        further window. This is one of the hottest functions of the `actors` engine.
+        A window is an interval in which the nodes run independently. Each node's work for it,
+        including its incoming messages, is appended to that node's list in `by_node`. Returns False
+        if the trial has no further window. This is one of the hottest functions of the `actors`
+        engine.
         """
         if self.unchecked_arrivals is not None:
             self._run_network_and_verify_predicted_arrivals()
@@ -335,10 +360,10 @@ class WindowedTrial:
         return True
 
     def _plan_lookahead_window(self, now: int, by_node: list[list[Order]]) -> None:
-        """Choose how far the nodes can safely run from `now`, and give them the messages due.
+        """Choose how far the nodes can run from `now` without missing a message from each other.
 
-        `now` is the time of the earliest event of any node. Each node's work is appended to its
-        list in `by_node`.
+        `now` is the time of the earliest event of any node. Each node's work, including the
+        messages that reach it in that interval, is appended to its list in `by_node`.
         """
         queue = self.queue
         next_times = self.next_event_times
@@ -391,7 +416,7 @@ class WindowedTrial:
         self.window_end = limit
 
     def _plan_predicted_window(self, by_node: list[list[Order]]) -> None:
-        """Give every node the messages that an earlier run predicts for the next time window."""
+        """Give every node its messages for the next interval, as an earlier run recorded them."""
         end, arrivals = self.predicted_windows.pop()
         for node, encoded in enumerate(arrivals):
             by_node[node].append((self.slot, node, end, end, msgspec.Raw(encoded)))
@@ -401,9 +426,10 @@ class WindowedTrial:
         self.window_end = end
 
     def _run_network_and_verify_predicted_arrivals(self) -> None:
-        """Route the messages that the nodes really sent, and compare them with the prediction.
+        """Route the messages that the nodes have sent, and check that they arrive as predicted.
 
-        If any arrival differs, the trial is marked for a restart.
+        The nodes have already run with the arrivals that an earlier run recorded. If any real
+        arrival differs from that recording, the trial is marked for a restart.
         """
         arrivals: list[Entry] = []
         self.arrivals = arrivals
@@ -435,9 +461,10 @@ class WindowedTrial:
             self.arrivals.append(entry)
 
     def _run_network_events_until(self, first_node_event: int) -> int:
-        """Run the faults and TCP timers that precede all node events, and return the next time.
+        """Run the faults and TCP timers that are due before any node has an event.
 
-        `first_node_event` is the time of the earliest event in any node's own queue.
+        `first_node_event` is the time of the earliest event in any node's own queue. Returns the
+        time of the earliest event that remains.
         """
         queue = self.queue
         while queue and queue[0][0] <= first_node_event:
@@ -466,9 +493,10 @@ class WindowedTrial:
         self.flush_network_calls()
 
     def add_node_report(self, node: int, wake: int, deeds: list[NetworkCall]) -> bool:
-        """Store one node's report on the window, and return whether all nodes have now reported.
+        """Store a node's results for the current time interval, and return whether all are in.
 
-        `wake` is the time of the node's next event, and `deeds` are its network calls.
+        `wake` is the time of the node's next event, and `deeds` are its network calls, such as the
+        messages that it sent.
         """
         self.next_event_times[node] = wake
         if wake == FAILED:
@@ -482,7 +510,10 @@ class WindowedTrial:
         return not missing
 
     def flush_network_calls(self) -> None:
-        """Pass the nodes' network calls to the network, sorted by time, node and sending order."""
+        """Apply the nodes' buffered sends, connects and other calls to the simulated network.
+
+        The calls are sorted by time, node and sending order, which keeps the trial deterministic.
+        """
         network = self.network
         queue = self.queue
         calls = self.calls
@@ -535,7 +566,7 @@ class WindowedTrial:
             self.network.connect(t, node, dst, name)
 
     def build_record(self, parts: list[bytes], end: int | None = None) -> Record:
-        """Build the trial's record from the nodes' encoded parts, up to `end` if it is given."""
+        """Build the trial's `Record` from each node's encoded results, up to `end` if given."""
         end = self.end_us if end is None else end
         node_records = [_decode_node_record(part) for part in parts]
         return assemble_record(self.scenario, self.seed, self.network, node_records, end)

@@ -130,7 +130,8 @@ class Membership:
     def _keep_order(self, node: int, change: Change) -> None:
         """Write an operator's command to add or remove `node` to disk, until it takes effect.
 
-        The node through which the operator works syncs its copy, which must survive a power loss.
+        The node that received the command from the operator syncs its copy to disk, so that the
+        command survives a power loss.
         """
         self.orders[node] = change
         self._store_orders(sync=node != self.host.node)
@@ -307,7 +308,7 @@ class Membership:
         self._finish_if_streamed()
 
     def _finish_if_streamed(self) -> None:
-        """Finish the join, the decommission or the removal, if no streamed range is outstanding."""
+        """Finish a bootstrap, decommission or node removal once all its ranges are streamed."""
         host = self.host
         if self.awaited:
             return
@@ -414,7 +415,10 @@ class Membership:
             self._expire_failed_bootstrap(peer)
 
     def _remove_if_down(self, node: int) -> None:
-        """Remove `node` if the operator wants that and the node cannot decommission itself."""
+        """Carry out a pending command to remove `node`, if that node is marked as down.
+
+        A live node decommissions itself instead.
+        """
         change = self.orders.get(node)
         if change is None or change.what != "remove":
             return
@@ -474,7 +478,7 @@ class Membership:
                 host.send(heir, RestoreReplicas())
 
     def on_restore_replicas(self) -> None:
-        """Fetch the ranges that this node takes over from a removed node once more."""
+        """Handle a repeated command to fetch the token ranges inherited from a removed node."""
         if self.joined and not self.leaves:
             self.fetch()
 

@@ -55,7 +55,7 @@ WRITING = (
 
 
 class Drain:
-    """The steps by which one Cassandra node leaves service."""
+    """The shutdown logic of one Cassandra node, after SIGTERM or a failed disk write."""
 
     def __init__(self, host: Cassandra) -> None:
         self.host = host

@@ -101,7 +101,8 @@ class Hints:
     def _oldest(self, target: int) -> int | None:
         """Return when the oldest undelivered hint file for `target` was created, or None.
 
-        The open file counts, but the buffer and the file that is being sent do not.
+        The file that is still being written counts. Hints in the memory buffer and the file that is
+        being sent do not.
         """
         store = self.stores.get(target)
         if store is None:
@@ -121,7 +122,7 @@ class Hints:
         return int(period - (self.host.elapsed + phase) % period)
 
     def flush(self) -> None:
-        """Append the buffered hints to their open files, which are synced only when closed."""
+        """Move the hints from memory to the hint files, which are synced only when closed."""
         buffer = self.buffer
         self.buffer = []
         for target, hint in buffer:
@@ -162,10 +163,10 @@ class Hints:
 
     # ---- sending ---------------------------------------------------------------------------------
     def trigger(self) -> None:
-        """Start to deliver the completed hint files to each live node that is not receiving any.
+        """Start to deliver the closed hint files to each live node with no delivery in progress.
 
-        The node's open file is closed, so that the next periodic run delivers it
-        (HintsDispatchTrigger).
+        The file that is still being written for such a node is closed, so that the next periodic
+        run delivers it (HintsDispatchTrigger).
         """
         self.ticking = False
         closed = False
@@ -196,7 +197,7 @@ class Hints:
             self._send_page(target, store)
 
     def _send_page(self, target: int, store: Store) -> None:
-        """Send the next page of hints, unless `target` is down or this node is draining."""
+        """Send the next batch (page) of hints, unless `target` is down or this node is draining."""
         dispatch = store.dispatch
         assert dispatch is not None
         if self.is_paused or not self.alive[target]:
@@ -215,14 +216,14 @@ class Hints:
         self.host.later(self.host.settings.write_request_timeout_us, self._page_due, target)
 
     def _give_up(self, store: Store) -> None:
-        """Stop sending a hint file. The next delivery resumes at its unacknowledged page."""
+        """Stop sending a hint file. The next delivery resumes at the first unacknowledged batch."""
         assert store.dispatch is not None
         store.offset = store.dispatch.offset
         store.dispatch = None
         self._dispatch_next()
 
     def acknowledged(self, target: int, page: int, index: int) -> None:
-        """Record that a hint was delivered, and continue once its whole batch (page) has been."""
+        """Record that `target` has acknowledged a hint, and continue if its batch is complete."""
         store = self.stores.get(target)
         if store is None or store.dispatch is None or store.dispatch.page != page:
             return
@@ -231,7 +232,7 @@ class Hints:
             self._page_done(target, store)
 
     def _page_done(self, target: int, store: Store) -> None:
-        """Advance past an acknowledged page of hints, and delete its file after the last page."""
+        """Move past an acknowledged batch of hints, and delete its file after the last batch."""
         dispatch = store.dispatch
         assert dispatch is not None
         number, hints = store.files[0]

@@ -116,7 +116,10 @@ class Reads:
             self.rows = 2
 
     def driver_connects(self) -> None:
-        """Add the latencies of a connecting driver's system table reads to the dynamic snitch."""
+        """Give the dynamic snitch the latency samples that a newly connected driver causes.
+
+        A driver reads system tables when it connects, and the snitch counts those as local reads.
+        """
         for _ in range(self.settings.driver_own_reads):
             self.snitch.sample(self.host.elapsed, self.host.node, DRIVER_READ_MS)
 
@@ -130,11 +133,11 @@ class Reads:
         counted: bool = True,
         answer: Any = None,
     ) -> None:
-        """Start a read at the best replicas, or reject it as UNAVAILABLE if too few are alive.
+        """Start to coordinate a read, or reject it as UNAVAILABLE if too few replicas are alive.
 
         `started` is the monotonic time of the client's request. `counted` says whether the read
-        enters the latency histogram. `answer` is a transaction's callback, which then gets the row
-        instead of a client.
+        enters the latency histogram for speculative retry. If the read is part of a lightweight
+        transaction, the row goes to the callback `answer` and not to a client.
         """
         host = self.host
         now = host.elapsed
@@ -158,7 +161,7 @@ class Reads:
         self._set_deadlines(read)
 
     def _start_first_round(self, read: PendingRead) -> None:
-        """Choose the replicas for a read's first round, and send them the requests."""
+        """Choose the replicas that a read asks first, and request their rows or digests."""
         read.contacts = list(read.candidates) if self.asks_all else self._contacts(read)
         self._send_requests(read, self.rows)
 
@@ -177,9 +180,10 @@ class Reads:
             self._read_locally(read, own_index >= rows)
 
     def _contacts(self, read: PendingRead) -> list[int]:
-        """Return the best candidates that satisfy the consistency level in each data centre.
+        """Choose as many replicas for a read as its consistency level needs in each data centre.
 
-        With `speculative_retry=always`, one more candidate is added.
+        The replicas are taken in the snitch's order of preference. With `speculative_retry=always`,
+        one more replica is added.
         """
         if len(read.needs) == 1:  # All candidates are in the required data centre.
             needed = read.needs[0][1]
@@ -272,9 +276,9 @@ class Reads:
     def _remote_latency(self, read: PendingRead, src: int, now: int) -> int:
         """Return a peer's read latency in milliseconds, as the dynamic snitch measures it.
 
-        The latency runs from the start of the client's request to the last tick of the sampled
-        clock, and is rounded toward zero. It is negative if the request starts and ends within one
-        tick.
+        Cassandra measures it with a coarse clock that advances in ticks (the setting `clock_tick`).
+        The latency runs from the start of the client's request to the latest tick, and is rounded
+        toward zero. It is negative if the request starts and ends within one tick.
         """
         ended = now + self._stage_latency(self.settings.stage_latency_us)
         if src in self.unread:

@@ -24,7 +24,11 @@ DEPTH = 8
 
 
 class Repair:
-    """One node's repair service, which coordinates repairs of its own ranges and joins others."""
+    """One node's anti-entropy repair service.
+
+    It coordinates the repairs of the node's own token ranges, and takes part in those of other
+    nodes.
+    """
 
     def __init__(self, host: Server, interval_us: int) -> None:
         self.host = host
@@ -36,7 +40,7 @@ class Repair:
         self.remaining: list[int] = []  # the ranges that follow in this repair
 
     def start(self) -> None:
-        """Schedule this node's first repair at a random offset, if repairs are enabled."""
+        """Schedule this node's first repair after a random delay, if repairs are enabled."""
         if self.interval_us:
             self.host.later(1 + self.host.stream.below(self.interval_us), self.begin)
 
@@ -88,7 +92,10 @@ class Repair:
         self._begin_next_session()
 
     def on_sync(self, src: int, message: SyncRequest) -> None:
-        """Stream the rows of the differing leaves to the peer, and ask for the peer's rows."""
+        """Exchange with another replica the rows in which their Merkle trees differ.
+
+        This node streams its own rows, and asks the other replica to stream its rows back.
+        """
         self._stream(message.peer, message.owner, message.leaves, True)
 
     def _stream(self, peer: int, owner: int, leaves: tuple[int, ...], answer: bool) -> None:

@@ -280,9 +280,10 @@ class Server(Replica):
             self.effects.append((PERSIST, record, sync))
 
     def applies_at_once(self) -> bool:
-        """Return whether a coordinator's own replica acknowledges a write without a message.
+        """Return whether a coordinator can count its own replica's write as acknowledged at once.
 
-        That is not so if the write must wait for a sync, or cannot be written at all.
+        It cannot if the write must wait for a commit log sync, the disk is full, or the node has
+        halted.
         """
         return self.periodic and not (self.is_disk_full or self.is_halted)
 
@@ -309,7 +310,8 @@ class Server(Replica):
     def _write(self, key: str, cell: Cell) -> None:
         """Store a cell in the memtable if it wins by timestamp.
 
-        The trial's record is also told about a cell that loses, but not about a duplicate.
+        The write is reported to capray's metrics even if it loses to the stored cell, unless it is
+        a duplicate of that cell.
         """
         old = self.cells.get(key, ABSENT)
         newer = cell[0] > old[0]

@@ -52,7 +52,9 @@ RESCALE_AT = 64  # half-lives
 
 @lru_cache(maxsize=1024)
 def _growth(second: int) -> tuple[int, int]:
-    """Return the weight of a latency sample from `second` of the clock, as (n, factor).
+    """Return the weight of a latency sample taken at the time `second`, as (n, factor).
+
+    Weights grow exponentially with time, so that recent samples count more.
 
     The weight is factor * 2**n. `n` is the number of whole half-lives up to `second`, and `factor`
     lies between 2**40 and 2**41.
@@ -131,10 +133,11 @@ class Reservoir:
 def _by_score(
     replicas: tuple[int, ...], scores: tuple[int, ...], badness_percent: int
 ) -> tuple[int, ...]:
-    """Sort replicas by latency score, unless their static order is nearly as good.
+    """Sort `replicas` by latency score, unless their given order is nearly as good.
 
-    The static order stays if no replica is more than `badness_percent` slower than the replica that
-    would take its position (DynamicEndpointSnitch.sortedByProximityWithBadness).
+    The given order, which follows the topology, stays if no replica is more than `badness_percent`
+    slower than the replica that would take its position
+    (DynamicEndpointSnitch.sortedByProximityWithBadness).
     """
     for score, best in zip(scores, sorted(scores), strict=True):
         if score * 100 > best * (100 + badness_percent):
@@ -163,9 +166,10 @@ class DynamicSnitch:
     ) -> None:
         """Create a snitch without samples.
 
-        With `nearest_first`, the static order prefers this node and its data centre
-        (GossipingPropertyFileSnitch). Otherwise the static order is the ring's order
-        (SimpleSnitch). The two phases say how long ago the last update and the last reset were due.
+        With `nearest_first`, the order of replicas before any latency is measured (the static
+        order) prefers this node and its data centre (GossipingPropertyFileSnitch). Otherwise it is
+        the ring's order (SimpleSnitch). `phase_us` and `reset_phase_us` say how long ago the last
+        update of the scores and the last reset of the samples were due.
         """
         self.node = node
         self.nearest_first = nearest_first
@@ -222,8 +226,9 @@ class DynamicSnitch:
     ) -> list[int]:
         """Return the replicas in the order in which a read should ask them.
 
-        The static order applies unless the scores differ by more than the badness threshold.
-        `distance` gives each node's distance for the static order, where 0 is nearest.
+        The order follows the topology, unless the replicas' latency scores differ by more than the
+        badness threshold. `distance` gives each node's distance in the topology, where 0 is
+        nearest.
         """
         if len(replicas) < 2:
             return list(replicas)
@@ -285,7 +290,10 @@ class LatencyPercentile:
         self.latencies.append((now, latency_us))
 
     def _tick(self, now: int) -> None:
-        """If the p99 is due for a refresh, mark the latencies recorded so far as its input."""
+        """Note how many latencies have been recorded, if a periodic refresh of the p99 is due.
+
+        The p99 is computed from those latencies later, and only if it is needed.
+        """
         slot = (now + self.phase_us) // self.update_us
         self.since = slot * self.update_us - self.phase_us
         self.until = self.since + self.update_us
@@ -305,7 +313,7 @@ class LatencyPercentile:
 
     @property
     def total(self) -> int:
-        """The total weight of all recorded latencies."""
+        """The number of recorded latencies, weighted so that recent ones count more."""
         self.threshold(self.since)
         self._weigh(len(self.latencies))
         return sum(self.buckets)

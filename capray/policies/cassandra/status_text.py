@@ -11,7 +11,11 @@ if TYPE_CHECKING:
 
 
 def describe_node(host: Cassandra) -> Doing:
-    """Describe why a node serves no clients, or else its newest open request or its quorums."""
+    """Describe what a Cassandra node is doing now, for `capray play`.
+
+    The text says why the node serves no clients, or which responses a pending request still needs.
+    For an idle node, it says how many replicas a write and a read need.
+    """
     alive = tuple(node for node, up in enumerate(host.gossiper.alive) if up)
     if not host.membership.joined:
         return Doing("joins: waits for its data", tuple(host.membership.awaited), alive)

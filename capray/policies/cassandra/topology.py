@@ -43,7 +43,7 @@ class Topology:
         return self.ring.range_of(key, self.settings.partitioner)
 
     def slot_of(self, node: int) -> int:
-        """Return the number of the set of tokens that `node` owns, or -1 if it is no member."""
+        """Return the index of the token set (slot) that `node` owns, or -1 if it is no member."""
         return next((slot for slot, owner in self.normal.items() if owner == node), -1)
 
     def slot_for(self, newcomer: int) -> int:

@@ -93,7 +93,11 @@ class Writes:
             host.deadline(started + self.timeout_us, self.pending, self._timed_out, write.id)
 
     def with_pending(self, needs: Needs, pending: tuple[int, ...]) -> Needs:
-        """Raise a write's required acknowledgements by one for each future replica of its key."""
+        """Return the acknowledgements that a write needs during a membership change.
+
+        `needs` has the usual (data centre, count) pairs. Each node in `pending`, which is about to
+        become a replica of the key, adds one to the count that covers its data centre.
+        """
         dcs = [self.host.dc_of[node] for node in pending]
         return tuple(
             (dc, count + (len(dcs) if dc == EVERY else dcs.count(dc))) for dc, count in needs

@@ -38,7 +38,10 @@ KEEP_DOWN = (*CRASHES, "stop")
 
 
 class ArmedFault:
-    """A triggered fault whose start time has passed and that is waiting for its event."""
+    """A fault that is waiting for the event that triggers it, such as a node becoming leader.
+
+    The wait begins at the fault's scheduled start time.
+    """
 
     def __init__(self, fault: Fault) -> None:
         self.fault = fault
@@ -100,7 +103,7 @@ class ActiveFault:
 
     # ---- Starting and ending ---------------------------------------------------------------------
     def begin(self, t: int) -> None:
-        """Apply the fault at its start, or at the start of a new period."""
+        """Apply the fault when it starts, and again each time that a periodic fault recurs."""
         self.now = t
         self.is_switched_off = False
         self.fault_kind.begin(self)
@@ -133,7 +136,10 @@ class ActiveFault:
                 network.timers.add(t + network.lookahead + 1, "revive", node)
 
     def boot_hosts(self, t: int) -> None:
-        """Boot the hosts that this fault crashed, while their servers are still starting."""
+        """Boot the hosts that this fault crashed, but keep their database processes down.
+
+        This models the time that a server needs to start after its host is back.
+        """
         self.node_effects = [
             (node, "crash-process" if effect == "crash-host" else effect)
             for node, effect in self.node_effects
@@ -267,7 +273,10 @@ class ActiveFault:
             self._apply_undoable_node_effect(node, "disk-full")
 
     def act(self, *nodes: int, what: str, process: str = "", to: int = -1) -> None:
-        """Ask the replicas on `nodes` to carry out one of the policy's `operator_actions`."""
+        """Ask the replicas on `nodes` to carry out an operator's action, such as a switchover.
+
+        The action must be one of the policy's `operator_actions`.
+        """
         if process == FIRST_PROCESS:
             process = self.network.scenario.policy_class.process_names[0]
         if process:

@@ -38,7 +38,11 @@ LatencyTables = tuple[list[InverseCdf], list[list[int]], list[list[int]]]
 
 
 def build_latency_tables(tables: list[InverseCdf]) -> LatencyTables:
-    """Prepare the latency tables of the message kinds for fast sampling."""
+    """Prepare the latency distribution of each kind of message for fast sampling.
+
+    Returns `tables`, the main quantile table of each distribution, and those quantile tables
+    without duplicates.
+    """
     levels = [times.first for times in tables]
     return tables, levels, list({id(level): level for level in levels}.values())
 
@@ -137,11 +141,14 @@ class Lane:
         return self.unacked_since if self.unacked else self.held[0].sent
 
     def first_held_message_was_alone(self, rto_us: int) -> bool:
-        """Return whether no message was sent within `rto_us` after the oldest blocked message."""
+        """Return whether no message was sent within `rto_us` after the oldest blocked message.
+
+        In that case, Linux sends a tail loss probe before its first retransmission timeout starts.
+        """
         return len(self.held) < 2 or self.held[1].sent - self.held[0].sent >= rto_us
 
     def discard_presampled_latencies(self) -> None:
-        """Discard the latencies that were sampled in advance, and return their random numbers.
+        """Discard the latencies that were sampled in advance for messages not yet sent.
 
         The random stream is rewound to its state after the last message that was really sent.
         """
@@ -160,7 +167,10 @@ class Lane:
         self.loss_stream = other.loss_stream
 
     def peek_min_latency(self) -> int:
-        """Return a lower bound of the next latency by peeking at its random bits (Nicol 1988)."""
+        """Return a lower bound of the next message's latency, without consuming random numbers.
+
+        The bound comes from the random bits that the message will use (Nicol 1988).
+        """
         current_state = (self.state, self.spare_bits)
         if self.peeked_state != current_state:
             self.peeked_state = current_state
@@ -231,7 +241,7 @@ class PresampledLatencies:
     def _sample_next_latency_block(self, lane: Lane) -> Block:
         """Sample the next batch of message latencies for a one-way link (lane).
 
-        The first block is sampled together with those of the source's other lanes, because one
+        A lane's first batch is sampled together with those of the sender's other lanes, because one
         numpy call for many lanes costs little more than a call for one.
         """
         assert self.sampler is not None
@@ -249,7 +259,7 @@ class PresampledLatencies:
 
 
 class LinkDegradation:
-    """The packet loss, delay and bandwidth limit that one fault imposes on one direction."""
+    """The packet loss, delay and bandwidth limit that a fault imposes on a one-way link."""
 
     def __init__(
         self,

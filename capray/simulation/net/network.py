@@ -166,7 +166,11 @@ class Network(Transport):
         return max(running)[1] if running else -1
 
     def _leader_of_key(self, key: str) -> int:
-        """Return the leader of the first shard that is led by one of the nodes that store `key`."""
+        """Return the node that a request for `key` goes to if it is addressed to the leader.
+
+        If each shard has its own leader, this is the first of those leaders that stores `key`.
+        Otherwise, or if none of them stores it, this is the cluster's leader.
+        """
         if not self.shard_roles:
             return self.leader
         holders = self.scenario.placement(key)
@@ -175,14 +179,15 @@ class Network(Transport):
 
     # ---- faults ----------------------------------------------------------------------------------
     def arm_fault(self, fault: ArmedFault) -> None:
-        """Make a triggered fault start waiting for its event."""
+        """Make a fault wait for the event that triggers it, such as a node becoming the leader."""
         self.armed_faults.append(fault)
         self._observe_messages_if_trigger_waits()
 
     def schedule_triggered_faults(self, t: int, node: int, event: str) -> None:
         """Schedule the faults that were waiting for `event`, such as a node becoming the leader.
 
-        They begin after the smallest link latency (the lookahead).
+        The faults begin after the smallest link latency (the lookahead), because nodes on Ray
+        actors may already have been simulated that far beyond `t`.
         """
         triggered = [armed for armed in self.armed_faults if armed.count_trigger_event(node, event)]
         for armed in triggered:
@@ -279,7 +284,10 @@ class Network(Transport):
             self.queue_fault_event_for_node(t, node, "end-crash-process")
 
     def _issue_scheduled_request(self, t: int, request: ScheduledRequest) -> None:
-        """Pass a scheduled request to its client, resolving `leader` to the current leader."""
+        """Make a client send a request that the scenario has scheduled for the time `t`.
+
+        If the request names `leader` instead of a node, the current leader is used.
+        """
         leader = self._leader_of_key(request.key)
         node = leader if request.node == LEADER else request.node
         if request.to is None:
@@ -294,7 +302,10 @@ class Network(Transport):
 
     # ---- Network partitions ----------------------------------------------------------------------
     def _block_second_stage_links(self, t: int, index: int, cut: ResolvedPartition) -> None:
-        """Block the remaining links of a two-stage partition, unless the partition has ended."""
+        """Block the remaining links of a network partition that takes effect in two stages.
+
+        Nothing happens if the partition has healed since it blocked its first links.
+        """
         if (
             self.fault_windows[index].until is None
             and not self.active_faults[index].is_switched_off
@@ -317,7 +328,10 @@ class Network(Transport):
             self._filter_messages_in_flight(self._is_on_blocked_link, self._survives_partition)
 
     def disconnect_outside_clients(self, index: int, nodes: tuple[int, ...]) -> None:
-        """Cut the clients with `client_placement = "outside"` off from `nodes`, until `heal`."""
+        """Make `nodes` unreachable even for clients that partitions normally do not affect.
+
+        Those are the clients with `client_placement = "outside"`. The method `heal` undoes this.
+        """
         self.unplugged[index] = (*self.unplugged.get(index, ()), *nodes)
         self.invalidate_fast_paths()
         if self.cut_mode != "deliver":
@@ -491,7 +505,7 @@ class Network(Transport):
 
 
 def _is_outside_client_message(message: Delivery) -> bool:
-    """Return whether a message travels between a server and a client outside of all partitions."""
+    """Return whether a message is from or to a client that network partitions do not affect."""
     kind = message.kind
     return bool(kind >= 0 and kind & OUTSIDE_CLIENT and not kind & ORPHANED)
 

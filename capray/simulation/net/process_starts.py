@@ -50,7 +50,7 @@ class ProcessStarts:
                 self.note_milestone(t, stop, step.milestone)
 
     def cancel(self, node: int) -> None:
-        """Forget a node's pending start, because the end of a crash starts the process."""
+        """Cancel a stopped node's scheduled start, because a crash fault restarts it instead."""
         self.due.pop(node, None)
 
     def start_process(self, t: int, node: int) -> None:
@@ -67,7 +67,10 @@ class ProcessStarts:
             network.queue_fault_event_for_node(t, node, "end-stop")
 
     def note_milestone(self, t: int, stop: int, milestone: str) -> None:
-        """Continue a rolling restart that was waiting for `milestone`, such as an open port."""
+        """Continue a rolling restart if it was waiting for a restarted node to reach `milestone`.
+
+        An example of a milestone is that the node has opened its client port.
+        """
         if stop in self.steps and self.steps[stop][1].milestone == milestone:
             procedure, step = self.steps.pop(stop)
             self.network.fault_windows[procedure].note = "its last step is not over"

@@ -56,7 +56,7 @@ class Settling:
 
     @property
     def load_us(self) -> int:
-        """The time at which the workload ends, unless the next check extends it."""
+        """The time at which clients stop sending requests. It grows if recovery needs more time."""
         return self.network.scenario.load_us + self.extension_us
 
     def schedule_check(self) -> None:
@@ -89,7 +89,10 @@ class Settling:
             self.schedule_check()
 
     def _notify_hosts(self, t: int, what: str, *arguments: int) -> None:
-        """Queue the event `what` of NODE_FAULT_HANDLERS for every node and remote client."""
+        """Queue the event `what` for every node and remote client, for example to ask for status.
+
+        `what` is a key of the table NODE_FAULT_HANDLERS in node.py.
+        """
         for host in range(self.network.scenario.hosts):
             push(self.network.queue, (t, host, FAULT, -1, SEQUENCE_NUMBER, what, *arguments))
 
@@ -138,7 +141,10 @@ class Settling:
         return not (kind.is_command or kind.is_procedure or kind.erases_disk)
 
     def _change_outcomes(self) -> dict[int, bool]:
-        """Return whether each decided membership change was accepted, by the index of its fault."""
+        """Map the fault index of each membership change to whether the cluster accepted it.
+
+        A change that has been neither accepted nor rejected yet is left out.
+        """
         windows = self.network.fault_windows
         outcomes = {index: False for index, window in enumerate(windows) if window.note}
         for _, status in sorted(self.statuses.items()):
@@ -176,7 +182,7 @@ class Settling:
                 yield Unsettled(node, what, remedy, can_lose_writes=False, can_cause_outage=False)
 
     def _transitions(self, members: dict[int, NodeStatus]) -> Iterator[Unsettled]:
-        """Yield the shutdowns, starts and faults that will end by themselves."""
+        """Yield the shutdowns, process starts and faults in progress that end by themselves."""
         network = self.network
         for node, status in members.items():
             if status.is_stopping:
@@ -194,7 +200,7 @@ class Settling:
                 yield Unsettled(None, what, can_cause_outage=not is_crash)
 
     def _procedures(self, members: dict[int, NodeStatus]) -> Iterator[Unsettled]:
-        """Yield the unfinished actions, rolling restarts and membership changes."""
+        """Yield the unfinished operator's actions, rolling restarts and membership changes."""
         for node, status in members.items():
             for index, action in status.actions:
                 if index >= 0 and not self._is_endless(index):
@@ -229,7 +235,11 @@ class Settling:
                 yield Unsettled(host, "had not caught up", "", is_leader, is_leader)
 
     def _lagging_replicas(self, running: dict[int, NodeStatus]) -> set[int]:
-        """Return the nodes that have stored nothing since a write to one of their keys began."""
+        """Return the nodes that a recently acknowledged write has not been replicated to.
+
+        A node counts if it is a replica of the write's key and has stored nothing since the write
+        began.
+        """
         network = self.network
         scenario = network.scenario
         if all(status.stored_at < 0 for status in running.values()):

@@ -50,10 +50,12 @@ class SocketTimeouts:
         )
 
     def _first_retransmission_timeout_us(self, lane: Lane, sent: int, is_streaming: bool) -> int:
-        """Return the first retransmission timeout of the segment that `lane` sent at `sent`.
+        """Return TCP's first retransmission timeout for a segment sent on `lane` at time `sent`.
 
-        A link that sets `rto` has exactly that timeout. The random part does not depend on the
-        receiver, because the same writes delay the acknowledgements of all replicas alike.
+        If the scenario's link sets `rto`, that is the timeout. Otherwise it follows from the
+        round-trip time. If the sender streams data (`is_streaming`), delayed ACKs add a few
+        milliseconds at random. That addition is equal for all receivers, because a primary streams
+        identical writes to all of its replicas, which delay their ACKs alike.
         """
         if self.network.rto_us != RTO_FIRST_US:
             return self.network.rto_us

@@ -62,7 +62,8 @@ class Sockets(SocketTimeouts):
     def _get_connection(self, a: int, b: int, name: str) -> Connection:
         """Return the connection between two nodes, creating it if needed.
 
-        A new default connection is open, and a new named connection is closed.
+        Each pair of nodes has a default connection with an empty name, which starts open. A
+        connection with any other name starts closed.
         """
         key = (a, b, name) if a < b else (b, a, name)
         connection = self.connections.get(key)
@@ -86,8 +87,8 @@ class Sockets(SocketTimeouts):
     def get_connection_and_disable_fast_path(self, a: int, b: int, name: str = "") -> Connection:
         """Return the connection between `a` and `b`, so that the caller can change its state.
 
-        Later messages on the connection are checked against that state instead of taking the fast
-        path.
+        Messages on healthy connections normally skip all checks (the fast path). After this call,
+        the messages on this connection are checked against its state.
         """
         connection = self._get_connection(a, b, name)
         outgoing, incoming = connection.lanes
@@ -96,7 +97,10 @@ class Sockets(SocketTimeouts):
         return connection
 
     def named_connections_of(self, node: int) -> list[tuple[int, str]]:
-        """Return (peer, name) for each named connection that `node` has ever had."""
+        """Return (peer, name) for each additional TCP connection that `node` has ever had.
+
+        The default connection between two nodes has no name and is left out.
+        """
         return sorted(
             (a + b - node, name)
             for a, b, name in self.connections
@@ -116,8 +120,8 @@ class Sockets(SocketTimeouts):
     def close(self, t: int, connection: Connection, side: int) -> None:
         """Close one side of a connection, on request or because the process has crashed.
 
-        Messages in flight still arrive, and the kernel keeps retransmitting held messages. The peer
-        is notified when the network allows.
+        Messages in flight still arrive, and the kernel keeps retransmitting the messages that a
+        fault has blocked. The peer is notified when the network allows.
         """
         self.abandon_connect(connection, side)
         closes_old = t < connection.notified_at[side]  # A newer connection may already exist.
@@ -216,10 +220,11 @@ class Sockets(SocketTimeouts):
         return lane.unacked > WINDOW_BYTES or t >= lane.unacked_since + self.network.rto_us
 
     def is_on_separate_client_connection(self, message: Delivery, lane: Lane) -> bool:
-        """Return whether a message on the default connection is really a client's traffic.
+        """Return whether a message between two nodes belongs to a client's own TCP connection.
 
-        Such a message would have its own connection in a real system, so it does not wait behind
-        the server messages that a partition has held.
+        The simulator carries client traffic on the default connection between two nodes. A real
+        client has its own connection, so its messages must not wait behind server messages that a
+        partition has blocked.
         """
         return message.kind < NAMED and self._is_client_traffic(message, lane)
 
@@ -322,7 +327,8 @@ class Sockets(SocketTimeouts):
     def _drop_expired_data_of_closed_socket(self, t: int, lane: Lane) -> None:
         """Drop the data that a server's closed socket has stopped retransmitting by time `t`.
 
-        The FIN stays, because it also stands for the keepalive that would tell an idle peer.
+        The socket's FIN is still delivered. It stands in for TCP keepalive, through which a real
+        idle peer would learn that the connection is gone.
         """
         connection = lane.connection
         sent = lane.held[0].sent
@@ -410,8 +416,9 @@ class Sockets(SocketTimeouts):
     def _outlives_connection(self, message: Delivery, lane: Lane) -> bool:
         """Return whether a message is still sent after its connection has closed.
 
-        If `cut_mode` is `tcp` or `hold`, client traffic is still sent, unless the receiving process
-        has crashed or the message is a CONTROL message, which represents a SYN.
+        If `cut_mode` is `tcp` or `hold`, a message between a client and a server is still sent,
+        unless the receiving process has crashed. A client's connection attempt (a message of the
+        kind `CONTROL`) is not.
         """
         retransmits = self.cut_mode in ("tcp", "hold")
         return (
@@ -554,7 +561,10 @@ class Sockets(SocketTimeouts):
         )
 
     def _send_reset(self, connection: Connection, side: int, arrival: int) -> None:
-        """Send `side` a reset in response to its segment that reaches the peer at `arrival`."""
+        """Send a TCP reset to one end (`side`) of a connection.
+
+        The reset is the peer's response to a segment that reaches the peer at the time `arrival`.
+        """
         reset_at = arrival + connection.lanes[1 - side].sample_tcp_latency()
         self._close_and_notify(connection, side, reset_at)
 

@@ -131,8 +131,8 @@ class Transport(Wire):
     def _default_lane(self, row: int, dst: int) -> Lane:
         """Return the one-way link (lane) of the unnamed connection to `dst`, creating it if needed.
 
-        `row` is the sending node. For a client outside all partitions, it is the node plus
-        `host_count`.
+        `row` is the sending node. If the sender is that node's client and is exempt from network
+        partitions, `row` is the node plus `host_count`.
         """
         lane = self.default_lanes[row][dst]
         if lane is None:
@@ -160,7 +160,7 @@ class Transport(Wire):
         return lane
 
     def get_or_create_named_lane(self, row: int, dst: int, name: str) -> Lane:
-        """Return the direction towards `dst` of the connection `name`, creating it if needed."""
+        """Return or create the one-way link (lane) to `dst` of the connection called `name`."""
         if not name:
             return self._default_lane(row, dst)
         name_code = connection_name_code(name)
@@ -204,10 +204,10 @@ class Transport(Wire):
             lane.adopt_random_streams(self._new_lane(lane.row, lane.dst, lane.name))
 
     def earliest_arrival_from_node(self, node: int, t: int) -> int:
-        """Return the earliest time at which anything that `node` sends from `t` on can arrive.
+        """Return a lower bound on the arrival time of any message that `node` sends from `t` on.
 
-        This holds only for TCP, where each lane's next latency is known in advance and later
-        messages cannot overtake the first.
+        The bound holds only for TCP. Each link's next latency can be read from its random stream in
+        advance, and later messages cannot overtake the first.
         """
         rows = [node, node + self.host_count] if self.clients_outside else [node]
         lanes = [
@@ -309,9 +309,11 @@ class Transport(Wire):
             self.sockets.close(t, connection, side)
 
     def _handshake_wait_us(self, t: int, lane: Lane, kind: int) -> int:
-        """Return how long a message waits for its TCP handshake, or -1 if it needs the slow path.
+        """Return how many microseconds a message must wait for its connection's TCP handshake.
 
-        If nothing affects the lane any more, this also marks the lane as fast.
+        The result is -1 if the message needs the full checks for faults, closed connections and
+        tracing (the slow path). If nothing affects the link `lane` any more, it is marked so that
+        later messages skip those checks.
         """
         if self.slow_path_only or t < self.traced_until:
             return -1
@@ -345,7 +347,10 @@ class Transport(Wire):
         return 0
 
     def _send_slow_path(self, message: Delivery, lane: Lane) -> None:
-        """Send a message on the slow path, which handles faults, connections, loss and tracing."""
+        """Send a message with all checks for faults, closed connections, packet loss and tracing.
+
+        Messages on healthy links skip this method for speed.
+        """
         if self.message_observer is not None:
             # The observer runs first, so that a trigger also counts a message that is then lost.
             self.message_observer(message)
@@ -507,13 +512,19 @@ class Transport(Wire):
         self._record_message_in_trace(message, None, "cut")
 
     def drop(self, message: Delivery, why: str) -> None:
-        """Count and trace a lost message under the reason `why`. Connection notices are ignored."""
+        """Count and trace a lost message under the reason `why`.
+
+        A lost notification that a TCP connection has opened or closed is ignored.
+        """
         if message.kind >= 0:
             self.dropped[why] = self.dropped.get(why, 0) + 1
             self._record_message_in_trace(message, None, why)
 
     def _record_message_in_trace(self, message: Delivery, due: int | None, why: str | None) -> None:
-        """Record a message's arrival time or loss, if it was sent during the traced interval."""
+        """Add a message's arrival time or loss to the trial's message trace.
+
+        The trace covers only the messages that are sent within a chosen interval of virtual time.
+        """
         if self.trace is not None and message.kind >= 0:
             first, last = self.scenario.trace_us
             sent = message.sent

@@ -25,7 +25,10 @@ STATUS: Final = "status of node "  # A `NodeStatus` follows, as JSON.
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class Wire:
-    """A buffer for a node's network calls, which the network actor processes later."""
+    """A buffer for a node's network calls, such as sending a message or closing a connection.
+
+    If nodes run on Ray actors, the actor that simulates the network processes the calls later.
+    """
 
     # Slots make plain Python about 10% faster, because nodes and networks have dozens of
     # attributes. Compiled classes do not need them.

@@ -198,8 +198,9 @@ class Client:
     def finish(self, now: int, request: int, outcome: str, result: Any, error: str | None) -> bool:
         """Complete an operation. Returns False if it had already ended, and counts the late reply.
 
-        After the outcome `info`, the process is retired, because the operation may still take
-        effect. A read or a poll is recorded as `fail` instead, and its process is reused.
+        After the outcome `info` (unknown), the logical client process is retired as in Jepsen,
+        because the operation may still take effect. A read or a poll is recorded as `fail` instead,
+        and its process is reused.
         """
         operation = self.open.pop(request, None)
         if operation is None:

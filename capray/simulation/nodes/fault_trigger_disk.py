@@ -14,7 +14,10 @@ from capray.simulation.nodes.machine import Disk
 
 
 class ReportingDisk(Disk):
-    """A disk that tells the network about each completed sync."""
+    """A simulated disk that reports each completed sync, so that a sync can trigger a fault.
+
+    The reports go to the simulated network, which runs the fault schedule.
+    """
 
     def __init__(self, times: Iterator[int], node: int, wire: Wire) -> None:
         super().__init__(times)
@@ -22,14 +25,20 @@ class ReportingDisk(Disk):
         self.wire = wire
 
     def sync(self, t: int, factor: int) -> int:
-        """Request a sync and return its completion time. Report an instant sync right away."""
+        """Request a disk sync, and return the time when it completes.
+
+        A sync that takes no time is reported to the fault schedule at once.
+        """
         done = super().sync(t, factor)
         if done == t:
             self.wire.report_role_exit_or_sync(t, self.node, PERSISTED)
         return done
 
     def mark_synced(self, t: int, records: int) -> None:
-        """Mark the first `records` journal records as durable, and report any progress."""
+        """Mark the first `records` journal records as durable.
+
+        If any of them was not durable before, the sync is reported to the fault schedule.
+        """
         before = self.synced
         super().mark_synced(t, records)
         if self.synced > before:  # A sync that completed during a pause was reported then.

@@ -82,9 +82,10 @@ class Machine:
         self._update_is_healthy()
 
     def _update_is_healthy(self) -> None:
-        """Recompute `is_healthy`, which says that the node is healthy and can use the fast path.
+        """Recompute the flag `is_healthy`, which lets the node's events skip the fault checks.
 
-        Call this after changing any of the fields that it reads.
+        A node is healthy if it is running, has an exact clock, and is not paused, busy, slowed or
+        disconnected. Call this method after changing any of the fields that it reads.
         """
         self.is_healthy = (
             self.up
@@ -109,7 +110,7 @@ class Machine:
 
     # ---- Slowdowns and clock skew ----------------------------------------------------------------
     def _set_slowdown(self, index: int, factor: int, service_us: int) -> None:
-        """Slow this node down by `factor` for the fault `index`, or end that slowdown with 0.
+        """Slow this node down by `factor` for the fault `index`. A factor of 0 ends the slowdown.
 
         If several slowdowns overlap, the worst one applies.
         """
@@ -213,10 +214,10 @@ class Machine:
 
 
 def _build_restart_marker_effect(forgot: bool) -> tuple[Any, ...]:
-    """Build the entry that marks a replica's restart among its reports of stored values.
+    """Build the entry that marks a restart in the log of the values that a replica has stored.
 
-    If `forgot` is true, the metrics treat each earlier value as lost from this replica unless the
-    replica reports it again.
+    The metrics read that log to find lost writes. If `forgot` is true, they treat each earlier
+    value as lost from this replica unless the replica reports it again.
     """
     return VERSION, "", None, (0,), "apply" if forgot else "late", ()
 

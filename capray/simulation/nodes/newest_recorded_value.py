@@ -13,7 +13,7 @@ from capray.record.record import Version
 
 
 def newest_value_held_by_replica(versions: Iterable[Version], key: str) -> Any:
-    """Return the newest value of `key` according to one replica's reported versions.
+    """Return the newest value of `key`, given the log `versions` of what a replica has stored.
 
     The result is a list if the replica merges values, and None if the replica has no value.
     """

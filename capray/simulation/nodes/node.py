@@ -52,9 +52,9 @@ from capray.simulation.nodes.remote_client import RemoteClient
 class Node(StoppableProcess):
     """One server or remote client in a trial.
 
-    `queue` is the node's event heap, which all nodes share on the `local` engine. `Machine` adds
-    clocks and the disk, and `Process` adds effects. They are base classes because one object is
-    faster than three.
+    `queue` is the node's event heap, which all nodes share on the `local` engine. The base class
+    `Machine` provides the clocks and the disk, and `Process` carries out the replica's sends,
+    timers and disk writes. They are base classes because one object is faster than three.
     """
 
     __slots__ = (
@@ -92,7 +92,10 @@ class Node(StoppableProcess):
         self.continue_workload(0, scenario.load_us)
 
     def continue_workload(self, t: int, load_us: int) -> None:
-        """Let the client send requests until `load_us`, and schedule the final reads after that."""
+        """Let this node's client send requests until the time `load_us`.
+
+        If the scenario ends with a final read of every key, those reads are scheduled too.
+        """
         scenario = self.scenario
         self.load_us = load_us
         if 0 <= self.postponed_arrival < load_us:
@@ -132,9 +135,10 @@ class Node(StoppableProcess):
             self._handle_fault(t, event)
 
     def _deliver_message_to_replica(self, t: int, event: Entry) -> None:
-        """Pass a message or connection notice to the replica. `Trial.advance` inlines this.
+        """Pass the replica a message, or a notification that a connection has opened or closed.
 
-        A message is dropped if this node's end of the connection is closed.
+        A message is dropped if this node's end of the connection is closed. `Trial.advance` has an
+        inlined copy of this method.
         """
         src: int = event[3]
         kind: int = event[6]
@@ -175,7 +179,10 @@ class Node(StoppableProcess):
         return self.busy_until > 0
 
     def _queue_for_service(self, t: int, event: Entry) -> None:
-        """Queue a message or request, and schedule its handling for the end of its service time."""
+        """Queue a message or request at a busy or slow node, and schedule its delivery.
+
+        The replica receives it once its simulated processing time (service time) has passed.
+        """
         service_us = max(self.service_us * self.slow_factor, self.slow_service_us)
         self.busy_until = max(self.busy_until, t) + service_us
         self._count_slowed_message_or_sync()
@@ -219,7 +226,7 @@ class Node(StoppableProcess):
             self._deliver_after_service_time(t, event[7])
 
     def _deliver_after_service_time(self, t: int, queued: Entry) -> None:
-        """Pass a queued message or request to the replica, now that its service time is over."""
+        """Pass a queued message or request to the replica after its simulated processing time."""
         if queued[FIELD_CLASS] == DELIVERY:
             self._deliver_message_to_replica(t, queued)
         else:
@@ -237,7 +244,11 @@ class Node(StoppableProcess):
 
     # ---- clients ---------------------------------------------------------------------------------
     def handle_request(self, t: int, event: Entry) -> None:
-        """Run a REQUEST event, which starts or resumes a client's request."""
+        """Handle an event that starts a client's request or resumes a postponed request.
+
+        A new request comes from the random workload, from the scenario's schedule, or from the
+        final reads of all keys.
+        """
         tag: int = event[5]
         if tag == ARRIVAL:
             f, key, value, gap = next(self.requests)
@@ -289,7 +300,7 @@ class Node(StoppableProcess):
     def _deliver_hold_or_fail_request(self, t: int, request: int, may_wait: bool = False) -> None:
         """Fail, hold, queue or deliver a request, depending on the state of the node.
 
-        `may_wait` is False if the request has already waited for its service time.
+        `may_wait` is False if the request has already waited in the queue of a busy or slow node.
         """
         if self.unplugged and may_wait:
             return  # The outside client's request does not arrive, so it times out.
@@ -329,13 +340,14 @@ class Node(StoppableProcess):
             self.apply_effects(t, replica.effects)
 
     def call(self, t: int, f: str, key: str, value: Any) -> int:
-        """Submit a request from the interactive cluster at time `t`, and return its id."""
+        """Submit a request that a user makes through `Cluster` at time `t`, and return its id."""
         return self._begin_request(t, f, key, value, once=True)
 
     def peek(self, key: str) -> Any:
         """Return the replica's current value for `key`, or None while the process is down.
 
-        If the policy has no `peek`, the value is derived from the versions that it reported.
+        If the policy has no method `peek`, the value is derived from the writes that the replica
+        has reported as stored.
         """
         if not self.up:
             return None
@@ -352,7 +364,10 @@ class Node(StoppableProcess):
 
     # ---- Fault events ----------------------------------------------------------------------------
     def _handle_fault(self, t: int, event: Entry) -> None:
-        """Apply a fault event to this node, or postpone it if it needs the paused process."""
+        """Apply a fault event, such as a crash or a restart, to this node.
+
+        If the process is paused and must handle the event itself, the event waits until it resumes.
+        """
         tag: str = event[FIELD_TAG]
         if self.paused and tag in HELD_BY_A_PAUSE:
             self._hold_event_during_pause(event)
@@ -408,7 +423,10 @@ class Node(StoppableProcess):
             self._finish_action(t, action, "the node is paused" if self.up else "the node is down")
 
     def _on_action_end(self, t: int, fault: int) -> None:
-        """Let the replica undo the unfinished actions of a fault whose duration is over."""
+        """Tell the replica to undo its unfinished operator's actions for an expired fault.
+
+        For example, the replica restarts the process that the fault `crash-one-process` has killed.
+        """
         for action in [action for action in self.open_actions if action.fault == fault]:
             self.replica.now = self.clock(t)
             self.replica.on_action_end(action)
@@ -417,7 +435,7 @@ class Node(StoppableProcess):
     def _queue_scheduled_request(
         self, t: int, f: str, key: str, value: Any, level: str, to: int
     ) -> None:
-        """Queue a scheduled request, which runs after the other events of this instant."""
+        """Queue a request from the scenario's schedule, after the other events of this instant."""
         self._schedule_event(t, REQUEST, SCHEDULED, (f, key, value, False, level, to, True))
 
     def _on_crash(self, t: int, host: bool, index: int) -> None:
@@ -431,7 +449,10 @@ class Node(StoppableProcess):
         counts["unsynced"] = counts.get("unsynced", 0) + unsynced
 
     def _keep_down_for_overlapping_crash(self, t: int, holder: int, host_up: bool) -> None:
-        """Keep the process down at the end of one crash, because the fault `holder` continues."""
+        """Keep the process down at the end of a crash fault, because another fault still applies.
+
+        `holder` is the index of the fault that continues, and `host_up` says whether the host runs.
+        """
         self.host_up = host_up
         counts = self.fault_counters.setdefault(holder, {"processes": 0, "unsynced": 0})
         counts["processes"] = max(1, counts.get("processes", 0))

@@ -25,7 +25,7 @@ CONDITIONAL_WRITES = ("cas", "increment", "txn")  # These can fail in a healthy 
 
 
 class NodeStatus(msgspec.Struct, kw_only=True):
-    """The state of one server or remote client.
+    """The state that a server or remote client reports, to decide whether a trial can end.
 
     Attributes:
         is_running: Whether the process is up and not paused.
@@ -54,7 +54,10 @@ class NodeStatus(msgspec.Struct, kw_only=True):
 
 
 def encode_status(node: Node, now: int, first_fault_at: int, calm_since: int) -> str:
-    """Return the node's `NodeStatus` as JSON. No fault has begun or ended after `calm_since`."""
+    """Return a node's `NodeStatus` as JSON, for the check whether the cluster has recovered.
+
+    `calm_since` is the last time at which a fault began or ended.
+    """
     is_running = node.up and not node.paused
     node.replica.now = node.clock(now)
     history = node.client.history

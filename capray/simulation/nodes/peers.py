@@ -27,7 +27,7 @@ ConnectionId = tuple[int, int]  # A connection, identified by the peer and the c
 
 
 class ConnectionEnd:
-    """A node's end of the successive connections with one peer under one name."""
+    """A node's end of one TCP connection with a peer. The object is reused after a reconnect."""
 
     __slots__ = ("close_count", "epoch", "name_code")
 
@@ -68,7 +68,11 @@ class Peers:
         return end
 
     def accepts_message(self, src: int, kind: int) -> bool:
-        """Return whether a message is accepted, because its connection is open or it needs none."""
+        """Return whether this node accepts a message from `src`, given its open connections.
+
+        A message normally needs an open connection. Some client traffic does not, such as that of
+        clients that are exempt from network partitions.
+        """
         if kind < NAMED:
             return kind >= OUTSIDE_CLIENT or src not in self.closed
         is_open = kind & CONNECTION_BITS in self.open_names[src]
@@ -102,8 +106,8 @@ class Peers:
     def close(self, peer: int, name: str) -> bool:
         """Close this node's end of a connection, and return whether the network must be told.
 
-        The result is False if the connection had already ended during a pause, because the network
-        may have a newer connection that must stay open.
+        The result is False if the connection had already ended while this process was paused. The
+        simulated network may then have a newer connection that must stay open.
         """
         end = self.ends[peer].get(name) or self._create_connection_end(peer, name)
         if end.epoch >= 0:

@@ -20,7 +20,7 @@ SIGTERM: Final = "sigterm"
 
 
 class StoppableProcess(Process):
-    """The part of a simulated node that handles the fault `stop`."""
+    """The part of a simulated node that handles a clean shutdown and the restart after it."""
 
     __slots__ = ()
 
@@ -79,7 +79,11 @@ class StoppableProcess(Process):
             self.starting = []
 
     def send_sigterm(self, t: int, generation: int) -> None:
-        """Let the replica begin its shutdown, unless that process has ended in the meantime."""
+        """Deliver SIGTERM to the replica, which then begins its clean shutdown.
+
+        `generation` identifies the process that is to stop. Nothing happens if it has already
+        ended.
+        """
         if generation == self.generation:
             _, _, stop = self.stopping[0]
             stop.signalled = t
@@ -88,7 +92,7 @@ class StoppableProcess(Process):
             self.apply_effects(t, self.replica.effects)
 
     def send_sigkill(self, t: int, generation: int, fault: int) -> None:
-        """Kill a process that has outlasted its grace period."""
+        """Kill a process that is still running at the end of the grace period for its shutdown."""
         if generation == self.generation:
             for number, window, _ in self.stopping:
                 if number == fault:
@@ -96,7 +100,7 @@ class StoppableProcess(Process):
             self._exit(t, False)
 
     def watch_start(self, t: int) -> None:
-        """Begin to poll a process that has just been started after a stop."""
+        """Begin to check periodically whether a server is ready again after a clean restart."""
         for _, _, stop in self.stopping:
             stop.restarted = t
         self.starting += self.stopping

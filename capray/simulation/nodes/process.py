@@ -105,10 +105,10 @@ class Process(Machine):
 
     # ---- effects ---------------------------------------------------------------------------------
     def apply_effects(self, t: int, effects: list[tuple[Any, ...]]) -> None:
-        """Carry out a handler's effects in order at time `t`, and clear the list.
+        """Carry out the sends, replies and other effects that a replica's handler has requested.
 
-        Effects after a synced `persist` wait for the disk. This is one of the two hottest functions
-        of a trial.
+        The effects run in order at time `t`, and the list is cleared. Those that follow a journal
+        write with a sync wait for the disk. This is one of the two hottest functions of a trial.
         """
         me = self.id
         peers = self.peers
@@ -174,9 +174,10 @@ class Process(Machine):
         self.counter += 2 * len(dsts)
 
     def _message_kind_and_size(self, message: Message) -> tuple[int, int]:
-        """Return a message's kind bits and size, and cache them for its class if they are constant.
+        """Return a message's kind and its size in bytes, and cache them per class if constant.
 
-        The size is -1 if each message of the class has its own size.
+        The kind is an integer that selects the latency distribution and flags client traffic. The
+        size is -1 if each message of the class has its own size.
         """
         message_class = type(message)
         require_declared_message(
@@ -236,7 +237,7 @@ class Process(Machine):
 
     # ---- Actions ---------------------------------------------------------------------------------
     def _open_action(self, t: int, action: Action) -> None:
-        """Record that this node has begun to carry out `action`."""
+        """Record that this node has begun an operator's action, such as a switchover."""
         window = FaultWindow(
             kind=action.what, at=t, until=None, nodes=(self.id,), touched={"processes": 1}
         )
@@ -287,9 +288,10 @@ class Process(Machine):
     def _start_disk_sync(
         self, t: int, effects: list[tuple[Any, ...]], persist: tuple[Any, ...]
     ) -> bool:
-        """Start a disk sync for the effect `persist`, and return whether later effects must wait.
+        """Start the disk sync of a journal write, and return whether later effects must wait.
 
-        The same sync also covers the records that the handler persists later.
+        `effects` has the sends, replies and writes that one handler of the replica has requested,
+        and `persist` is the write among them. The sync also covers the handler's later writes.
         """
         if self.slowdowns:
             self._count_slowed_message_or_sync()

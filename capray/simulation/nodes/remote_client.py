@@ -23,7 +23,10 @@ from capray.simulation.nodes.client import Client
 
 
 class RemoteClient(Client):
-    """A client on its own host, whose operations name both the client and the server it used."""
+    """A client that runs on its own host and reaches the servers over the simulated network.
+
+    Each of its operations in the history records both the client and the server that it used.
+    """
 
     library: Library
 
@@ -91,7 +94,10 @@ class RemoteClient(Client):
         return True
 
     def snapshot_pending_operations(self, now: int) -> list[Operation]:
-        """Return the pending operations and lock notifications for a history that ends at `now`."""
+        """Return the operations to add to this client's history if the history ends at `now`.
+
+        These are its pending operations and its notifications of lost or regained locks.
+        """
         operations = super().snapshot_pending_operations(now)
         library = self.library
         for request, operation in zip(self.open, operations):
@@ -112,7 +118,10 @@ class RemoteClient(Client):
     def _copy_transaction_attempt_to_operation(
         self, operation: Operation, attempt: TransactionAttempt, now: int
     ) -> None:
-        """Copy a transaction attempt into its operation. An attempt without a COMMIT has failed."""
+        """Fill in the history entry `operation` with the steps of one attempt at a transaction.
+
+        If the client never sent COMMIT, an unknown outcome is recorded as a failure.
+        """
         if operation.type == "info" and not attempt.may_be_done:
             operation.type = "fail"
             operation.complete = now

@@ -172,9 +172,7 @@ class CassandraDriver(RenewedLocks):
 
     # ---- requests --------------------------------------------------------------------------------
     def place(self, request: Request) -> None:
-        """Build a query plan for a request, and send the request to the plan's first connected
-        node.
-        """
+        """Order the nodes to try (the query plan), and send a request to the first that is up."""
         self.plans[request.id] = self._plan(request.key)
         self._next(request)
 
@@ -193,7 +191,10 @@ class CassandraDriver(RenewedLocks):
         return [*replicas, *others, *far]
 
     def _next(self, request: Request) -> None:
-        """Send a request to the next connected node of its plan, or end it with NoHostAvailable."""
+        """Send a request to the next connected node in its query plan, the list of nodes to try.
+
+        If no node is left, the request ends with NoHostAvailable.
+        """
         plan = self.plans[request.id]
         while plan:
             node = plan.pop(0)
@@ -219,9 +220,10 @@ class CassandraDriver(RenewedLocks):
             super().on_answer(server, request, response)
 
     def on_lost(self, server: int, requests: list[Request]) -> None:
-        """Schedule a reconnect to a lost node, and retry its requests on each plan's next node.
+        """Schedule a reconnect to a lost node, and retry its pending requests on other nodes.
 
-        The driver's internal requests, such as heartbeats, fail instead.
+        Each request goes to the next node of its query plan. The driver's internal requests, such
+        as heartbeats, fail instead.
         """
         self.cancel_later(self._hang_up, server)
         self.dial_again(server, 2, MOST_PAUSE_US, jitter=0.15)

@@ -32,7 +32,9 @@ _DRIVER_LEVEL = "request.consistency"
 
 
 def parse_keyspaces(text: str) -> list[Entry]:
-    """Return the replication of the user keyspace with the fewest replicas in CQL statements.
+    """Parse CQL statements, and return the replication settings of one user keyspace.
+
+    If there are several keyspaces, the one with the fewest replicas is chosen.
 
     With NetworkTopologyStrategy, the factor is the smallest of the data centers' factors. The
     gc_grace_seconds of tables are returned too.
@@ -144,7 +146,11 @@ def prepare_cassandra(draft: Draft) -> None:
 
 
 def complete_cassandra(draft: Draft) -> None:
-    """Count the nodes and data centers, and apply the consistency level of a driver."""
+    """Derive the cluster's layout and consistency levels from a user's configuration files.
+
+    `draft` is the scenario that is being built from those files. It receives the numbers of nodes
+    and data centers, and the consistency levels that a driver's configuration sets.
+    """
     sizes = _datacenter_sizes(draft)
     named = draft.value("keyspace.datacenters")
     factor = draft.settings.get("replication_factor", 0)
@@ -189,7 +195,7 @@ def complete_cassandra(draft: Draft) -> None:
 
 
 def _apply_racks(draft: Draft) -> None:
-    """Apply the number of racks, or report racks that the model cannot represent."""
+    """Set the number of racks from the user's files, or report a layout that is not modelled."""
     if not draft.value("rack", "racks") or draft.is_set("racks"):
         return
     count = _count_even_racks(draft)
@@ -219,7 +225,10 @@ def _count_even_racks(draft: Draft) -> int:
 
 
 def _apply_driver_levels(draft: Draft) -> None:
-    """Apply the Java driver's level, or the levels of its profiles `reads` and `writes`."""
+    """Set the read and write consistency levels from the Java driver's configuration file.
+
+    Execution profiles named `reads` and `writes` take precedence over the driver's default level.
+    """
     for action, levels in (("read", ReadLevel), ("write", WriteLevel)):
         if entry := draft.entry(f"{action}s.basic.{_DRIVER_LEVEL}") or draft.entry(_DRIVER_LEVEL):
             level = entry.value.upper().replace("-", "_")

@@ -6,7 +6,10 @@ from capray.policies.common.render_config_files import Files, Line
 
 
 def _cassandra_duration(name: str) -> Line:
-    """Return the line of a duration whose name ended in `_in_ms` before Cassandra 4.1."""
+    """Return the template of the line in cassandra.yaml that sets the duration `name`.
+
+    The template also lists the setting's name before Cassandra 4.1, which ended in `_in_ms`.
+    """
     return Line(f"{name}: {{ms}}ms", (f"{name}_in_ms",))
 
 

@@ -23,9 +23,10 @@ def _describe(key: str, cell: Cell) -> str:
 
 
 class LastWriteWins(Invariant):
-    """A cell gives way only to a cell that wins over it, also after a restart.
+    """The invariant that a replica replaces a cell only with one that wins by last-write-wins.
 
-    The only exception is a tombstone, which is purged after `gc_grace`.
+    This also holds across restarts. The only exception is a tombstone, which is purged after
+    `gc_grace`.
     """
 
     name = "last-write-wins"
@@ -55,7 +56,10 @@ class LastWriteWins(Invariant):
 
 
 class DurableWhenAcknowledged(storage.DurableWhenAcknowledged):
-    """With a batch commit log, as many replicas as the level requires have synced a write."""
+    """The invariant that an acknowledged write is on disk if `commitlog_sync` is `batch`.
+
+    As many replicas as the consistency level requires must have synced the write.
+    """
 
     def applies(self) -> bool:
         settings = self.settings
