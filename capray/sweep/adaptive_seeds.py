@@ -29,10 +29,10 @@ DEFAULT_SEED_FACTOR = 20  # the default limit, as a multiple of the initial numb
 
 @lru_cache(maxsize=1)
 def standard_metric_names() -> tuple[str, ...]:
-    """Return the names of the standard metric columns, including those of transactions.
+    """Return the names of capray's built-in metrics, including the metrics of transactions.
 
-    Columns that depend on the scenario, such as the sides of a partition without a majority, are
-    not included.
+    Metrics that exist only in some scenarios are not included. An example is the availability on
+    each side of a partition in which no side has a majority.
     """
     blocked = ((0, 1), (1, 0), (0, 2), (2, 0))
     partition = FaultWindow(kind="partition", at=0, until=1, groups=((0,), (1, 2)), blocked=blocked)
@@ -65,11 +65,12 @@ class SeedStoppingRule(msgspec.Struct, frozen=True, forbid_unknown_fields=True, 
     max_seeds: int
 
     def validate(self, seeds: int, any_measure: bool = False) -> None:
-        """Raise InputError if the width, a number of seeds or the metric's name is invalid.
+        """Raise InputError if this rule for adding seeds to a sweep is invalid.
 
-        `seeds` is the initial number of seeds per point. `any_measure` skips the check of the name,
-        because the columns of custom metrics are not known in advance. A rule with a width of 0
-        needs only a `max_seeds` of at least `seeds`.
+        The checks cover the target width of the confidence interval, the metric's name, `max_seeds`
+        and the initial number of seeds (`seeds`). `any_measure` accepts any name, because the
+        columns of custom metrics are not known in advance. A rule with a target width of 0 needs
+        only a `max_seeds` of at least `seeds`.
         """
         if self.width == 0 and seeds <= self.max_seeds:
             return
@@ -90,10 +91,10 @@ class SeedStoppingRule(msgspec.Struct, frozen=True, forbid_unknown_fields=True, 
             raise unknown_metric("until-interval", self.measure, self.measure, known)
 
     def has_enough_seeds(self, values: list[Any]) -> bool:
-        """Return whether a point with these metric values needs no more seeds.
+        """Return whether a grid point needs no more seeds, given a metric's value in each trial.
 
-        This is so if the interval is narrow enough, the seed limit is reached, or no trial has a
-        value.
+        This is so if the confidence interval of the mean is narrow enough, `max_seeds` trials have
+        run, or no trial has a value.
         """
         from capray.sweep.stats import summarize
 
@@ -107,16 +108,16 @@ class SeedStoppingRule(msgspec.Struct, frozen=True, forbid_unknown_fields=True, 
         return summary.high - summary.low <= self.width
 
     def seeds_to_add(self, seeds: int) -> int:
-        """Return the number of seeds to add to a point that already has `seeds` seeds."""
+        """Return how many more seeds to run at a grid point that has already run `seeds` seeds."""
         remaining = self.max_seeds - seeds
         return min(remaining, max(1, seeds // 2)) if self.width else remaining
 
 
 def parse_stopping_rule(text: str, seeds: int, max_seeds: int | None = None) -> SeedStoppingRule:
-    """Parse the value of `--until-interval`, such as `failover_write_us=500ms`, into a stopping
-    rule.
+    """Parse the option `--until-interval` into a rule that decides how many seeds a sweep runs.
 
-    The width of a duration may have a unit. Raises InputError for invalid text.
+    For example, `failover_write_us=500ms` adds seeds until the 95% confidence interval of that
+    metric is at most 500 ms wide. Raises InputError for invalid text.
     """
     measure, equals, width = text.partition("=")
     column = find_column(measure, standard_metric_names()) or measure

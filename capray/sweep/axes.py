@@ -52,7 +52,10 @@ NON_AXIS_FIELDS = {
 
 
 class AxisTarget(NamedTuple):
-    """The field that an axis varies, and the part of the scenario that contains the field."""
+    """The scenario field or policy setting that one axis of a parameter sweep varies.
+
+    For example, the axis `rate` varies the `field` "rate" in the `part` "workload".
+    """
 
     part: str
     field: str
@@ -60,7 +63,10 @@ class AxisTarget(NamedTuple):
 
 
 def find_field_varied_by_axis(name: str, policy: str) -> AxisTarget | None:
-    """Find the field that the axis `name` varies for a policy, or return None if there is none."""
+    """Return the scenario field or policy setting that a sweep's axis called `name` varies.
+
+    The result is None if neither the scenario nor the settings of `policy` have such a field.
+    """
     part, dot, field = name.rpartition(".")
     structs = {**SCENARIO_PARTS, SETTINGS: _settings_class(policy)}
     for part_name, struct in structs.items():
@@ -74,13 +80,20 @@ def find_field_varied_by_axis(name: str, policy: str) -> AxisTarget | None:
 
 
 def varies_minority(over: Mapping[str, Any], policy: str) -> bool:
-    """Return whether the axes vary the minority's size, and not a setting of that name."""
+    """Return whether the sweep axes in `over` vary how many nodes a network partition isolates.
+
+    An axis called `minority` has that meaning, unless the policy has a setting called `minority`.
+    """
     target = find_field_varied_by_axis(MINORITY, policy) if MINORITY in over else None
     return target is not None and target.part == MINORITY
 
 
 def validate_minority_axis(sizes: Iterable[Any], shape: str, nodes: int) -> None:
-    """Raise InputError unless each size is a minority of `nodes` that the topology can isolate."""
+    """Check the values of a sweep's axis `minority`, the number of nodes that a partition isolates.
+
+    Raises InputError unless each size is positive and less than half of `nodes`, and the partition
+    topology `shape` accepts a size.
+    """
     if shape not in SIZED_SHAPES:
         accepts = f"one of {', '.join(SIZED_SHAPES)} if the minority's size is an axis"
         raise invalid_value("shape", shape, accepts)
@@ -93,7 +106,11 @@ def validate_minority_axis(sizes: Iterable[Any], shape: str, nodes: int) -> None
 
 
 def shape_with_minority(shape: str, values: AxisValues, policy: str) -> str:
-    """Return the topology of a configuration at these axis values."""
+    """Return the partition topology `shape`, resized if the sweep has an axis called `minority`.
+
+    For example, "majority" becomes "minority:2", which isolates two nodes, if `values` is
+    `{"minority": 2}`.
+    """
     return f"{SIZED_SHAPES[shape]}:{values[MINORITY]}" if varies_minority(values, policy) else shape
 
 
@@ -137,7 +154,10 @@ def axis_combinations(over: Mapping[str, Iterable[Any]], policy: str) -> Iterato
 
 
 def apply_axis_values(raw: dict[str, Any], values: AxisValues) -> None:
-    """Write the value of each axis into the scenario dictionary `raw`, in place."""
+    """Write one trial's values of the swept parameters into the scenario dictionary `raw`.
+
+    For example, `{"rate": 10}` sets `raw["workload"]["rate"]`.
+    """
     for name, value in values.items():
         target = find_field_varied_by_axis(name, raw["policy"])
         assert target is not None, name
@@ -166,7 +186,7 @@ def _format_value(value: Any) -> str:
 
 
 def axis_result_columns(label: str, policy: str, values: AxisValues) -> dict[str, Any]:
-    """Return the result columns that hold a trial's values on the additional axes.
+    """Return the result columns that record a trial's values of the parameters in `Grid.over`.
 
     `grid_label` is the configuration's label without the axis values. Each axis has a column such
     as `grid_rate`, and a duration also has a column in microseconds (`grid_election_timeout_us`).

@@ -20,10 +20,10 @@ LONGEST_VALUE = 40  # characters
 
 
 def without_display_fields(spec: dict[str, Any]) -> dict[str, Any]:
-    """Return a sweep specification without its display-only fields.
+    """Return a sweep specification without the names and notes that only affect its report.
 
-    Each `over` becomes a list, so that comparisons notice the order of its axes, which is part of
-    the trials' keys.
+    A grid's dictionary of swept parameters (`over`) becomes a list, so that a comparison notices
+    their order. That order matters because it is part of each trial's identifier.
     """
     variants = [
         {name: value for name, value in variant.items() if name not in DISPLAY_FIELDS}
@@ -79,7 +79,7 @@ class SpecDifference(NamedTuple):
 def describe_spec_differences(
     first: Mapping[str, Any], second: Mapping[str, Any], pairs: Mapping[str, str]
 ) -> list[str]:
-    """Return a phrase for each parameter in which the trials of two manifests differ.
+    """Return a phrase for each parameter that differs between the manifests of two sweeps.
 
     >>> sweeps = [{"kind": "sweep", "spec": {"after_us": s * 10**6}} for s in (60, 20)]
     >>> describe_spec_differences(*sweeps, {})
@@ -94,10 +94,11 @@ def describe_spec_differences(
 def find_spec_differences(
     first: Mapping[str, Any], second: Mapping[str, Any], pairs: Mapping[str, str]
 ) -> list[SpecDifference]:
-    """Return the parameters in which the trials of two manifests differ.
+    """Return the parameters that differ between the manifests of two sweeps.
 
-    Configurations are matched by label, by `pairs`, or because each sweep has only one. Fields that
-    only select trials, such as the number of seeds, are ignored.
+    Two configurations are compared if they have the same label, if `pairs` maps one label to the
+    other, or if each sweep has only one configuration. Fields that only select which trials run,
+    such as the number of seeds, are ignored.
     """
     if first["kind"] != second["kind"]:
         return [SpecDifference("kind", first["kind"], second["kind"])]
@@ -134,7 +135,11 @@ def find_spec_differences(
 
 
 def _axes_with_one_value(specs: tuple[Any, Any]) -> tuple[dict[str, Any], dict[str, Any]]:
-    """Return each sweep's axes that only fix a value, because neither sweep varies them."""
+    """Return, for each of two sweeps, the grid parameters that have only a single value.
+
+    For example, `--grid rate=10` sets the request rate without varying it. A parameter is left out
+    if either sweep gives it several values.
+    """
     both = [_values_by_axis(spec) for spec in specs]
     varied = {name for axes in both for name, values in axes.items() if len(values) > 1}
     first, second = ({name: axes[name][0] for name in axes if name not in varied} for axes in both)
@@ -142,7 +147,7 @@ def _axes_with_one_value(specs: tuple[Any, Any]) -> tuple[dict[str, Any], dict[s
 
 
 def _values_by_axis(spec: Mapping[str, Any]) -> dict[str, list[Any]]:
-    """Return the distinct values of each additional axis, over all grids of a sweep."""
+    """Map each parameter that a sweep varies in `Grid.over` to its distinct values in all grids."""
     axes: dict[str, list[Any]] = {}
     for grid in spec.get("grids", ()):
         for name, values in (grid.get("over") or {}).items():

@@ -95,7 +95,10 @@ def parse_thresholds(texts: Sequence[str]) -> Thresholds:
 
 
 def _parse_threshold(text: str, measure: str) -> float:
-    """Return a threshold in the metric's stored unit, or a negative number for invalid text."""
+    """Parse the tolerated difference of a metric, or return a negative number for invalid text.
+
+    A duration such as `500ms` is converted to microseconds.
+    """
     column = find_column(measure, standard_metric_names()) or measure
     is_duration = column.endswith("_us")
     try:
@@ -108,10 +111,11 @@ def _parse_threshold(text: str, measure: str) -> float:
 
 
 def default_metrics_to_compare(a: Sequence[Row], b: Sequence[Row]) -> list[str]:
-    """Choose the metrics to compare if the user names none.
+    """Choose the metrics on which to compare two result tables if the user names none.
 
-    These are the `DEFAULT_MEASURES` and custom metrics that both tables have. If the tables share
-    no default metric, as with some studies, all their common numeric metrics are compared.
+    These are the usual metrics (listed in `DEFAULT_MEASURES`) and the custom metrics, as far as
+    both tables have them. If the tables share no usual metric, as with some studies, all their
+    common numeric metrics are compared.
     """
     first_names, second_names = (
         {
@@ -168,7 +172,10 @@ class Comparison:
 
     @property
     def passed(self) -> bool:
-        """Whether no metric got significantly worse and there is no caveat, as `--worse` tests."""
+        """Whether no metric got significantly worse and the list `caveats` is empty.
+
+        `capray compare --worse` applies the same test.
+        """
         return not self.caveats and not any(line["worse"] for line in self.significant)
 
     def frame(self) -> polars.DataFrame:
@@ -278,7 +285,10 @@ def compare_results(
 
 
 def is_untestable(table: Sequence[Line]) -> bool:
-    """Return whether every compared value comes from a single trial that has no partner."""
+    """Return whether a comparison of two sweeps has too few trials for any significance test.
+
+    This happens, for example, if each sweep ran a single seed and the two seeds differ.
+    """
     has_verdict = any(line["told_apart"] is not None for line in table)
     return not has_verdict and not any(map(is_inconclusive_from_left_out_trials, table))
 
@@ -290,7 +300,7 @@ def _differ_only_in_seeds(
     b: Sequence[Row],
     pairs: Mapping[str, str],
 ) -> bool:
-    """Return whether the same code simulated the same scenarios, but with other seeds."""
+    """Return whether two sweeps ran the same scenarios with the same code, but with other seeds."""
     first, second = manifests
     if not first.get("capray") or any(
         first.get(it) != second.get(it) for it in ("capray", "sources")
@@ -322,7 +332,11 @@ def resolve_metric_column_names(
 def _list_metrics_never_in_both_tables(
     a: Sequence[Row], b: Sequence[Row], measures: Sequence[str], pairs: Mapping[str, str]
 ) -> list[str]:
-    """Describe each metric whose timed event never happened at some points, in either result."""
+    """Describe the durations that two sweeps cannot compare, because they ended in no trial.
+
+    For example, a grid point has no convergence time if the replicas never converged in any trial
+    of either sweep. The result has one phrase for each such metric.
+    """
     first = group_by_point(a, measures)
     second = group_by_point(b, measures)
     common = [
@@ -342,7 +356,11 @@ def _list_metrics_never_in_both_tables(
 
 
 def _describe_possible_regressions(table: Sequence[Line]) -> list[str]:
-    """Describe the values that look worse in the second result, although no test confirms that."""
+    """Describe the metrics that look worse than in the baseline, although no test confirms that.
+
+    `table` is the comparison of two sweeps. For example, a metric can be much worse in every trial
+    while the trials are too few for statistical significance.
+    """
     with_fewer_values = []
     with_one_pair = []
     always_worse = []
@@ -382,7 +400,11 @@ def _describe_possible_regressions(table: Sequence[Line]) -> list[str]:
 def _describe_newly_unsettled_points(
     a: Sequence[Row], b: Sequence[Row], measures: Sequence[str], pairs: Mapping[str, str]
 ) -> list[str]:
-    """Describe the points at which only the second result's trials ended before a metric was final."""
+    """Return a warning for each grid point at which the sweep `b` may understate a fault's harm.
+
+    A metric is not final if its trial ended while the cluster was still recovering. Grid points at
+    which the baseline `a` has such a trial too are left out.
+    """
 
     def reasons_by_point(rows: Sequence[Row]) -> dict[Place, str]:
         return {
@@ -402,5 +424,5 @@ def _describe_newly_unsettled_points(
 
 
 def name_point(line: Line) -> str:
-    """Return the label, the cluster size and the duration of a compared value as one phrase."""
+    """Name the grid point of a result or comparison row, such as "etcd, 5 nodes, 10s"."""
     return f"{line['label']}, {line['nodes']} nodes, {line['duration']}"

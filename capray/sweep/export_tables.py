@@ -62,9 +62,9 @@ def fill_display_name_placeholders(name: str, nodes: int) -> str:
 
 
 def make_display_name_lookup(manifest: Manifest) -> DisplayNameOf:
-    """Return a function that gives the display name of a result row of this manifest.
+    """Return a function that maps a result row to the name of its configuration in reports.
 
-    The name is the row's label if the manifest has no name for that configuration.
+    The names come from the sweep's `manifest`. A configuration without a name keeps its label.
     """
     variants = manifest["spec"].get("variants", ()) if manifest.get("kind") == "sweep" else ()
     names = {variant["label"]: variant.get("name") for variant in variants}
@@ -109,7 +109,9 @@ def write_tables(
     wanted: Sequence[str] = TABLES,
     manifest: Manifest = NO_MANIFEST,
 ) -> None:
-    """Write the tables named in `wanted` atomically. Raise OSError if that fails.
+    """Write result rows to table.csv or table.parquet, whichever `wanted` lists.
+
+    Each file is replaced atomically. Raises OSError if that fails.
 
     `manifest` supplies the display names of the configurations.
     """
@@ -156,7 +158,11 @@ def select_row_cells(row: Row, columns: Iterable[str], name_of: DisplayNameOf) -
 
 
 def summarize_points(rows: Iterable[Row]) -> polars.DataFrame:
-    """Return each point's means of the plotted metrics. The rows of a point must be adjacent."""
+    """Return a data frame with the means of the main metrics, such as availability and lost writes.
+
+    The frame has one row for each combination of configuration, cluster size and partition
+    duration. The trials of one combination must be adjacent in `rows`.
+    """
     import polars
 
     coordinates = ("label", "nodes", "duration")
@@ -174,11 +180,11 @@ def summarize_points(rows: Iterable[Row]) -> polars.DataFrame:
 
 
 def infer_table_schema(rows: Sequence[Row], has_names: bool = False) -> dict[str, Any]:
-    """Return the columns in the order of a table, each with a type that fits its values.
+    """Map each column of the result rows to a Polars type, in the column order of table.csv.
 
-    Lists and dictionaries are ignored, so a column that has no other values is omitted. With
-    `has_names`, rows that have a label also get the column `DISPLAY_NAME`, and the common metrics
-    also get their names from the manual.
+    Lists and dictionaries are ignored, so a column that has no other values is omitted. `has_names`
+    adds columns for human readers: `display_name` if the rows have a label, and a copy of each
+    common metric under the name that the manual uses for it.
     """
     types_by_column: dict[str, set[type]] = {}
     for row in rows:

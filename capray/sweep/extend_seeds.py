@@ -34,8 +34,8 @@ Spec = Mapping[str, Any]
 def spec_with_larger_seed_count(there: dict[str, Any], wanted: Spec) -> dict[str, Any]:
     """Return the stored specification `there` with the seed count of `wanted`, if that is larger.
 
-    A sweep with `--until-interval` is returned unchanged, because its later rounds depend on the
-    initial number of seeds.
+    A sweep with `--until-interval` is returned unchanged, because it adds seeds in batches whose
+    sizes depend on the initial number of seeds.
     """
     seeds = there.get("seeds")
     wanted_seeds = wanted.get("seeds")
@@ -50,10 +50,11 @@ def spec_with_larger_seed_count(there: dict[str, Any], wanted: Spec) -> dict[str
 
 
 def keep_stored_fixed_seed_count(sweep: Sweep, directory: Path) -> Sweep:
-    """Switch an adaptive sweep to a fixed seed count if its directory was started that way.
+    """Return `sweep` with a fixed number of seeds if the results in `directory` were run that way.
 
-    This applies if the directory already has the maximum number of seeds for every point. Earlier
-    versions of capray ran the built-in partition sweep like that.
+    This concerns a sweep that adds seeds until a confidence interval is narrow enough, if the
+    stored sweep has at least as many seeds as `sweep` could reach. Earlier versions of capray ran
+    the built-in partition sweep like that, and their directories can then still be resumed.
     """
     with suppress(OSError, ValueError, KeyError, TypeError, AttributeError):
         stored = json.loads((directory / "manifest.json").read_text(encoding="utf-8"))["spec"]
@@ -63,11 +64,12 @@ def keep_stored_fixed_seed_count(sweep: Sweep, directory: Path) -> Sweep:
 
 
 def reuse_trials_of_fewer_seeds(manifest: Manifest, directory: Path) -> Path | None:
-    """Create `directory` from a sibling directory that ran the same sweep with fewer seeds or points.
+    """Start a new results directory with a copy of the trials of a smaller run of the same sweep.
 
-    The sibling must come from the same code. Returns the sibling's path, or None if there is no
-    such sibling, `directory` already exists, or the requested sweep adds seeds adaptively or runs
-    on real servers.
+    The smaller run has fewer seeds or grid points, lies in the same parent folder as `directory`,
+    and must come from the same code. Returns the path of that run. Returns None if there is no such
+    run, `directory` already exists, or the requested sweep adds seeds adaptively or runs on real
+    servers.
     """
     if directory.exists() or manifest["spec"].get("until") or is_real(manifest):
         return None
@@ -96,7 +98,7 @@ def reuse_trials_of_fewer_seeds(manifest: Manifest, directory: Path) -> Path | N
 
 
 def _has_same_code(stored: Mapping[str, Any], wanted: Mapping[str, Any]) -> bool:
-    """Return whether the stored trials were simulated by the code that `wanted` would use.
+    """Return whether two sweep manifests describe simulations with the same capray and user code.
 
     The manifest `stored` has digests of the custom source files, whereas `wanted` has their text.
     """

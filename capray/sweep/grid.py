@@ -287,8 +287,8 @@ class Sweep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
 class Point(msgspec.Struct, frozen=True):
     """One point of a sweep: a configuration at one cluster size and one partition duration.
 
-    If the grid has additional axes, `over` holds their values, which are also appended to the
-    configuration's label.
+    If the sweep varies further parameters, such as the request rate, `over` holds their values,
+    which are also appended to the configuration's label.
     """
 
     variant: Variant
@@ -300,7 +300,10 @@ class Point(msgspec.Struct, frozen=True):
     max_seeds: int = 0
 
     def has_seed(self, index: int) -> bool:
-        """Return whether this point runs the sweep's seed number `index`, counted from 0."""
+        """Return whether this grid point runs the sweep's seed at position `index`, counted from 0.
+
+        A point skips the later seeds if its grid limits their number with `max_seeds`.
+        """
         return not self.max_seeds or index < self.max_seeds
 
 
@@ -318,7 +321,10 @@ def inline_sweep_sample_files(sweep: Sweep) -> Sweep:
 
 
 def points(sweep: Sweep) -> list[Point]:
-    """Return the distinct points of a sweep, in the order of its grids."""
+    """Return a sweep's distinct combinations of configuration, cluster size and partition duration.
+
+    The combinations are in the order of the sweep's grids.
+    """
     out: dict[tuple[str, int, str], Point] = {}
     for grid in sweep.grids:
         for nodes, duration in product(grid.nodes, grid.durations):
@@ -333,8 +339,10 @@ def points(sweep: Sweep) -> list[Point]:
 def _expand_variants_over_axes(
     sweep: Sweep, grid: Grid
 ) -> Iterator[tuple[Variant, dict[str, Any], str]]:
-    """Yield each configuration of a grid once per combination of the grid's additional axes,
-    together with the axis values and the original label.
+    """Yield a copy of each configuration for every combination of the parameters in `grid.over`.
+
+    Each item holds the copy, with a label such as "etcd, rate 10", the parameters' values, and the
+    original label.
     """
     for original in sweep.variants:
         if grid.labels and original.label not in grid.labels:
@@ -361,7 +369,11 @@ def build_trial_scenario(sweep: Sweep, point: Point, seed: int) -> Scenario:
 
 
 def partition_duration_us(point: Point, seed: int) -> int:
-    """Return the duration of a point's own partition for one seed, ignoring faults in `base`."""
+    """Return how long the network partition lasts in the trial of a grid point with this seed.
+
+    The seed matters only if the duration is sampled from a distribution. Further faults, which a
+    sweep can list in its field `base`, are ignored.
+    """
     if point.duration in FIELD_DURATIONS:
         return draw_duration(point.duration, seed)
     return duration_us(point.duration, "duration")
@@ -398,7 +410,8 @@ def trial_key(point: Point, seed: int) -> str:
 def coordinates(sweep: Sweep, point: Point, scenario: Scenario, seed: int) -> Row:
     """Return the result columns that identify a trial within its sweep.
 
-    `shape` and `duration_us` describe the configuration's own partition, not the faults in `base`.
+    `shape` and `duration_us` describe the network partition whose duration the sweep varies, and
+    not any further faults that the sweep lists in its field `base`.
     """
     partition_us = 0 if point.variant.shape == "none" else partition_duration_us(point, seed)
     return {
@@ -418,10 +431,11 @@ def coordinates(sweep: Sweep, point: Point, scenario: Scenario, seed: int) -> Ro
 def apply_seed_stopping_options(
     sweep: Sweep, until_interval: str | None, max_seeds: int | None
 ) -> Sweep:
-    """Return the sweep with the options `--until-interval` and `--max-seeds` applied.
+    """Return a copy of `sweep` that adds seeds as `--until-interval` and `--max-seeds` request.
 
-    If the sweep already has a stopping rule, that rule's seed limit becomes the initial number of
-    seeds. Raises InputError for invalid options.
+    These options run more seeds until a confidence interval is narrow enough. If the sweep already
+    has such a rule, that rule's `max_seeds` becomes the initial number of seeds. Raises InputError
+    for invalid options.
     """
     if until_interval is None:
         if max_seeds is not None:
@@ -450,7 +464,10 @@ def add_metrics_and_axes_to_sweep(
 
 
 def sweep_to_dict(sweep: Sweep) -> dict[str, Any]:
-    """Convert a sweep to plain data for its manifest, omitting unused newer fields."""
+    """Convert a sweep to plain data for manifest.json.
+
+    Some optional fields that earlier releases lacked, such as `seed_offset`, are omitted if unset.
+    """
     plain: dict[str, Any] = msgspec.to_builtins(sweep)
     if not sweep.until_settled:
         del plain["until_settled"]
@@ -466,10 +483,10 @@ def sweep_to_dict(sweep: Sweep) -> dict[str, Any]:
 
 
 def spec_without_display_names_and_unused_fields(sweep: Sweep) -> dict[str, Any]:
-    """Convert a sweep to plain data without display names and unused newer fields.
+    """Convert a sweep to the plain data from which its default directory name is derived.
 
-    Default directory names are derived from this form, so directories of earlier versions are still
-    found.
+    The data omits display names, and unset fields that earlier releases lacked. A sweep therefore
+    still finds the results directory that an earlier release wrote.
     """
     plain = sweep_to_dict(sweep)
     plain.pop("until_settled", None)
@@ -522,7 +539,10 @@ def sweep_from_manifest(manifest: Manifest) -> Sweep:
 
 
 def sweep_from_stored_spec(spec: Mapping[str, Any], version: str = "") -> Sweep:
-    """Return the sweep for a manifest's `spec`, which that `version` of capray wrote."""
+    """Build a `Sweep` from the specification in a manifest, or raise InputError if that fails.
+
+    `version` is the version of capray that wrote the manifest, and appears in the error message.
+    """
     try:
         return msgspec.convert(spec, Sweep)
     except msgspec.ValidationError as error:
@@ -543,8 +563,9 @@ def variant_display_names(manifest: Manifest, nodes: int) -> dict[str, str]:
 
 
 def _list_or_empty(value: Any) -> list[Any]:
-    """Return `value` if it is a list, and otherwise an empty list. msgspec reports the error
-    later.
+    """Return `value` if it is a list, and otherwise an empty list.
+
+    A value of the wrong type is reported later, when msgspec validates the whole sweep.
     """
     return value if isinstance(value, list) else []
 

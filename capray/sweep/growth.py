@@ -20,7 +20,10 @@ GROWING_FIELDS = ("variants", "grids", "seeds")
 
 
 def describe_obstacle_to_growth(stored: Mapping[str, Any], wanted: Mapping[str, Any]) -> str:
-    """Say why the specification `wanted` lacks a trial of `stored`, or return "" if it has all.
+    """Say why a stored sweep cannot be extended to the sweep `wanted`, or return "" if it can.
+
+    The specification `wanted` may add seeds or grid points, but must keep every trial of the
+    specification `stored` unchanged.
 
     Raises InputError if a specification cannot be read or its policies cannot be loaded.
     """
@@ -55,7 +58,7 @@ def _name_point(point: Point) -> str:
 
 
 def _inputs(point: Point) -> Any:
-    """Return the fields of a point that affect the rows of its trials, as plain data."""
+    """Return the policy, settings and other fields that decide a grid point's results."""
     fields = msgspec.to_builtins(point.variant)
     for name in DISPLAY_FIELDS:
         del fields[name]

@@ -59,10 +59,11 @@ RUN_FIELDS = ("history", "label", "nodes", "duration", "faults")
 
 
 class RecordedRun(msgspec.Struct, kw_only=True, forbid_unknown_fields=True):
-    """One imported run, as stored in the manifest.
+    """The manifest's entry for one history that was recorded outside capray, such as by Jepsen.
 
-    `history` is the name of its file in `histories/`, and `seed` numbers the runs of one point.
-    `origin` is the time on the history's clock, in microseconds, that becomes time 0 of the run.
+    `history` is the name of its file in `histories/`. `seed` only numbers the runs that have the
+    same label, cluster size and partition duration. `origin` is the time on the history's clock, in
+    microseconds, that becomes time 0 of the run.
     """
 
     label: str
@@ -78,10 +79,11 @@ class RecordedRun(msgspec.Struct, kw_only=True, forbid_unknown_fields=True):
 def import_runs(
     sources: Sequence[Path], out: Path, command: str, fresh: bool = False
 ) -> tuple[str, int]:
-    """Import the runs that `sources` describe into the results directory `out`.
+    """Measure histories that were recorded outside capray, and write the results directory `out`.
 
-    `fresh` replaces existing results. Returns the digest and the number of runs. Invalid input
-    raises InputError before anything is written.
+    Each source lists histories with their faults, and is a TOML file or a folder with an
+    index.json. `fresh` replaces existing results. Returns the digest of the results and the number
+    of runs. Invalid input raises InputError before anything is written.
     """
     described = [item for source in sources for item in _read_run_descriptions(source)]
     if not described:
@@ -117,7 +119,7 @@ def import_runs(
 
 
 def _run_to_dict(run: RecordedRun) -> dict[str, Any]:
-    """Convert a run to plain data for the manifest, omitting an `origin` of 0."""
+    """Convert an imported run to plain data, omitting its clock offset `origin` if that is 0."""
     plain: dict[str, Any] = msgspec.to_builtins(run)
     return plain if run.origin else {name: plain[name] for name in plain if name != "origin"}
 
@@ -142,7 +144,10 @@ def remeasure_runs(manifest: Manifest, directory: Path) -> list[Row]:
 def iter_first_record_per_label(
     manifest: Manifest, directory: Path
 ) -> Iterator[tuple[str, Record]]:
-    """Yield a title and the record of the first run of each label, for the report's timelines."""
+    """Yield a title and a `Record` for the first imported run of each configuration.
+
+    The HTML report shows these runs as timelines.
+    """
     seen: set[str] = set()
     for run in runs_listed_in_manifest(manifest):
         if run.label not in seen:
@@ -169,8 +174,10 @@ def _build_record(
     placement: Mapping[str, Iterable[int]],
     seed: int = 0,
 ) -> Record:
-    """Build a record without versions or counters. If `placement` is empty, every node holds every
-    key.
+    """Wrap an imported history and its faults in a `Record`, from which metrics are computed.
+
+    Unlike the record of a simulated trial, it has no replica states or message counts. `placement`
+    maps each key to the nodes that store it. If it is empty, every node stores every key.
     """
     keys = sorted({op.key for op in history if op.key is not None})
     replicas_by_key = placement or {key: range(nodes) for key in keys}
@@ -329,8 +336,9 @@ def _find_unix_time_origin(history: Sequence[Operation]) -> int:
 def _require_fault_to_overlap_history(
     history: Sequence[Operation], faults: Sequence[FaultWindow]
 ) -> None:
-    """Raise InputError if no fault overlaps the history, which suggests that their clocks
-    differ.
+    """Raise InputError if a run has faults, but all lie outside the time span of its history.
+
+    The faults' times and the operations' times then probably come from different clocks.
     """
     if not history or not faults:
         return
@@ -352,7 +360,9 @@ def _format_seconds(us: int) -> str:
 
 
 def _infer_node_count_from_faults(described: list[Any]) -> int:
-    """Return one more than the highest node number in the fault tables, or 0 if they name no node.
+    """Infer the cluster size from the highest node number in an imported run's faults.
+
+    `described` holds the TOML tables `[[runs.faults]]`. The result is 0 if they name no node.
 
     Malformed tables are skipped here and reported later.
     """

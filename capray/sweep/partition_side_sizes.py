@@ -14,7 +14,10 @@ from capray.scenario.zones import ZONE_NAMES
 
 
 def _resolve_with_first_leader(shape: str, nodes: int, zones: int) -> ResolvedPartition:
-    """Resolve a partition in which node 0 leads. It has no sides if its zones are unknown."""
+    """Compute the sides and blocked links of a partition topology, assuming that node 0 leads.
+
+    The result is empty if the topology `shape` refers to availability zones and `zones` is 0.
+    """
     if needs_zones(shape) and not zones:
         return ResolvedPartition((), ())
     return resolve(shape, nodes, 0, regions=ZONE_NAMES[:zones])

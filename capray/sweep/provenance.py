@@ -51,8 +51,9 @@ def build_provenance(policies: Iterable[str], spec: Any = None) -> dict[str, Any
 
     `capray` is the digest of capray's code. `sources` holds the text of each file with a custom
     policy, fault, metric or study, by its path relative to Python's import path. `read as` records
-    how ambiguous input was interpreted. `metrics_revision` and `models_revision` say which
-    corrections the code includes. Empty fields are omitted.
+    how ambiguous input was interpreted. `metrics_revision` and `models_revision` are version
+    numbers that increase when a bug in a metric or in a database model is fixed. Empty fields are
+    omitted.
     """
     fields = spec if isinstance(spec, Mapping) else {}
     classes = [Scenario(policy=name).policy_class for name in sorted(set(policies))]
@@ -128,10 +129,11 @@ def code_digest(text: str) -> str:
 
 
 def changed_sources(there: Mapping[str, str], now: Mapping[str, str]) -> list[str]:
-    """Return the names of the source files whose stored and current digests differ.
+    """Return the user's source files that have changed since a sweep's results were stored.
 
-    Earlier versions did not store the code that a script defined. For their manifests, only the
-    stored files are compared.
+    `there` maps file names to their stored digests, and `now` to their current digests. Earlier
+    versions of capray did not store the code from the user's main script. If `there` lacks that
+    code, only the files in `there` are compared.
     """
     lacks_main_file = MAIN_FILE in now and MAIN_FILE not in there
     names = there.keys() if lacks_main_file else {*there, *now}
@@ -139,10 +141,11 @@ def changed_sources(there: Mapping[str, str], now: Mapping[str, str]) -> list[st
 
 
 def rows_to_rerun_before_resuming(manifest: Manifest, rows: Iterable[Row]) -> Iterable[Row]:
-    """Return the stored rows that must give the same results again before a sweep may resume.
+    """Choose the stored trials to rerun as a check before changed capray code resumes a sweep.
 
-    A corrected metric or model can change one trial in a hundred, so a sample is not enough after
-    a correction.
+    One trial per configuration is usually enough. If a bug in a metric or a database model has been
+    fixed since the rows were stored, all rows are returned, because such a fix may change only one
+    trial in a hundred.
     """
     is_current = (
         manifest.get(METRICS_REVISION, 0) >= REVISION
@@ -152,7 +155,7 @@ def rows_to_rerun_before_resuming(manifest: Manifest, rows: Iterable[Row]) -> It
 
 
 def cheapest_trial_per_configuration(rows: Iterable[Row]) -> list[Row]:
-    """Return the row of one cheap trial for each configuration.
+    """Choose, for each configuration of a sweep, the stored trial that is cheapest to rerun.
 
     The trial has the smallest cluster, and the shortest partition if any trial of that size has a
     partition. One trial per policy would not be enough, because two configurations of one policy

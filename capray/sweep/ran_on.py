@@ -44,7 +44,10 @@ DEFAULT_ENGINE = (
 
 
 class _LogLine(msgspec.Struct, frozen=True, omit_defaults=True):
-    """One line of `ran_on.jsonl`. A later line for the same key replaces an earlier line."""
+    """One line of `ran_on.jsonl`, which says where a trial ran, such as on Ray actors or locally.
+
+    A later line with the same trial `key` replaces an earlier line.
+    """
 
     key: str
     ran_on: str
@@ -58,7 +61,11 @@ class _LogLine(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class RanOnLog:
-    """The file `ran_on.jsonl` of a results directory, which only the sweep's process may write."""
+    """The log of where each trial of a sweep ran, such as on Ray actors, in a Ray task or locally.
+
+    The log is the file `ran_on.jsonl` in the results directory. Only the sweep's process may write
+    it.
+    """
 
     def __init__(self, directory: Path) -> None:
         """Read the lines that earlier invocations of the sweep wrote."""
@@ -74,10 +81,10 @@ class RanOnLog:
                 self.entries[entry.key] = entry
 
     def restore_from_totals(self, keys: Collection[str], manifest: Manifest) -> None:
-        """Rebuild a missing log for the rows `keys` from the totals in their manifest.
+        """Rebuild a missing `ran_on.jsonl` from the manifest's counts of where the trials ran.
 
-        A repository often keeps only the manifest and the rows. The totals then stay right when
-        the sweep grows.
+        Results under version control often lack that file. The rebuilt lines assign the trials
+        `keys` to engines arbitrarily, but keep the counts right if more trials are added later.
         """
         totals = manifest.get("ran_on") or {}
         kinds = [kind for kind in PHRASES for _ in range(totals.get(kind, 0))]
@@ -97,16 +104,19 @@ class RanOnLog:
         self._append(entries)
 
     def attribute_unlogged_rows_to_engine(self, keys: Iterable[str], engine: str) -> None:
-        """Attribute the rows that have no line to `engine`, the engine that their manifest names.
+        """Record that those trials in `keys` that `ran_on.jsonl` does not list ran on `engine`.
 
-        Such rows come from a release that did not write this file. In those releases, the engine
-        `mixed` kept the results of its Ray tasks.
+        Such trials come from a release that did not write this file. The engine `mixed` is recorded
+        as `tasks`, because in those releases it kept the results of its Ray tasks.
         """
         kind = engine if engine in PHRASES else "tasks"
         self._append([_LogLine(key, kind) for key in keys if key not in self.entries])
 
     def add(self, keys: Iterable[str], site: Site, nodes: int = 0) -> None:
-        """Record that the trial behind the rows `keys`, with `nodes` nodes, ran at `site`."""
+        """Record that a trial with `nodes` nodes ran on the engine and machines that `site` names.
+
+        `keys` identifies the trial's result rows, one for each grid point that shares the trial.
+        """
         self.machines |= site.machines
         count = max(1, len(self.machines))
         entry = partial(
@@ -122,11 +132,17 @@ class RanOnLog:
         self._append([entry(key) for key in keys])
 
     def awaits_cross_check_on_actors(self, key: str) -> bool:
-        """Return whether the row `key` is preliminary until its trial has run on node actors."""
+        """Return whether the trial `key` has a result that a rerun on Ray actors must confirm.
+
+        The default engine runs some trials both without and with actors, and compares the results.
+        """
         return key in self.entries and self.entries[key].awaits_actors
 
     def count_trials_by_where_they_ran(self, keys: Collection[str]) -> dict[str, Any]:
-        """Return the manifest's fields that say where the trials of the rows `keys` ran."""
+        """Count how many of the trials `keys` ran on Ray actors, in Ray tasks or elsewhere.
+
+        The result holds the fields for manifest.json, which the module's docstring lists.
+        """
         entries = [self.entries[key] for key in keys]
         counts = Counter(entry.ran_on for entry in entries)
         return {
@@ -146,9 +162,10 @@ class RanOnLog:
 
 
 def _max_nodes_per_actor_by_cluster_size(entries: list[_LogLine]) -> dict[str, int]:
-    """Map each cluster size to the most nodes that one actor hosted, which is 0 without actors.
+    """Map each cluster size in a sweep to the most simulated nodes that one Ray actor hosted.
 
-    The result is empty if the size of some trial is unknown, because it could then be wrong.
+    The value is 0 if no trial of that size ran on actors. The mapping is empty if the cluster size
+    of some trial is unknown, because any of the values could then be wrong.
     """
     # In this order, the largest value of each size comes last and replaces the other values.
     pairs = sorted({(entry.nodes, entry.nodes_per_actor) for entry in entries})
@@ -156,7 +173,10 @@ def _max_nodes_per_actor_by_cluster_size(entries: list[_LogLine]) -> dict[str, i
 
 
 def describe_where_trials_ran(manifest: Manifest) -> str:
-    """Say where a sweep's trials ran, whether repeated runs agreed, and which sizes used actors.
+    """Say how many of a sweep's trials ran on Ray actors, in Ray tasks or elsewhere.
+
+    The text also says how many trials ran both with and without actors as a cross-check, and which
+    cluster sizes ran on actors.
 
     The text is empty if the manifest does not have the counts, because the sweep is not complete
     or an earlier release wrote the manifest.
@@ -189,14 +209,21 @@ def describe_where_trials_ran(manifest: Manifest) -> str:
 
 
 def describe_default_engine(manifest: Manifest) -> str:
-    """Say what the default engine does, or return "" if no trial of the sweep ran in that way."""
+    """Return a note that explains how the default engine cross-checks trials on Ray actors.
+
+    The note is "" if the sweep in `manifest` used another engine or cross-checked no trial.
+    """
     if manifest.get("engine") != "mixed" or not manifest.get("cross_checked"):
         return ""
     return DEFAULT_ENGINE
 
 
 def _describe_actor_use_by_cluster_size(nodes_per_actor: object) -> str:
-    """Return a space and a sentence for each way in which the cluster sizes used actors."""
+    """Say how many simulated nodes each Ray actor hosted, for each cluster size of a sweep.
+
+    An example is " Clusters of 3 and 5 nodes ran with one actor for each node." Each sentence
+    starts with a space, so that the text can be appended to another sentence.
+    """
     if not isinstance(nodes_per_actor, Mapping) or not any(nodes_per_actor.values()):
         return ""
     sizes: dict[int, list[str]] = {}

@@ -226,7 +226,7 @@ class Results:
 
 
 class FinishedSweep(Results, tuple[str, LazyRows]):  # type: ignore[misc]
-    """What `run_sweep` returns: a `Results` object that unpacks into its digest and its rows."""
+    """The `Results` that `run_sweep` returns, which also allow `digest, rows = run_sweep(...)`."""
 
     def __init__(self, digest_and_rows: tuple[str, LazyRows]) -> None:
         _, rows = digest_and_rows
@@ -311,7 +311,11 @@ class ResultsWriter(Results):
             os.close(lock)  # This releases the lock. Killing the process also releases it.
 
     def _lock_and_prepare(self, lock: int, manifest: Manifest, fresh: bool) -> None:
-        """Take the lock, check that the sweep belongs here, and repair what a killed sweep left."""
+        """Lock the results directory, and prepare it for the sweep that `manifest` describes.
+
+        `fresh` deletes the existing results. Temporary files and a half-written row from a killed
+        process are removed. Raises InputError if the directory is locked or holds another sweep.
+        """
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except OSError:
@@ -347,11 +351,10 @@ class ResultsWriter(Results):
     def _require_rerun_to_match_stored_rows(
         self, manifest: Manifest, index: dict[str, int], rerun: RerunTrial | None
     ) -> None:
-        """Raise InputError if the stored rows come from different capray code and a rerun of one
-        trial per configuration gives other results.
+        """Raise InputError if capray has changed and no longer reproduces the stored trials.
 
-        Without the function `rerun`, nothing is rerun, and rows of another version number are
-        rejected.
+        The function `rerun` repeats the trials that `rows_to_rerun_before_resuming` selects. If
+        `rerun` is None, results that another version of capray wrote are rejected without a check.
         """
         stored = self.manifest()
         if not index or all(
@@ -376,10 +379,10 @@ class ResultsWriter(Results):
             )
 
     def write_manifest(self, manifest: Manifest) -> None:
-        """Replace the manifest atomically.
+        """Replace manifest.json atomically, and store a copy of the user's custom code.
 
-        The texts in the manifest's entry `sources` are written to the folder `sources/`. The file
-        manifest.json keeps only a hash of each text.
+        `manifest["sources"]` maps file names to source code. The code is written to the folder
+        `sources/`, and manifest.json keeps only a hash of each file.
         """
         for name, text in manifest.get(SOURCES, {}).items():
             (self.path / SOURCES / name).parent.mkdir(parents=True, exist_ok=True)
@@ -477,7 +480,10 @@ class ResultsWriter(Results):
 
 
 def _is_left_by_failed_start(path: Path) -> bool:
-    """Return whether capray can have written a file before it wrote the directory's manifest."""
+    """Return whether `path` may be a leftover of a sweep that failed before writing its manifest.
+
+    An example is the lock file. A directory that has only such files counts as empty.
+    """
     if path.name in (".lock", "manifest.json.part", SOURCES) or path.match(TEMPORARY):
         return True
     return holds_only_server_logs(path)

@@ -61,9 +61,10 @@ TRACED_US = (300_000, 900_000)  # the traced time before and after the first fau
 
 
 def make_row_builder(sweep: Sweep) -> Callable[[Scenario, Record], Row]:
-    """Return the function that computes a trial's row from its scenario and record.
+    """Return the function that computes a trial's result row from its scenario and record.
 
-    The row comes from the sweep's study or from `build_default_row`, plus any custom metrics.
+    The row has the standard metrics, unless the sweep names a study (a plug-in with its own metrics
+    and report). The user's custom metrics are added in both cases.
     """
     if not sweep.study:
         return row_builder_with_user_measures(build_default_row, sweep.measures)
@@ -71,15 +72,20 @@ def make_row_builder(sweep: Sweep) -> Callable[[Scenario, Record], Row]:
 
 
 def build_default_row(scenario: Scenario, record: Record) -> Row:
-    """Return a trial's record digest and standard metrics, including the availability bound if the
-    policy declares how many replicas its operations need.
+    """Return a trial's result row, with the standard metrics and a hash of the trial's record.
+
+    If the policy declares how many replicas its operations need, the row also has the theoretical
+    upper bound on availability.
     """
     needs = scenario.policy_class.needs(scenario.nodes, scenario.policy_settings)
     return {"record": record.digest(), **measure(record, needs=needs), **real_columns(record)}
 
 
 def message_trace_window(scenario: Scenario) -> tuple[int, int]:
-    """Return the time window around the first fault in which messages are traced for display."""
+    """Return the start and end of the period in which a trial logs its messages for display.
+
+    The period surrounds the start of the first fault, and its times are in microseconds.
+    """
     at = scenario.faults[0].at_us if scenario.faults else 0
     return max(0, at - TRACED_US[0]), at + TRACED_US[1]
 
@@ -221,7 +227,10 @@ def _create_sweep_engine(
     results: ResultsWriter,
     progress: Progress | None,
 ) -> Engine | RealEngine:
-    """Create the sweep's engine. The engine `real` first checks that it can run every trial."""
+    """Create the engine that runs a sweep's trials, either as simulations or on real servers.
+
+    The engine for real servers first checks that it can run every trial of `stage`.
+    """
     if where.engine != REAL:
         return Engine(where, ray_dashboard_actor_name(sweep))
     from capray.real.engine import RealEngine
@@ -237,7 +246,7 @@ def _point_of_row(sweep: Sweep, row: Row) -> Point:
 
 
 def _remeasure_stored_real_trial(sweep: Sweep, results: ResultsWriter, row: Row) -> Row:
-    """Return the row that the current code computes from the stored record of a real trial."""
+    """Recompute the result row of a trial on real servers from its stored record of events."""
     point = _point_of_row(sweep, row)
     scenario = build_trial_scenario(sweep, point, row["seed"])
     measured = make_row_builder(sweep)(scenario, load_record(results.path, row["record"]))
@@ -247,9 +256,10 @@ def _remeasure_stored_real_trial(sweep: Sweep, results: ResultsWriter, row: Row)
 def _set_aside_trials_disturbed_by_machine_load(
     results: ResultsWriter, manifest: Manifest, index: dict[str, int]
 ) -> None:
-    """Remove the real trials during which the machine was busy, so that the sweep repeats them.
+    """Remove the trials that ran on real servers on an overloaded machine, so that they run again.
 
-    This happens only if the sweep was complete. The removed rows are kept in disturbed.jsonl.
+    This happens only when a completed sweep is started again. The removed result rows are kept in
+    disturbed.jsonl.
     """
     if not (is_real(manifest) and results.complete()):
         return
@@ -274,14 +284,17 @@ def rerun_row(sweep: Sweep, row: Row) -> Row:
 
 
 class Stage:
-    """One round of a sweep, which runs a set of points with a range of seeds.
+    """One batch of a sweep's trials, which runs some grid points with a range of seeds.
 
-    `jobs` lists the distinct trials, and `places[n]` lists the points that share job number n.
-    `first` is the first seed of the round, and `seeds` is its number of seeds.
+    The range has `seeds` seeds and begins at `first`. `jobs` lists the trials to run. Grid points
+    with identical scenarios share a trial, so `places[n]` lists all points that get the result of
+    `jobs[n]`.
     """
 
     def __init__(self, sweep: Sweep, chosen: list[Point], first: int, seeds: int) -> None:
-        """Plan the trials seed by seed, so that partial results already cover every point.
+        """List the trials of the grid points `chosen` for `seeds` seeds, beginning at `first`.
+
+        The trials are ordered by seed, so that an interrupted sweep already covers every point.
 
         Raises InputError if the scenario of a point is invalid.
         """
@@ -306,7 +319,10 @@ class Stage:
                 self.places[number].append(point)
 
     def row_keys_of_job(self, number: int) -> list[str]:
-        """Return the keys of the rows that the job `number` produces."""
+        """Return the identifiers of the result rows that the trial `jobs[number]` produces.
+
+        A trial produces several rows if several grid points have the same scenario.
+        """
         return [trial_key(point, self.jobs[number].seed) for point in self.places[number]]
 
 
@@ -338,8 +354,9 @@ class _RunningSweep:
             self.store_stopping_rule_metric_value(row)
 
     def run_and_add_seeds_until_precise(self, stage: Stage, engine: Engine | RealEngine) -> None:
-        """Run the first stage, and then add seeds to every point whose confidence interval is too
-        wide.
+        """Run the trials of `stage`, and add seeds wherever a confidence interval is too wide.
+
+        Seeds are added only if the sweep sets a target width for the interval in `Sweep.until`.
         """
         until = self.sweep.until
         first = stage.first
@@ -384,10 +401,11 @@ class _RunningSweep:
     def select_jobs_still_to_run(
         self, stage: Stage, engine: Engine | RealEngine
     ) -> tuple[list[Job], list[Job]]:
-        """Return the jobs of `stage` that must run, and the subset that also runs on node actors.
+        """Return the trials of `stage` that must run, and those of them to repeat on Ray actors.
 
-        A job must run if one of its rows is missing. An interrupted sweep can also have stored a row
-        before node actors repeated its trial. That job runs again if this engine uses actors.
+        A trial must run if one of its result rows is missing. The default engine also repeats some
+        trials on actors as a cross-check. If a sweep was interrupted before that check, the trial
+        runs again, provided that `engine` uses actors.
         """
         missing = set()
         unconfirmed = []
@@ -402,7 +420,10 @@ class _RunningSweep:
         return [job for job in unconfirmed if job.key in selected], on_actors
 
     def store_outcome(self, stage: Stage, number: int, outcome: Outcome, site: Site) -> Row:
-        """Store an outcome of the job `number`, and return its row, or {} for a failure."""
+        """Store the metrics or error of the trial `stage.jobs[number]` in the results directory.
+
+        Returns the trial's result row, or {} if the trial failed.
+        """
         _, scenario, seed = stage.jobs[number]
         places = [coordinates(self.sweep, point, scenario, seed) for point in stage.places[number]]
         keys = [place["key"] for place in places]
@@ -419,7 +440,10 @@ class _RunningSweep:
         return {**places[-1], **outcome}
 
     def log_reused_trials(self) -> None:
-        """Add the stored trials that ran_on.jsonl lacks, from what their manifest says."""
+        """Complete ran_on.jsonl, the log of where each trial ran, for previously stored trials.
+
+        The missing lines are derived from the stored manifest.
+        """
         self.log.restore_from_totals(self.index, self.stored_manifest)
         self.log.attribute_unlogged_rows_to_engine(
             self.index, str(self.stored_manifest.get("engine"))
@@ -435,7 +459,10 @@ class _RunningSweep:
             )
 
     def finish(self, ended: Callable[[], None]) -> str:
-        """Call `ended`, write the tables and the manifest if they changed, and return the digest."""
+        """Write the sweep's final manifest and tables if needed, and return the results' digest.
+
+        The callback `ended` runs before the tables of new results are written.
+        """
         if not self.has_run_trials:
             digest = self.results.digest_if_complete(self.manifest, len(self.index))
             if digest:
@@ -449,7 +476,10 @@ class _RunningSweep:
         return self.results.finish(manifest)
 
     def record_failure(self, places: list[Row], failure: TrialFailure) -> None:
-        """Record a failed trial for each point that shares it, with the command that replays it."""
+        """Write a trial's error to failures.jsonl, with a shell command that replays the trial.
+
+        `places` identifies the grid points that share the trial, and each of them gets a line.
+        """
         for place in places:
             replay = replay_command(self.manifest, place)
             self.results.append_failure({**place, "error": str(failure), "replay": replay})
@@ -457,17 +487,20 @@ class _RunningSweep:
         self.first_error = self.first_error or failure.reason
 
     def append_row(self, row: Row) -> None:
-        """Append a row to the results and add it to the index."""
+        """Append a result row to trials.jsonl, and remember its byte offset in that file."""
         self.index[row["key"]] = self.results.append(row)
         self.store_stopping_rule_metric_value(row)
 
     def store_stopping_rule_metric_value(self, row: Row) -> None:
-        """Remember the row's value of the metric that the stopping rule uses."""
+        """Remember a trial's value of the metric that decides whether the sweep adds more seeds."""
         if self.sweep.until:
             self.stopping_values[row["key"]] = row.get(find_column(self.sweep.until.measure, row))
 
     def has_enough_seeds(self, point: Point, seeds: int) -> bool:
-        """Return whether the stopping rule is satisfied for a point that has `seeds` seeds."""
+        """Return whether a grid point that has run `seeds` seeds needs no more under `Sweep.until`.
+
+        That rule adds seeds until a confidence interval is narrow enough or a limit is reached.
+        """
         assert self.sweep.until is not None
         first = self.sweep.first_seed + point.variant.seed_offset
         keys = [trial_key(point, seed) for seed in range(first, first + seeds)]

@@ -66,7 +66,7 @@ class Summary(NamedTuple):
 
 
 class MetricSummary(NamedTuple):
-    """The mean of one result column over the trials of a point, and the trials that it leaves out.
+    """The mean of a metric over several trials, with counts of the trials that have no value.
 
     Attributes:
         mean: The mean over the trials that have a value, or None if no trial has one.
@@ -92,7 +92,10 @@ class MetricSummary(NamedTuple):
         return self.trials + self.censored + self.omitted
 
     def as_json(self) -> dict[str, Any]:
-        """Return the fields by name, with `censored` and `omitted` only if a trial is left out."""
+        """Return the summary as a dictionary for JSON output.
+
+        The counts `censored` and `omitted` are included only if some trial has no value.
+        """
         fields = self._asdict()
         if self.trials == self.total:
             del fields["censored"], fields["omitted"]
@@ -271,10 +274,10 @@ def verdict_to_bool(value: Any) -> Any:
 
 
 def summarize(values: Sequence[Any]) -> Summary:
-    """Summarize the values of one metric over the trials of one point.
+    """Return the mean and the 95% confidence interval of a metric, given its value in each trial.
 
-    Numbers give a mean. Booleans and verdicts give the fraction that is true or `valid`, with a
-    Wilson interval. Any other text counts as a missing value.
+    Numbers give a mean. Booleans and a checker's verdicts (`valid` or `invalid`) give the fraction
+    that is true or `valid`, with a Wilson interval. Any other text counts as a missing value.
     """
     known = [value for value in map(verdict_to_bool, values) if value is not None]
     nulls = len(values) - len(known)
@@ -288,10 +291,11 @@ def summarize(values: Sequence[Any]) -> Summary:
 
 
 def is_censored(row: Mapping[str, Any], column: str) -> bool:
-    """Return whether the event that `column` times never happened in a trial.
+    """Return whether a trial ended before the duration in the result column `column` was over.
 
-    The column is then null, or holds the length so far of an outage. A custom metric `NAME_us` can
-    report this in a column `NAME_censored`, as standard metrics do.
+    For example, the replicas never converged or an outage never ended. The column is then null, or
+    holds the outage's length up to the end of the trial. A custom metric `NAME_us` can report this
+    in a column `NAME_censored`, as standard metrics do.
     """
     return never_ended(row, column) and (
         row.get(column) is None or censoring_of(column) is not None
@@ -299,18 +303,24 @@ def is_censored(row: Mapping[str, Any], column: str) -> bool:
 
 
 def uncensored_value(row: Mapping[str, Any], column: str) -> Any:
-    """Return a trial's value in `column`, or None if the value is only a lower bound."""
+    """Return a trial's value in `column`, or None if the value is only a lower bound.
+
+    An example is the length of an outage that had not ended when the trial did.
+    """
     return None if is_censored(row, column) else row.get(column)
 
 
 def describe_censoring(column: str) -> str:
-    """Say what happened in a censored trial of `column`, such as "never converged"."""
+    """Return a phrase for a trial that ended before the duration in `column` was over.
+
+    For example, the phrase for `convergence_us` is "never converged".
+    """
     censoring = censoring_of(column)
     return "never finished" if censoring is None else censoring.outcome
 
 
 def summarize_metric(rows: Iterable[Mapping[str, Any]], column: str) -> MetricSummary:
-    """Summarize one column of a point's result rows, and count the trials without a value.
+    """Return a metric's mean and confidence interval, and count the trials that have no value.
 
     >>> rows = [{"convergence_us": 8}, {"convergence_us": None, "convergence_censored": True}]
     >>> summarize_metric(rows, "convergence_us")
@@ -326,7 +336,10 @@ def summarize_metric(rows: Iterable[Mapping[str, Any]], column: str) -> MetricSu
 
 
 def summary(values: Sequence[Any]) -> dict[str, Any]:
-    """Return the result of `summarize` as a dictionary for JSON output, omitting a `nulls` of 0."""
+    """Return the mean and 95% confidence interval of `values` as a dictionary for JSON output.
+
+    The key `nulls` counts the missing values, and is omitted if there are none.
+    """
     fields = summarize(values)._asdict()
     if not fields["nulls"]:
         del fields["nulls"]

@@ -83,11 +83,11 @@ def convert_study_errors_to_input_errors(name: str) -> Iterator[None]:
 
 
 class SweepStudy(Protocol):
-    """The part of a `capray.Study` that a sweep needs."""
+    """The interface that a sweep needs from a `capray.Study`, a plug-in that measures trials."""
 
     @property
     def row_of(self) -> Callable[[Scenario, Record], dict[str, Any]]:
-        """The function that measures a trial."""
+        """The function that computes a trial's result row from its scenario and record."""
 
     @property
     def has_usual_rows(self) -> bool:

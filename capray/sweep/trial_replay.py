@@ -35,8 +35,9 @@ if TYPE_CHECKING:
 
 
 def scenario_toml(manifest: Manifest, row: Row) -> str | None:
-    """Return the scenario of a sweep's row as TOML, or None if the manifest does not describe a
-    sweep that contains the row.
+    """Return, as TOML, the scenario of the trial that produced the result row `row`.
+
+    The result is None unless `manifest` describes a sweep that contains this trial.
     """
     if manifest.get("kind") != "sweep" or not isinstance(manifest.get("spec"), dict):
         return None
@@ -48,7 +49,10 @@ def scenario_toml(manifest: Manifest, row: Row) -> str | None:
 
 
 def _find_sweep_and_point_of_row(manifest: Manifest, row: Row) -> tuple[Sweep, Point | None]:
-    """Return a manifest's sweep and the point of `row`, which is None if the sweep lacks it."""
+    """Return the sweep that `manifest` describes, and the grid point that produced a result row.
+
+    The point is None if the sweep has none with the row's label, cluster size and duration.
+    """
     spec_fields = {name: manifest[name] for name in ("spec", "version") if name in manifest}
     sweep, by_coordinates = _parse_sweep_and_index_points(msgspec.json.encode(spec_fields))
     return sweep, by_coordinates.get((row.get("label"), row.get("nodes"), row.get("duration")))
@@ -65,8 +69,8 @@ def _parse_sweep_and_index_points(spec_fields: bytes) -> tuple[Sweep, dict[Any, 
 def replay_command(manifest: Manifest, row: Row) -> str:
     """Return the shell command that replays the trial of a result row.
 
-    The row's own `replay` column takes precedence. If the trial's scenario cannot be rebuilt, the
-    command in the manifest is returned.
+    If the row has a command in its column `replay`, that command is returned. If the trial's
+    scenario cannot be rebuilt, the result is the command that produced the whole results directory.
     """
     if row.get("replay"):
         return str(row["replay"])
@@ -112,7 +116,7 @@ def replay(manifest: Manifest, row: Row, trace_us: tuple[int, int] | None = None
     """Simulate the trial of a result row again, and return its record.
 
     Messages are traced in the optional time window `trace_us`. Raises InputError if the trial ran
-    on real servers or the new digest differs from the stored digest.
+    on real servers or the hash of the new record differs from the hash in `row`.
     """
     from capray.simulation.trial import simulate
 

@@ -41,8 +41,10 @@ class MeasureFailed(InputError):
 
 
 class RowBuilder:
-    """A picklable function that builds a trial's row from the record digest, the columns of
-    `row_of` and the custom metrics.
+    """A picklable function that computes a trial's result row from its scenario and record.
+
+    The row has a hash of the record, the columns that the function `row_of` returns, and the user's
+    custom metrics, which `own` lists as (name, function) pairs.
     """
 
     def __init__(
@@ -63,8 +65,9 @@ class RowBuilder:
 
 
 def evaluate_user_measures(own: Iterable[tuple[str, Function]], record: Record, row: Row) -> Row:
-    """Run custom metrics on a record and return their columns, which must not already be in
-    `row`.
+    """Run the user's metric functions `own` on a trial's record, and return the new columns.
+
+    Raises MeasureFailed if a function fails, or returns a column that `row` already has.
     """
     columns: Row = {}
     for name, function in own:
@@ -123,7 +126,10 @@ def is_user_measure_column(column: str) -> bool:
 
 
 def register_user_measures(functions: Iterable[Function | str]) -> tuple[str, ...]:
-    """Return the names under which a sweep can load these functions. A string is already a name."""
+    """Register custom metric functions, and return the names by which a sweep can load them.
+
+    An item that is a string, such as "module:function", is taken as the name.
+    """
     return tuple(name_functions("measure", functions, _registered_functions))
 
 
@@ -152,5 +158,5 @@ def load_user_measures(names: Iterable[str]) -> list[tuple[str, Function]]:
 def row_builder_with_user_measures(
     row_of: Callable[[Scenario, Record], Row], names: Sequence[str]
 ) -> Callable[[Scenario, Record], Row]:
-    """Return a row builder that adds the named custom metrics to the columns of `row_of`."""
+    """Wrap `row_of`, which computes a trial's result row, to add the custom metrics `names`."""
     return RowBuilder(row_of, load_user_measures(names)) if names else row_of

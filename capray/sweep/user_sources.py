@@ -55,9 +55,10 @@ def read_module_and_local_import_sources(module: ModuleType) -> dict[str, str]:
 
 
 def read_profile_and_client_sources(policy: type[Replica]) -> dict[str, str]:
-    """Return the files of a policy's own profile and client library, which decide results too.
+    """Return the source code of a custom policy's `DatabaseProfile` and client library, by path.
 
-    The policy names its profile in a string, so following its imports does not find these files.
+    These files affect a trial's results. The policy refers to its profile by a string, so following
+    the policy's imports does not find them.
     """
     profile = profile_of(policy)
     modules = (sys.modules[type(profile).__module__], profile.part("client"))

@@ -36,7 +36,10 @@ class OfferedLoad(NamedTuple):
 def build_offered_load(
     workload: Workload, clients: Sequence[ClientGroup] = (), transactions: bool = False
 ) -> OfferedLoad:
-    """Combine a workload with the groups of clients that override parts of it."""
+    """Summarize a scenario's request rates, read fractions, keys and timeout for a caption.
+
+    Each group in `clients` may override the request rate and the read fraction of `workload`.
+    """
     groups = clients or [ClientGroup()]
     rates = {workload.rate if each.rate is None else each.rate for each in groups}
     reads = {workload.read_share if each.read_share is None else each.read_share for each in groups}
@@ -46,7 +49,10 @@ def build_offered_load(
 
 
 def offered_load_of_point(sweep: Sweep, point: Point) -> OfferedLoad | None:
-    """Return the load of a point, or None if another version of capray stored unknown fields."""
+    """Return the request rates and other workload parameters at one grid point of a sweep.
+
+    The result is None if another version of capray stored fields that this version cannot read.
+    """
     raw = build_scenario_dict(sweep, point, 0)
     try:
         workload = msgspec.convert(raw.get("workload", {}), Workload)
@@ -57,9 +63,10 @@ def offered_load_of_point(sweep: Sweep, point: Point) -> OfferedLoad | None:
 
 
 def planned_fault_windows(sweep: Sweep, point: Point) -> list[FaultWindow]:
-    """Return the additional faults in a point's `base` as fault windows.
+    """Return the faults at a grid point other than the partition whose duration the sweep varies.
 
-    The node `LEADER` stands for the node that is the leader when the fault starts.
+    Each fault has its planned start and end. A fault that targets whichever node leads at its start
+    has the placeholder `LEADER` in place of a node number.
     """
     raw = build_scenario_dict(sweep, point, 0)
     if not raw.get("faults"):

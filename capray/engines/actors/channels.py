@@ -41,7 +41,7 @@ LENGTH_PREFIX: Final = struct.Struct("!Q")  # The prefix that gives a message's 
 
 
 class NodeActorDied(Exception):
-    """At least one node actor has died, and the orders that it was running are lost."""
+    """A Ray actor that hosts simulated nodes has died, and its unfinished work is lost."""
 
 
 @contextmanager
@@ -123,10 +123,11 @@ class FramedSocket:
 
 
 def _set_os_batch_scheduling_policy() -> None:
-    """Keep this thread from preempting the sender whenever a message wakes the thread.
+    """Give this thread Linux's scheduling policy SCHED_BATCH. On other systems, do nothing.
 
-    The sender usually has more to send, so Linux's batch scheduling saves an eighth of the time on
-    two cores. On other systems the function does nothing.
+    When a message on a socket wakes the thread, the thread then does not preempt the sending
+    process. That process usually has more to send, so this saves an eighth of the run time on two
+    cores.
     """
     with suppress(AttributeError, OSError):
         if os.sched_getscheduler(0) == os.SCHED_OTHER:
@@ -226,7 +227,11 @@ def _create_private_socket_folder() -> Path:
 
 
 def probe_which_actors_are_alive(hosts: list[Any]) -> list[bool]:
-    """Return for each node actor whether it still answers. The channel must be closed."""
+    """Return, for each node actor in `hosts`, whether it still responds to a Ray call.
+
+    Close any Unix sockets to the actors first, because an actor that serves a socket accepts no Ray
+    calls.
+    """
     alive = []
     for call in [actor.process_id.remote() for actor in hosts]:
         try:

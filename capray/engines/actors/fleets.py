@@ -62,7 +62,10 @@ _record_decoder = msgspec.msgpack.Decoder(Record)
 
 
 class Fleet:
-    """The driver's handle on one network actor and its node actors."""
+    """The Ray driver's handle on a group of actors that run trials together.
+
+    One actor simulates the network, and the other actors host the database's nodes.
+    """
 
     def __init__(
         self,
@@ -119,8 +122,8 @@ class Fleet:
     def submit_waiting_jobs(self, in_flight: int) -> None:
         """Send the newly assigned jobs to the network actor, and request more results.
 
-        While jobs are unfinished, `PENDING_CALLS` Ray calls stay queued, so that the actor never
-        waits for the driver.
+        While jobs are unfinished, more than one Ray call is kept pending, so that the actor never
+        waits for the Ray driver.
         """
         while self.unfinished and len(self.calls) < PENDING_CALLS:
             known = self.predictions
@@ -180,9 +183,9 @@ class Fleets:
     def limit_actors_to_jobs_and_memory(self, jobs: list[Job], memory_share: float = 0.5) -> None:
         """Reduce the planned number of actors to what `jobs` need and what fits into memory.
 
-        The engine `mixed` calls this, because its user did not ask for hundreds of processes. A
-        number of fleets that the user has chosen is kept. The actors may use the fraction
-        `memory_share` of Ray's memory.
+        The default engine (`mixed`) calls this method, so that it does not start hundreds of
+        processes unasked. If the user has chosen the number of actor groups (`--fleets`), that
+        number is kept. The actors may use the fraction `memory_share` of Ray's memory.
         """
         hosts = max(scenario.hosts for _, scenario, _ in jobs)
         memory = sum(float(node["Resources"].get("memory", 0)) for node in machines())
@@ -240,7 +243,7 @@ def choose_machines_for_fleets(number: int = 0) -> list[str]:
     """Choose a machine for each of `number` groups of actors (fleets), and return their Ray ids.
 
     Each fleet goes to the machine with the most CPUs per fleet. If `number` is 0, there is one
-    fleet for every `CPUS_PER_FLEET` CPUs of a machine, and at least one fleet.
+    fleet for every two CPUs of a machine (see `CPUS_PER_FLEET`), and at least one fleet.
     """
     cpus = {
         str(machine["NodeID"]): float(machine["Resources"].get("CPU", 0)) for machine in machines()
@@ -273,11 +276,12 @@ class FleetRun:
         sites: dict[int, Site] | None = None,
         predictions: dict[int, Prediction] | None = None,
     ) -> None:
-        """Queue `jobs`, and divide the limit of `in_flight` concurrent trials among the fleets.
+        """Queue the trials `jobs` for the groups of actors in `fleets`.
 
-        Each fleet may run at least one trial at a time. The driver applies the function `then` to
-        each trial's record, and stores in `sites` where the trial ran. `predictions` maps a job's
-        key to the message arrivals that an earlier run of the trial recorded.
+        The groups share the limit of `in_flight` concurrent trials, but each may run at least one.
+        The Ray driver applies the function `then` to each trial's record, and stores in `sites`
+        where the trial ran. `predictions` maps a job's key to the message arrivals from an earlier
+        run of the same trial, with which the actors need to synchronize less often.
         """
         self.fleets = fleets
         self.predictions = predictions or {}

@@ -64,10 +64,11 @@ class TrialResult(NamedTuple):
         key: The key of the trial's job.
         record: The trial's record as MessagePack, or b"" if the trial has no record.
         error: The text of the error that ended the trial, or "".
-        rounds: The number of windows of virtual time in which the trial ran.
+        rounds: The number of steps in which the actors advanced the trial's virtual time.
         given_back: Whether the trial was abandoned, because node actors kept dying while it ran.
         machines: Ray's ids of the machines on which the trial's actors ran.
-        predicted: Whether an earlier run had correctly predicted all message arrivals.
+        predicted: Whether all messages arrived as recorded in an earlier run of the same trial.
+            The actors use such a recording to synchronize less often.
     """
 
     key: int
@@ -105,7 +106,8 @@ class NetworkActor(InteractiveTrial):
             placement: `pack` keeps the node actors on this machine, and `spread` uses all machines.
             title: The pattern for the actors' names in Ray, in which `{}` stands for `node 3` or
                 `network`. If the title is empty, the actors have no names.
-            ray_calls: Whether to send turns as plain Ray calls even within one machine.
+            ray_calls: Whether to reach the node actors by Ray calls even if all are on this
+                machine, where Unix sockets are the default.
         """
         reduce_gc_frequency()
         self.nodes_per_actor = nodes_per_actor
@@ -139,7 +141,7 @@ class NetworkActor(InteractiveTrial):
                 self.end_fault(at, index)
 
     def advance(self, until: int) -> None:
-        """Run the open trial up to and including the virtual time `until`, in microseconds."""
+        """Run the trial that `open` started through the virtual time `until`, in microseconds."""
         trial = self._require_open_trial()
         trial.until = until
         while orders := trial.node_orders_for_next_window():
@@ -215,8 +217,9 @@ class NetworkActor(InteractiveTrial):
         """Queue `jobs`, run trials until at least one finishes, and return the finished trials.
 
         At most `in_flight` trials run at once. Unfinished trials continue in the next call. The
-        result is empty only if no trial is left. `predictions` has the predicted arrivals of some
-        jobs.
+        result is empty only if no trial is left. `predictions` maps a job's key to the message
+        arrivals from an earlier run of the same trial, with which the actors need to synchronize
+        less often.
         """
         self.waiting.extend(as_jobs(jobs))
         self.predictions |= predictions or {}
@@ -270,10 +273,10 @@ class NetworkActor(InteractiveTrial):
         )
 
     def _replace_dead_actors(self) -> list[TrialResult]:
-        """Replace the dead node actors, and queue the trials in flight to start again.
+        """Replace the dead node actors, and queue the interrupted trials to start again.
 
-        Returns the trials that were in flight during `SUSPECT_AFTER_DEATHS` deaths. These trials go
-        back to the driver, because one of them may be what kills the actors.
+        A trial during which actors have died repeatedly may be what kills them. Such trials are
+        returned instead of queued, so that the Ray driver can run each of them in isolation.
         """
         self.deaths.update(self.batch.trials.keys())
         suspects = [key for key in self.batch.trials if self.deaths[key] >= SUSPECT_AFTER_DEATHS]
@@ -335,7 +338,10 @@ class NetworkActor(InteractiveTrial):
         return ray.get(self._actor_hosting_node(node).peek.remote(0, node, key))
 
     def build_record(self, end: int) -> Record:
-        """Return the record of the open trial up to virtual time `end`. The trial stays open."""
+        """Return the history and other events of the running trial up to the virtual time `end`.
+
+        The trial, which `open` started, can continue afterwards.
+        """
         nodes = range(self._require_open_trial().scenario.hosts)
         parts = ray.get(
             [
@@ -346,7 +352,7 @@ class NetworkActor(InteractiveTrial):
         return self._require_open_trial().build_record(parts, end)
 
     def close(self) -> bytes:
-        """End the open trial, and return its record as MessagePack."""
+        """End the trial that `open` started, and return its record as MessagePack."""
         record = self.build_record(self._require_open_trial().end_us)
         self.trial = None
         return encode(record)

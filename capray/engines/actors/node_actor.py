@@ -22,7 +22,10 @@ from capray.simulation.windowed import NodeHost
 
 
 class NodeActor(NodeHost):
-    """The host of one simulated node for all running trials. `ray.remote` makes it an actor."""
+    """A process that runs one node of the simulated cluster. `ray.remote` makes it an actor.
+
+    Many trials run at once, and the actor keeps a separate instance of its node for each trial.
+    """
 
     def __init__(self, title: str = "node") -> None:
         """Create a node actor that appears as `title` in Ray's dashboard and logs."""
@@ -48,7 +51,7 @@ class NodeActor(NodeHost):
         return os.getpid()
 
     def serve_turns_over_socket(self, path: str) -> None:
-        """Run each batch of work that arrives on the Unix socket `path`, until it is closed."""
+        """Run batches of work from the network actor until it closes the Unix socket at `path`."""
         with (
             suppress(ConnectionError, EOFError),
             closing(connect_framed_socket(path)) as connection,

@@ -37,7 +37,8 @@ def count_reservable_cpus(machine: str) -> int:
 def reserve_cpus(machine: str, wanted: int) -> Any:
     """Reserve up to `wanted` CPUs on `machine`, which is Ray's id of a node.
 
-    Returns the placement group, or None if no CPU can be spared or if other work keeps the CPUs.
+    Returns the placement group, or None if no CPU can be spared or if other Ray tasks do not
+    release the CPUs in time.
     """
     cpus = min(wanted, count_reservable_cpus(machine))
     if not cpus:

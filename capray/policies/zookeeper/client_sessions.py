@@ -150,7 +150,7 @@ class Clients:
     def serve(self, session: Session, request: Request, update: int | None) -> None:
         """Forward a session's write to the leader, or serve its read in FIFO order.
 
-        `update` is the transaction's operation, or None for a read.
+        `update` is the kind of write, such as `SET` or `CHECK_AND_SET`, or None for a read.
         """
         peer = self.peer
         if update is not None:
@@ -194,13 +194,13 @@ class Clients:
 
     # ---- sessions --------------------------------------------------------------------------------
     def start(self) -> None:
-        """Schedule the local client's next connection attempt after a random pause."""
+        """Make the client on this server's node try to connect after a random pause."""
         settings = self.peer.settings
         pause = self.peer.stream.between(settings.client_retry_min_us, settings.client_retry_max_us)
         self.peer.later(pause, self.try_server)
 
     def try_server(self) -> None:
-        """Try to connect the local client's sessions, and retry later until all are connected."""
+        """Connect the sessions of this node's own client, and retry until all are connected."""
         needs_retry = False
         for slot, session in enumerate(self.sessions):
             if session.state != CONNECTED:
@@ -229,7 +229,7 @@ class Clients:
             self.peer.reply(request, "ok", [session_id, granted])
 
     def _connected(self, request: int, session: Session) -> None:
-        """Mark a session as connected, and respond to the requests that waited for that."""
+        """Mark a session as connected, and handle the requests that waited for the connection."""
         del self.opening[request]
         session.state = CONNECTED
         if session.client != OWN:

@@ -74,7 +74,7 @@ class Members:
         self.is_new = False  # whether this server was added and has no file that lists it yet
 
     def recover(self, stored: dict[str, Any]) -> None:
-        """Resume unfinished membership changes after a restart, from the `stored` values."""
+        """Resume unfinished membership changes after a restart, from values `stored` on disk."""
         peer = self.peer
         if CONFIGURATION in stored:
             self.planned, self.revision = stored[CONFIGURATION]
@@ -128,7 +128,7 @@ class Members:
         self.ask_anew()
 
     def ask_anew(self) -> None:
-        """Reset the retry count, and submit the oldest waiting membership change."""
+        """Send the oldest waiting membership change to the leader, with a fresh retry count."""
         self.tries = 0
         self.refusal = NO_LEADER
         self.ask()
@@ -136,7 +136,7 @@ class Members:
     def ask(self) -> None:
         """Send the oldest waiting membership change to the leader, and schedule a retry.
 
-        After `TRIES` attempts, the change is reported as rejected.
+        Once the limit on attempts is reached, the change is reported as rejected.
         """
         if not self.requested:
             return
@@ -165,7 +165,7 @@ class Members:
                 self.peer.send(src, Answer(why))
 
     def on_answer(self, src: int, message: Answer) -> None:
-        """Remember why the leader rejected a membership change, in case the retries fail too."""
+        """Remember why the leader rejected a membership change, to report it if retries fail."""
         self.refusal = message.why
 
     def committed(self, txn: Proposal) -> None:
@@ -182,7 +182,7 @@ class Members:
 
     # ---- Reconfiguration by a rolling restart ----------------------------------------------------
     def restart_all(self, change: Change) -> None:
-        """Restart every server with another configuration file, the leader last."""
+        """Apply a membership change by a rolling restart with a new zoo.cfg, the leader last."""
         peer = self.peer
         joining, leaving = self.wanted(change)
         # The restarts of an unfinished change close the default connections, which loses messages.
@@ -198,9 +198,10 @@ class Members:
         peer.changed(change)
 
     def find_configuration(self) -> None:
-        """Ask the initial members for their configuration, as an operator would copy their file.
+        """Ask the ensemble's initial members for their list of servers, as this server joins.
 
-        With `reconfig_enabled`, nothing is sent, because the leader supplies the configuration.
+        This models an operator who copies zoo.cfg to a new server. With `reconfig_enabled`, nothing
+        is sent, because the leader supplies the list.
         """
         if not self.peer.settings.reconfig_enabled:
             for member in self.peer.first_members:
@@ -208,10 +209,10 @@ class Members:
                     self.peer.send(member, Configure(0, 0))
 
     def on_configure(self, src: int, message: Configure) -> None:
-        """Handle a new configuration file, or another server's request for this server's file.
+        """Handle a new zoo.cfg from the operator or a peer, or a peer's request for a copy.
 
-        A file that changes the list of servers schedules a restart. An outdated file is ignored,
-        which includes a file from before this server was added.
+        If the new file changes the list of servers, this server schedules its restart. It ignores a
+        file that is older than its own, or that was written before this server was added.
         """
         peer = self.peer
         if not message.ensemble:
@@ -228,9 +229,11 @@ class Members:
             peer.later(message.wait_us, self.restart)
 
     def on_missed_configuration(self, src: int, vote: Notification) -> None:
-        """Take over the newer configuration file of the server that has sent `vote`.
+        """Adopt the newer list of servers that a peer's election vote carries.
 
-        A server that serves clients waits for its turn to restart, so that the quorum remains.
+        This server missed an update of zoo.cfg, for example while it was down, and must restart to
+        apply the list. If it is serving clients, it delays the restart according to its position in
+        the list, so that several servers do not restart at once and break the quorum.
         """
         peer = self.peer
         wait_us = 0
@@ -246,7 +249,7 @@ class Members:
             self.on_configure(src, message)
 
     def restart(self) -> None:
-        """Restart this server with the planned ensemble, or stop it if it is no longer a member."""
+        """Restart this server with the server list in its new zoo.cfg, or stop it if not listed."""
         if self.planned >> self.peer.node & 1:
             self.peer.adopt(self.planned)
             self.peer.look()

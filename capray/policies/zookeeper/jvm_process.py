@@ -55,7 +55,11 @@ class JvmProcess:
             self.peer.boot()
 
     def _needs_time_to_load(self) -> bool:
-        """Return whether loading the data delays this restart, as it does on a real server."""
+        """Return whether this restarting server spends time loading its data before it can vote.
+
+        It normally does, like a real server. After a crash, the delay is skipped if the setting
+        `load_after_crash` is false, or by default if a user's script dictates the restart's timing.
+        """
         peer = self.peer
         if peer.follows_clean_stop:
             return True
@@ -65,7 +69,7 @@ class JvmProcess:
         return not peer.is_scripted
 
     def postpone(self, src: int, message: Any) -> None:
-        """Buffer a vote or a new configuration that arrives while the server loads its data.
+        """Buffer an election vote or a new zoo.cfg that arrives while the server loads its data.
 
         Any other message is dropped.
         """
@@ -73,7 +77,10 @@ class JvmProcess:
             self.postponed[src, type(message)] = message
 
     def forget_vote(self, src: int) -> None:
-        """Drop the postponed vote of a server whose election connection has closed."""
+        """Drop the election vote of the server `src`, whose connection has closed.
+
+        This concerns only a vote that was buffered while this server was loading its data.
+        """
         self.postponed.pop((src, Notification), None)
 
     def _finish_loading(self) -> None:

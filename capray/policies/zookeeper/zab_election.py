@@ -64,7 +64,10 @@ def supporters_mask(vote: Notification, votes: dict[int, Notification]) -> int:
 
 
 class Channels:
-    """The election's connection to each peer, and the last vote sent to it (QuorumCnxManager)."""
+    """A server's connections for leader election, and its last vote to each peer.
+
+    This class corresponds to ZooKeeper's QuorumCnxManager.
+    """
 
     def __init__(self, peer: ZooKeeper) -> None:
         self.peer = peer
@@ -107,8 +110,8 @@ class Channels:
     def on_disconnected(self, to: int) -> None:
         """Handle a closed or refused election connection.
 
-        A looking server reconnects at once if the connection was open, and otherwise with its next
-        vote.
+        If an established connection closes while this server is looking for a leader, the server
+        reconnects at once. Otherwise it reconnects when it next sends a vote.
         """
         was_up = self.up[to]
         self.up[to] = False
@@ -166,7 +169,10 @@ class Election:
 
     # ---- events ----------------------------------------------------------------------------------
     def on_timer(self) -> None:
-        """End the election if a quorum's choice went unchallenged, or else resend the vote."""
+        """End the election if a quorum agrees and no better vote has arrived, or else vote again.
+
+        The pause before this server resends its vote doubles each time, up to a limit.
+        """
         if self.peer.state != LOOKING:  # The election ended while the timer waited for the disk.
             return
         if self.finalizing:
@@ -226,7 +232,11 @@ class Election:
             self.channels.tell(voter, self.vote)
 
     def _respond_to_observer(self, observer: int) -> None:
-        """Send an observer the last election's result, with this server's round and state."""
+        """Answer an observer that looks for the leader with the winner of the last election.
+
+        During a new election, the answer still names that winner, but carries the new election
+        round and the state LOOKING.
+        """
         vote = self.vote
         if self.peer.state == LOOKING:
             previous = self.last_result or self._initial_vote()
@@ -266,7 +276,11 @@ class Election:
         self._record_vote(self.peer.node, self.vote)
 
     def _count(self, src: int, vote: Notification) -> None:
-        """Count a vote in a running election, and adopt its newer round or better candidate."""
+        """Count a peer's vote in a running election, and switch to its candidate if that is better.
+
+        A vote from a newer election round moves this server to that round. A vote from an older
+        round is ignored.
+        """
         if vote.round > self.round:
             self.round = vote.round
             self.received.clear()

@@ -54,7 +54,8 @@ CONNECT_TRIES = 5  # Learner.connectToLeader
 class Socket:
     """The read timeout (SO_TIMEOUT) of one end of the connection between leader and follower.
 
-    When the timer fires, it calls `method`, which must check `timed_out`.
+    A timer calls the callback `method` when the timeout may have expired. The callback must check
+    `timed_out`, because a message may have arrived since the timer was set.
     """
 
     def __init__(self, peer: ZooKeeper, method: Callable[..., None], *about: Any) -> None:
@@ -133,7 +134,7 @@ class Learner:
 
     # ---- phase 1: discovery ----------------------------------------------------------------------
     def register(self) -> None:
-        """Send FOLLOWERINFO to the leader, and count the attempt."""
+        """Introduce this follower to the leader (FOLLOWERINFO), and count the attempt."""
         self.tries += 1
         self.peer.send(self.leader, FollowerInfo(self.peer.accepted))
 
@@ -157,7 +158,10 @@ class Learner:
         return True
 
     def on_leader_info(self, message: LeaderInfo) -> None:
-        """Persist and acknowledge the leader's epoch, or start an election if it is outdated."""
+        """Persist and acknowledge the leader's new epoch (LEADERINFO).
+
+        A follower that has already accepted a newer epoch starts an election instead.
+        """
         peer = self.peer
         if self.stage != REGISTERING:
             return
@@ -185,7 +189,7 @@ class Learner:
             self._append(message.missing)
 
     def on_trunc(self, message: Trunc) -> None:
-        """Drop the transactions that the leader does not have, and log the missing ones."""
+        """Drop the transactions that the leader lacks, and log those that this follower lacks."""
         if self._synchronizes(message.epoch):
             self.peer.db.truncate(message.zxid)
             self.peer.persist((TRUNCATED, message.zxid), sync=False)
@@ -198,7 +202,10 @@ class Learner:
             self.peer.persist(message, sync=False)
 
     def _synchronizes(self, epoch: int) -> bool:
-        """Enter the synchronization stage, or return False if the leader's message is outdated."""
+        """Begin to synchronize with the leader on its DIFF, TRUNC or SNAP, and return True.
+
+        Return False instead if this follower is not waiting for such a message in `epoch`.
+        """
         if self.stage != ACCEPTED or epoch != self.epoch:
             return False
         self.stage = SYNCHRONIZING
@@ -289,8 +296,8 @@ class Learner:
         """Apply a committed transaction, or buffer the commit while this follower is synchronizing.
 
         A serving follower starts an election instead if the commit is not for its oldest unapplied
-        transaction. With `fails_on_early_commit`, a commit between NEWLEADER and UPTODATE also
-        starts an election, unless a newer proposal is buffered.
+        transaction. With the setting `fails_on_early_commit` (the bug ZOOKEEPER-4394), a commit
+        between NEWLEADER and UPTODATE also starts an election, unless a newer proposal is buffered.
         """
         peer = self.peer
         if self.stage == SERVING:

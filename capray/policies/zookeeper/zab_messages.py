@@ -37,7 +37,7 @@ def starts_epoch(zxid: int) -> bool:
 
 
 def is_majority_mask(server_mask: int, nodes: int) -> bool:
-    """Return whether `server_mask` has a majority of `nodes` servers (QuorumMaj)."""
+    """Return whether the bit mask `server_mask` holds a majority of `nodes` servers (QuorumMaj)."""
     return server_mask.bit_count() >= majority(nodes)
 
 
@@ -130,7 +130,7 @@ class Sync(Message, frozen=True):
 
 
 class Synced(Message, frozen=True):
-    """The leader's response to a sync(), which follows the commits that it waited for (SYNC)."""
+    """The leader's response to a sync(), sent once all earlier proposals are committed (SYNC)."""
 
     kind = RESPONSE
     size = 60
@@ -157,7 +157,8 @@ class LeaderInfo(Message, frozen=True):
 class AckEpoch(Message, frozen=True):
     """A follower's acceptance of `epoch`, with its current epoch and last zxid (ACKEPOCH).
 
-    `current` is -1 if the follower had accepted this epoch before, so the leader must not count it.
+    `current` is -1 if the follower had accepted this epoch before, so the leader must not count the
+    follower towards the epoch's quorum.
     """
 
     kind = ACK
@@ -179,7 +180,10 @@ class Diff(Message, frozen=True):
 
 
 class Trunc(Message, frozen=True):
-    """The order to drop all transactions after `zxid` and append the `missing` ones (TRUNC)."""
+    """The leader's order that a follower drop all transactions after `zxid` (TRUNC).
+
+    The follower then appends the leader's transactions in `missing`.
+    """
 
     kind = WRITE
     epoch: int

@@ -34,7 +34,7 @@ class Observer(Learner):
         self.handlers[Inform] = self.on_inform
 
     def on_up_to_date(self, message: UpToDate) -> None:
-        """Start to serve, and apply the transactions that arrived during the synchronization."""
+        """Start to serve clients, and apply the commits that arrived while catching up."""
         super().on_up_to_date(message)
         early_informs = self.early_informs
         self.early_informs = []

@@ -47,22 +47,23 @@ class Hypothesis:
     threshold: float
 
     def paired_differences(self) -> list[float]:
-        """Return the second value minus the first for each seed that has both."""
+        """Return the second sample's value minus the first's for each seed with a value in both."""
         seeds = sorted(self.first.keys() & self.second.keys())
         differences = (self.second[seed] - self.first[seed] for seed in seeds)
         return [value for value in differences if not math.isnan(value)]
 
     def is_interval_beyond_threshold(self) -> bool:
-        """Return whether the whole confidence interval lies above or below the tolerated range."""
+        """Return whether the whole confidence interval is outside [-threshold, threshold]."""
         if self.change.low is None or self.change.high is None:
             return False
         return self.change.low > self.threshold or self.change.high < -self.threshold
 
 
 def reject_hypotheses(family: Sequence[Hypothesis]) -> set[Hypothesis]:
-    """Return the hypotheses that the trials refute at a family-wise error rate of at most 5%.
+    """Return the null hypotheses that are rejected at a family-wise error rate of at most 5%.
 
-    A hypothesis is never rejected if its own confidence interval agrees with it.
+    Each hypothesis says that two means differ by at most a threshold. It is never rejected if the
+    confidence interval of the difference includes a value within that threshold.
     """
     testable = [test for test in family if test.change.low is not None]
     independent = [test for test in testable if not test.change.paired]
@@ -74,7 +75,10 @@ def reject_hypotheses(family: Sequence[Hypothesis]) -> set[Hypothesis]:
 
 
 def _holm(family: Sequence[Hypothesis], error_rate: float) -> Iterator[Hypothesis]:
-    """Yield the rejected hypotheses about paired samples, from the smallest p-value up."""
+    """Yield the null hypotheses that paired t tests reject after Holm's correction.
+
+    The hypothesis with the smallest p-value comes first.
+    """
     p_values = {
         test: _paired_p_value(test) for test in family if test.is_interval_beyond_threshold()
     }
@@ -85,7 +89,10 @@ def _holm(family: Sequence[Hypothesis], error_rate: float) -> Iterator[Hypothesi
 
 
 def _paired_p_value(test: Hypothesis) -> float:
-    """Return the two-sided p-value of a mean difference that lies beyond its threshold."""
+    """Return the two-sided p-value of a paired t test of the null hypothesis `test`.
+
+    The observed mean difference must exceed the tolerated difference, `test.threshold`.
+    """
     differences = test.paired_differences()
     standard_error = stdev(differences) / math.sqrt(len(differences))
     if not standard_error:
@@ -95,7 +102,10 @@ def _paired_p_value(test: Hypothesis) -> float:
 
 
 def _westfall_young(family: Sequence[Hypothesis], error_rate: float) -> Iterator[Hypothesis]:
-    """Yield the rejected hypotheses about independent samples, from the largest statistic down."""
+    """Yield the null hypotheses that Westfall and Young's step-down permutation test rejects.
+
+    Each hypothesis compares two independent samples. The largest test statistic comes first.
+    """
     observed = {test: float(_permutation_statistics(test, 1)[0]) for test in family}
     ascending = sorted(family, key=observed.__getitem__)
     # Each statistic is ranked among the maxima of its own test and of all weaker tests.
@@ -111,10 +121,11 @@ def _westfall_young(family: Sequence[Hypothesis], error_rate: float) -> Iterator
 
 
 def _permutation_statistics(test: Hypothesis, count: int) -> Floats:
-    """Return the standardized difference of the means under the first `count` assignments.
+    """Return the statistic of a permutation test for `count` splits of the trials into two samples.
 
-    The difference is squared and divided by its variance over all permutations, so that metrics
-    with different units are comparable.
+    The first split is the observed one, and the others are random. The statistic is the squared
+    difference of the two means, divided by the variance of that difference over all permutations,
+    so that metrics with different units are comparable.
     """
     tolerated = min(max(test.change.mean or 0, -test.threshold), test.threshold)
     values = np.array(
@@ -135,10 +146,11 @@ def _permutation_statistics(test: Hypothesis, count: int) -> Floats:
 
 @lru_cache(maxsize=8)
 def _assignments(first_size: int, second_size: int) -> Floats:
-    """Return the observed assignment of trials to the results, followed by random assignments.
+    """Return a matrix whose rows split the trials of a permutation test into two samples.
 
-    A row has a 1 for each trial of the second result. Tests with the same sizes share the rows,
-    which preserves the correlation between the metrics and points of one seed.
+    A row has a 1 for each trial in the second sample. The first row is the observed split, and the
+    others are random. Tests with the same sample sizes share the matrix, which preserves the
+    correlation between all values that were measured with one seed.
     """
     rows = np.zeros((1 + PERMUTATIONS, first_size + second_size))
     rows[:, first_size:] = 1

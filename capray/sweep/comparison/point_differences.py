@@ -64,7 +64,10 @@ Line = dict[str, Any]  # One metric at one point, with the keys that `compare_ro
 
 
 class Thresholds(NamedTuple):
-    """The tolerated differences: a default for all metrics (`every`) and overrides (`own`)."""
+    """The largest differences in metrics that a comparison of two sweeps tolerates.
+
+    `own` maps a metric's name to its threshold, and `every` applies to all other metrics.
+    """
 
     every: float = 0.0
     own: Mapping[str, float] = {}
@@ -75,7 +78,11 @@ class Thresholds(NamedTuple):
 
 
 class _MetricTests(NamedTuple):
-    """The two tests of a metric at one point: of its mean, and of its fraction of censored trials."""
+    """The two significance tests that compare one metric between two sweeps at one grid point.
+
+    `mean` compares the means. `censoring` compares the fractions of trials that ended before the
+    measured event, for example before the replicas converged.
+    """
 
     coordinates: Line
     measure: str
@@ -142,7 +149,11 @@ def compare_rows(
 
 
 def _is_comparable(first: PointValues, second: PointValues, measure: str) -> bool:
-    """Return whether one point has values of a metric, and the other has values or censored trials."""
+    """Return whether two sets of trials have enough data to compare the metric `measure`.
+
+    One set must have a value. The other set needs a value too, or a trial that ended before the
+    measured event happened (a censored trial).
+    """
     if measure not in first.values and measure not in second.values:
         return False
     return all(
@@ -166,7 +177,11 @@ def _without_nan(values: Mapping[int, float]) -> dict[int, float]:
 def _build_hypothesis(
     first: Mapping[int, float], second: Mapping[int, float], threshold: float, same_requests: bool
 ) -> Hypothesis:
-    """Compute the difference of two samples, and pair them by seed if that is possible."""
+    """Build the null hypothesis that the means of two samples differ by at most `threshold`.
+
+    Each sample maps seeds to values. The values can be paired by seed only if `same_requests` says
+    that trials with equal seeds received identical client requests.
+    """
     old = _without_nan(first)
     new = _without_nan(second)
     if not same_requests:
@@ -179,7 +194,11 @@ def _build_hypothesis(
 
 
 def _judge_metric(tests: _MetricTests, rejected: set[Hypothesis], same_requests: bool) -> Line:
-    """Return the means, the counts and the verdict of one metric at one point."""
+    """Build the row that compares one metric between two sweeps at one grid point.
+
+    The row has both means, the numbers of trials, and whether the difference is significant and a
+    regression. `rejected` holds the null hypotheses that the significance tests have rejected.
+    """
     coordinates, measure, mean, censoring = tests
     old = _without_nan(mean.first)
     new = _without_nan(mean.second)
@@ -223,7 +242,12 @@ def _is_significant(test: Hypothesis, rejected: set[Hypothesis]) -> bool | None:
 
 
 def _account_for_left_out_trials(line: Line, censoring_differs: bool | None) -> None:
-    """Correct the verdict in `line` if its means leave out trials."""
+    """Revise whether the comparison row `line` shows a regression, if some trials have no value.
+
+    A mean omits such trials, although they are often the worst, as when replicas never converge
+    (censored trials). The sweep with the larger fraction of censored trials counts as worse.
+    `censoring_differs` says whether those fractions differ significantly.
+    """
     if line["told_apart"] and rests_on_one_pair(line):
         line["told_apart"] = None
     if increase := increase_in_left_out_fraction(line, "censored"):
@@ -238,7 +262,11 @@ def _account_for_left_out_trials(line: Line, censoring_differs: bool | None) -> 
 
 
 def _has_new_anomaly(measure: str, test: Hypothesis) -> bool:
-    """Return whether a common seed loses writes or linearizability, which no baseline trial did."""
+    """Return whether a sweep loses writes or violates linearizability and its baseline does not.
+
+    Only trials whose seed the baseline also ran count, and their mean must be further than
+    `test.threshold` from a flawless result.
+    """
     if measure == "linearizable":
         flawless = 1
     elif measure.startswith(("lost_write", "forgotten_writes")):
@@ -253,7 +281,11 @@ def _has_new_anomaly(measure: str, test: Hypothesis) -> bool:
 
 
 def _is_large_change(measure: str, old: float | None, new: float | None, threshold: float) -> bool:
-    """Return whether two values are too far apart to be dismissed without evidence."""
+    """Return whether a metric's change from `old` to `new` is large, significant or not.
+
+    A change is large if it exceeds `threshold` and amounts to at least 10 percentage points for a
+    fraction, or to a factor of 1.5 for any other metric.
+    """
     if old is None or new is None:
         return False
     distance = round_significant(abs(new - old))
@@ -265,7 +297,11 @@ def _is_large_change(measure: str, old: float | None, new: float | None, thresho
 
 
 def _is_always_much_worse(measure: str, test: Hypothesis) -> bool:
-    """Return whether each trial is much worse than every baseline trial that it is compared with."""
+    """Return whether a metric is much worse in every trial of a sweep than in the baseline sweep.
+
+    If the trials are paired, each is compared with the baseline's trial of the same seed, and
+    otherwise with all the baseline's trials. `_is_large_change` defines a large difference.
+    """
     old = _without_nan(test.first)
     new = _without_nan(test.second)
     if test.change.paired:
@@ -289,21 +325,30 @@ def is_fraction(measure: str) -> bool:
 
 
 def increase_in_left_out_fraction(line: Mapping[str, Any], kind: str) -> float:
-    """Return how much larger the fraction of `censored` or `omitted` trials is in the second table
-    than in the first.
+    """Return how much the fraction of trials without a value grew from one sweep to the other.
+
+    `line` compares one metric between the two sweeps. `kind` is "censored" for trials that ended
+    before the measured event, or "omitted" for trials that lack a value for another reason.
     """
     first, second = (line.get(f"{side}_{kind}", 0) / line.get(f"{side}_total", 1) for side in SIDES)
     return float(second - first)
 
 
 def rests_on_one_pair(line: Mapping[str, Any]) -> bool:
-    """Return whether only one pair of trials has values, although a point has further trials."""
+    """Return whether a comparison of two sweeps rests on a single seed, although more seeds ran.
+
+    This happens if the trials of the other seeds have no value for the metric in `line`.
+    """
     has_more = max(line.get(f"{side}_total", 1) for side in SIDES) > 1
     return has_more and bool(line.get("paired")) and line["low"] is None
 
 
 def is_inconclusive_from_left_out_trials(line: Mapping[str, Any]) -> bool:
-    """Return whether trials without a value keep a compared metric from counting as unchanged."""
+    """Return whether missing values leave it open if a metric differs between two sweeps.
+
+    For example, equal mean convergence times prove nothing if one sweep has more trials that never
+    converged. `line` is a row from `compare_rows`.
+    """
     return line["told_apart"] is None and (
         bool(increase_in_left_out_fraction(line, "censored"))
         or increase_in_left_out_fraction(line, "omitted") > 0
@@ -312,9 +357,10 @@ def is_inconclusive_from_left_out_trials(line: Mapping[str, Any]) -> bool:
 
 
 def describe_left_out_trials(line: Mapping[str, Any], names: Sequence[str] = SIDES) -> str:
-    """Say how many trials each mean of a compared metric leaves out, or return "" if none.
+    """Say how many trials of two compared sweeps have no value for a metric, or return "" if none.
 
-    `names` are the names of the two results.
+    An example is "second: 2 of 8 trials never converged". `line` is a row from `compare_rows`, and
+    `names` are the names of the two sweeps.
     """
     notes = []
     for side, name in zip(SIDES, names):
@@ -336,7 +382,11 @@ def _mean_over_compared_seeds(
 
 
 def point_coordinate_columns(first: Place, second: Place) -> Line:
-    """Return the label, the cluster size and the duration that stand for two matched points."""
+    """Return the columns that identify a row in the comparison of two sweeps.
+
+    They hold the configuration's label, the cluster size and the partition duration of the grid
+    point `first`. If `second` has another label, both are shown, as in "etcd -> redis".
+    """
     (label, nodes, duration) = first
     (second_label, _, _) = second
     return {

@@ -28,7 +28,7 @@ Place = tuple[str, int, str]  # label, nodes, duration
 
 
 class PointValues(NamedTuple):
-    """The trials of one point.
+    """The metrics of all trials with one configuration, cluster size and partition duration.
 
     Attributes:
         duration_us: The mean partition duration.
@@ -42,8 +42,10 @@ class PointValues(NamedTuple):
 
 
 def group_by_point(rows: Iterable[Row], measures: Sequence[str]) -> dict[Place, PointValues]:
-    """Group result rows by point, in the order of their keys, and collect the values of
-    `measures`.
+    """Group result rows by configuration, cluster size and partition duration.
+
+    Each group holds the values of the metrics `measures` by seed. The groups are in the order of
+    the rows' `key` column.
     """
     durations_us: dict[Place, list[float]] = {}
     values: dict[Place, dict[str, dict[int, Any]]] = {}
@@ -64,9 +66,10 @@ def group_by_point(rows: Iterable[Row], measures: Sequence[str]) -> dict[Place, 
 
 
 def _uncensored_metric_value(row: Row, measure: str) -> Any:
-    """Return a trial's value of a metric, or None if the value is unknown or censored.
+    """Return a trial's value of a metric, or None if the value is unknown or only a lower bound.
 
-    A maximum over no anomalies, such as the age of stale reads if no read was stale, counts as 0.
+    A metric that measures the worst anomaly counts as 0 if the trial had no anomaly. An example is
+    the maximum age of stale reads if no read was stale.
     """
     value = uncensored_value(row, measure)
     if value is None and not is_censored(row, measure) and value_in_condition(row, measure) == 0:
@@ -77,9 +80,11 @@ def _uncensored_metric_value(row: Row, measure: str) -> Any:
 def match_points(
     a: Mapping[Place, PointValues], b: Mapping[Place, PointValues], pairs: Mapping[str, str]
 ) -> Iterator[tuple[Place, Place]]:
-    """Yield the matching points of two tables as pairs.
+    """Pair each grid point of the sweep `a` with the corresponding point of `b`, if there is one.
 
-    Raises InputError if `pairs` names a label that its table does not have.
+    Points correspond if they have the same configuration and cluster size, and partition durations
+    within 5%. `pairs` maps configuration labels of `a` to those of `b`. Raises InputError if
+    `pairs` names an unknown label.
     """
     first_names, second_names = ({label for label, _, _ in places} for places in (a, b))
     for first_label, other in pairs.items():
@@ -106,7 +111,10 @@ def match_points(
 def find_unmatched_points(
     a: Iterable[Row], b: Iterable[Row], pairs: Mapping[str, str]
 ) -> list[Place]:
-    """Return the points of the first table that have no match in the second table."""
+    """Return the grid points that the result table `a` has and the result table `b` lacks.
+
+    A grid point consists of a configuration's label, a cluster size and a partition duration.
+    """
     first = group_by_point(a, ())
     second = group_by_point(b, ())
     common = {first_key for first_key, _ in match_points(first, second, pairs)}
@@ -116,10 +124,11 @@ def find_unmatched_points(
 def find_metrics_missing_from_second_table(
     a: Iterable[Row], b: Iterable[Row], measures: Sequence[str], pairs: Mapping[str, str]
 ) -> list[tuple[Place, str]]:
-    """Return each matched point and metric that has values only in the first table.
+    """Return the (grid point, metric) pairs with values in the result table `a` but not in `b`.
 
-    This happens, for example, if no request succeeded and so no latency is known. The metrics in
-    NULL_IS_BEST are left out, because they have no value if no read was stale.
+    This happens, for example, if no request succeeded and so no latency is known. Only grid points
+    of both tables count. Metrics of the maximum staleness are left out, because they have no value
+    if no read was stale.
     """
     first = group_by_point(a, measures)
     second = group_by_point(b, measures)

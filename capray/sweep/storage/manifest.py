@@ -39,7 +39,8 @@ class Manifest(_InputFields):
         digest: The digest of all result rows, or "" while the results are incomplete.
         trials: The number of result rows, or 0 while the results are incomplete.
 
-    `provenance.py` explains the next four fields, and `ran_on.py` the others.
+    The optional fields identify the code that produced the results (see `provenance.py`), and say
+    where the trials ran (see `ran_on.py`).
     """
 
     format: int
@@ -70,7 +71,10 @@ NO_MANIFEST: Final = cast(Manifest, {})
 def new_manifest(
     kind: str, name: str, engine: str, command: str, spec: Mapping[str, Any], **provenance: Any
 ) -> Manifest:
-    """Build the manifest of a new results directory, with the fields of `build_provenance`."""
+    """Build the content of manifest.json for a results directory that has no trials yet.
+
+    `provenance` holds further fields that identify the code in use (see `build_provenance`).
+    """
     manifest = Manifest(
         format=FORMAT,
         version=VERSION,
@@ -105,15 +109,17 @@ def read_manifest(directory: Path) -> Manifest:
 
 
 def _labels_of_first_stored_trials(directory: Path) -> Iterator[str]:
-    """Yield the labels of the first `LABEL_SAMPLE_SIZE` stored trials."""
+    """Yield the configuration label of each of the first few hundred rows in trials.jsonl."""
     with suppress(OSError, ValueError), (directory / "trials.jsonl").open("rb") as file:
         for line in islice(file, LABEL_SAMPLE_SIZE):
             yield str(parse_json_line(line).get("label"))
 
 
 def sort_manifest_keys(value: Any, as_given: bool = False) -> Any:
-    """Sort the keys of nested dictionaries, except in a grid's `over`, whose order determines the
-    keys of the trials.
+    """Return a copy of a manifest with the keys of its nested dictionaries sorted.
+
+    A grid's dictionary of swept parameters (`over`) keeps its order, because that order is part of
+    each trial's identifier.
     """
     if isinstance(value, (list, tuple)):
         return [sort_manifest_keys(item) for item in value]
@@ -124,5 +130,9 @@ def sort_manifest_keys(value: Any, as_given: bool = False) -> Any:
 
 
 def source_digests(manifest: Manifest) -> dict[str, str]:
-    """Return the digest of each custom source file whose text a new manifest holds."""
+    """Map the name of each of the user's source files, such as a custom policy, to its digest.
+
+    `manifest["sources"]` must hold the files' source code, as it does before the manifest is
+    written to disk.
+    """
     return {name: code_digest(text) for name, text in manifest.get(SOURCES, {}).items()}

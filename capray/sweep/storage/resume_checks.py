@@ -39,9 +39,9 @@ def describe_why_sweep_cannot_resume(directory: Path, manifest: Manifest) -> str
 
 
 def describe_spec_change(stored: Manifest, wanted: Manifest, may_grow: bool = False) -> str:
-    """Say how the trials of two manifests differ, or return "" if they are the same.
+    """Say how the sweep in the manifest `wanted` differs from a stored sweep, or return "".
 
-    With `may_grow`, the manifest `wanted` may describe further trials.
+    With `may_grow`, additional seeds or grid points in `wanted` do not count as a difference.
     """
     for name in ("kind", "name"):
         if stored.get(name) != wanted.get(name):

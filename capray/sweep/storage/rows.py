@@ -93,9 +93,10 @@ class LazyRows(Sequence[Row]):
 
 
 def results_directory(source: object, field: str) -> Path:
-    """Return the directory that a path, a `Results` object or the value of `run_sweep` denotes.
+    """Return the results directory of `source`: a path, a `Results` object or a sweep's rows.
 
-    Raises InputError for anything else. `field` is the name of the user's argument.
+    The return value of `run_sweep` is accepted too. Anything else raises an InputError, which
+    refers to the argument by the name `field`.
     """
     if isinstance(source, tuple) and len(source) == 2 and isinstance(source[1], LazyRows):
         source = source[1]
@@ -109,7 +110,7 @@ def results_directory(source: object, field: str) -> Path:
 
 
 def resolve_metric_column(name: str, columns: Collection[str]) -> str:
-    """Return the column that a user's name for a metric denotes, or raise InputError.
+    """Return the result column for a metric name that the user typed, or raise InputError.
 
     `find_column` says which names are accepted.
 
@@ -143,8 +144,9 @@ def sort_rows_by_key(rows: Iterable[Row]) -> list[Row]:
 def digest(rows: Sequence[Row]) -> str:
     """Return the hexadecimal BLAKE2b-128 digest of result rows in key order.
 
-    Floats are hashed in their shortest decimal form. The `wall_` columns and metrics that were
-    added after the first version are excluded.
+    Floats are hashed in their shortest decimal form. Wall-clock measurements (the `wall_` columns)
+    are excluded. So are metrics that capray's first release lacked, so that adding a metric changes
+    no digest.
     """
     state = hashlib.blake2b(digest_size=16)
     for row in rows if isinstance(rows, LazyRows) else sort_rows_by_key(rows):

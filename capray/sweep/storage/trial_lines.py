@@ -39,7 +39,10 @@ def parse_json_line(line: bytes) -> Any:
 
 
 def is_complete_row(line: bytes) -> bool:
-    """Return whether a line is a complete row. An editor may have removed the final newline."""
+    """Return whether a line of trials.jsonl holds a whole JSON object, even without a newline.
+
+    The last line lacks its newline if a write was interrupted, but also if an editor removed it.
+    """
     try:
         return isinstance(parse_json_line(line), dict)
     except ValueError:
@@ -47,7 +50,10 @@ def is_complete_row(line: bytes) -> bool:
 
 
 def read_rows_at_offsets(path: Path, offsets: list[int]) -> Iterator[Row]:
-    """Yield the rows whose lines begin at these byte offsets, with today's column names."""
+    """Yield the result rows that begin at these byte offsets of a JSON Lines file.
+
+    Columns that an earlier release stored under another name get their current name.
+    """
     if not offsets:
         return
     # To save memory, rows with the same columns share the strings of their column names.
@@ -61,7 +67,10 @@ def read_rows_at_offsets(path: Path, offsets: list[int]) -> Iterator[Row]:
 
 
 def index_row_offsets_by_key(path: Path) -> dict[str, int]:
-    """Map each key in the file `path` to the byte offset of its row. Raises InputError."""
+    """Map each trial's identifier to the byte offset of its row in the JSON Lines file `path`.
+
+    Raises InputError if the file is unreadable or has an invalid line.
+    """
     if not path.exists():
         return {}
     offsets: dict[str, int] = {}

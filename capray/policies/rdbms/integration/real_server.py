@@ -34,7 +34,10 @@ $$;
 
 
 class Postgres(Database):
-    """A client of the PostgreSQL server, and on one node also the server."""
+    """The driver for one node in a trial on a real, unreplicated PostgreSQL server.
+
+    Every node runs a client. The node that the setting `server` names also runs the server.
+    """
 
     name = "PostgreSQL"
     policy = "rdbms"

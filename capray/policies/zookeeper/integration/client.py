@@ -91,7 +91,10 @@ class Kazoo(Library):
         self._try_next()
 
     def _try_next(self) -> None:
-        """Connect to the next server of this round, or pause before a new round if none is left."""
+        """Connect to the next server in the client's shuffled list of servers.
+
+        After all servers have been tried, the client backs off and starts over with a new order.
+        """
         self.in_session = False
         if not self.round:
             pause = self._jittered(self.pause_us)
@@ -121,17 +124,16 @@ class Kazoo(Library):
         self.later(self.requested_timeout_us // len(self.servers), self._on_silence)
 
     def _leave(self) -> None:
-        """Close the current connection, and continue as after a lost connection (`_lose`)."""
+        """Close the connection to the current server, end its requests and try the next server."""
         self.connected.discard(self.server)
         self.close(self.server)
         self._lose()
 
     def _lose(self) -> None:
-        """End the pending requests of a lost connection, suspend the locks, and try the next
-        server.
+        """End the pending requests of a lost connection, and try the next server.
 
-        Requests to acquire a lock stay pending, and locks are suspended only with
-        `trust_suspended`.
+        Requests to acquire a lock stay pending. With the setting `trust_suspended`, the client
+        stops using its locks until the session resumes, as kazoo advises for its state SUSPENDED.
         """
         self.cancel_later(self._on_silence)
         for request in list(self.waiting.values()):
@@ -185,8 +187,9 @@ class Kazoo(Library):
         self.later(max(third - self.stream.below(JITTER_US), 1000), self._on_silence)
 
     def _on_silence(self) -> None:
-        """Ping an idle session, or leave the server if a ping, handshake or connect has timed
-        out.
+        """Ping the server if the session is idle, or try the next server after a timeout.
+
+        The timeout can be that of a ping, a session handshake or a connection attempt.
         """
         if self.in_session and not self.pinged:
             self.pinged = True
@@ -218,15 +221,16 @@ class Kazoo(Library):
             self._note_release(request)
 
     def _note_release(self, request: Request) -> None:
-        """Ensure that a lock released while disconnected is not regained when the session
-        resumes.
+        """Forget a lock if `request` releases it while the client is disconnected.
+
+        Otherwise the client would consider itself the lock's holder again when its session resumes.
         """
         if request.f == "release":
             self.suspended.discard(request.key)
 
     # ---- updates ---------------------------------------------------------------------------------
     def begin_again(self, update: Request) -> None:
-        """Restart an increment after a pause that grows with each attempt."""
+        """Retry a counter's increment (a read and a conditional write) with exponential backoff."""
         pause = self._jittered(self.adding[update.id] or FIRST_PAUSE_US)
         self.adding[update.id] = min(2 * pause, MOST_PAUSE_US)
         self.later(pause, self._read_again, update)

@@ -37,7 +37,10 @@ def _parse(text: str, loader: Loader, path: Path | None) -> list[Entry]:
 
 
 def _prepare(draft: Draft) -> None:
-    """Read the keys that the official image takes in one variable."""
+    """Split the environment variable ZOO_CFG_EXTRA into separate zoo.cfg entries.
+
+    ZooKeeper's official Docker image accepts any number of `key=value` pairs in that variable.
+    """
     for section in draft.sections:
         if extra := draft.entry("ZOO_CFG_EXTRA", section=section):
             pairs = re.findall(r"([\w.]+)=(\S*)", extra.value)
@@ -47,7 +50,11 @@ def _prepare(draft: Draft) -> None:
 
 
 def complete_zookeeper(draft: Draft) -> None:
-    """Count the voters and the observers, and apply the defaults of the official image."""
+    """Derive the simulation's cluster size and voters from a user's ZooKeeper configuration.
+
+    `draft` holds the parsed configuration and receives the settings. The function also applies the
+    defaults of the official Docker image if it is used, and the bug fixes of the given version.
+    """
     lines = {e.key: e.value for e in draft.entries if re.fullmatch(r"server\.\d+", e.key)}
     draft.consulted.update(lines)
     listed = list(lines.values()) or re.split(r"[,\s]+|;(?=[A-Za-z])", draft.value("servers"))
@@ -75,7 +82,10 @@ def complete_zookeeper(draft: Draft) -> None:
 
 
 def _ignores(entry: Entry, section: Section, setting: str) -> str:
-    """Return why an image does not read a variable whose words are not separated, or else ""."""
+    """Return why ZooKeeper's Docker images ignore an environment variable, or else "".
+
+    The images need underscores between words, so they read ZOO_TICK_TIME but not ZOO_TICKTIME.
+    """
     is_joined = entry.prefix and entry.key.isupper() and "_" not in entry.key[entry.prefix :]
     return "the images read a variable only with `_` between its words" if is_joined else ""
 

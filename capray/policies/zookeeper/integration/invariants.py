@@ -144,7 +144,7 @@ class OneLeaderPerEpoch(log.ElectionSafety):
 
 
 class Epochs(storage.VoteInvariant):
-    """A server's accepted epoch."""
+    """The base class of invariants that watch the newest epoch that each server has accepted."""
 
     term_word = "epoch"
 
