@@ -169,8 +169,9 @@ def default_grids() -> tuple[capray.Grid, ...]:
     slow = labels(REDIS, MYSQL, POSTGRES, SINGLE_SERVER)
     return (
         grid((5,), *seconds(2, 4, 6, 8, 10, 12, 16, 20, 26, 32, 40), labels=quick, max_seeds=1),
-        # TCP tries again after about 26 s, so 27 s keep connections silent for more than 30 s.
+        # TCP tries again after about 26 s, so 27 or 28 s can silence a connection for over 30 s.
         grid((5,), *seconds(2, 6, 10, 12, 14, 16, 20, 26, 27, 32, 40), labels=slow, max_seeds=1),
+        grid((5,), "28s", labels=labels(REDIS), max_seeds=1),
         *(zone_loss(nodes, quick + slow) for nodes in (3, 9, 21)),
         grid((5,), "60s"),  # This point has all seeds, because a failover has rare outcomes.
     )

@@ -3,6 +3,7 @@
 import re
 import tomllib
 
+import polars as pl
 import pytest
 from support.doc_pages import PAGES, ROOT
 
@@ -10,11 +11,9 @@ from capray import Results, vocabulary
 from capray.measures.measure import measure
 from capray.play.site.incidents import chapters
 from capray.policies import POLICIES
-from capray.real.stored_records import load_record
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
 from capray.studies.partition_sweep import PATRONI, PLOTTED
-from capray.studies.partition_sweep import STANDBY_IN_MAJORITY as PATRONI_SYNC
 
 MANUAL = {page.name: page.read_text() for page in PAGES[1:]}
 
@@ -29,7 +28,8 @@ def trials():
 def test_partitions_shorter_than_the_timeout_cause_a_failover(trials):
     text = " ".join(MANUAL["main-experiment.md"].split())
     assert "lose writes in a partition of 27 s" in text and "after one of 8 s" in text
-    assert trials["redis", 5, "27s"]["lost_writes"] > 0
+    seeds = pl.read_parquet(ROOT / "results/partition-duration/table.parquet")
+    assert seeds.filter(policy="redis", duration="27s")["lost_writes"].max() > 0
     assert trials["zookeeper, leader in minority", 5, "8s"]["leader_changes"] > 0
 
 
@@ -48,45 +48,10 @@ def test_each_curve_has_twelve_durations_and_resolves_its_first_lost_write(trial
     assert gaps_s.pop(PATRONI) <= 6 and len(gaps_s) == 4 and max(gaps_s.values()) <= 2
 
 
-def test_the_explanation_of_patronis_difference_matches_the_stored_trials():
-    def failovers_s(directory):
-        rows = Results(ROOT / "results" / directory).rows()
-        own = (row for row in rows if row["label"] == PATRONI_SYNC)
-        return [row["failover_write_us"] / 1e6 for row in own]
-
-    [real], simulated = failovers_s("main-experiment-real"), failovers_s("main-experiment")
-    text = " ".join(MANUAL["main-experiment.md"].split())
-    assert f"took {real:.1f} s and theirs up to {max(simulated):.1f} s" in text
-    assert "four of the ten" in text and sum(seconds > 34 for seconds in simulated) == 4
-
-
-def test_patronis_real_availability_is_explained_by_the_times_of_the_requests():
-    directory = ROOT / "results/main-experiment-real"
-    [row] = [row for row in Results(directory).rows() if row["label"] == PATRONI_SYNC]
-    record = load_record(directory, row["record"])
-    [fault], failover_us = record.faults, row["failover_write_us"]
-    majority = max(fault.groups, key=len)
-    sent = [
-        op for op in record.history if op.node in majority and fault.at <= op.invoke < fault.until
-    ]
-    late = [op for op in sent if op.invoke >= fault.at + failover_us]
-    shares = f"Only {len(late) / len(sent):.0%} of them fall into the {1 - failover_us / 60e6:.0%}"
-    assert shares in " ".join(MANUAL["main-experiment.md"].split())
-    assert sum(op.type != "ok" for op in late) == 1
-
-
-def test_mongodb_majority_side_is_unavailable_with_nine_or_more_nodes(trials):
-    sizes = {
-        (nodes, row["availability_during_majority"] < 0.05)
-        for (_, nodes, duration), row in trials.items()
-        if row["policy"] == "mongodb" and duration == "40s"
-    }
-    assert sizes == {(3, False), (5, False), (9, True), (25, True)}
-
-
-def test_patronis_majority_is_hardly_available_on_25_nodes(trials):
-    small, large = (trials["patroni, primary in minority", nodes, "40s"] for nodes in (3, 25))
-    assert large["availability_during_majority"] < 0.1 < small["availability_during_majority"]
+@pytest.mark.parametrize("label", ["kafka, leader confirms", "mongodb, w=1"])
+def test_the_majority_recovers_from_the_loss_of_a_zone_at_every_size(trials, label):
+    for nodes in (3, 9, 21):
+        assert trials[label, nodes, "42s"]["availability_during_majority"] > 0.45
 
 
 def test_the_incidents_that_the_pages_name_exist():

@@ -1,8 +1,8 @@
 """The README's numbers and pictures match the stored results, and its links reach every page.
 
-`python tests/test_readme.py` reruns the README's command into results/main-experiment, and then
+`python tests/test_readme.py` reruns results/main-experiment and results/partition-duration, and then
 writes the generated parts of the README and of docs/main-experiment.md. With `--no-sweep`, it uses
-the stored results as they are. It never reruns results/main-experiment-real or
+the stored results as they are. It never reruns results/main-experiment-real, results/cluster-size or
 results/loss-probability.
 """
 
@@ -12,22 +12,23 @@ import re
 import subprocess
 import sys
 import tomllib
+from collections import Counter
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 from support.doc_pages import PAGES, ROOT, code_blocks
 from support.front_page import (
+    DURATIONS,
     GENERATED,
     LOSSES,
     PARTS,
-    PLACED,
+    duration_trials,
+    experiment,
     fill_generated_parts,
     full_curves,
-    loss_experiment,
     loss_fractions,
     pictures,
-    placement_trials,
-    readme_curves,
     summary,
 )
 from support.stored_real_trials import COLUMNS, REAL, compare_readme_rows
@@ -37,11 +38,13 @@ from capray.studies.partition_sweep import STANDBY_IN_MAJORITY, build_partition_
 from capray.sweep.grid import Sweep, build_trial_scenario, points, trial_key
 from capray.sweep.results import Results
 from capray.sweep.run import rerun_row
+from capray.sweep.trial_replay import scenario_of_row
 
 pytestmark = pytest.mark.extended
 
 README, RESULTS = ROOT / "README.md", "results/main-experiment"
 MANUAL = ROOT / "docs" / "main-experiment.md"
+CASSANDRA_RF3 = "cassandra QUORUM, RF 3"
 ANEW = "run: python tests/test_readme.py"
 SHOWN = ("record", "availability_during_minority", "stale_share_ordered_during", "lost_writes")
 
@@ -73,7 +76,9 @@ def test_the_single_trial_has_the_partition_and_the_workload_of_the_first_figure
     command = [sys.executable, "-m", *words, "--engine", "local"]
     output = " ".join(subprocess.check_output(command, cwd=ROOT, text=True).split())
     cut = summary()
-    assert f"Workload {cut.workload}" in output and f"{cut.nodes} simulated nodes" in output
+    assert (
+        f"Workload {cut.stores[0].workload}" in output and f"{cut.nodes} simulated nodes" in output
+    )
     assert cut.length in words and f"minority ({cut.sides[0]} nodes)" in output
 
 
@@ -105,7 +110,7 @@ def planned_scenarios(sweep: Sweep) -> dict[str, str]:
 def test_the_stored_trials_are_those_that_their_command_runs(directory: Path) -> None:
     sweep, hint = build_partition_sweep("default"), ANEW
     if directory == LOSSES:
-        sweep = loss_experiment()["build_sweep"](False)
+        sweep = experiment("loss_probability")["build_sweep"](False)
         hint = "run: python experiments/loss_probability.py --engine local --fresh"
     rows = Results(directory).rows()
     assert {row["key"]: row["scenario"] for row in rows} == planned_scenarios(sweep), hint
@@ -131,14 +136,39 @@ def test_the_durations_enclose_the_transition_of_every_configuration_that_loses_
         if row["duration"] == summary().length and row["lost_writes"]:
             assert at_the_end[row["label"], row["seed"]], row["key"]
     main = planned_scenarios(build_partition_sweep("default"))
-    own = planned_scenarios(loss_experiment()["build_sweep"](False))
+    own = planned_scenarios(experiment("loss_probability")["build_sweep"](False))
     assert (shared := main.keys() & own.keys()) and all(main[key] == own[key] for key in shared)
 
 
-def test_placement_and_not_size_favours_the_minority_of_kafka_and_mongodb() -> None:
-    is_reversed = [minority > majority for *_, minority, majority in placement_trials()]
-    assert is_reversed == [False, True, False] * len(PLACED)
-    assert not {line.label for line in readme_curves("nodes").printed_lines} & set(PLACED)
+def test_the_curves_by_duration_have_ten_seeds_of_the_trials_that_their_command_runs() -> None:
+    sweep = replace(experiment("by_partition_duration")["build_sweep"](False), seeds=10)
+    rows = duration_trials()
+    assert {row["key"]: row["scenario"] for row in rows} == planned_scenarios(sweep), ANEW
+    assert set(Counter((row["label"], row["duration"]) for row in rows).values()) == {10}
+
+
+def test_the_curves_by_duration_end_in_the_trials_of_the_first_figure() -> None:
+    last = {row["record"] for row in duration_trials() if row["duration"] == summary().length}
+    assert len(last) == 60
+    assert last <= {row["record"] for row in Results(ROOT / RESULTS).rows()}, ANEW
+
+
+def test_a_trial_loses_no_further_write_if_it_runs_until_it_has_settled() -> None:
+    results = Results(ROOT / RESULTS)
+    at_risk = [row for row in results.ordered() if row.get("unsettled_loss") and row["nodes"] == 5]
+    assert at_risk
+    for row in {row["label"]: row for row in at_risk}.values():
+        scenario = replace(scenario_of_row(results.manifest(), row), until_settled=True)
+        settled = capray.measure(capray.simulate(scenario, row["seed"]))
+        # A diverged PostgreSQL node waits for an operator, so more time would change nothing.
+        assert not settled.get("unsettled") or settled["unsettled_remedy"], row["key"]
+        assert settled["lost_writes"] == row["lost_writes"], row["key"]
+
+
+def test_cassandra_with_three_replicas_is_near_the_value_for_random_placement() -> None:
+    """Two of five nodes hold two of a key's three replicas in 3 of the 10 possible placements."""
+    [store] = [store for store in summary().stores if store.label == CASSANDRA_RF3]
+    assert [side.answered for side in store.sides] == pytest.approx([0.3, 0.7], abs=0.05)
 
 
 def test_synchronous_patroni_serves_a_commit_that_timed_out_and_then_discards_it() -> None:
@@ -165,16 +195,16 @@ def test_the_figure_has_every_database_at_many_durations_and_sizes() -> None:
     )
     assert all(len(ticks) >= 12 for ticks in by_duration.trials.values())
     assert all(
-        [tick.position for tick in sorted(own)] == [3, 5, 9, 25] for own in by_size.trials.values()
+        [tick.position for tick in sorted(own)] == [3, 9, 21] for own in by_size.trials.values()
     )
     assert (
         sum(axis == "duration" for axis, _ in full_curves().marks) == 9
     )  # One server has no timeout.
 
 
-def test_every_results_row_has_a_real_server_trial_from_an_idle_machine() -> None:
+def test_every_row_with_a_fixed_partition_has_a_real_trial_from_an_idle_machine() -> None:
     real = compare_readme_rows()
-    assert real.keys() == {row.label for row in summary().stores}
+    assert real.keys() == {row.label for row in summary().stores} - {CASSANDRA_RF3}
     assert not any(row["machine_busy"] for row in Results(REAL).rows())
     unknown = {
         (row.trial["policy"], name)
@@ -215,6 +245,9 @@ if __name__ == "__main__":
     if "--no-sweep" not in sys.argv:
         sweep_command = [sys.executable, "-m", "capray", "sweep", "--fresh", "--out", RESULTS]
         subprocess.run(sweep_command, cwd=ROOT, check=True)
+        script = [sys.executable, "experiments/by_partition_duration.py", "--seeds", "10"]
+        options = ["--engine", "tasks", "--fresh", "--out", str(DURATIONS.relative_to(ROOT))]
+        subprocess.run([*script, *options], cwd=ROOT, check=True)
     for page in (README, MANUAL):
         page.write_text(fill_generated_parts(page.read_text()))
     for name, svg in pictures().items():

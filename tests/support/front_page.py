@@ -6,15 +6,21 @@ import re
 import runpy
 from collections.abc import Callable, Mapping, Sequence
 from functools import cache, partial
+from statistics import fmean
 from textwrap import fill
 from typing import Any
 
-from msgspec.structs import replace
+import polars as pl
 
-import capray
 from capray.rendering.curves_file import load_curves
 from capray.report.applicability import overwrites_conflicting_writes
-from capray.report.curves import MAJORITY, MINORITY, Curves, Panel, add_real_trials
+from capray.report.curves import (
+    MAJORITY,
+    MINORITY,
+    Curves,
+    Panel,
+    add_real_trials,
+)
 from capray.report.figures.static.canvas import render_svg_versions
 from capray.report.figures.static.curves_svg import NARROW, WIDE, draw_curves_svg
 from capray.report.figures.static.headline_bars import (
@@ -23,16 +29,13 @@ from capray.report.figures.static.headline_bars import (
     format_stale_reads,
     format_verdict,
 )
-from capray.report.outcomes import typical_value
 from capray.report.pages.sweep_page import summarize_default_partition
-from capray.report.plot_series import normalize_rows
+from capray.report.plot_series import normalize_rows, sort_rows
 from capray.report.prose.headline import format_mean_count, format_partition_duration
-from capray.report.prose.spread import describe_hidden_results, format_range, format_share_range
+from capray.report.prose.spread import format_range, format_share_range
 from capray.report.summary_by_database import GROUPS, DatabaseSummary, PartitionSummary
 from capray.studies.differential import accuracy
 from capray.studies.differential.predictions import read_judged_schedules
-from capray.studies.partition_sweep import build_partition_sweep
-from capray.sweep.grid import build_trial_scenario, points
 from capray.sweep.ran_on import DEFAULT_ENGINE
 from capray.sweep.results import Results
 from capray.theme import format_duration, join_names, percent
@@ -40,23 +43,20 @@ from support.doc_pages import ROOT, markdown_table
 from support.stored_real_trials import COLUMNS, REAL, SIMULATED, compare_readme_rows
 from support.validation_tables import ACCURACY
 
-LOSSES, LOSS_SCRIPT = ROOT / "results/loss-probability", ROOT / "experiments/loss_probability.py"
+LOSSES = ROOT / "results/loss-probability"
+DURATIONS = ROOT / "results/partition-duration"
+SIZES = ROOT / "results/cluster-size"
 DASH, NO_BREAK = "\N{EN DASH}", "\N{NO-BREAK SPACE}"
 HEADINGS = ("Available, minority", "Available, majority", "Stale reads", "Writes lost")
-PLACED = ("kafka, leader confirms", "mongodb, w=1")  # Their large clusters depend on placement.
-PLOTTED = (  # The README's curves. More than six lines in a panel cannot be told apart.
-    *("redis", "mysql, semisync", "mongodb, w=1", "patroni, primary in minority"),
-    *("cassandra ONE, RF n", "etcd"),
-)
 README_WIDTH, PHONE_WIDTH = 830, 358  # GitHub's column of text, in pixels
-OTHER_MINORITY = "leader,1,7,8|rest"  # As on 5 nodes, it has two of the nodes that matter.
 
 
 @cache
 def summary(is_real: bool = False) -> PartitionSummary:
     """Return the stored results of the partition that the first figure shows."""
     results = Results(REAL if is_real else SIMULATED)
-    return summarize_default_partition(results.ordered(), results.manifest())
+    rows = [row.trial for row in compare_readme_rows().values()] if is_real else results.rows()
+    return summarize_default_partition(rows, results.manifest())
 
 
 @cache
@@ -65,8 +65,15 @@ def full_curves() -> Curves:
 
 
 @cache
-def loss_experiment() -> Mapping[str, Any]:
-    return runpy.run_path(str(LOSS_SCRIPT))
+def experiment(name: str) -> Mapping[str, Any]:
+    """Return the names that a script in experiments/ defines."""
+    return runpy.run_path(str(ROOT / "experiments" / f"{name}.py"))
+
+
+@cache
+def duration_trials() -> list[dict[str, Any]]:
+    """Return the trials of the README's curves, which are stored only as a table."""
+    return pl.read_parquet(DURATIONS / "table.parquet").to_dicts()
 
 
 # ---- sentences -----------------------------------------------------------------------------------
@@ -80,7 +87,7 @@ def list_names(stores: Sequence[DatabaseSummary]) -> str:
 
 
 def worse_side(store: DatabaseSummary) -> float:
-    return min(typical_value(side.values, True) for side in store.sides)
+    return min(fmean(side.values) for side in store.sides)
 
 
 def describe_finding() -> str:
@@ -111,7 +118,9 @@ def loss_fractions() -> dict[str, dict[int, float]]:
     """Return the fraction of trials that lost a write, by configuration name and duration."""
     lost: dict[str, dict[int, list[bool]]] = {}
     for row in sorted(Results(LOSSES).rows(), key=lambda row: row["duration_us"]):
-        own = lost.setdefault(loss_experiment()["CONFIGURATIONS"][row["label"]].name, {})
+        own = lost.setdefault(
+            experiment("loss_probability")["CONFIGURATIONS"][row["label"]].name, {}
+        )
         own.setdefault(row["duration_us"], []).append(row["lost_writes"] > 0)
     return {
         name: {duration_us: sum(each) / len(each) for duration_us, each in own.items()}
@@ -140,11 +149,6 @@ def describe_engine() -> str:
     return DEFAULT_ENGINE.partition(" The option")[0]
 
 
-def list_distinct_outcomes() -> str:
-    sentences = describe_hidden_results(summary().stores)
-    return "".join(f"{fill(f'- {each}', 100, subsequent_indent='  ')}\n" for each in sentences)
-
-
 # ---- tables --------------------------------------------------------------------------------------
 def numeric_table(heading: Sequence[str], body: Sequence[Sequence[str]]) -> str:
     """Return a table whose columns after the first are aligned to the right."""
@@ -154,7 +158,7 @@ def numeric_table(heading: Sequence[str], body: Sequence[Sequence[str]]) -> str:
 
 
 def format_cells(store: DatabaseSummary) -> list[str]:
-    sides = (percent(typical_value(side.values, True)) for side in store.sides)
+    sides = (percent(fmean(side.values)) for side in store.sides)
     return [*sides, format_stale_reads(store), format_lost_writes(store)]
 
 
@@ -179,6 +183,8 @@ def tabulate_real_trials() -> str:
     real = {store.label: store for store in summary(is_real=True).stores}
     body = []
     for store in summary().stores:
+        if store.label not in real:
+            continue
         metrics = compare_readme_rows()[store.label].metrics
         cells = [
             f"**{cell}**" if metrics[column].is_outside else cell
@@ -202,58 +208,28 @@ def tabulate_first_losses() -> str:
     return numeric_table(("Configuration", "Durations tried", *losses), body)
 
 
-@cache
-def placement_trials() -> list[tuple[str, str, float, float]]:
-    """Return the name, the minority and each side's availability of the trials on placement."""
-    sweep, trials = build_partition_sweep("default"), []
-    planned = {(it.variant.label, it.nodes): it for it in points(sweep) if it.duration == "40s"}
-    for label in PLACED:
-        for nodes, shape, minority in (
-            (5, "leader-minority", "0 and 1 of 5"),
-            (9, "leader-minority", "0, 1, 2 and 3 of 9"),
-            (9, OTHER_MINORITY, "0, 1, 7 and 8 of 9"),
-        ):
-            point = planned[label, nodes]
-            point = replace(point, variant=replace(point.variant, shape=shape))
-            row = capray.measure(capray.simulate(build_trial_scenario(sweep, point, 0), seed=0))
-            trials.append((point.variant.name, minority, row[COLUMNS[0]], row[COLUMNS[1]]))
-    return trials
-
-
-def tabulate_placements() -> str:
-    body = [(name, nodes, *map(percent, sides)) for name, nodes, *sides in placement_trials()]
-    return numeric_table(("Configuration", "Nodes in the minority", *HEADINGS[:2]), body)
-
-
 # ---- figures -------------------------------------------------------------------------------------
-def readme_curves(axis: str) -> Curves:
-    """Return four large panels against the partition's `duration` or the number of `nodes`."""
-    labels = [label for label in PLOTTED if axis == "duration" or label not in PLACED]
-    curves = load_curves(SIMULATED, COLUMNS, labels, overlay=True)
-    [[minority, majority, stale, lost]] = [row for row in curves.panels if row[0].axis.name == axis]
+def duration_curves() -> Curves:
+    """Return the plot of experiments/by_partition_duration.py as four large panels."""
+    script = experiment("by_partition_duration")
+    rows = sort_rows(duration_trials(), [variant.label for variant in script["CONFIGURATIONS"]])
+    curves = load_curves(rows, script["METRICS"])
+    seeds = len({row["seed"] for row in rows})
+    [[minority, majority, stale, lost]] = curves.panels
     lost, omitted = without_overwriting(lost)
-    names = {store.label: store.name for store in summary().stores if axis == "duration"}
-    lines = [line._replace(name=names.get(line.label, line.name)) for line in curves.lines]
-    unplotted = join_names([bracketed(line.name) for line in lines if line.label in omitted])
     caption = (
-        f"{describe_seeds(lost)} The cluster receives the same workload as in the first figure. "
-        f"{unplotted} has no line for lost writes, because it overwrites conflicting writes instead."
+        f"Points are means of {seeds} simulated trials with 95% confidence "
+        "intervals, and rings show single trials if their outcomes are distinct. The partition and "
+        f"the workload are those of the first figure. {join_names(list(map(bracketed, omitted)))} "
+        "has no line for lost writes, because it overwrites conflicting writes instead."
     )
     panels = [minority._replace(metric=MINORITY), majority._replace(metric=MAJORITY), stale, lost]
-    return curves._replace(title="", lines=lines, panels=[panels], caption=caption, across=2)
+    return curves._replace(title="", panels=[panels], caption=caption, across=2)
 
 
-def describe_seeds(panel: Panel) -> str:
-    [(*others, last)] = {
-        tuple(len(rows) for _, rows in sorted(own.items())) for own in panel.axis.trials.values()
-    }
-    assert set(others) == {1}, "the caption no longer fits the results"
-    if last == 1:
-        return "Each point is one simulated trial."
-    return (
-        f"Each point is one simulated trial, but the last is the mean of {last} trials with its 95% "
-        "confidence interval, or their median and range if their outcomes are distinct."
-    )
+def size_curves() -> Curves:
+    """Return the plot of experiments/by_cluster_size.py."""
+    return experiment("by_cluster_size")["size_curves"](Results(SIZES))._replace(title="", across=3)
 
 
 def without_overwriting(panel: Panel) -> tuple[Panel, list[str]]:
@@ -281,9 +257,13 @@ def pictures() -> dict[str, str]:
         **render_svg_versions(
             "headline", lambda *look: draw_headline_bars(summary(), *look, real=summary(True))
         ),
-        **versions("by-duration", readme_curves("duration"), widths),
-        **versions("by-size", readme_curves("nodes"), widths),
-        **versions("loss-probability", loss_experiment()["loss_curves"](Results(LOSSES)), widths),
+        **versions("by-duration", duration_curves(), widths),
+        **versions("by-size", size_curves(), widths),
+        **versions(
+            "loss-probability",
+            experiment("loss_probability")["loss_curves"](Results(LOSSES)),
+            widths,
+        ),
         **versions("curves", full_curves(), (NARROW, WIDE)),
     }
 
@@ -306,8 +286,6 @@ PARTS: dict[str, Callable[[], str]] = {
     "simulated table": tabulate_simulated_trials,
     "real table": tabulate_real_trials,
     "loss table": tabulate_first_losses,
-    "placement table": tabulate_placements,
-    "outcomes": list_distinct_outcomes,
 }
 GENERATED = re.compile(r"(?s)<!-- ([a-z ]+) -->\n.*?<!-- end of \1 -->")
 

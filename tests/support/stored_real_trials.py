@@ -28,13 +28,13 @@ class RealRow(NamedTuple):
 
 @cache
 def compare_readme_rows() -> dict[str, RealRow]:
-    """Return the comparison for each row of the README's table, by the configuration's label."""
+    """Compare each row of the first figure that has a real trial of the same scenario, by label."""
     simulated = {}
     for row in Results(SIMULATED).rows():
         simulated.setdefault(row["scenario"], []).append(row)
     real, compared = Results(REAL), {}
     for row in real.ordered():
-        if row["duration"] == TABLE_DURATION:
+        if row["duration"] == TABLE_DURATION and row["scenario"] in simulated:
             scenario = scenario_of_row(real.manifest(), row)
             metrics = compare_with_simulation(row, simulated[row["scenario"]], scenario, COLUMNS)
             compared[row["label"]] = RealRow(row, {metric.column: metric for metric in metrics})

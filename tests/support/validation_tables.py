@@ -4,52 +4,14 @@ import textwrap
 from statistics import median
 
 from capray.policies.profiles import all_profiles
-from capray.real.comparison import ComparedMetric, format_comparison
-from capray.report.applicability import is_loss_measurable, stale_reads_apply
-from capray.report.pages.sweep_page import summarize_default_partition
+from capray.report.applicability import is_loss_measurable
 from capray.studies.differential import accuracy
 from capray.studies.differential.predictions import read_judged_schedules
 from capray.studies.framework.measured_vs_published import group_by
 from capray.sweep.results import Results
 from support.doc_pages import ROOT, markdown_table
-from support.stored_real_trials import SIMULATED, compare_readme_rows
 
 ACCURACY = ROOT / "results/accuracy"
-README_COLUMNS = {
-    "availability_during_minority": "Minority availability",
-    "availability_during_majority": "Majority availability",
-    "stale_share_ordered_during": "Stale reads",
-    "lost_writes": "Lost writes",
-}
-
-
-def _format_cell(metric: ComparedMetric | None) -> str:
-    """Format a real value with the simulated range in brackets, and mark any other verdict."""
-    if metric is None:
-        return "no value"
-    real, simulated, _ = format_comparison(metric)
-    verdict = {True: ", **differs**", False: "", None: ", **unknown**"}[metric.is_outside]
-    return f"{real} ({simulated}){verdict}"
-
-
-def _unmeasured_columns(real: dict) -> dict[str, str]:
-    """Return the text of each cell in which a real trial's zero would not be a measurement."""
-    cells = {} if is_loss_measurable(real) else {"lost_writes": "not measurable"}
-    return cells if stale_reads_apply([real]) else cells | {"stale_share_ordered_during": "n/a"}
-
-
-def tabulate_readme_rows() -> str:
-    """Compare the real trial of each row of the README's table with its simulated trials."""
-    compared, results = compare_readme_rows(), Results(SIMULATED)
-    body, agreeing = [], 0
-    for store in summarize_default_partition(results.ordered(), results.manifest()).stores:
-        real, metrics = compared[store.label]
-        unmeasured = _unmeasured_columns(real)
-        cells = (unmeasured.get(key) or _format_cell(metrics.get(key)) for key in README_COLUMNS)
-        body.append((store.name, *cells))
-        agreeing += all(metrics[key].is_outside is False for key in metrics.keys() - unmeasured)
-    table = markdown_table(("Configuration", *README_COLUMNS.values()), body)
-    return f"{table}\nIn {agreeing} of the {len(body)} rows, every real value agrees.\n"
 
 
 def _paragraph(text: str) -> str:
@@ -114,7 +76,6 @@ def tabulate_planned_restarts() -> str:
 
 TABLES = {
     "planned restarts on real servers": tabulate_planned_restarts,
-    "the README's rows on real servers": tabulate_readme_rows,
     "accuracy": lambda: _paragraph(accuracy.headline(read_judged_schedules(ACCURACY))),
     "errors by database": tabulate_errors,
     "known differences": list_known_differences,
