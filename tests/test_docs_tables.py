@@ -11,7 +11,6 @@ import re
 import shutil
 import sys
 import textwrap
-from collections import Counter
 from functools import cache, partial
 from inspect import getdoc
 from pathlib import Path
@@ -43,8 +42,6 @@ from capray.simulation.trial import simulate
 from capray.studies import replace_member
 from capray.studies.framework.measured_vs_published import group_by
 from capray.studies.framework.study import read_study_results
-from capray.studies.partition_sweep import GRIDS, build_partition_sweep
-from capray.sweep.grid import points
 from capray.sweep.run import build_default_row
 from capray.vocabulary import metric_column, metric_names
 
@@ -77,24 +74,6 @@ def measures(heading: str) -> str:
         )
         found.append((names, one.text, READ_FROM[one.of], one.source))
     return markdown_table(("Metric", "Definition", "Computed from", "Source"), found)
-
-
-def scales() -> str:
-    """Tabulate the grid of the built-in partition sweep by scale, cluster size and duration."""
-    found = []
-    for scale in GRIDS:
-        sweep = build_partition_sweep(scale)
-        counts = Counter(
-            (point.nodes, point.max_seeds or sweep.seeds, int(point.duration[:-1]))
-            for point in points(sweep)
-        )
-        groups = group_by(sorted(counts.items()), lambda item: (*item[0][:2], item[1]))
-        for (nodes, seeds, count), items in groups.items():
-            seconds = ", ".join(str(duration) for (*_, duration), _ in items)
-            found.append((f"`{scale}`", str(nodes), seconds, str(count), str(seeds)))
-    return markdown_table(
-        ("`--scale`", "Nodes", "Partition durations (s)", "Configurations", "Seeds"), found
-    )
 
 
 def folders() -> str:
@@ -243,7 +222,6 @@ MARKS = {
     "folders": folders,
     "public names": public_names,
     "policies": policies,
-    "scales of the partition sweep": scales,
     "link presets": links,
     "disk presets": disks,
     "kinds of faults": kinds,
