@@ -177,7 +177,9 @@ def answer(trials: pl.DataFrame) -> str:
         sentences.append(f"{name}, from {few} to {many} nodes: {' and '.join(changes)}.")
     return (
         "From the smallest to the largest cluster, the majority side's successful writes change by "
-        f"{min(gains):+.0f} to {max(gains):+.0f} percentage points. {' '.join(sentences)}"
+        f"{min(gains):+.0f} to {max(gains):+.0f} percentage points. {' '.join(sentences)} "
+        "The drivers of MySQL and Patroni try every host in turn, which takes longer with more "
+        "hosts. The trials contain no reads, so they are no test of linearizability."
     )
 
 
