@@ -40,6 +40,7 @@ def ordered_staleness(
     """Return the metrics of the reads that were stale by the database's own order of writes."""
     seen = TrialData(history, calendar, initial)
     seen.keys = None if keys is None else dict(keys)
+    seen.kept = {}  # Without the record, it is unknown which writes were lost.
     return measure(seen) or stale_by_version_columns(seen, None)
 
 

@@ -322,10 +322,21 @@ def _severity(row: Row) -> tuple[bool, bool]:
 
 
 # ---- one configuration ---------------------------------------------------------------------------
+def list_linearizability_verdicts(rows: Sequence[Row]) -> list[str]:
+    """Return the trials' verdicts, except the `valid` that every history without a read gets."""
+    verdicts = []
+    for row in rows:
+        verdict = row.get("linearizable")
+        has_reads = row.get("operations_read") != 0 or row.get("stale_reads_final") is not None
+        if verdict and (has_reads or verdict != "valid"):
+            verdicts.append(verdict)
+    return verdicts
+
+
 def _summarize_configuration(rows: Sequence[Row], name: str) -> DatabaseSummary:
     """Summarize the trials of one configuration at one cluster size and one partition duration."""
     old = _first_estimate(rows, "stale_share_ordered_during", "stale_share_during")
-    verdicts = [row["linearizable"] for row in rows if row.get("linearizable")]
+    verdicts = list_linearizability_verdicts(rows)
     before = _mean(rows, "availability_before")
     old_before = _mean(rows, "stale_share_ordered_before", "stale_share_before") or 0.0
     lost = _lost_of_acknowledged(rows)

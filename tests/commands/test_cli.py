@@ -365,7 +365,9 @@ def test_invalid_arguments_give_a_one_line_error_and_exit_code_2(
 def test_failed_trial_prints_its_error_and_sets_the_exit_code(
     monkeypatch, capsys, failure, expected
 ):
-    monkeypatch.setattr("capray.commands.run.run", lambda *_: [(0, TrialFailure(failure), 0)])
+    monkeypatch.setattr(
+        "capray.commands.run.run_local", lambda *_, **__: [(0, TrialFailure(failure), 0)]
+    )
     status, out, err = run_cli(monkeypatch, capsys, "run", "--policy", "abd")
     assert (status, out) == (expected, "") and failure.splitlines()[-1] in err
 

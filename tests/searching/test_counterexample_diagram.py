@@ -27,7 +27,9 @@ def excerpt_of(claim, at_us=None, title="<b>A title</b>"):
 
 
 def test_only_the_requests_that_prove_the_violation_are_marked():
-    marked = {(it.asked, it.outcome) for it in excerpt_of("linearizable").requests if it.remark}
+    marked = {
+        (it.invocation, it.outcome) for it in excerpt_of("linearizable").requests if it.remark
+    }
     assert marked >= {("write x = 2", "acknowledged"), ("read x", "returned 1")}
     assert not any("y" in asked for asked, _ in marked)
 

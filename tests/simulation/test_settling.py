@@ -6,7 +6,7 @@ from itertools import pairwise
 import pytest
 from msgspec.structs import replace
 
-from capray import measure, simulate
+from capray import InputError, measure, simulate
 from capray.choose.constraints import parse_constraint
 from capray.engines.shared_prefix import run_jobs_with_shared_prefix
 from capray.engines.trial_jobs import Job
@@ -120,6 +120,27 @@ def test_every_restart_of_a_periodic_crash_takes_the_start_time():
     record = simulate(scenario_of("abd", crash, start_time="2s", workload={"rate": 10}), 1)
     refused = {op.invoke // SECOND for op in record.history if op.error == "connection refused"}
     assert refused == {*range(10, 15), *range(16, 21)}
+
+
+@pytest.mark.parametrize("fault", [{"kind": "stop", "for": "2s"}, {"kind": "rolling-restart"}])
+def test_the_restart_of_a_new_node_ends_when_the_cluster_refuses_that_node(fault):
+    replacement = {"kind": "replace", "at": "1s", "nodes": [0], "by": 3}
+    record = simulate(scenario_of("cassandra", replacement, {**fault, "nodes": [3]}, nodes=4), 1)
+    assert "live node" in record.faults[0].note
+    assert record.faults[1].until is not None
+
+
+def test_a_rolling_restart_skips_a_node_that_was_removed_meanwhile():
+    removal = {"kind": "remove", "at": "10500ms", "nodes": [1]}
+    restart = {"kind": "rolling-restart", "settings": {"down": "3s"}}
+    record = simulate(scenario_of("etcd", restart, removal, nodes=5), 1)
+    assert {it.nodes[0] for it in record.faults if it.kind == "stop"} == {0, 2, 3, 4}
+    assert record.faults[0].until is not None
+
+
+def test_kafka_rejects_a_workload_of_updates():
+    with pytest.raises(InputError, match="update_share.*append"):
+        scenario_of("kafka", workload={"update_share": 0.3}, clients=[{"count": 1}])
 
 
 # ---- five more minutes change nothing ------------------------------------------------------------

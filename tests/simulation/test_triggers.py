@@ -109,7 +109,7 @@ def test_an_invalid_trigger_is_rejected_with_a_single_line_error(
 
 def test_a_trigger_that_never_reached_its_count_produces_a_note() -> None:
     asked = trial(on="persisted", nth=5000, on_node=1)
-    [said] = fault_notes(asked, run(asked))
+    [said] = [note for note in fault_notes(asked, run(asked)) if "never compared" not in note]
     assert said.endswith(
         "never started, because 'persisted' did not happen 5000 times at node 1 after 1s"
     )

@@ -26,7 +26,11 @@ from capray.report.pages.labels_and_captions import (
 )
 from capray.report.plot_series import best_estimate, count_missing
 from capray.report.prose.headline import describe_conditions, format_mean_count
-from capray.report.summary_by_database import DatabaseSummary, PartitionSummary
+from capray.report.summary_by_database import (
+    DatabaseSummary,
+    PartitionSummary,
+    list_linearizability_verdicts,
+)
 
 SEEN = (  # the main metrics, which are shown if they were measured
     "availability_during",
@@ -90,7 +94,7 @@ def _truth(store: DatabaseSummary, cut: PartitionSummary, trials: Sequence[Row])
 
     The link's text is, for example, `8 of 8 trials`, or `not checked` if no trial has a verdict.
     """
-    verdicts = [row.get("linearizable") for row in trials]
+    verdicts = list_linearizability_verdicts(trials)
     valid, checked = verdicts.count("valid"), verdicts.count("valid") + verdicts.count("invalid")
     text = f"{valid} of {checked} trials" if checked else "not checked"
     if 0 < checked < len(trials):

@@ -72,9 +72,14 @@ class StoppableProcess(Process):
     def _exit(self, t: int, removed: bool) -> None:
         """Terminate the process. If the node has left the cluster, stop waiting for its restart."""
         super()._exit(t, removed)
-        if removed:
-            for _, window, _ in self.stopping + self.starting:
+        # A new node that exits because the cluster has refused it will not serve clients either.
+        was_refused = any(event.what == "refused" and event.at == t for event in self.members)
+        if removed or (was_refused and not self.stopping):
+            for fault, window, _ in self.stopping + self.starting:
                 window.until = window.until or t
+                if not removed:  # After a removal, the network continues a rolling restart itself.
+                    self._report_milestone(t, fault, PORT_OPEN)
+                    self._report_milestone(t, fault, CAUGHT_UP)
             self.stopping = []
             self.starting = []
 

@@ -139,7 +139,7 @@ def test_relative_times_count_from_the_previous_step_and_comments_are_ignored() 
         ("3s write x at A", "write KEY = VALUE at NODE"),
         ("3s write x = two words at A", "text in quotation marks"),
         ("3s slow A by much", "a whole number"),
-        ("3s cut A|B for ever", "none, or groups such as A|B,C, or links such as A-C"),
+        ("3s cut A|B for ever", "isolate-leader, or groups such as A|B,C, or links such as A-C"),
         ("3s read x at A\n2s read x at A", "that of the previous step, 3s"),
         ("3s read x at D", "'D' is not accepted; it takes A, B, C, or leader"),
         ("3s crash A\n4s restart B", "a fault that an earlier step began: crash-process A"),
