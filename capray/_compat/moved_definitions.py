@@ -41,7 +41,8 @@ GIVEN_AWAY: dict[str, tuple[str, ...]] = {
     ),
     "capray.configs.parsing.embedded": (
         "capray.configs.parsing.texts",
-        "capray.policies.redis.integration.config_syntax",
+        "capray.policies.kafka.elections": ("capray.policies.kafka.switchover",),
+    "capray.policies.redis.integration.config_syntax",
         "capray.policies.mongodb.integration.config_syntax",
         "capray.policies.cassandra.integration.config_format",
     ),

@@ -91,4 +91,4 @@ def test_a_sweep_names_its_placements_and_warns_of_its_largest_cluster():
     sweep = Sweep(name="", variants=variants, grids=(Grid(nodes=(9, 5), durations=("0s", "1s")),))
     placement, warning = describe_sweep_placements(sweep, 5)
     assert placement == "Placement in observers: voters on nodes 0,1,2."
-    assert warning.startswith("Warning for ring: Each key is on 3 of 9 nodes")
+    assert warning.startswith("Warning for ring: The result depends on where the")

@@ -162,6 +162,7 @@ RENAMED: dict[str, dict[str, str]] = {
     },
     "capray.policies.kafka.consumer": {"Place": "TopicPartitionState"},
     "capray.policies.kafka.controller": {"Answers": "Responder"},
+    "capray.configs.advice.find_fix": {"mends": "is_improvement"},
     "capray.policies.kafka.elections": {"change": "build_partition_change"},
     "capray.policies.kafka.lifecycle": {"Item": "QueuedRequest"},
     "capray.policies.kafka.partition": {"Replicated": "PartitionReplica"},

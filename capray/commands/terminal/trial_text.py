@@ -84,7 +84,8 @@ def _list_settings(scenario: Scenario) -> list[str]:
     """
     settings = scenario.policy_settings
     reactions = profile_of(scenario.policy_class).reactions(settings)
-    timeouts = [name for reaction in reactions[:2] for name in reaction.settings[:1]]
+    tuned = [name for reaction in reactions[:2] for name in reaction.settings[:1]]
+    timeouts = [name for name in tuned if name.endswith("_us")]
     return [
         _format_setting(name, getattr(settings, name, scenario.settings.get(name)))
         for name in dict.fromkeys([*timeouts, *scenario.settings])

@@ -11,11 +11,8 @@ def describe_too_few_keys(replicas: int, nodes: int, keys: int) -> str:
     """Return a warning if the placement of a few keys decides the availability, or else ""."""
     if replicas >= nodes or keys >= ENOUGH_KEYS:
         return ""
-    subject = "the only key happens" if keys == 1 else f"the {keys} keys happen"
-    return (
-        f"Each key is on {replicas} of {nodes} nodes, so the result depends on where {subject} to "
-        f"be stored. Use at least {ENOUGH_KEYS} keys."
-    )
+    subject = "the only key is" if keys == 1 else f"the {keys} keys are"
+    return f"The result depends on where {subject} stored, so use at least {ENOUGH_KEYS} keys."
 
 
 def describe_single_token(replicas: int, nodes: int, remedy: str) -> str:
@@ -25,7 +22,4 @@ def describe_single_token(replicas: int, nodes: int, remedy: str) -> str:
     """
     if not 1 < replicas < nodes - 1:
         return ""
-    return (
-        "With one token per node, consecutive nodes store the same keys, so the result depends on "
-        f"which nodes the fault affects. {remedy}"
-    )
+    return f"With one token each, consecutive nodes store the same keys. {remedy}"
