@@ -41,8 +41,7 @@ GIVEN_AWAY: dict[str, tuple[str, ...]] = {
     ),
     "capray.configs.parsing.embedded": (
         "capray.configs.parsing.texts",
-        "capray.policies.kafka.elections": ("capray.policies.kafka.switchover",),
-    "capray.policies.redis.integration.config_syntax",
+        "capray.policies.redis.integration.config_syntax",
         "capray.policies.mongodb.integration.config_syntax",
         "capray.policies.cassandra.integration.config_format",
     ),
@@ -84,6 +83,7 @@ GIVEN_AWAY: dict[str, tuple[str, ...]] = {
         "capray._compat.database_tables.faults",
     ),
     "capray.play.site.story_page": ("capray._compat.database_tables.faults",),
+    "capray.policies.kafka.elections": ("capray.policies.kafka.switchover",),
     "capray.policies.common.render_config_files": (
         "capray._compat.database_tables.config_keys",
         "capray.policies.postgres.integration.config_keys",
