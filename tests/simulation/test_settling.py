@@ -138,6 +138,13 @@ def test_a_rolling_restart_skips_a_node_that_was_removed_meanwhile():
     assert record.faults[0].until is not None
 
 
+def test_redis_needs_an_operator_if_a_full_disk_has_kept_it_from_exiting():
+    full_disk = {"kind": "disk-full", "nodes": [0], "for": "5s"}
+    stop = {"kind": "stop", "nodes": [0], "at": "11s", "for": "1s"}
+    record = simulate(scenario_of("redis", full_disk, stop, duration="20s"), 1)
+    assert "An operator must free the disk" in describe_unsettled_end(record)
+
+
 def test_kafka_rejects_a_workload_of_updates():
     with pytest.raises(InputError, match="update_share.*append"):
         scenario_of("kafka", workload={"update_share": 0.3}, clients=[{"count": 1}])

@@ -265,6 +265,9 @@ class Redis(Replica):
         self.stop_hook.run()
 
     def pending_work(self) -> PendingWork | None:
+        if self.shutdown.has_failed:
+            what = "refused to exit when it could not save its data to a full disk"
+            return PendingWork(what, "free the disk, and restart Redis and its Sentinel")
         if self.members.is_joining:
             return PendingWork("was still joining", can_lose_writes=False, can_cause_outage=False)
         return work_of_sentinel(self) or work_of_server(self)

@@ -34,6 +34,7 @@ class Shutdown:
     def __init__(self, owner: Redis) -> None:
         self.owner = owner
         self.give_up_at = 0
+        self.has_failed = False  # Whether Redis keeps running because it could not save.
         # The writes that wait while Redis is paused, or None if it is not paused.
         self.held: list[Callable[[], None]] | None = None
 
@@ -80,6 +81,7 @@ class Shutdown:
         if not owner.server.is_running:
             owner.finish_stop(sync=False)
         elif owner.is_disk_full and owner.settings.saves_at_shutdown:
+            self.has_failed = True
             held, self.held = self.held or [], None
             for execute in held:
                 execute()

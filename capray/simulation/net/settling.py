@@ -105,7 +105,7 @@ class Settling:
         stuck = list(self._nodes_that_need_an_operator(members))
         stuck_nodes = {it.node for it in stuck}
         others = {host: it for host, it in members.items() if host not in stuck_nodes}
-        transitions = list(self._transitions(others))
+        transitions = list(self._transitions(members))
         procedures = list(self._procedures(others))
         symptoms = list(self._symptoms(others))
         waited_us = self.load_us - self._calm_since()
