@@ -111,6 +111,9 @@ def test_a_real_loss_agrees_only_near_the_range_of_the_trials() -> None:
     assert compare_real_loss(model._replace(rate=2), 20, [80]) == (None, None)
 
 
-def test_the_stored_failover_times_agree_with_real_redis() -> None:
-    stored = read_study_results(ROOT / "results/ci-redis-failover").answers
-    assert [one.within for one in stored if one.measure == "failover_s"] == [True, True]
+def test_the_failover_times_agree_with_real_redis(tmp_path: Path) -> None:
+    """The rule of agreement needs 16 trials, because the Sentinels' phase varies by a second."""
+    _, whole, _ = parse_request("redis_failover", ["--scale", "ci", "--seeds", "16"])
+    run_sweep(msgspec.structs.replace(whole, variants=whole.variants[:1]), tmp_path, "local")
+    answers = read_study_results(tmp_path).answers
+    assert [one.within for one in answers if one.measure == "failover_s"] == [True, True]
