@@ -300,7 +300,7 @@ FORMAT = ConfigFormat(
     prepare=prepare_cassandra,
     images=(  # See the README of Bitnami's image, and docker-entrypoint.sh of the official one.
         Image("bitnami", rf"{_VARIABLES}|CASSANDRA_CFG_\w+", is_complete=False),
-        Image("cassandra", _VARIABLES),
+        Image("cassandra", _VARIABLES),  # as of docker-library/cassandra 0e270a93
     ),
     complete=complete_cassandra,
 )

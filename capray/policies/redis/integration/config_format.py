@@ -251,7 +251,7 @@ FORMAT = ConfigFormat(
             "(?:REDIS|VALKEY)_(?:AOF_ENABLED|EXTRA_FLAGS|REPLICATION_MODE)",
             own_file=r".*/mounted-etc/(?:redis|valkey)\.conf",
         ),
-        Image("redis-stack", "REDIS_ARGS"),
+        Image("redis-stack", "REDIS_ARGS"),  # See etc/scripts/entrypoint.sh at 021ec701.
         Image("valkey", "VALKEY_EXTRA_FLAGS"),
         Image("redis"),
     ),

@@ -160,7 +160,8 @@ FORMAT = ConfigFormat(
             rf"{_VARIABLES}|ZOO_RECONFIG_ENABLED|ZOO_CFG_(?!EXTRA)\w+",
             own_file=r"/opt/bitnami/zookeeper/conf/zoo\.cfg",
         ),
-        Image("cp-zookeeper", r"ZOOKEEPER_\w+|KAFKA_OPTS"),
+        # zookeeper.properties.template (confluentinc/kafka-images 1066d956) lacks reconfigEnabled.
+        Image("cp-zookeeper", r"ZOOKEEPER_(?!RECONFIG)\w+|KAFKA_OPTS", is_complete=False),
         Image("", is_complete=False),
     ),
     complete=complete_zookeeper,
