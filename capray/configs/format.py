@@ -57,12 +57,14 @@ class Image(NamedTuple):
             variable leaves the answer unconfirmed.
         own_file: A pattern for the path of a file that, if it is mounted, replaces the file which
             the image would write from the variables.
+        replaced: A pattern for the whole names of the variables that `own_file` replaces.
     """
 
     names: str
     variables: str = NEVER
     is_complete: bool = True
     own_file: str = NEVER
+    replaced: str = ".*"
 
 
 @dataclass(frozen=True)
@@ -109,6 +111,7 @@ class ConfigFormat:
         charts: The Helm charts that can be read.
         images: The known images, of which the first with a matching name applies.
         image_keys: The keys without a setting that only an image's scripts act on.
+        derived_keys: The server's keys outside `FILES` from which `complete` derives settings.
         proxies: The database's own routers, each with a pattern for its images and services.
         container_homes: Where a container takes a missing key. Each item has a pattern for the
             image, the database's own file, and the prefix of variables or "" for flags.
@@ -162,6 +165,7 @@ class ConfigFormat:
     images: Sequence[Image] = ()
     image_keys: tuple[str, ...] = ()
     proxies: Mapping[str, str] = field(default_factory=dict)
+    derived_keys: tuple[str, ...] = ()
 
     @cached_property
     def _prefix(self) -> re.Pattern[str]:

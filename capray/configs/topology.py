@@ -122,3 +122,14 @@ def mounted_files(draft: Draft, server: Section) -> list[Section]:
         named = [file for file, path in paths if path.name == mount.name]
         own += exact or (named if len(named) == 1 else [])
     return own
+
+
+def drop_variable(draft: Draft, server: Section, entry: Entry) -> None:
+    """Remove a variable from its server, and from the ConfigMap or the file that provides it."""
+    for section in draft.sections:
+        if section is server or section.kind == "file":
+            section.entries = [
+                other
+                for other in section.entries
+                if (other.key, other.place) != (entry.key, entry.place)
+            ]

@@ -28,12 +28,12 @@ def parse_flags(command: str, depth: int = 0) -> list[Entry]:
         flag = _FLAG.fullmatch(word)
         if is_value:
             is_value = False
-        elif word in ("-c", "--override", "--config", "--setParameter") and (
+        elif word in ("-c", "--override", "--config", "--set", "--setParameter") and (
             pair := re.fullmatch(r"([\w.-]+)=(.*)", following)
         ):
             entries.append(Entry(pair[1], unquote(pair[2])))
             is_value = True
-        elif pair := re.fullmatch(r"-c(\w{5,60})=(.*)", word):
+        elif pair := re.fullmatch(r"(?:-c|--set=)(\w{5,60})=(.*)", word):
             entries.append(Entry(pair[1], unquote(pair[2])))
         elif flag and flag[2] is not None:
             entries.append(Entry(flag[1], unquote(flag[2])))

@@ -24,6 +24,14 @@ def read_pod_stop(section: Section, grace: Cursor, default: str = POD_GRACE) -> 
     section.stop_keys.append(_grace_period(grace) if grace else ("", default))
 
 
+def read_nonzero_pod_stop(section: Section, grace: Cursor) -> None:
+    """Read the grace period of an operator that replaces 0 with the default of Kubernetes."""
+    if grace.text == "0":
+        section.stop_keys.append((grace.key, POD_GRACE))
+    else:
+        read_pod_stop(section, grace)
+
+
 def _grace_period(value: Cursor) -> tuple[str, str]:
     is_brief = value.text in map(str, range(LEAST_POD_GRACE_S))
     return value.key, str(LEAST_POD_GRACE_S) if is_brief else value.text
@@ -72,7 +80,8 @@ def read_other_stop_keys(sections: Sequence[Section], values: Cursor) -> None:
     for key, text in found.stop_keys:
         if not (taken and _GRACE.fullmatch(key)):
             sections[0].stop_keys.append((key, text))
-        elif (key, text) not in taken:
+        # An operator may have taken the key, but replaced its value of 0 with the default.
+        elif (key, text) not in taken and (key, POD_GRACE) not in taken:
             note = (
                 f"A {key} has no effect, because the simulated servers do not take it from there."
             )

@@ -14,6 +14,7 @@ from capray.configs.entries import Entry, Section, normalize
 from capray.configs.format import Image
 from capray.configs.parsing.embedded import holds_flags
 from capray.configs.products import formats
+from capray.configs.topology import drop_variable
 from capray.configs.values import keys_by_name
 from capray.theme import join_names
 
@@ -36,12 +37,13 @@ def drop_ignored_variables(policy: str, draft: Draft) -> None:
         for entry, variable, key in variables:
             is_listed = re.fullmatch(image.variables, variable)
             is_in_command = re.search(rf"(?i)\$[{{(]?{re.escape(variable)}\b", section.role)
-            if is_in_command or (is_listed and (not has_file or holds_flags(variable))):
+            is_replaced = has_file and re.fullmatch(image.replaced, variable)
+            if is_in_command or (is_listed and (not is_replaced or holds_flags(variable))):
                 continue
             if not is_listed and _SCRIPT.search(section.hints):
                 draft.report(key, reason=f"only a script can pass on the variable for {key}")
                 continue
-            _drop(draft, section, entry)
+            drop_variable(draft, section, entry)
             if is_listed:
                 ignored.setdefault("a mounted file replaces them", []).append(key)
             elif image.is_complete and key not in formats()[policy].image_keys:
@@ -62,14 +64,15 @@ def _find_image(policy: str, section: Section) -> Image | None:
     """Return the known image that a container or one of Bitnami's charts runs, if there is one."""
     if section.has_own_image or section.kind not in ("container", "bitnami"):
         return None
-    name = section.image if section.kind == "container" else section.kind
+    name = section.image if section.kind == "container" else f"bitnami/{section.image}"
     return next((one for one in formats()[policy].images if re.search(one.names, name)), None)
 
 
 def _variables(policy: str, section: Section) -> Iterator[tuple[Entry, str, str]]:
     """Yield each entry that a variable gives to a modelled key, the variable and the key's name."""
     names = {name: keys[0].name or keys[0].setting for name, keys in keys_by_name(policy).items()}
-    names |= {normalize(key): key for key in formats()[policy].image_keys}
+    product = formats()[policy]
+    names |= {normalize(key): key for key in (*product.image_keys, *product.derived_keys)}
     variable = ""
     for entry in section.entries:
         if entry.place is None or not (entry.place.form == "env" or entry.key.isupper()):
@@ -90,14 +93,3 @@ def _mounts_own_file(policy: str, draft: Draft, section: Section, image: Image) 
         if any(other.kind == "file" and name in other.homes for other in draft.sections):
             paths += [f"{mount.rstrip('/')}/{name}" for mount in section.mounts]
     return any(re.fullmatch(image.own_file, path) for path in paths)
-
-
-def _drop(draft: Draft, server: Section, entry: Entry) -> None:
-    """Remove a variable from its server, and from the ConfigMap or the file that provides it."""
-    for section in draft.sections:
-        if section is server or section.kind == "file":
-            section.entries = [
-                other
-                for other in section.entries
-                if (other.key, other.place) != (entry.key, entry.place)
-            ]
