@@ -11,7 +11,8 @@ from capray.configs.format import Chart, ConfigFormat, Image
 from capray.configs.parsing.bitnami import chart_section
 from capray.configs.parsing.stop_keys import CHART_HOOK
 from capray.configs.parsing.yaml_cursor import Cursor
-from capray.configs.topology import count_listed, separate_unlinked_servers
+from capray.configs.topology import count_listed, drop_variable, separate_unlinked_servers
+from capray.configs.values import parse_boolean
 from capray.policies.postgres.integration.config_syntax import (
     find_short_options,
     parse_conf,
@@ -45,9 +46,11 @@ SERVER_KEYS = """listen_addresses port max_connections superuser_reserved_connec
 _REPMGR_KEYS = "node_id node_name conninfo promote_command follow_command log_level pg_bindir"
 _BITNAMI_VARIABLES = (
     r"POSTGRES(?:QL)?_(?:SYNCHRONOUS_COMMIT_MODE|NUM_SYNCHRONOUS_REPLICAS|REPLICATION_MODE|FSYNC"
-    r"|TCP_KEEPALIVES_\w+|DEFAULT_TRANSACTION_ISOLATION|EXTRA_FLAGS)"
-    r"|REPMGR_(?:FAILOVER|RECONNECT_ATTEMPTS|RECONNECT_INTERVAL|USE_REPLICATION_SLOTS)"
+    r"|TCP_KEEPALIVES_\w+)"
 )
+_PLAIN_VARIABLES = "POSTGRESQL_(?:EXTRA_FLAGS|DEFAULT_TRANSACTION_ISOLATION)"
+_REPMGR_VARIABLES = "REPMGR_(?:FAILOVER|RECONNECT_(?:ATTEMPTS|INTERVAL)|USE_REPLICATION_SLOTS|MONITOR_INTERVAL_SECS)"
+_MOUNTED_CONF = "/bitnami/postgresql/conf"
 _REPLICATION = r"replica|repmgr|slave|standby|secondary|basebackup|primary_conninfo|wal_senders"
 
 
@@ -63,7 +66,41 @@ def prepare_servers(draft: Draft) -> None:
         if section.nodes and draft.value("node_type", section=section) == "witness":
             section.nodes = 0
             draft.report("witness")
+        if "bitnami" in section.image and not section.has_own_image:
+            _check_bitnami_conditions(draft, section)
     separate_unlinked_servers(draft, _REPLICATION)
+
+
+def _check_bitnami_conditions(draft: Draft, server: Section) -> None:
+    """Drop or report the variables that Bitnami's images apply only under a condition.
+
+    See postgresql_initialize in libpostgresql.sh of version 17. A mounted directory may or may not
+    hold the file that disables a variable, so the answer is then unconfirmed.
+    """
+    is_synchronous = draft.value("num_synchronous_replicas", section=server) not in ("", "0")
+    mode = draft.entry("synchronous_commit_mode", section=server)
+    if mode and not is_synchronous:
+        drop_variable(draft, server, mode)
+        draft.notes.append(
+            "The variable for synchronous_commit has no effect without synchronous replicas."
+        )
+    if "repmgr" in server.image:
+        return
+    mounts = {path.rstrip("/") for path in server.mounts}
+    if fsync := draft.entry("POSTGRESQL_FSYNC", "POSTGRES_FSYNC", section=server):
+        if f"{_MOUNTED_CONF}/postgresql.conf" in mounts:
+            drop_variable(draft, server, fsync)
+            draft.notes.append(
+                "The variable for fsync has no effect with a mounted postgresql.conf."
+            )
+        elif _MOUNTED_CONF in mounts:
+            draft.report(
+                "fsync", reason="a mounted postgresql.conf disables the variable for fsync"
+            )
+    has_own_rules = parse_boolean(draft.value("use_custom_pghba_initialization", section=server))
+    if is_synchronous and has_own_rules and mounts:
+        reason = "a mounted pg_hba.conf disables the variables for synchronous replication"
+        draft.report("num_synchronous_replicas", reason=reason)
 
 
 def complete_postgres(draft: Draft) -> None:
@@ -170,6 +207,7 @@ def _read_ha_chart(values: Cursor) -> list[Section]:
     if server["syncReplication"].is_on():
         entries += server["syncReplication"].entry("num_synchronous_replicas", str(count - 1))
     section = chart_section(values, "postgresql-ha 16.3", entries, count, server)
+    section.image = f"repmgr-{section.image}"
     if not server["lifecycleHooks"]:
         section.stop_keys.append(CHART_HOOK)
     values.loader.proxies.add("Pgpool")
@@ -253,7 +291,9 @@ FORMAT = ConfigFormat(
     prepare=prepare_servers,
     spell=spell_value,
     images=(
-        Image("bitnami", _BITNAMI_VARIABLES, is_complete=False),
+        # See postgresql-env.sh of Bitnami's images postgresql 17 and postgresql-repmgr 15.
+        Image("bitnami.*repmgr", f"{_BITNAMI_VARIABLES}|{_REPMGR_VARIABLES}", is_complete=False),
+        Image("bitnami", f"{_BITNAMI_VARIABLES}|{_PLAIN_VARIABLES}", is_complete=False),
         Image("", "POSTGRES_INITDB_ARGS"),
     ),
     image_keys=("num_synchronous_replicas", "replication_mode"),

@@ -13,7 +13,13 @@ import re
 
 from capray.configs.entries import Section, defaults
 from capray.configs.parsing.bitnami import FLAGS, GRACE, chart_section
-from capray.configs.parsing.stop_keys import CHART_HOOK, OPERATOR_HOOK, POD_GRACE, read_pod_stop
+from capray.configs.parsing.stop_keys import (
+    CHART_HOOK,
+    OPERATOR_HOOK,
+    POD_GRACE,
+    read_nonzero_pod_stop,
+    read_pod_stop,
+)
 from capray.configs.parsing.yaml_cursor import Cursor
 from capray.configs.parsing.yaml_files import as_text
 from capray.policies.redis.integration.config_syntax import parse_directives
@@ -49,7 +55,8 @@ def read_spotahome(resource: Cursor) -> list[Section]:
     servers.kind, servers.cluster = "operator", name
     servers.homes["redis.conf"] = own.place("list")
     servers.notes.append("The defaults are those of Spotahome's operator 1.3.")
-    read_pod_stop(servers, spec["redis.terminationGracePeriod"])
+    # See operator/redisfailover/service/generator.go.
+    read_nonzero_pod_stop(servers, spec["redis.terminationGracePeriod"])
     servers.stop_keys.append(OPERATOR_HOOK)
     if not spec["redis.storage.persistentVolumeClaim"]:
         servers.unsafe.append("emptyDir")

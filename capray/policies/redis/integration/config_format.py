@@ -19,6 +19,7 @@ from capray.policies.redis.integration.config_syntax import (
 )
 
 NO_FAILOVER = "24h"  # No fault in a trial lasts this long.
+_BITNAMI_SERVER = re.compile(r"bitnami\w*/(redis|valkey)(?:[:@]|$)")
 _BOTH_COMMAND = re.compile(r"(?:-sentinel|-server)[^&\n]{0,300}&\s+\S{0,40}(?:redis|valkey)-se")
 _SENTINEL_COMMAND = re.compile(
     r"-sentinel(?![\w.-])|sentinel[\w-]*\.(?:conf|sh)\b|sentinel monitor"
@@ -69,7 +70,27 @@ def prepare_redis(draft: Draft) -> None:
     if any(map(_ignores_mounted_file, draft.servers)):
         reason = "a server's command does not name the file that its container mounts"
         draft.report("command", reason=reason)
+    for server in draft.servers:
+        if "valkey" in server.image and "bitnami" not in server.image:
+            # The image's docker-entrypoint.sh puts VALKEY_EXTRA_FLAGS after the command.
+            server.entries.sort(key=lambda entry: bool(entry.place and entry.place.form == "env"))
     separate_unlinked_servers(draft, r"replica|slave|sentinel|monitor")
+
+
+def _lacks_snapshots(draft: Draft, server: Section) -> bool:
+    """Return whether a container keeps the `save ""` of Bitnami's default configuration.
+
+    See postunpack.sh and libredis.sh of Bitnami's image of Redis 7.4.
+    """
+    image = _BITNAMI_SERVER.search(server.image)
+    if not image or _is_sentinel(server):
+        return False
+    if draft.value(f"{image[1]}_rdb_policy", section=server):
+        draft.report("save", is_unsafe=False)
+        return False
+    command = server.role.partition("|")[2]
+    skips_file = f"{image[1]}-server" in command and "/opt/bitnami/" not in command
+    return not (skips_file or any(path.endswith(f"etc/{image[1]}.conf") for path in server.mounts))
 
 
 def complete_redis(draft: Draft) -> None:
@@ -82,10 +103,13 @@ def complete_redis(draft: Draft) -> None:
     saves = [entry for entry in draft.entries if entry.key == "save"]
     if saves and not saves[-1].value.strip("\"'") and not parse_boolean(draft.value("appendonly")):
         draft.apply("save", False, saves[-1], "save")
+    is_aof_off = parse_boolean(draft.value("appendonly", "aof_enabled")) is False
+    if is_aof_off and not saves and any(_lacks_snapshots(draft, one) for one in draft.servers):
+        draft.assume("Bitnami's image takes no snapshots by default.", save=False)
     evicts = draft.value("maxmemory-policy") not in ("", "noeviction")
     if evicts and draft.value("maxmemory") not in ("", "0"):
         draft.report("maxmemory-policy")
-    if any(re.search(r"bitnami\w*/(?:redis|valkey)(?::|$)", s.image) for s in draft.servers):
+    if any(_BITNAMI_SERVER.search(s.image) for s in draft.servers):
         draft.assume("Bitnami's image enables appendonly by default.", appendonly="everysec")
     if draft.has_image("bitnami", "-sentinel"):
         note = "Bitnami's image sets down-after-milliseconds to 60000 by default."
@@ -162,6 +186,24 @@ def _decide_failover(draft: Draft, servers: int, sentinels: int) -> None:
         if not draft.is_set("down_after") and "down_after" not in draft.unread_settings:
             note = "down-after-milliseconds is not set, so the default of 30 s applies."
             draft.notes.append(note)
+
+
+def _bitnami_images(product: str) -> tuple[Image, Image]:
+    """Return Bitnami's images of the Sentinel and of the server, for `redis` or `valkey`.
+
+    See redis-env.sh, redis-sentinel-env.sh and libredissentinel.sh of those images.
+    """
+    sentinel = Image(
+        f"bitnami.*{product}-sentinel",
+        f"{product.upper()}_SENTINEL_(?:QUORUM|DOWN_AFTER_MILLISECONDS|FAILOVER_TIMEOUT)",
+        own_file=rf"/bitnami/{product}-sentinel/conf/sentinel\.conf",
+    )
+    server = Image(
+        f"bitnami.*{product}",
+        f"{product.upper()}_(?:AOF_ENABLED|EXTRA_FLAGS|REPLICATION_MODE)",
+        own_file=rf".*/mounted-etc/{product}\.conf",
+    )
+    return sentinel, server
 
 
 _OPSTREE = "redis.redis.opstreelabs.in"
@@ -241,16 +283,10 @@ FORMAT = ConfigFormat(
     is_replica=_is_replica,
     uses=_uses,
     prepare=prepare_redis,
-    images=(  # See redis-env.sh and redis-sentinel-env.sh of Bitnami's images.
-        Image(
-            "bitnami.*sentinel",
-            "(?:REDIS|VALKEY)_SENTINEL_(?:QUORUM|DOWN_AFTER_MILLISECONDS|FAILOVER_TIMEOUT)",
-        ),
-        Image(
-            "bitnami",
-            "(?:REDIS|VALKEY)_(?:AOF_ENABLED|EXTRA_FLAGS|REPLICATION_MODE)",
-            own_file=r".*/mounted-etc/(?:redis|valkey)\.conf",
-        ),
+    images=(
+        *_bitnami_images("valkey"),
+        *_bitnami_images("redis"),
+        Image("bitnami", is_complete=False),
         Image("redis-stack", "REDIS_ARGS"),  # See etc/scripts/entrypoint.sh at 021ec701.
         Image("valkey", "VALKEY_EXTRA_FLAGS"),
         Image("redis"),
