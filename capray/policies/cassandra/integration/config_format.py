@@ -26,7 +26,7 @@ _KEYSPACE = re.compile(
 )
 _FACTOR = re.compile(r"'([\w-]+)'\s*:\s*'?([\w$]+)")
 _SNITCH = {"endpoint_snitch": "GossipingPropertyFileSnitch"}
-_VARIABLES = "CASSANDRA_(?:ENDPOINT_SNITCH|NUM_TOKENS|DC|RACK)"
+_VARIABLES = "CASSANDRA_(?:ENDPOINT_SNITCH|NUM_TOKENS|RACK)"
 _DRAIN_NOTE = "The pods' preStop hook drains the node, which the simulated SIGTERM does too."
 _DRIVER_LEVEL = "request.consistency"
 
@@ -257,7 +257,7 @@ FORMAT = ConfigFormat(
     names=r"cassandra|k8ssandra|\.cql$",
     priority=70,
     server_keys=r"(?:commitlog_sync|endpoint_snitch|num_tokens|^cassandra_seeds)$",
-    prefixes=r"cassandra(?:_cfg(?:_yaml)?)?",
+    prefixes=r"cassandra(?:_cfg(?:_yaml|_rackdc)?)?",
     client_keys=r"(?:cassandra|java\.driver\.(?:basic|profiles))\."
     r"((?:(?:read|write)s\.basic\.)?request\.consistency)$",
     clients="cqlsh",
@@ -298,9 +298,17 @@ FORMAT = ConfigFormat(
     server_files=("cassandra.yaml",),
     identity=("listen_address",),
     prepare=prepare_cassandra,
-    images=(  # See the README of Bitnami's image, and docker-entrypoint.sh of the official one.
-        Image("bitnami", rf"{_VARIABLES}|CASSANDRA_CFG_\w+", is_complete=False),
-        Image("cassandra", _VARIABLES),  # as of docker-library/cassandra 0e270a93
+    images=(
+        Image(  # See libcassandra.sh of 5.0.
+            "bitnami",
+            rf"{_VARIABLES}|CASSANDRA_(?:DATACENTER|CFG_YAML_\w+|CFG_RACKDC_(?:DC|RACK))",
+            is_complete=False,
+            own_file=r"/bitnami/cassandra/conf/cassandra\.yaml",
+            replaced=r"CASSANDRA_(?:ENDPOINT_SNITCH|NUM_TOKENS|CFG_YAML_\w+)",
+        ),
+        # See docker-entrypoint.sh of docker-library/cassandra 0e270a93.
+        Image("cassandra", f"{_VARIABLES}|CASSANDRA_DC"),
     ),
+    derived_keys=("dc", "datacenter", "rack"),
     complete=complete_cassandra,
 )

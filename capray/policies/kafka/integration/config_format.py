@@ -22,6 +22,7 @@ from capray.configs.values import parse_boolean
 from capray.errors import InputError
 from capray.policies.kafka.integration import config_deployments as deployments
 from capray.policies.kafka.integration.config_deployments import FACTOR, TOPIC_KEYS
+from capray.policies.kafka.integration.config_keys import FILES
 
 _MIN_IN_SYNC, _UNCLEAN = "min.insync.replicas", "unclean.leader.election.enable"
 _BROKER_KEYS = ("process.roles", "zookeeper.connect", "listeners", "advertised.listeners")
@@ -309,6 +310,18 @@ def kafka_ignores(entry: Entry, section: Section, setting: str) -> str:
     return "a broker's configuration does not apply to producers" if is_broker else ""
 
 
+def _variable_pattern(prefix: str) -> str:
+    """Return a pattern for the variables of the modelled keys in an image with this prefix.
+
+    The images turn each `_` into a dot, so KAFKA_MIN_IN_SYNC_REPLICAS sets no key of Kafka's.
+    """
+    lines = [line for file in FILES.values() for line in file.values()]
+    templates = [line if isinstance(line, str) else line.template for line in lines]
+    keys = [*_DERIVED_KEYS, *(template.partition("=")[0] for template in templates)]
+    return f"{prefix}(?i:{'|'.join(keys).replace('.', '[._]')})"
+
+
+_DERIVED_KEYS = ("broker.rack", "zookeeper.session.timeout.ms")
 _HARMLESS = {
     **dict.fromkeys(("zookeeper.connect", "offsets.topic.replication.factor", "broker.rack")),
     **dict.fromkeys(("transaction.state.log.min.isr", "log.flush.interval.messages")),
@@ -377,11 +390,12 @@ FORMAT = ConfigFormat(
     images=(  # See libkafka.sh of Bitnami's image, and KafkaDockerWrapper of Apache's.
         Image(
             "bitnami",
-            r"KAFKA_CFG_\w+|KAFKA_DEFAULT_REPLICATION_FACTOR",
+            _variable_pattern("KAFKA_CFG_") + "|KAFKA_DEFAULT_REPLICATION_FACTOR",
             own_file=r"(?:/opt)?/bitnami/kafka/config/server\.properties",
         ),
-        Image("apache|cp-|confluentinc|wurstmeister", r"KAFKA_(?!CFG_)\w+(?<!OPTS)"),
+        Image("apache|cp-|confluentinc|wurstmeister", _variable_pattern("KAFKA_")),
         Image("", is_complete=False),
     ),
+    derived_keys=_DERIVED_KEYS,
     complete=complete_kafka,
 )

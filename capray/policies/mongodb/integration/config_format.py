@@ -117,6 +117,10 @@ def complete_mongodb(draft: Draft) -> None:
     if draft.set_nodes(len(members) or (seeds if seeds > 1 else 0)) and members:
         _apply_roles(draft, members)
     _apply_version(draft)
+    for server in draft.servers:  # See libmongodb.sh of Bitnami's image.
+        is_off = parse_boolean(draft.value("MONGODB_ENABLE_JOURNAL", section=server)) is False
+        if is_off and not parse_boolean(_container_member(draft, server)["arbiterOnly"]):
+            draft.report("journal.enabled")
     if not draft.is_set("w") or draft.used.get("w", "").startswith(DEFAULT_OF):
         draft.decide(
             "clients use the default write concern",

@@ -136,6 +136,8 @@ def complete_patroni(draft: Draft) -> None:
         note = "The Spilo image enables use_pg_rewind, and allows a lag of 32 MB, by default."
         lag = operators.SPILO["maximum_lag_on_failover"]
         draft.assume(note, use_pg_rewind=True, maximum_lag_on_failover=lag)
+    if any(draft.value("STANDBY_HOST", section=server) for server in draft.servers):
+        draft.report("standby_cluster")  # See configure_spilo.py of Spilo.
     if draft.value("synchronous_mode").lower() == "quorum":
         draft.report("synchronous_mode: quorum (simulated as true)", is_unsafe=False)
     is_synchronous = (

@@ -15,12 +15,13 @@ from capray.configs.format import Chart, ConfigFormat, Image
 from capray.configs.parsing.bitnami import GRACE, VARIABLES, chart_section, report_no_effect
 from capray.configs.parsing.line_files import parse_properties
 from capray.configs.parsing.loader import Loader
-from capray.configs.parsing.stop_keys import OPERATOR_HOOK, POD_GRACE, read_pod_stop
+from capray.configs.parsing.stop_keys import OPERATOR_HOOK, POD_GRACE, read_nonzero_pod_stop
 from capray.configs.parsing.yaml_cursor import Cursor
 from capray.configs.topology import count_servers
 
 _TIMES = {"tickTime": "tick_time", "initLimit": "init_limit", "syncLimit": "sync_limit"}
 _VARIABLES = "ZOO_(?:TICK_TIME|INIT_LIMIT|SYNC_LIMIT)|(?:SERVER_)?JVMFLAGS"
+_FILE_ONLY_KEYS = "tickTime|initLimit|syncLimit|reconfigEnabled"
 _OBSERVER = re.compile(r":observer\b", re.IGNORECASE)
 _OFFICIAL_IMAGE = r"^(?:(?:[\w.]+/)*library/|docker\.io/)?zookeeper(?:[:@]|$)"
 
@@ -36,12 +37,27 @@ def _parse(text: str, loader: Loader, path: Path | None) -> list[Entry]:
     return entries
 
 
+def _drop_system_properties(draft: Draft, section: Section) -> None:
+    """Drop the JVM flags for keys that QuorumPeerConfig.parseProperties takes only from zoo.cfg."""
+    values = " ".join(entry.value for entry in section.entries)
+    for entry in list(section.entries):
+        if entry.parents or not entry.place or not re.fullmatch(_FILE_ONLY_KEYS, entry.key):
+            continue
+        if (
+            entry.place.form in ("env", "flags")
+            or f"-Dzookeeper.{entry.key}={entry.value}" in values
+        ):
+            section.entries.remove(entry)
+            draft.notes.append(f"{entry.key} has no effect as a JVM flag. It belongs in zoo.cfg.")
+
+
 def _prepare(draft: Draft) -> None:
-    """Split the environment variable ZOO_CFG_EXTRA into separate zoo.cfg entries.
+    """Split the environment variable ZOO_CFG_EXTRA into entries, and drop ineffective JVM flags.
 
     ZooKeeper's official Docker image accepts any number of `key=value` pairs in that variable.
     """
     for section in draft.sections:
+        _drop_system_properties(draft, section)
         if extra := draft.entry("ZOO_CFG_EXTRA", section=section):
             pairs = re.findall(r"([\w.]+)=(\S*)", extra.value)
             section.entries += [
@@ -61,7 +77,10 @@ def complete_zookeeper(draft: Draft) -> None:
     listed = [server for server in listed if ":" in server]
     observers = sum(bool(_OBSERVER.search(server)) for server in listed)
     for entry in draft.entries:
-        if weighted := re.fullmatch(r"(group|weight)\.\d+", entry.key):
+        # Confluent's image writes these keys from ZOOKEEPER_GROUPS and ZOOKEEPER_WEIGHTS.
+        key = entry.key[entry.prefix :].lower()
+        ending = r"s|\.\d+" if entry.prefix and entry.key.isupper() else r"\.\d+"
+        if entry.value and (weighted := re.fullmatch(f"(group|weight)(?:{ending})", key)):
             draft.report(weighted[1])
             draft.nearest = "The hierarchical quorum is simulated as a plain majority"
     has_listed_size = draft.set_nodes(len(listed) or count_servers(draft, draft.value("servers")))
@@ -97,7 +116,7 @@ def _read_pravega(resource: Cursor) -> list[Section]:
     section.cluster = resource["metadata.name"].text
     section.homes["zoo.cfg"] = spec["config"].place("mapping")
     section.notes.append("The defaults are those of Pravega's operator 0.2.15.")
-    read_pod_stop(section, spec["pod"][GRACE])
+    read_nonzero_pod_stop(section, spec["pod"][GRACE])
     section.stop_keys.append(OPERATOR_HOOK)
     if spec["storageType"].text == "ephemeral":
         section.unsafe.append("ephemeral")
@@ -157,7 +176,8 @@ FORMAT = ConfigFormat(
         Image(_OFFICIAL_IMAGE, f"{_VARIABLES}|ZOO_CFG_EXTRA", own_file=r"/conf/zoo\.cfg"),
         Image(
             "bitnami",
-            rf"{_VARIABLES}|ZOO_RECONFIG_ENABLED|ZOO_CFG_(?!EXTRA)\w+",
+            # libzookeeper.sh of 3.9 preserves the case of the key after ZOO_CFG_.
+            f"{_VARIABLES}|ZOO_RECONFIG_ENABLED|ZOO_CFG_(?:{_FILE_ONLY_KEYS}|cnxTimeout)",
             own_file=r"/opt/bitnami/zookeeper/conf/zoo\.cfg",
         ),
         # zookeeper.properties.template (confluentinc/kafka-images 1066d956) lacks reconfigEnabled.
