@@ -268,3 +268,135 @@ def test_one_clause_names_all_unread_files(tmp_path):
 def test_a_refusal_says_what_the_file_may_decide(tmp_path, text, advice):
     with pytest.raises(InputError, match=advice):
         read(tmp_path, {"server.properties": "broker.id=1", "other.yaml": text})
+
+
+def mounting(path: str) -> str:
+    return f"volumes: ['./{Path(path).name}:{path}']"
+
+
+NO_AOF = "REDIS_AOF_ENABLED: 'no'"
+NO_FLUSH = "POSTGRESQL_SYNCHRONOUS_COMMIT_MODE: 'off'"
+ONE_STANDBY = "POSTGRESQL_NUM_SYNCHRONOUS_REPLICAS: 1"
+PLAIN, REPMGR = "bitnami/postgresql", "bitnami/postgresql-repmgr"
+UNCONFIRMED = object()
+
+
+@pytest.mark.parametrize(
+    ("files", "name", "expected"),
+    [
+        (container("bitnami/redis", NO_AOF), "save", False),
+        (container("bitnami/redis", f"{NO_AOF}, REDIS_RDB_POLICY: '60#1'"), "save", None),
+        (container("bitnami/valkey", FENCING), "min_replicas_to_write", None),
+        (container("bitnami/valkey-sentinel", "REDIS_SENTINEL_QUORUM: 1"), "quorum", None),
+        (
+            container(
+                "bitnami/redis-sentinel",
+                "REDIS_SENTINEL_QUORUM: 1",
+                mounting("/bitnami/redis-sentinel/conf/sentinel.conf"),
+            ),
+            "quorum",
+            None,
+        ),
+        (
+            container(
+                "valkey/valkey",
+                "VALKEY_EXTRA_FLAGS: --min-replicas-to-write 0",
+                "command: valkey-server --min-replicas-to-write 1",
+            ),
+            "min_replicas_to_write",
+            0,
+        ),
+        (container(PLAIN, NO_FLUSH), "synchronous_commit", None),
+        (container(PLAIN, f"{NO_FLUSH}, {ONE_STANDBY}"), "synchronous_commit", "off"),
+        (container(PLAIN, "REPMGR_FAILOVER: automatic"), "failover", UNCONFIRMED),
+        (container(REPMGR, "POSTGRESQL_EXTRA_FLAGS: -c fsync=on"), "fsync", UNCONFIRMED),
+        (container(REPMGR, "REPMGR_MONITOR_INTERVAL_SECS: 7"), "monitor_interval", "7s"),
+        (
+            container(
+                PLAIN,
+                "POSTGRESQL_FSYNC: 'on'",
+                mounting("/bitnami/postgresql/conf/postgresql.conf"),
+            )
+            | {"postgresql.conf": "fsync = off"},
+            "fsync",
+            False,
+        ),
+        (
+            container(
+                PLAIN,
+                f"{ONE_STANDBY}, POSTGRESQL_USE_CUSTOM_PGHBA_INITIALIZATION: 'yes'",
+                mounting("/bitnami/postgresql/conf/pg_hba.conf"),
+            ),
+            "num_synchronous_replicas",
+            UNCONFIRMED,
+        ),
+        (container("postgres", "POSTGRES_INITDB_ARGS: --set fsync=off"), "fsync", False),
+        (container("bitnami/zookeeper", "ZOO_CFG_SYNC_LIMIT: 9"), "sync_limit", None),
+        (container("bitnami/zookeeper", "ZOO_CFG_syncLimit: 9"), "sync_limit", 9),
+        (container("zookeeper", "JVMFLAGS: -Dzookeeper.tickTime=500"), "tick_time", None),
+        (container("confluentinc/cp-zookeeper", "ZOOKEEPER_GROUPS: '1:2;3'"), "group", UNCONFIRMED),
+        (container("bitnami/cassandra", "CASSANDRA_DC: east"), "dc", UNCONFIRMED),
+        (
+            container("bitnami/cassandra", "CASSANDRA_CFG_COMMITLOG_SYNC: batch"),
+            "commitlog_sync",
+            None,
+        ),
+        (
+            container(
+                "bitnami/cassandra",
+                "CASSANDRA_CFG_YAML_COMMITLOG_SYNC: batch",
+                mounting("/bitnami/cassandra/conf/cassandra.yaml"),
+            ),
+            "commitlog_sync",
+            None,
+        ),
+        (container("apache/kafka", "KAFKA_MIN_IN_SYNC_REPLICAS: 2"), IN_SYNC, None),
+        (
+            container(
+                "bitnami/kafka",
+                "KAFKA_CFG_ZOOKEEPER_CONNECT: z, KAFKA_ZOOKEEPER_SESSION_TIMEOUT_MS: 4000",
+            ),
+            "broker_session_timeout",
+            "18s",
+        ),
+        (
+            container("bitnami/etcd", "ETCD_CFG_ELECTION_TIMEOUT: 600"),
+            "election-timeout",
+            UNCONFIRMED,
+        ),
+        (
+            container("bitnami/mongodb", "MONGODB_ENABLE_JOURNAL: 'false'"),
+            "journal.enabled",
+            UNCONFIRMED,
+        ),
+        (container("zalando/spilo-16", "STANDBY_HOST: other"), "standby_cluster", UNCONFIRMED),
+        (
+            {
+                "r.yaml": resource(
+                    "zookeeper.pravega.io/v1beta1",
+                    "ZookeeperCluster",
+                    "{pod: {terminationGracePeriodSeconds: 0}}",
+                )
+            },
+            "grace",
+            "30s",
+        ),
+        (
+            {
+                "r.yaml": resource(
+                    "databases.spotahome.com/v1",
+                    "RedisFailover",
+                    "{redis: {terminationGracePeriod: 0}}",
+                )
+            },
+            "grace",
+            "30s",
+        ),
+    ],
+)
+def test_a_value_is_read_as_its_image_or_operator_reads_it(tmp_path, files, name, expected):
+    config = read(tmp_path, files)
+    if expected is UNCONFIRMED:
+        assert name in config.unsafe
+    else:
+        assert (config.settings | config.stop_settings).get(name) == expected
