@@ -477,10 +477,12 @@ class WindowedTrial:
     def _latest_safe_window_end(self, limit: int) -> int:
         """Return the latest time, up to `limit`, before which no new message can arrive."""
         next_times = self.next_event_times
+        # The method is looked up by name, so that a test can replace it in the compiled build too.
+        earliest_arrival_from_node = self.network.earliest_arrival_from_node
         for next_time, node in sorted(zip(next_times, range(len(next_times)))):
             if next_time >= limit:
                 break
-            limit = min(limit, self.network.earliest_arrival_from_node(node, next_time))
+            limit = min(limit, earliest_arrival_from_node(node, next_time))
         return limit
 
     def apply_node_reports(self, reports: list[tuple[int, int, list[NetworkCall]]]) -> None:
