@@ -4,7 +4,9 @@ The tests run the real engine's network actor and nodes in virtual time, with mo
 """
 
 import asyncio
+import signal
 from pathlib import Path
+from unittest import mock
 from unittest.mock import Mock
 
 import msgspec
@@ -176,3 +178,17 @@ def test_a_host_returns_although_the_kernel_has_already_deleted_its_port(monkeyp
     links.attach(0, 1)
     links.attach(0, 2)
     assert commands[-2:] == ["delete", "add"]
+
+
+def test_a_crashing_host_stops_running_before_its_links_are_blocked(monkeypatch):
+    steps = []
+    block = network_actor.RealNetworkActor.block
+
+    def note_and_block(network, links):
+        steps.extend(network.node_actors[0].servers.method_calls)
+        return block(network, links)
+
+    monkeypatch.setattr(network_actor.RealNetworkActor, "block", note_and_block)
+    run_in_virtual_time(scenario("abd", [fault("crash-host", 1, 2)]), Instant, monkeypatch)
+    assert mock.call.send_signal(signal.SIGSTOP) in steps
+    assert mock.call.kill() not in steps
