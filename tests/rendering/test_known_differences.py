@@ -18,6 +18,9 @@ TWO_CRASHES = [
     {"kind": "crash-process", "nodes": [2], "at": "5s", "for": "1s"},
     {"kind": "crash-host", "nodes": [1], "at": "9s", "for": "1s"},
 ]
+QUICK_TICKS = {"tick_time": "500ms"}
+LEADER_LOST = {"shape": "isolate-leader", "at": "6s", "for": "6s"}
+FOLLOWER_LOST_EARLIER = {"links": ["0-2"], "at": "2s", "for": "4s"}
 
 
 def isolation(seconds):
@@ -45,6 +48,9 @@ def differences(scenario, record):
         ("mysql", GROUP, TWO_CRASHES, ""),
         ("patroni", {"full_disk": "wal"}, [FULL_DISK], "full WAL disk"),
         ("patroni", {}, [FULL_DISK], ""),
+        ("zookeeper", QUICK_TICKS, [FOLLOWER_LOST_EARLIER, LEADER_LOST], "ZOOKEEPER-4685"),
+        ("zookeeper", QUICK_TICKS, [LEADER_LOST], ""),
+        ("zookeeper", QUICK_TICKS, [FOLLOWER_LOST_EARLIER], ""),
     ],
 )
 def test_a_trial_gets_the_note_only_in_the_affected_case(policy, settings, faults, words):
