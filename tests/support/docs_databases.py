@@ -68,23 +68,26 @@ HEADING = (
 
 
 def tabulate_configurations(database: str, page: Path) -> str:
-    """Run one trial of each configuration, and return a table of the results and the commands."""
+    """Run one trial of each configuration, and return the command and a table of the results."""
     seconds, configurations = CONFIGURATIONS[database]
-    body, commands = [], ""
+    first_policy = next(iter(configurations.values())).split()[0]
+    command = f"capray run --policy {first_policy} {SCENARIO.format(seconds)}"
+    body = []
     for name, words in configurations.items():
-        options = "--policy " + " --set ".join(words.split())
-        command = f"capray run {options} {SCENARIO.format(seconds)}"
-        commands += f"{command}\n"
-        row = json.loads(run(f"{command} --json", page))["measurement"]
-        body.append((name, *format_cells(row)))
+        policy, *settings = words.split()
+        options = [] if policy == first_policy else [f"--policy {policy}"]
+        options += [f"--set {setting}" for setting in settings]
+        row = json.loads(run(" ".join([command, *options, "--json"]), page))["measurement"]
+        label = f"{name}<br>`{' '.join(options)}`" if options else name
+        body.append((label, *format_cells(row)))
     isolated = "one" if database == "cassandra" else "the leader"
     introduction = textwrap.fill(
         f"Each row is one trial that isolates {isolated} of three nodes for {seconds} s. Availability "
         "and stale reads cover the partition, and an outage includes the usual second or two between "
-        "writes. The commands below run the rows in order, and `--seed` gives other trials.",
+        "writes. To run a row, add its options to the command below.",
         100,
     )
-    return f"{introduction}\n\n{markdown_table(HEADING, body)}\n```sh\n{commands}```\n"
+    return f"{introduction}\n\n{markdown_table(HEADING, body)}\n```sh\n{command}\n```\n"
 
 
 def format_cells(row: dict) -> list[str]:
