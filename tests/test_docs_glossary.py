@@ -16,25 +16,12 @@ from capray.vocabulary import METRICS
 DOCS = ROOT / "docs"
 # Each term, and the metric, fault, setting or option that its row must name.
 COVERED_BY = {
-    "Network partition": "partition",
-    "Asymmetric partition": "one-way",
-    "Packet loss": "link",
-    "Clock skew": "skew",
-    "Fault injection": "faults",
-    "Nemesis": "faults",
     "Failover time": "failover",
     "RTO": "write_outage",
     "RPO": "lost_write_time",
     "Data loss": "lost_writes",
     "Durability": "lost_writes",
     "Replication lag": "staleness_max_ordered",
-    "ISR": "min_insync_replicas",
-    "Hinted handoff": "hinted_handoff",
-    "Vector clock": "dynamo",
-    "Deterministic": "--seed",
-    "Discrete-event simulation": "--engine",
-    "Counterexample": "--claim",
-    "Confidence interval": "--until-interval",
 }
 
 

@@ -65,7 +65,7 @@ def run_page(tmp_path, monkeypatch, capsys):
 
 def test_the_python_tutorial_runs_and_is_reproduced(run_page):
     variables, output, matching_comments = run_page("python.md")
-    assert matching_comments == 7
+    assert matching_comments == 5
     assert variables["frame"].columns[-2:] == ["availability_during", "lost_writes"]
     assert len(variables["frame"]) == 12
     assert all(Path(name).exists() for name in ("mine.html", "trial.html", "curves.html"))

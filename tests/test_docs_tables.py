@@ -23,9 +23,9 @@ from support.docs_outputs import incidents, output
 from support.docs_reference import reference_pages
 from support.layers import MAY_IMPORT, PACKAGE
 from support.validation_tables import TABLES as VALIDATION_TABLES
+from support.validation_tables import tabulate_planned_restarts
 
 import capray
-from capray.commands.experiment import questions
 from capray.commands.maintenance.lesson_animation_svg import draw_lesson
 from capray.errors import show_us
 from capray.measures.measure import DEFINED, definition_of
@@ -77,7 +77,10 @@ def measures(heading: str) -> str:
 
 
 def folders() -> str:
-    """What each folder holds, in the order in which they may import."""
+    """Tabulate the packages in the order in which they may import.
+
+    The shared top-level modules need a docstring too, but get no row.
+    """
     found = []
     for name in MAY_IMPORT:
         path = PACKAGE / f"{name}.py"
@@ -86,9 +89,9 @@ def folders() -> str:
             ast.parse((path if is_file else PACKAGE / name / "__init__.py").read_text())
         )
         assert words and len(words) > len(name) + 10, f"{name}/__init__.py says nothing"
-        first = " ".join(words.split("\n\n")[0].split())
-        found.append((f"`{name}.py`" if is_file else f"`{name}/`", first))
-    return markdown_table(("folder", "what it holds"), found)
+        if not is_file:
+            found.append((f"`{name}/`", " ".join(words.split("\n\n")[0].split())))
+    return markdown_table(("Folder", "What it holds"), found)
 
 
 def public_names() -> str:
@@ -98,9 +101,25 @@ def public_names() -> str:
 
 
 def policies() -> str:
-    """Tabulate the guarantees of every policy, with a link to the policy's reference page."""
-    found = [(f"[`{name}`](reference/policies/{name}.md)", load(name).claims) for name in POLICIES]
-    return markdown_table(("Policy", "Guarantees that the database claims"), found)
+    """Tabulate what every policy models, with a link to the policy's reference page."""
+    found = []
+    for name in POLICIES:
+        introduction = said(sys.modules[load(name).__module__])
+        subject = re.match(r"This policy models (.+?)\.( |$)", introduction)
+        assert subject, f'The docstring of {name} must begin with "This policy models".'
+        found.append((f"[`{name}`](reference/policies/{name}.md)", subject[1]))
+    return markdown_table(("Policy", "What it models"), found)
+
+
+def notable_planned_restarts() -> str:
+    """Tabulate the procedures that lost writes or whose outage the simulation missed.
+
+    The page's figure already shows the real and simulated trials of all procedures.
+    """
+    table, _, summary = tabulate_planned_restarts().partition("\n\n")
+    heading, rule, *rows = table.splitlines()
+    notable = [row for row in rows if "**" in row or re.search(r"\| [1-9]\d* of ", row)]
+    return "\n".join([heading, rule, *notable, "", summary.replace(" rows,", " procedures,")])
 
 
 def order_of_members() -> str:
@@ -183,11 +202,6 @@ def shapes() -> str:
     return markdown_table(("`shape`", "Topology", "Equivalent for 5 nodes with leader 0"), found)
 
 
-def experiments() -> str:
-    """The experiments' names."""
-    return textwrap.fill(", ".join(f"`{name}`" for name in questions()) + ".", 100) + "\n"
-
-
 def said(one: object) -> str:
     """The first paragraph of its docstring, as a line."""
     return " ".join((getdoc(one) or "").partition("\n\n")[0].split())
@@ -212,6 +226,7 @@ def pictures() -> dict[str, str]:
 
 MARKS = {
     **VALIDATION_TABLES,
+    "planned restarts on real servers": notable_planned_restarts,
     **{
         f"configurations of {name}": partial(tabulate_configurations, name, DOCS / f"{name}.md")
         for name in CONFIGURATIONS
@@ -226,7 +241,6 @@ MARKS = {
     "disk presets": disks,
     "kinds of faults": kinds,
     "shapes": shapes,
-    "experiments": experiments,
 }
 
 
