@@ -36,12 +36,12 @@ def jitter_us(settings: Sequence[Candidate]) -> int:
     return max(1, round(longest / PART / MILLISECOND_US)) * MILLISECOND_US
 
 
-def with_jitter(asked: TuningQuestion, mean_us: int) -> TuningQuestion:
+def with_jitter(question: TuningQuestion, mean_us: int) -> TuningQuestion:
     """Return a copy of the tuning question whose links add exponential jitter with this mean."""
     latency = {"shape": "exponential", "mean_us": mean_us}
-    raw = {**asked.raw, "link": {**asked.raw["link"], "latency": latency}}
-    return asked._replace(
-        raw=raw, beside=tuple(with_jitter(other, mean_us) for other in asked.beside)
+    raw = {**question.raw, "link": {**question.raw["link"], "latency": latency}}
+    return question._replace(
+        raw=raw, beside=tuple(with_jitter(other, mean_us) for other in question.beside)
     )
 
 
@@ -51,7 +51,7 @@ def describe_jitter_effect(calm: Findings, rough: Findings, mean_us: int) -> str
     opening = f"Your links have constant latencies. With jitter ({line}),"
     calm_text, rough_text = RecommendationText(calm), RecommendationText(rough)
     if calm_text.advised[0] != rough_text.advised[0]:
-        return f"{opening} the recommendation changes. {rough_text.said}"
+        return f"{opening} the recommendation changes. {rough_text.advice}"
     first = calm_text.advised[0]
     changed = [
         f'"{" ".join(count.head).strip()}" changes from {count.show(was)} to {count.show(now)}'

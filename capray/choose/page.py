@@ -69,7 +69,7 @@ def choice_page(answer: Recommendation, whole: Recommendation, trials: Candidate
     ]
     body = BODY.format(
         about=escape(make_units_nonbreaking(f"{answer.about}.")),
-        said=escape(make_units_nonbreaking(answer.said)),
+        said=escape(make_units_nonbreaking(answer.advice)),
         remark=escape(make_units_nonbreaking(answer.remark)),
         to_copy="".join(map(_render_snippet, answer.to_copy)),
         shared=escape(answer.shared),

@@ -33,7 +33,7 @@ MOST_GAINS, MOST_SAME = 2, 3  # The most benefits, and equivalent values, in one
 class RecommendationText:
     """The wording of a recommendation.
 
-    `said` is the advice, and `advised` lists the one or two candidates that it recommends.
+    `advice` is the advice, and `advised` lists the one or two candidates that it recommends.
     """
 
     def __init__(self, found: Findings) -> None:
@@ -41,7 +41,7 @@ class RecommendationText:
         self.stores = len({candidate.policy for candidate in self.settings}) > 1
         self.advised = found.best[:1]
         advice = self._granted() if found.wishes else self._dilemma() or self._best()
-        self.said = " ".join(filter(None, (advice, *self._describe_losses())))
+        self.advice = " ".join(filter(None, (advice, *self._describe_losses())))
 
     def about(self) -> str:
         """Describe the compared databases, the cluster and the faults, without a final full
@@ -54,7 +54,7 @@ class RecommendationText:
         areas = "zones" if all(item.zones for item in scenarios) else "regions"
         where = f" in {_join_with_or(regions)} {areas}" if max(regions) > 1 else ""
         has_leader = scenarios[0].policy_class.has_leader
-        faults = [fear.said(has_leader) for fear in self.found.trials.asked.fears]
+        faults = [fear.describe(has_leader) for fear in self.found.trials.question.fears]
         faults = faults or ["the faults in the scenario file occur"]
         return f"{join_names(list(stores))} on {sizes} simulated nodes{where}. In each trial, {join_names(faults)}"
 
@@ -247,7 +247,7 @@ class RecommendationText:
         ]
         more = [f"{len(values) - MOST_SAME} more"] if len(values) > MOST_SAME + 1 else []
         some = join_names([*values[:MOST_SAME], *more] if more else values)
-        fears = len(self.found.trials.asked.fears)
+        fears = len(self.found.trials.question.fears)
         faults = "this fault" if fears == 1 else "these faults"
         sentence = f"For {' / '.join(names)}, the values {some} performed equally under {faults}."
         safer = any(is_safer(first, candidate) for candidate in same)

@@ -78,14 +78,14 @@ class Candidate(NamedTuple):
     """One configuration that `capray choose` simulates.
 
     `moved` holds the values of the varied settings. `typed` lists the varied and the fixed settings
-    as NAME=VALUE, and `asked` is the question for this candidate's cluster.
+    as NAME=VALUE, and `question` is the question for this candidate's cluster.
     """
 
     policy: str
     moved: Mapping[str, str]
     typed: tuple[str, ...]
     scenario: Scenario
-    asked: TuningQuestion | None = None
+    question: TuningQuestion | None = None
 
 
 def split_by_cluster(question: TuningQuestion) -> list[tuple[dict[str, str], TuningQuestion]]:
@@ -471,7 +471,7 @@ def _words(value: str) -> list[str]:
 # ---- the plain run -------------------------------------------------------------------------------
 def format_run_command(question: TuningQuestion, setting: Candidate, seed: int) -> str:
     """Return the `capray run` command that reproduces a candidate's trial with this seed."""
-    question = setting.asked or question
+    question = setting.question or question
     words = ["capray", "run", *question.typed]
     words += ["--policy", setting.policy] if setting.policy != question.raw.get("policy") else []
     words += [word for pair in setting.typed for word in ("--set", pair)]

@@ -27,7 +27,7 @@ class Findings:
     """
 
     def __init__(self, trials: CandidateTrials, standing: Standing) -> None:
-        self.trials, self.wishes, self.counts = trials, trials.asked.wishes, trials.counts
+        self.trials, self.wishes, self.counts = trials, trials.question.wishes, trials.counts
         self.summaries = [
             {count.column: summarize_metric(rows.values(), count.column) for count in self.counts}
             for rows in trials.rows.values()

@@ -82,7 +82,7 @@ class Recommendation(NamedTuple):
 
     Attributes:
         about: A description of the cluster and the faults.
-        said: The advice.
+        advice: The advice.
         remark: Remarks on equivalent or surprisingly bad values.
         named: The heading of the column of configuration names.
         heads: The two heading lines of each metric column.
@@ -100,7 +100,7 @@ class Recommendation(NamedTuple):
     """
 
     about: str
-    said: str
+    advice: str
     remark: str
     named: str
     heads: tuple[tuple[str, str], ...]
@@ -131,7 +131,7 @@ def build_recommendation(
     wish, why = text.impossible()
     return Recommendation(
         about=text.about(),
-        said=text.said,
+        advice=text.advice,
         remark=text.remark(),
         named=table.named,
         heads=tuple(count.head for count in table.counts),
@@ -245,7 +245,7 @@ class _Table:
             ranges=tuple(self._range(candidate, count) for count in self.counts),
             gives_up=self._gives_up(candidate),
             command=format_run_command(
-                self.trials.asked, self.trials.settings[candidate], findings.seed_of(candidate)
+                self.trials.question, self.trials.settings[candidate], findings.seed_of(candidate)
             ),
             runs=len(self.trials.rows[candidate]),
             than="" if than == candidate else self.names[than],

@@ -15,9 +15,9 @@ from capray.policies.profiles import all_profiles, profile_of_settings
 from capray.theme import join_names
 
 Values = Mapping[str, str]  # A candidate's settings, with their values as typed.
-Said = Callable[[str, Values], str]  # Phrases one value, given all of a candidate's values.
+ValuePhraser = Callable[[str, Values], str]  # Phrases one value, given all of a candidate's values.
 # The instructions for choices that are about the cluster, and therefore not set with --set.
-ADVICE: dict[str, Said] = {
+ADVICE: dict[str, ValuePhraser] = {
     CLUSTER: lambda value, _: f"use the cluster {value}",
     "nodes": lambda value, _: "use 1 node" if value == "1" else f"use {value} nodes",
 }

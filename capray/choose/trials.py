@@ -52,17 +52,17 @@ class CandidateTrials:
     is recommended.
     """
 
-    def __init__(self, asked: TuningQuestion, settings: Sequence[Candidate]) -> None:
-        self.asked, self.settings = asked, safest_first(settings)
+    def __init__(self, question: TuningQuestion, settings: Sequence[Candidate]) -> None:
+        self.question, self.settings = question, safest_first(settings)
         # Whether several clusters are compared.
-        self.several = len({id(candidate.asked) for candidate in settings}) > 1
+        self.several = len({id(candidate.question) for candidate in settings}) > 1
         self.rows: dict[int, dict[int, Row]] = {number: {} for number in range(len(settings))}
         self.messages = 0
 
     def race(
-        self, engine: Engine, progress: Progress, told: Callable[[Standing], None]
+        self, engine: Engine, progress: Progress, report_standing: Callable[[Standing], None]
     ) -> Standing:
-        """Run the elimination race, call `told` after each round, and return the final standing.
+        """Run the elimination race, call `report_standing` after each round, and return the final standing.
 
         Raises TrialsFailed if a trial fails with an error.
         """
@@ -72,9 +72,9 @@ class CandidateTrials:
 
         standing = None
         for standing in race(
-            len(self.settings), self.asked.seed, run, self.rows, lambda: self.all_counts
+            len(self.settings), self.question.seed, run, self.rows, lambda: self.all_counts
         ):
-            told(standing)
+            report_standing(standing)
         assert standing is not None
         return standing
 
@@ -89,13 +89,13 @@ class CandidateTrials:
         for number, outcome, _ in engine.run_on_all_cores(jobs, measure_candidate_trial):
             setting, seed = wanted[number]
             if isinstance(outcome, TrialFailure):
-                typed = format_run_command(self.asked, self.settings[setting], seed)
+                typed = format_run_command(self.question, self.settings[setting], seed)
                 raise TrialsFailed(
                     f"a trial failed ({outcome.reason}). To reproduce it, run: {typed}"
                 )
             if self.several:
                 outcome = {**outcome, MACHINES.column: self.settings[setting].scenario.nodes}
-            self.rows[setting][seed] = add_yearly_cost(outcome, self.asked.fears)
+            self.rows[setting][seed] = add_yearly_cost(outcome, self.question.fears)
             self.messages += outcome["messages"]
             done += 1
             progress(done, total, self.messages, outcome)
@@ -116,7 +116,7 @@ class CandidateTrials:
                 slack=0,
                 part=0,
             )
-            for wish in self.asked.wishes
+            for wish in self.question.wishes
         ]
         return (*self.counts, *wishes)
 

@@ -64,7 +64,7 @@ class Library(Replica):
         )
         self.connected = set(servers)
         self.waiting: dict[int, Request] = {}  # requests that await a response, by ID
-        self.asked: dict[int, int] = {}  # the last server used for each request ID
+        self.server_of_request: dict[int, int] = {}  # the last server used for each request ID
         self.unsent: set[int] = set()  # IDs of requests that wait for a connection
         self.unplaced: dict[int, Request] = {}  # requests that have no server yet, by ID
         self.then: dict[int, Then] = {}  # callbacks of the library's own requests, by ID
@@ -89,9 +89,9 @@ class Library(Replica):
         self.waiting[request.id] = request
         if request.f == "release":
             self.held.discard(request.key)
-        self.asked[request.id] = server
+        self.server_of_request[request.id] = server
         if request.id in self.steps:
-            self.asked[self.steps[request.id].id] = server
+            self.server_of_request[self.steps[request.id].id] = server
         if server not in self.connected:
             self.unsent.add(request.id)
         self.send(server, Call(request if value is None else replace(request, value=value)))
@@ -259,7 +259,7 @@ class Library(Replica):
 
     def on_message(self, src: int, message: Any) -> None:
         request = self.waiting.get(message.id) if type(message) is Answer else None
-        if request is None or self.asked[request.id] != src:
+        if request is None or self.server_of_request[request.id] != src:
             return
         if request.id < 0:
             self.tell(request, message.outcome, message.value, message.error)
@@ -269,12 +269,17 @@ class Library(Replica):
     def on_connected(self, peer: int) -> None:
         self.connected.add(peer)
         self.pauses.pop(peer, None)
-        self.unsent = {number for number in self.unsent if self.asked[number] != peer}
+        self.unsent = {number for number in self.unsent if self.server_of_request[number] != peer}
 
     def on_disconnected(self, peer: int) -> None:
         self.connected.discard(peer)
         self.on_lost(
-            peer, [request for request in self.waiting.values() if self.asked[request.id] == peer]
+            peer,
+            [
+                request
+                for request in self.waiting.values()
+                if self.server_of_request[request.id] == peer
+            ],
         )
 
     def forget(self, request: int) -> int | None:
@@ -291,4 +296,4 @@ class Library(Replica):
         if self.read.pop(request, None) is None:  # an update may have timed out during its read
             for step in [part for part, update in self.steps.items() if update.id == request]:
                 self.forget(step)
-        return self.asked.pop(request, None)
+        return self.server_of_request.pop(request, None)

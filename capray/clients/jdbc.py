@@ -149,7 +149,9 @@ class Jdbc(Libpq):
             self.timeouts = ConnectTimeouts(self.settings, self.elapsed)
         # Every attempt needs its own TCP handshake, because the handshake is what times out. A
         # connection is reused only while closing it would lose the response to a request.
-        in_use = any(number > 0 and self.asked[number] == host for number in self.waiting)
+        in_use = any(
+            number > 0 and self.server_of_request[number] == host for number in self.waiting
+        )
         if in_use and host in self.connected:
             self._ask_host(host)
         else:

@@ -38,7 +38,7 @@ PAGE = "choose.html"
 SHARED_FIELDS = {"fears": "faults", "wishes": "requirements", "moves": "settings to vary"}
 # The former keys of a file's `[choose]` table.
 FORMER_KEYS = {"fear": "fault", "move": "vary"}
-Asked = Annotated[
+PolicyOrScenarioArguments = Annotated[
     list[str],
     Argument(
         metavar="POLICY... [CLUSTER.toml...]",
@@ -77,7 +77,7 @@ Out = Annotated[Path | None, Option(help="Write an HTML report into this directo
 
 
 def choose(
-    asked: Asked = [],  # noqa: B006
+    asked: PolicyOrScenarioArguments = [],  # noqa: B006
     nodes: options.Nodes = None,
     link: options.Link = None,
     disk: options.Disk = None,
@@ -158,7 +158,7 @@ def run_and_print_choice(
 
 # ---- the question --------------------------------------------------------------------------------
 def question_of(
-    asked: Sequence[str],
+    arguments: Sequence[str],
     cluster: dict[str, Any],
     settings: Sequence[str],
     own: dict[str, list[str]],
@@ -170,10 +170,12 @@ def question_of(
 
     Options override the values in the cluster files. Raises InputError for invalid input.
     """
-    files = list(dict.fromkeys(argument for argument in asked if argument.endswith(".toml")))
-    stores = [resolve_policy_file(argument) for argument in asked if argument not in files]
+    files = list(dict.fromkeys(argument for argument in arguments if argument.endswith(".toml")))
+    stores = [resolve_policy_file(argument) for argument in arguments if argument not in files]
     if config_files and max(len(files), len(stores)) > 1:
-        raise invalid_value("config", " ".join(asked), "at most one policy and one scenario file")
+        raise invalid_value(
+            "config", " ".join(arguments), "at most one policy and one scenario file"
+        )
     first, *beside = (
         _question(stores, file, cluster, settings, own, seed, config_files, accepted)
         for file in files or [""]
@@ -355,7 +357,7 @@ def print_answer(answer: Recommendation, page: Path | None = None) -> None:
 
     console = Console(file=sys.stdout, highlight=False, soft_wrap=True, markup=False)
     bold, faint = TERMINAL["answer"], TERMINAL["faint"]
-    lines = [*_text(f"{answer.about}."), *_text(answer.said, bold), *_text(answer.remark)]
+    lines = [*_text(f"{answer.about}."), *_text(answer.advice, bold), *_text(answer.remark)]
     for title, files in answer.to_copy:
         lines += [Text(), Text(title, faint)]
         for file, own in files.items():
@@ -451,7 +453,7 @@ def _print_json(answer: Recommendation, trials: CandidateTrials) -> None:
             "runs": line.runs,
         }
         print(json.dumps({**fields, **summaries}))
-    whole = {"said": f"{answer.about}. {answer.said}", "remark": answer.remark}
+    whole = {"said": f"{answer.about}. {answer.advice}", "remark": answer.remark}
     more = {"wish": answer.wish, "why": answer.why, "certain": answer.certain}
     lines = {
         "configuration": [snippet.files for snippet in answer.to_copy],

@@ -162,7 +162,7 @@ def find_failure_causes(stage: PlayerSession) -> list[FailureCause]:
         cause = why_of(story.scenario(), story.seed, tick=_show_progress, names=story.node_names())
         if cause is not None and cause.turn is not None:
             # The play pages use plainer words than the terminal.
-            event = f": {cause.events[0].said}" if cause.events else ""
+            event = f": {cause.events[0].description}" if cause.events else ""
             caption = f"{store.title}: This is where it went wrong{event}."
             causes.append(FailureCause(at=cause.turn[1].at, says=caption))
     show_progress_line("")

@@ -135,13 +135,13 @@ def with_pasteable_lines(
     unsafe = describe_unsafe_keys(config)
     sentences = [
         config.nearest and f"{config.nearest}.",
-        answer.said,
+        answer.advice,
         _describe_manual_promotion(answer.advised[0].scenario),
         f"This assumes that {join_names(config.deciding, 'and that')}." if config.deciding else "",
         unsafe and f"Whether writes are lost is unknown, because {unsafe}.",
     ]
     return answer._replace(
-        said=" ".join(filter(None, sentences)),
+        advice=" ".join(filter(None, sentences)),
         remark=" ".join(filter(None, dict.fromkeys([answer.remark, *steps]))),
         to_copy=build_snippets(answer.advised, write, current),
     )

@@ -19,9 +19,9 @@ R = TypeVar("R")
 OTHER_FAULTS = ""  # The key of the guarantee under every fault that has no entry of its own.
 STRICTEST = Claim("linearizable", "what nobody says otherwise")
 # These claims hold only if some mechanism delivers the writes that a replica has missed.
-MENDED = ("eventual", "converges", "fresh-in-the-end")
+CONVERGENCE_CLAIMS = ("eventual", "converges", "fresh-in-the-end")
 # These claims need a cluster that recovers, so a node that waits for an operator excuses them.
-LIVENESS = ("recovers", "answers", "answers-with-a-majority", *MENDED)
+LIVENESS = ("recovers", "answers", "answers-with-a-majority", *CONVERGENCE_CLAIMS)
 # These claims say that no acknowledged write is lost.
 LOSSLESS = {"no-lost-writes", "keeps-acknowledged"}
 

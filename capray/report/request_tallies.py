@@ -41,7 +41,7 @@ class OutcomeRow(NamedTuple):
     """The counts of outcomes for a group of requests. `answered` counts the successful requests."""
 
     label: str
-    asked: int
+    requests: int
     answered: int
     reads: int  # successful reads
     stale: int
@@ -53,7 +53,7 @@ class OutcomeRow(NamedTuple):
     @property
     def share(self) -> float | None:
         """The fraction of requests that succeeded, or None if there were no requests."""
-        return share(self.answered, self.asked)
+        return share(self.answered, self.requests)
 
     @property
     def old(self) -> float | None:
@@ -80,7 +80,7 @@ def tally_requests(label: str, requests: Sequence[RequestOutcome]) -> OutcomeRow
         by_kind[kind] = (len(of_kind), sum(request.mark != "missing" for request in of_kind), wrong)
     return OutcomeRow(
         label,
-        asked=len(requests),
+        requests=len(requests),
         answered=len(successful),
         reads=by_kind["read"][1],
         stale=marks.count("stale"),
@@ -106,4 +106,4 @@ class TrialRows(NamedTuple):
     def shown(self) -> list[OutcomeRow]:
         """Return the rows that have any requests, in the order of the terminal's table."""
         rows = [self.main, *self.sides, self.after]
-        return [row for row in [self.before, *rows] if row.asked]
+        return [row for row in [self.before, *rows] if row.requests]

@@ -62,7 +62,7 @@ class OutcomeShares(NamedTuple):
 
     answered: float
     wrong: float = 0.0
-    asked: bool = True  # whether any such request was sent
+    has_requests: bool = True  # whether any such request was sent
 
 
 class SideSummary(NamedTuple):

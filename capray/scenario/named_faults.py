@@ -112,7 +112,7 @@ class FaultProfile(NamedTuple):
             fault = {**fault, "settings": settings}
         return {"for_us": self.us, **fault} if fault else {}
 
-    def said(self, has_leader: bool) -> str:
+    def describe(self, has_leader: bool) -> str:
         """Describe the fault in a clause, such as "the leader is isolated for 20 s"."""
         who, whose = ("the leader", "the leader's") if has_leader else ("one node", "one node's")
         options = dict(self.options)
@@ -122,7 +122,9 @@ class FaultProfile(NamedTuple):
         if zone := options.pop("zone", ""):
             who = f"each node in {whose} zone" if zone == WHO_LEADS else f"each node in zone {zone}"
             whose = f"on {who}, the"
-        clause = self.template.said.format(who=who, whose=whose, long=format_duration(self.us))
+        clause = self.template.description.format(
+            who=who, whose=whose, long=format_duration(self.us)
+        )
         return f"{clause} ({', '.join(map('='.join, options.items()))})" if options else clause
 
 

@@ -396,13 +396,13 @@ class Scenario(
         answers = self.policy_class.answers(self.policy_settings)
         if self.keeps_logs:
             return (*OF_LOGS.values(), *answers)
-        libraries = [visitor.library for visitor in self.visitors]
+        libraries = [visitor.library for visitor in self.remote_clients]
         libraries = libraries or [load_library(default_library(self.policy))]
         adds = "cas" in answers and all(library.increments for library in libraries)
         return (*answers, "increment") if adds else answers
 
     @cached_property
-    def visitors(self) -> tuple[ClientHost, ...]:
+    def remote_clients(self) -> tuple[ClientHost, ...]:
         """The remote clients, each of which runs on its own host."""
         groups = resolve_client_groups(self)
         explicit_settings = self.given_settings if groups else {}
@@ -411,7 +411,7 @@ class Scenario(
     @cached_property
     def hosts(self) -> int:
         """The number of hosts, which is the number of nodes plus the number of remote clients."""
-        return self.nodes + len(self.visitors)
+        return self.nodes + len(self.remote_clients)
 
     @cached_property
     def messages(self) -> tuple[type[Message], ...]:
@@ -426,13 +426,17 @@ class Scenario(
         The nodes' own clients have the rate 0 if any remote client generates load.
         """
         load = self.workload.rate
-        remote_rates = [load if client.rate is None else client.rate for client in self.visitors]
+        remote_rates = [
+            load if client.rate is None else client.rate for client in self.remote_clients
+        ]
         return (*[0.0 if any(remote_rates) else load] * self.nodes, *remote_rates)
 
     def workload_of(self, host: int) -> Workload:
         """Return the workload of the client on `host`, with its own rate and fraction of reads."""
         load = self.workload
-        client_share = self.visitors[host - self.nodes].read_share if host >= self.nodes else None
+        client_share = (
+            self.remote_clients[host - self.nodes].read_share if host >= self.nodes else None
+        )
         share = load.read_share if client_share is None else client_share
         return msgspec.structs.replace(load, rate=self.rates[host], read_share=share)
 
@@ -441,7 +445,7 @@ class Scenario(
         and a client library if the host is a remote client.
         """
         if host >= self.nodes:
-            visitor = self.visitors[host - self.nodes]
+            visitor = self.remote_clients[host - self.nodes]
             library = visitor.library(host, self.nodes, visitor.settings, stream, visitor.servers)
             library.replicas_of, library.cluster_settings = self.placement, self.policy_settings
             answers = self.policy_class.answers(self.policy_settings)
@@ -461,7 +465,7 @@ class Scenario(
         """
         if not self.clients:
             return src, dst
-        seats = [*range(self.nodes), *(max(visitor.beside, 0) for visitor in self.visitors)]
+        seats = [*range(self.nodes), *(max(visitor.beside, 0) for visitor in self.remote_clients)]
         return seats[src], seats[dst]
 
     def placement(self, key: str) -> tuple[int, ...]:

@@ -94,7 +94,7 @@ def application_settings_by_host(scenario: Scenario) -> dict[int, ApplicationSet
     """Return the settings of each client that runs transactions, by host index."""
     return {
         host: client.settings
-        for host, client in enumerate(scenario.visitors, scenario.nodes)
+        for host, client in enumerate(scenario.remote_clients, scenario.nodes)
         if isinstance(client.settings, ApplicationSettings)
     }
 

@@ -48,7 +48,11 @@ def _read_shares(scenario: Scenario) -> set[float]:
 
 
 def _all_groups_set_read_share(load: Workload, scenario: Scenario) -> bool:
-    busy = [host for host, rate in zip(scenario.visitors, scenario.rates[scenario.nodes :]) if rate]
+    busy = [
+        host
+        for host, rate in zip(scenario.remote_clients, scenario.rates[scenario.nodes :])
+        if rate
+    ]
     return bool(busy) and all(host.read_share is not None for host in busy)
 
 
@@ -114,7 +118,7 @@ def _client_reason(scenario: Scenario, name: str, group: str | None = None) -> s
     profile = profile_of_settings(scenario.policy_class)
     reasons = [
         _reason(library_rules(host.library.name, profile), name, host.settings, scenario)
-        for host in scenario.visitors
+        for host in scenario.remote_clients
         if group in (None, host.group)
         and field_name(host.library.Settings, name) in fields_of(host.library.Settings)
     ]
@@ -133,7 +137,7 @@ def reason_unused(scenario: Scenario, name: str) -> str:
     rules = policy_rules(profile_of_settings(scenario.policy_class))
     reason = _reason(rules, name, settings, scenario)
     # A group may have chosen the mode in which the value that it inherits does matter.
-    is_shared = any(isinstance(settings, host.library.Settings) for host in scenario.visitors)
+    is_shared = any(isinstance(settings, host.library.Settings) for host in scenario.remote_clients)
     return _client_reason(scenario, name) if reason and is_shared else reason
 
 
@@ -169,7 +173,7 @@ def _describe_not_inherited(scenario: Scenario) -> Iterator[str]:
     name = "connect_timeout_us"
     if name not in scenario.settings:
         return
-    for library in dict.fromkeys(host.library for host in scenario.visitors):
+    for library in dict.fromkeys(host.library for host in scenario.remote_clients):
         inherited = inherited_settings(library, scenario.given_settings)
         if name in fields_of(library.Settings) and name not in inherited:
             yield (

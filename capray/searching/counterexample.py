@@ -96,14 +96,16 @@ class Counterexample(msgspec.Struct, frozen=True, kw_only=True):
         return f"{violation}\n  Counterexample: {', '.join(parts)}, seed {self.seed}"
 
 
-def make_counterexample(schedule: Schedule, claim: str, said: str, number: int) -> Counterexample:
+def make_counterexample(
+    schedule: Schedule, claim: str, complaint: str, number: int
+) -> Counterexample:
     """Wrap a failing schedule in a counterexample that is not yet minimized."""
     raw, seed = schedule
     policy = raw["policy"]
     return Counterexample(
         policy=policy,
         claim=claim,
-        complaint=said,
+        complaint=complaint,
         number=number,
         scenario=raw,
         seed=seed,
@@ -115,13 +117,13 @@ def minimize_counterexample(
     judge: ClaimChecker,
     schedule: Schedule,
     claim: str,
-    said: str,
+    original_complaint: str,
     number: int,
     in_time: Callable[[], bool] = lambda: True,
 ) -> Counterexample:
     """Shrink a failing schedule for as long as `in_time` returns true.
 
-    `said` describes the original violation, and is used if the shrunk schedule gives no
+    `original_complaint` describes the original violation, and is used if the shrunk schedule gives no
     description.
     """
     predicate = ShrinkPredicate(
@@ -137,7 +139,7 @@ def minimize_counterexample(
     )
     if claim != RUNS and not small.raw.get("until_settled") and predicate.in_time():
         small = _few_requests(small, predicate, predicate.complaint(small))
-    complaint = predicate.complaint(small) or said
+    complaint = predicate.complaint(small) or original_complaint
     return msgspec.structs.replace(
         make_counterexample(small, claim, complaint, number), small=not predicate.late
     )

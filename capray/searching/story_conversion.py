@@ -30,20 +30,29 @@ from capray.scenario.stories.steps import (
     read_step,
     show_time,
 )
-from capray.scenario.stories.story import AFTER_US, ASKED, LETTERS, NOTHING, Story
+from capray.scenario.stories.story import AFTER_US, LETTERS, NOTHING, OPERATION_OF_STEP, Story
 from capray.scenario.workload import LEADER, Workload
 from capray.searching.generate import Schedule
 
 DO = {kind: do for do, kind in FAULTS.items() if do != "unplug"}
 # The step verbs that differ from the operation names in a history.
-STEPS = {f: do for do, f in ASKED.items()}
+STEPS = {f: do for do, f in OPERATION_OF_STEP.items()}
 # The operations of a workload that can be written as steps.
-ASKED_AGAIN = ("read", "write", "delete", "remove", "cas", "append", "poll")
+REPLAYABLE_OPERATIONS = ("read", "write", "delete", "remove", "cas", "append", "poll")
 # The search generates these fields even if a file sets them.
 DRAWN = ("faults", "requests", "quiet", "quiet_us")
 LOAD = ("rate", "keys")
 # The fields of a fault that a step can express, besides its amount.
-SAID = {"kind", "shape", "nodes", "at_us", "for_us", "by", "process", "settings"}
+EXPRESSIBLE_FAULT_FIELDS = {
+    "kind",
+    "shape",
+    "nodes",
+    "at_us",
+    "for_us",
+    "by",
+    "process",
+    "settings",
+}
 
 
 def humanize_durations(raw: Mapping[str, Any]) -> Raw:
@@ -65,8 +74,8 @@ def _inner(value: Any) -> Any:
     return [_inner(item) for item in value] if isinstance(value, (list, tuple)) else value
 
 
-def story_of(schedule: Schedule, said: str, expect: Sequence[str], claim: str = "") -> Story:
-    """Convert a schedule into a story with the title `said`, expectations and a claim.
+def story_of(schedule: Schedule, description: str, expect: Sequence[str], claim: str = "") -> Story:
+    """Convert a schedule into a story with the title `description`, expectations and a claim.
 
     Faults that steps cannot express remain in the story's scenario fields.
     """
@@ -94,7 +103,7 @@ def story_of(schedule: Schedule, said: str, expect: Sequence[str], claim: str = 
     return Story(
         setup=humanize_durations({**setup, **({"faults": others} if others else {})}),
         steps=tuple(sorted([*map(read_step, lines), *request_steps], key=lambda step: step.at_us)),
-        story=name_nodes_by_letter(said),
+        story=name_nodes_by_letter(description),
         seed=seed,
         expect=tuple(expect),
         claim=claim,
@@ -128,9 +137,9 @@ def _without_the_usual(setup: Raw, events: Sequence[Raw]) -> Raw:
     return {**kept, "workload": load}
 
 
-def name_nodes_by_letter(said: str) -> str:
+def name_nodes_by_letter(text: str) -> str:
     """Replace node numbers in a sentence with a story's letters, so "node 0" becomes "node A"."""
-    return name_nodes(said, LETTERS)
+    return name_nodes(text, LETTERS)
 
 
 def _fault_lines(fault: Raw) -> Iterator[str]:
@@ -141,7 +150,11 @@ def _fault_lines(fault: Raw) -> Iterator[str]:
     options = tuple(fault.get("settings", {}).items())
     are_words = all(isinstance(value, str) for _, value in options)
     is_procedure = kind_named(kind).is_procedure  # A procedure's step names no nodes.
-    if syntax is None or not fault.keys() <= {*SAID, syntax.amount} or not are_words:
+    if (
+        syntax is None
+        or not fault.keys() <= {*EXPRESSIBLE_FAULT_FIELDS, syntax.amount}
+        or not are_words
+    ):
         return
     if is_procedure and "nodes" in fault:
         return
@@ -242,7 +255,7 @@ def make_requests_explicit(
         op.f in LOCKS for op in operations
     ):  # Client libraries repeat lock requests by themselves.
         requests = raw.get("requests", [])
-    elif all(op.f in ASKED_AGAIN for op in operations):
+    elif all(op.f in REPLAYABLE_OPERATIONS for op in operations):
         requests = [_request_of(op, raw["nodes"]) for op in operations]
     else:
         return None

@@ -72,7 +72,7 @@ class Shape(NamedTuple):
     """A column of the outcome table: a partition topology, its name in the source, and its size."""
 
     name: str
-    said: str
+    source_name: str
     nodes: int
 
 
@@ -318,7 +318,7 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]) -> Page:
 
 def summarize_outcomes(table: Sequence[OutcomeCell]) -> str:
     """Return the main finding: which configurations always stay available or keep changing leaders."""
-    shape_names = {shape.name: shape.said for shape in SHAPES}
+    shape_names = {shape.name: shape.source_name for shape in SHAPES}
     tried = list(dict.fromkeys(cell.policy for cell in table))
     failing = {cell.policy for cell in table if cell.outcome != SERVES.name}
     safe = "</b> and <b>".join(
@@ -366,7 +366,8 @@ def table_figure(table: Sequence[OutcomeCell], frame: TableLayout = DESK) -> go.
     above = 96 if frame.left else 124
     below = LEGEND if frame.left else LEGEND + 50
     heads = [
-        shape.said if frame.left else shape.said.replace(" ", "<br>") for shape in shapes.values()
+        shape.source_name if frame.left else shape.source_name.replace(" ", "<br>")
+        for shape in shapes.values()
     ]
     drawn = plot_cell_table(
         QUESTION,
@@ -458,7 +459,7 @@ def rules_table(table: Sequence[OutcomeCell]) -> str:
     )
     rows = [
         (
-            shape.said,
+            shape.source_name,
             cell.policy,
             cell.outcome,
             RULES[cell.policy, cell.shape],

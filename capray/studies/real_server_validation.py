@@ -316,19 +316,19 @@ def sweep_of(given: Namespace) -> Sweep:
     )
 
 
-def pad_partition_duration(asked: str) -> str:
+def pad_partition_duration(duration: str) -> str:
     """Return the requested partition duration plus the time that lifting a real partition took.
 
     The name of a distribution of durations is returned unchanged. Raise InputError for an invalid
     duration or a duration of 0.
     """
-    if asked in FIELD_DURATIONS:
-        return asked
-    us = duration_us(asked, "for")
+    if duration in FIELD_DURATIONS:
+        return duration
+    us = duration_us(duration, "for")
     if not us:
         raise invalid_value(
             "for",
-            asked,
+            duration,
             "a duration above 0, because all metrics of this study describe a partition",
         )
     return f"{Decimal(us + LIFTING_US) / SECOND}s"  # Decimal keeps the text exact and readable.

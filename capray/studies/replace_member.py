@@ -170,7 +170,7 @@ class ReplacementCase(NamedTuple):
     dead: int
 
     @property
-    def said(self) -> str:
+    def description(self) -> str:
         return f"{self.nodes} servers, {('one', 'two')[self.dead - 1]} dead"
 
 
@@ -216,8 +216,8 @@ def sweep_of(given: Namespace) -> Sweep:
     variants = {
         case: [
             Variant(
-                label=f"{store.name} | {case.said} | {order}",
-                about={"store": store.name, "case": case.said, "order": order},
+                label=f"{store.name} | {case.description} | {order}",
+                about={"store": store.name, "case": case.description, "order": order},
                 policy=store.policy,
                 settings=settings_of(store, case),
                 shape="none",
@@ -378,7 +378,7 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]) -> Page:
     lines = [
         (
             answer["store"],
-            case_of(answer).said,
+            case_of(answer).description,
             answer["order"],
             format_case_cell(answer),
             answer["rule"],
@@ -415,7 +415,7 @@ def figure(
         for answer in answers
     ]
     heads = [
-        (f"<b>{case.said.replace(', ', '<br>')}</b><br>" if order == ADD else "<br><br>")
+        (f"<b>{case.description.replace(', ', '<br>')}</b><br>" if order == ADD else "<br><br>")
         + (order.replace(" ", "<br>") if narrow else order)
         for case, order in columns
     ]

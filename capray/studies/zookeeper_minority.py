@@ -267,7 +267,7 @@ ANSWER = """
 ZooKeeper needs <b>{limit:g} seconds</b> with {whose} settings. Until then, the partitioned
 servers keep serving reads, which are up to <b>{stale}</b> stale. If the leader is in the
 minority, the majority accepts no writes for <b>{leaderless}</b>."""
-SAID = {"stale": "follower_cut", "leaderless": "leader_cut"}
+CASE_OF_METRIC = {"stale": "follower_cut", "leaderless": "leader_cut"}
 READING = """
 <p>ZooKeeper detects a network partition with timeouts. A follower disconnects from its leader
 after syncLimit ticks without a message, and a leader without a majority steps down at its next
@@ -287,7 +287,9 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
         for answer in answers
         if answer["limit"] == limit and answer.simulated is not None
     }
-    texts = {measure: seconds.get((measure, where), "?") for measure, where in SAID.items()}
+    texts = {
+        measure: seconds.get((measure, where), "?") for measure, where in CASE_OF_METRIC.items()
+    }
     return Page(
         answer=ANSWER.format(limit=limit, whose="the default" if usual else "these", **texts),
         figures={"zookeeper_minority": figure(answers)},

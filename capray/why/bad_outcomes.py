@@ -44,7 +44,7 @@ class BadOutcome(NamedTuple):
     least: float = 0.0  # The count must exceed this fraction of all requests.
     did: str = "reproduced the failure"
 
-    def said(self, count: int) -> str:
+    def describe(self, count: int) -> str:
         """State a count of this failure, as in "3 reads were stale"."""
         return f"{count:,} {self.one if count == 1 else self.several}"
 

@@ -25,7 +25,7 @@ def explain_bad_outcome(why: Why) -> list[str]:
 def _describe_failure(why: Why) -> str:
     end, seeds = ENDS[why.end], why.seeds
     again = f"{seeds.ended} of {seeds.runs} trials with other seeds {end.did}"
-    failure = f"{end.said(why.count)}.{_describe_details(why)}"
+    failure = f"{end.describe(why.count)}.{_describe_details(why)}"
     if why.by_luck:
         return f"{failure} The cause was random timing: with the same faults, {again}."
     if why.turn is None:
@@ -49,10 +49,10 @@ def _describe_details(why: Why) -> str:
 
 def _describe_necessary_faults(why: Why) -> list[str]:
     """Name the faults that the failure needs, unless the only such fault was already named."""
-    faults = [f"at {format_event_time(fault.at)} {fault.said}" for fault in why.needed]
+    faults = [f"at {format_event_time(fault.at)} {fault.description}" for fault in why.needed]
     if len(faults) > 1:
         return [f"The failure needs all of these {len(faults)} faults: {'; '.join(faults)}."]
-    if faults and why.needed[0].said not in _describe_cause(why):
+    if faults and why.needed[0].description not in _describe_cause(why):
         return [f"The failure needs this fault: {faults[0]}."]
     return []
 
@@ -88,7 +88,9 @@ def _describe_events(why: Why) -> str:
     events = [event for event in why.events if not (by_luck and event.weight == FAULT)]
     events = events or why.events
     top_weight = max((event.weight for event in events), default=0)
-    chosen = list(dict.fromkeys(event.said for event in events if event.weight == top_weight))
+    chosen = list(
+        dict.fromkeys(event.description for event in events if event.weight == top_weight)
+    )
     more = f"; and {len(chosen) - MOST:,} more events" if len(chosen) > MOST else ""
     return "; ".join(chosen[:MOST]) + more
 

@@ -34,7 +34,7 @@ class NarratedEvent(NamedTuple):
 
     weight: int
     at: int
-    said: str
+    description: str
 
 
 FAULT, ROLE, OTHER, LITTLE = 3, 2, 1, 0

@@ -7,7 +7,7 @@ from typing import Any
 
 from capray._compat.database_tables.documented_claims import RUNGS, SOURCES
 from capray.guarantees.database_guarantees import (
-    MENDED,
+    CONVERGENCE_CLAIMS,
     STRICTEST,
     PromiseEntry,
     guarantees_of,
@@ -53,7 +53,7 @@ UNCLAIMED = {
 }
 UNCLAIMED_RESTARTED = {
     "omnipaxos": ("answers", "answers-with-a-majority", "converges"),
-    "cassandra ONE": MENDED,
+    "cassandra ONE": CONVERGENCE_CLAIMS,
 }
 
 

@@ -132,6 +132,7 @@ RENAMED: dict[str, dict[str, str]] = {
         "harms": "find_bank_anomalies",
         "in_the_books": "find_ledger_anomalies",
         "lost_among": "find_lost_transactions",
+        "SAID": "ANOMALY_DESCRIPTIONS",
     },
     "capray.measures.applications.locks": {
         "Hold": "LockHold",

@@ -1,4 +1,4 @@
-"""The old names of renamed parameters of the functions and methods of version 0.1.0.
+"""The old names of renamed parameters of the functions and methods of released versions.
 
 `RENAMED_ARGUMENTS` maps a module to its functions, and each function to a table of `old name:
 current name`. Modules and functions have their current names. `patches.py` applies the table.
@@ -14,6 +14,7 @@ if TYPE_CHECKING:
     from typing import Any
 
 _TOLD = {"told": "narration"}
+_TOLD_PRESENTATION = {"told": "presentation"}
 _ASKED = {"asked": "question"}
 _SAYS = {"says": "status_text"}
 _DOING = {"doing": "status"}
@@ -50,6 +51,7 @@ RENAMED_ARGUMENTS: dict[str, dict[str, dict[str, str]]] = {
         "fill_question_defaults": _ASKED,
         "format_run_command": _ASKED,
         "split_by_cluster": _ASKED,
+        "Candidate.__new__": _ASKED,
     },
     "capray.report.figures.violation": {
         "draw_violation": {"told": "explanation"},
@@ -70,18 +72,139 @@ RENAMED_ARGUMENTS: dict[str, dict[str, dict[str, str]]] = {
         "MachinesDrawing.__init__": _CAST,
         "draw_machines": _FILM | _CAST,
         "machines_svg": _FILM | _CAST,
+        "MachinesDrawing.text": {"said": "content"},
     },
     "capray.play.site.share_card": {
         "Card.draw_event": _MOMENT,
         "pick_key_events": _MOMENTS,
         "worst_event_index": _MOMENTS,
+        "render_share_card": _TOLD_PRESENTATION,
+        "Card.text": {"said": "content"},
     },
-    "capray.play.site.story_events": {"is_busy": _FILM, "verdict_cell": _FILM},
-    "capray.play.site.story_page": {"render_event_row": _MOMENT},
+    "capray.play.site.story_events": {
+        "is_busy": _FILM,
+        "verdict_cell": _FILM,
+        "EventOutcome.__new__": {"told": "summary"},
+        "StoryEvent.__new__": {"says": "description"},
+        "SpontaneousEvent.__new__": {"says": "description"},
+    },
+    "capray.play.site.story_page": {
+        "render_event_row": _MOMENT,
+        "story_page": _TOLD_PRESENTATION,
+        "render_story_tables": _TOLD_PRESENTATION,
+    },
     "capray.why.reseeded_trial_forks": {
         "ForkRunner.run_forks": {"moment": "at", "lucks": "fork_seeds"}
     },
     "capray.why.root_cause_search": {"RootCauseSearch.__init__": {"branches": "forks"}},
+    "capray.browser.runtime.loop_guard": {"EndlessLoop.__init__": {"says": "message"}},
+    "capray.browser.runtime.user_policy": {"UserCodeError.__init__": {"says": "message"}},
+    "capray.choose.jitter": {"with_jitter": _ASKED},
+    "capray.choose.trials": {
+        "CandidateTrials.__init__": _ASKED,
+        "CandidateTrials.race": {"told": "report_standing"},
+    },
+    "capray.commands.choose": {"question_of": {"asked": "arguments"}},
+    "capray.commands.maintenance.run_mitigations": {"describe_watched_outcome": _TOLD},
+    "capray.commands.run": {
+        "write_files": _TOLD,
+        "print_story_result": _TOLD,
+        "build_timeline_figure": _TOLD,
+    },
+    "capray.commands.terminal.check_output": {"print_answer": {"told": "violation"}},
+    "capray.commands.terminal.story_summary": {
+        "print_story_summary": _TOLD,
+        "raise_if_unexpected": _TOLD,
+    },
+    "capray.commands.terminal.transaction_lines": {
+        "with_transactions": {"asked": "first_attempts"}
+    },
+    "capray.play.animation.anomalies": {"snapshot_time_us": {"asked": "invoked_us"}},
+    "capray.play.site.export_story": {"render_story_for_path": _TOLD_PRESENTATION},
+    "capray.play.site.front_demo": {
+        "render_front_demo": _TOLD_PRESENTATION,
+        "Step.__new__": {"says": "caption"},
+    },
+    "capray.play.site.gallery": {"incident_card": _TOLD_PRESENTATION},
+    "capray.play.site.incident_page": {
+        "incident_page": _TOLD_PRESENTATION,
+        "player_page": _TOLD_PRESENTATION,
+    },
+    "capray.play.site.story_presentation": {"build_player_data": _TOLD_PRESENTATION},
+    "capray.record.importers.jepsen_events": {
+        "are_independent_tuples": {"asked": "invoked_values"}
+    },
+    "capray.record.importers.reject_unused_columns": {
+        "check_unused_columns": {"told": "column_mapping"}
+    },
+    "capray.report.figures.static.canvas": {
+        "wrap_evenly": {"said": "text"},
+        "Drawing.title": {"said": "content"},
+        "Drawing.text": {"said": "content"},
+        "Drawing.go_on": {"said": "content"},
+    },
+    "capray.report.figures.static.transaction_cycle": {
+        "draw_transaction_cycle": {"told": "explanation"}
+    },
+    "capray.report.pages.run_page": {"write_run": {"asked": "fault_details"}},
+    "capray.report.pages.trial_section": {"trial_section": {"asked": "fault_details"}},
+    "capray.report.prose.story_formatting": {"print_story": _TOLD},
+    "capray.report.prose.trial": {"summarize_trial": {"asked": "fault_details"}},
+    "capray.report.prose.trial_faults": {"describe_trial_faults": {"asked": "fault_details"}},
+    "capray.searching.counterexample": {
+        "make_counterexample": {"said": "complaint"},
+        "minimize_counterexample": {"said": "original_complaint"},
+    },
+    "capray.searching.story_conversion": {
+        "story_of": {"said": "description"},
+        "name_nodes_by_letter": {"said": "text"},
+    },
+    "capray.studies.framework.drawing": {"plot_cell_table": {"said": "subtitle"}},
+    "capray.studies.framework.study": {"select_names": {"asked": "requested"}},
+    "capray.studies.pbs.study": {
+        "add_read_times": {"asked": "requested_times"},
+        "setups": {"asked": "requested_times"},
+    },
+    "capray.studies.real_server_validation": {"pad_partition_duration": {"asked": "duration"}},
+    "capray.browser.runtime.counterexample_story": {
+        "CounterexampleStory.__new__": {"says": "complaint"}
+    },
+    "capray.choose.recommended_settings": {"Recommendation.__new__": {"said": "advice"}},
+    "capray.commands.maintenance.lesson_animation_svg": {
+        "LessonFrame.__new__": {"told": "responses"}
+    },
+    "capray.play.animation.verdict": {
+        "ConsistencyViolation.__new__": {"said": "description"},
+        "WriteConflict.__new__": {"said": "description"},
+    },
+    "capray.play.prose.transaction_outcomes": {"TransactionOutcome.__new__": {"told": "summary"}},
+    "capray.play.site.mitigations": {
+        "MitigationCell.__new__": {"said": "result"},
+        "MitigationTable.__new__": {"says": "summary"},
+    },
+    "capray.report.figures.static.by_duration": {"PanelLine.__new__": {"said": "tooltip"}},
+    "capray.report.pages.html": {
+        "Status.__new__": {"said": "message"},
+        "page_text": {"said": "overline"},
+    },
+    "capray.report.prose.requests": {
+        "RequestLine.__new__": {"asked": "invocation"},
+        "NarratedRequest.__new__": {"guilty": "highlighted"},
+    },
+    "capray.report.prose.violation": {"Explanation.__new__": {"guilty": "highlighted"}},
+    "capray.report.request_tallies": {"OutcomeRow.__new__": {"asked": "requests"}},
+    "capray.report.summary_by_database": {"OutcomeShares.__new__": {"asked": "has_requests"}},
+    "capray.scenario.fault_kinds.base": {
+        "FaultWording.__new__": {"said": "clause"},
+        "FaultTemplate.__new__": {"said": "description"},
+    },
+    "capray.studies.kafka_cuts.real_data": {
+        "FaultCase.__new__": {"says": "description"},
+        "ClientTopicConfig.__new__": {"says": "description"},
+    },
+    "capray.studies.mongodb.real_data": {"MeasurementSource.__new__": {"says": "description"}},
+    "capray.studies.partial_partitions": {"Shape.__new__": {"said": "source_name"}},
+    "capray.why.narrate_events": {"NarratedEvent.__new__": {"said": "description"}},
 }
 
 
@@ -90,10 +213,17 @@ def accept_old_arguments(module: ModuleType) -> None:
     for path, renamed in RENAMED_ARGUMENTS[module.__name__].items():
         class_name, _, name = path.rpartition(".")
         owner = getattr(module, class_name) if class_name else module
-        function = vars(owner)[name]
-        wrapper = _translate_keywords(function, renamed)
-        for alias in [key for key, value in vars(owner).items() if value is function]:
-            setattr(owner, alias, wrapper)
+        _wrap_function(owner, name, renamed)
+        if name == "__new__":  # A named tuple also takes the names of its fields in `_replace`.
+            _wrap_function(owner, "_replace", renamed)
+
+
+def _wrap_function(owner: Any, name: str, renamed: dict[str, str]) -> None:
+    """Make a function of a module or class accept the old keywords, under each of its names."""
+    function = vars(owner)[name]
+    wrapper = _translate_keywords(function, renamed)
+    for alias in [key for key, value in vars(owner).items() if value is function]:
+        setattr(owner, alias, wrapper)
 
 
 def _translate_keywords(function: Any, renamed: dict[str, str]) -> Any:

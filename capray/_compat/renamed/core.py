@@ -16,6 +16,7 @@ RENAMED: dict[str, dict[str, str]] = {
     "capray.clients.transactions.workload": {
         "rounds": "generate_on_call_rounds",
         "transfers_or_counts": "generate_transactions",
+        "Asked": "RequestedTransaction",
     },
     "capray.engines.actors.channels": {
         "ALIVE_WITHIN_S": "PROBE_TIMEOUT_S",
@@ -159,6 +160,7 @@ RENAMED: dict[str, dict[str, str]] = {
     "capray.policies.kafka.connections": {
         "late": "sample_wakeup_delay_us",
         "name_of": "connection_name",
+        "Asked": "InFlightRequest",
     },
     "capray.policies.kafka.consumer": {"Place": "TopicPartitionState"},
     "capray.policies.kafka.controller": {"Answers": "Responder"},
@@ -324,7 +326,11 @@ RENAMED: dict[str, dict[str, str]] = {
         "step_line": "format_step_line",
         "step_words": "format_step_action",
     },
-    "capray.scenario.stories.story": {"asked_by": "step_request", "varied": "apply_variant"},
+    "capray.scenario.stories.story": {
+        "asked_by": "step_request",
+        "varied": "apply_variant",
+        "ASKED": "OPERATION_OF_STEP",
+    },
     "capray.scenario.toml_format": {
         "bytes_a_second": "parse_bandwidth",
         "with_units": "convert_units",
@@ -452,4 +458,8 @@ RENAMED: dict[str, dict[str, str]] = {
         "mark": "terminal_symbol",
         "took": "format_duration",
     },
+    "capray.policies.omnipaxos.paxos": {"ASKED": "PREPARE_SENT"},
+    "capray.policies.patroni.replica": {"SAYS": "PROCESS_STATUS_TEXTS"},
+    "capray.policies.redis.sentinel_watched_process": {"NOT_TOLD": "NOT_SENT"},
+    "capray.record.importers.field_aliases": {"TOLD": "MAPPABLE_FIELDS"},
 }

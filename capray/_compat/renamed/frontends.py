@@ -42,7 +42,11 @@ RENAMED: dict[str, dict[str, str]] = {
         "Request": "CheckOptions",
         "judge": "check_loaded_history",
     },
-    "capray.commands.choose": {"Fears": "Faults", "find_out": "run_and_print_choice"},
+    "capray.commands.choose": {
+        "Fears": "Faults",
+        "find_out": "run_and_print_choice",
+        "Asked": "PolicyOrScenarioArguments",
+    },
     "capray.commands.cli": {"show": "print_json_line"},
     "capray.commands.course": {
         "carry_out": "run_course_command",
@@ -57,6 +61,9 @@ RENAMED: dict[str, dict[str, str]] = {
         "Loop": "LessonAnimation",
         "Picture": "LessonFrame",
         "pictures": "build_lesson_frames",
+        "ASKED_S": "REQUEST_FRAME_S",
+        "TOLD_S": "RESPONSE_FRAME_S",
+        "Told": "ResponseLabels",
     },
     "capray.commands.maintenance.run_mitigations": {
         "answer_of": "summarize_response",
@@ -102,7 +109,7 @@ RENAMED: dict[str, dict[str, str]] = {
         "run_shown": "run_sweep_with_progress",
         "spanned": "format_time_left",
     },
-    "capray.commands.terminal.check_output": {"formal": "format_proof"},
+    "capray.commands.terminal.check_output": {"formal": "format_proof", "GUILTY": "VIOLATION_MARK"},
     "capray.commands.terminal.single_trial_table": {"page_of": "format_trial_table"},
     "capray.commands.terminal.stdout": {
         "Answers": "MainThreadStdout",
@@ -118,6 +125,7 @@ RENAMED: dict[str, dict[str, str]] = {
         "faults": "describe_fault_windows",
         "once": "format_whole_trial_rows",
         "shown": "format_measure_value",
+        "MOST_TOLD": "MAX_SUMMARIZED_REQUESTS",
     },
     "capray.commands.terminal.wrap_and_progress": {
         "fitted": "fit_output_to_terminal",
@@ -173,7 +181,11 @@ RENAMED: dict[str, dict[str, str]] = {
         "unexpecting": "without_expectation",
         "written": "format_scene_lines",
     },
-    "capray.play.animation.verdict": {"Doubt": "WriteConflict", "Fault": "ConsistencyViolation"},
+    "capray.play.animation.verdict": {
+        "Doubt": "WriteConflict",
+        "Fault": "ConsistencyViolation",
+        "NOBODY_ASKED": "NO_REQUESTS_YET",
+    },
     "capray.play.animation.write_outcomes": {
         "both_told_yes": "find_conflicting_writes",
         "cut_at": "partition_active_at",
@@ -214,6 +226,7 @@ RENAMED: dict[str, dict[str, str]] = {
         "Cell": "EventOutcome",
         "Turn": "SpontaneousEvent",
         "verdict": "verdict_cell",
+        "MENDED_US": "CONVERGENCE_US",
     },
     "capray.play.site.machines_svg": {
         "Picture": "MachinesDrawing",
@@ -241,6 +254,7 @@ RENAMED: dict[str, dict[str, str]] = {
         "event": "render_event_row",
         "table": "render_story_table",
         "tables": "render_story_tables",
+        "TOLD": "STORY_BODY",
     },
     "capray.play.site.story_presentation": {
         "Side": "VariantGroup",

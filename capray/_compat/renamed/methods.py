@@ -1,4 +1,4 @@
-"""The old names of renamed methods and attributes of the classes of version 0.1.0.
+"""The old names of renamed methods and attributes of the classes of released versions.
 
 `RENAMED_MEMBERS` maps a module to its classes, and each class to a table of `old name: current
 name`. Modules and classes have their current names. List a member under the base class that defines
@@ -415,4 +415,65 @@ RENAMED_MEMBERS: dict[str, dict[str, dict[str, str]]] = {
     },
     "capray.why.reseeded_trial_forks": {"ForkRunner": {"leave": "run_forks"}},
     "capray.why.root_cause_search": {"RootCauseSearch": {"branches": "forks"}},
+    "capray.browser.runtime.counterexample_story": {"CounterexampleStory": {"says": "complaint"}},
+    "capray.browser.runtime.loop_guard": {"LoopGuard": {"said": "last_report_s"}},
+    "capray.choose.prose": {"RecommendationText": {"said": "advice"}},
+    "capray.choose.question": {"Candidate": {"asked": "question"}},
+    "capray.choose.recommended_settings": {"Recommendation": {"said": "advice"}},
+    "capray.choose.trials": {"CandidateTrials": {"asked": "question"}},
+    "capray.clients.base": {"Library": {"asked": "server_of_request"}},
+    "capray.clients.transactions.application": {"TransactionAttempt": {"told": "history_value"}},
+    "capray.commands.maintenance.lesson_animation_svg": {"LessonFrame": {"told": "responses"}},
+    "capray.measures.applications.bank_anomalies": {"BankAnomaly": {"said": "description"}},
+    "capray.measures.inputs.history_columns": {"HistoryColumns": {"said_ok": "acknowledged"}},
+    "capray.play.animation.verdict": {
+        "ConsistencyViolation": {"said": "description"},
+        "WriteConflict": {"said": "description"},
+    },
+    "capray.play.prose.transaction_outcomes": {"TransactionOutcome": {"told": "summary"}},
+    "capray.play.site.front_demo": {"Step": {"says": "caption"}},
+    "capray.play.site.mitigations": {
+        "MitigationCell": {"said": "result"},
+        "MitigationTable": {"says": "summary"},
+    },
+    "capray.play.site.story_events": {
+        "EventOutcome": {"told": "summary"},
+        "StoryEvent": {"says": "description"},
+        "SpontaneousEvent": {"says": "description"},
+    },
+    "capray.policies.etcd.replica": {
+        "Etcd": {"visitors": "remote_service", "with_visitors": "ensure_remote_service"}
+    },
+    "capray.policies.kafka.connections": {"Link": {"asked": "pending_requests"}},
+    "capray.policies.kafka.replica": {"Kafka": {"said": "announced_role"}},
+    "capray.policies.mongodb.election": {"Election": {"asked": "awaited_voters"}},
+    "capray.policies.redis.integration.client": {"Pool": {"asked": "query_id"}},
+    "capray.report.figures.static.by_duration": {"PanelLine": {"said": "tooltip"}},
+    "capray.report.pages.html": {"Status": {"said": "message"}},
+    "capray.report.prose.requests": {
+        "RequestLine": {"asked": "invocation"},
+        "NarratedRequest": {"guilty": "highlighted"},
+    },
+    "capray.report.prose.trial": {"OutcomePhase": {"said": "describe"}},
+    "capray.report.prose.violation": {"Explanation": {"guilty": "highlighted"}},
+    "capray.report.request_tallies": {"OutcomeRow": {"asked": "requests"}},
+    "capray.report.summary_by_database": {"OutcomeShares": {"asked": "has_requests"}},
+    "capray.scenario.fault_kinds.base": {
+        "FaultWording": {"said": "clause"},
+        "FaultTemplate": {"said": "description"},
+    },
+    "capray.scenario.named_faults": {"FaultProfile": {"said": "describe"}},
+    "capray.scenario.scenario": {"Scenario": {"visitors": "remote_clients"}},
+    "capray.studies.kafka_cuts.real_data": {
+        "FaultCase": {"says": "description"},
+        "ClientTopicConfig": {"says": "description"},
+    },
+    "capray.studies.mongodb.real_data": {
+        "MeasurementSource": {"says": "description"},
+        "RealMeasurement": {"says": "description"},
+    },
+    "capray.studies.partial_partitions": {"Shape": {"said": "source_name"}},
+    "capray.studies.replace_member": {"ReplacementCase": {"said": "description"}},
+    "capray.why.bad_outcomes": {"BadOutcome": {"said": "describe"}},
+    "capray.why.narrate_events": {"NarratedEvent": {"said": "description"}},
 }

@@ -101,12 +101,16 @@ RENAMED: dict[str, dict[str, str]] = {
         "Form": "DotLayout",
         "draw_cut": "draw_headline_dots",
         "outcomes": "assign_dot_outcomes",
+        "SAID": "AVAILABLE_LABEL_PX",
     },
     "capray.report.figures.static.message_outcomes_by_config": {
         "Fate": "MessageOutcomes",
         "Messages": "MessagesDrawing",
     },
-    "capray.report.figures.static.request_strips": {"Strips": "StripsDrawing"},
+    "capray.report.figures.static.request_strips": {
+        "Strips": "StripsDrawing",
+        "SAID": "OUTCOME_LABELS",
+    },
     "capray.report.figures.static.settings_side_by_side": {
         "Choice": "SettingsGridDrawing",
         "Column": "MeasureBars",

@@ -67,7 +67,7 @@ RENAMED: dict[str, dict[str, str]] = {
         "ToCopy": "ConfigSnippet",
         "answer_of": "build_recommendation",
     },
-    "capray.choose.setting_advice_and_safety": {"advice": "phrase_advice"},
+    "capray.choose.setting_advice_and_safety": {"advice": "phrase_advice", "Said": "ValuePhraser"},
     "capray.choose.transaction_comparison_metrics": {
         "money_counts": "select_transaction_criteria",
         "usual_with": "default_transaction_settings",
@@ -135,6 +135,8 @@ RENAMED: dict[str, dict[str, str]] = {
         "given_by": "search_base_from_story",
         "with_letters": "name_nodes_by_letter",
         "written": "humanize_durations",
+        "ASKED_AGAIN": "REPLAYABLE_OPERATIONS",
+        "SAID": "EXPRESSIBLE_FAULT_FIELDS",
     },
     "capray.searching.workloads": {
         "locks": "generate_lock_load",
@@ -213,6 +215,7 @@ RENAMED: dict[str, dict[str, str]] = {
         "beside_table": "tabulate_real_vs_simulated",
         "simulated": "format_simulated_range",
         "span": "format_min_max",
+        "ASKED": "COMPARED_METRICS",
     },
     "capray.studies.pacelc.study": {"answer": "summarize_pacelc", "page_of": "page"},
     "capray.studies.pacelc.trials": {
@@ -260,6 +263,7 @@ RENAMED: dict[str, dict[str, str]] = {
     "capray.studies.postgres_failover.study": {
         "back": "rejoin_time_s",
         "differences": "mismatch_section",
+        "SAID": "FINDING_SENTENCES",
     },
     "capray.studies.raft_elections": {
         "answer_rows": "answers",
@@ -326,5 +330,8 @@ RENAMED: dict[str, dict[str, str]] = {
         "cuts": "partition_durations",
         "of_point": "answers_for_point",
         "serves": "minority_serving_time_s",
+        "SAID": "CASE_OF_METRIC",
     },
+    "capray.guarantees.database_guarantees": {"MENDED": "CONVERGENCE_CLAIMS"},
+    "capray.studies.framework.page": {"TOLD": "RUN_DETAIL_FIELDS"},
 }

@@ -135,7 +135,9 @@ def _first_hidden_failure(policy: str, job: _Job) -> str:
             complaint = first_complaint(
                 policy, counterexample.story, exercise.claims, technical=True
             )
-            return f"A schedule search found a counterexample. {complaint or counterexample.says}"
+            return (
+                f"A schedule search found a counterexample. {complaint or counterexample.complaint}"
+            )
     return ""
 
 

@@ -46,7 +46,7 @@ class CounterexampleStory(NamedTuple):
     """
 
     story: str
-    says: str
+    complaint: str
 
 
 def search_counterexample(

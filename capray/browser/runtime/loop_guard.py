@@ -29,8 +29,8 @@ class EndlessLoop(BaseException):
     code nor a search catches it and continues.
     """
 
-    def __init__(self, says: str, line: int) -> None:
-        super().__init__(says)
+    def __init__(self, message: str, line: int) -> None:
+        super().__init__(message)
         self.line = line
 
 
@@ -46,7 +46,7 @@ class LoopGuard:
         self.alive: Callable[[int], object] = lambda line: None
         self.reached: set[int] = set()
         self.is_in_new_line = False
-        self.said = 0.0
+        self.last_report_s = 0.0
         self.begin(lambda: None)
 
     def begin(self, progress: Callable[[], object]) -> None:
@@ -89,9 +89,9 @@ class LoopGuard:
                 0,
             )
         is_new = line not in self.reached
-        if is_new or self.is_in_new_line or now - self.said > ALIVE_EVERY_S:
+        if is_new or self.is_in_new_line or now - self.last_report_s > ALIVE_EVERY_S:
             self.reached.add(line)
-            self.is_in_new_line, self.said = is_new, now
+            self.is_in_new_line, self.last_report_s = is_new, now
             self.alive(line if is_new else 0)
         return True
 

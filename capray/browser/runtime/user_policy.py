@@ -32,8 +32,8 @@ LOOPS = LoopGuard()
 class UserCodeError(Exception):
     """An error in a user's code. `line` is the line number from 1, or 0 if the line is unknown."""
 
-    def __init__(self, says: str, line: int = 0) -> None:
-        super().__init__(says)
+    def __init__(self, message: str, line: int = 0) -> None:
+        super().__init__(message)
         self.line = line
 
     def with_line(self) -> str:

@@ -63,7 +63,7 @@ class TransactionAttempt:
         self.sent_at = self.waited_us = 0
         self.again: TransactionAttempt | None = None  # the retry of this attempt
 
-    def told(self, now: int) -> dict[str, Any]:
+    def history_value(self, now: int) -> dict[str, Any]:
         """Return the `value` of this attempt in the history, given that the attempt ends `now`."""
         waits = now - self.sent_at if self.awaits in sql.LOCKING else 0
         return {
@@ -157,7 +157,7 @@ class Application(Libpq):
             return
         attempt, socket = self.queue[0], self.socket
         attempt.awaits, attempt.sent_at, socket.watched = step.does, self.now, True
-        self.asked[attempt.request] = socket.peer
+        self.server_of_request[attempt.request] = socket.peer
         rows = {row: self.settings.opening(row) for row in step.rows}
         socket.send(sql.Statement(socket.name, attempt.number, step.does, rows, *step[2:]))
         if self.settings.cancel_after_us:

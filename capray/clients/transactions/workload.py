@@ -14,7 +14,9 @@ from capray.clients.transactions.settings import ApplicationSettings
 from capray.replica import Stream
 
 MOST_CHECKED = 10  # the largest number of rows that one check reads
-Asked = tuple[str, str, int | None, int]  # program, rows, amount, microseconds to the next request
+RequestedTransaction = tuple[
+    str, str, int | None, int
+]  # program, rows, amount, microseconds to the next request
 
 
 def generate_transactions(
@@ -23,7 +25,7 @@ def generate_transactions(
     keys: int,
     usual: Iterator[tuple[str, str, object, int]],
     stream: Stream,
-) -> Iterator[Asked]:
+) -> Iterator[RequestedTransaction]:
     """Turn a client's generated reads and writes, `usual`, into transactions.
 
     A read becomes a check of up to 10 rows, and a write becomes a transfer or an increment of the
@@ -45,7 +47,7 @@ def generate_transactions(
 
 def generate_on_call_rounds(
     client: int, round_us: int, together_us: int, stream: Stream
-) -> Iterator[Asked]:
+) -> Iterator[RequestedTransaction]:
     """Yield one doctor's request for each round, the first at the start of the first round."""
     late = 0
     for turn in count(1):

@@ -19,7 +19,7 @@ from capray.theme import DARK, FONT, LIGHT, LOOK, ValueColours, join_names
 
 CLOSING = "One truth, or an answer for everybody. Not both."
 # The duration of each kind of frame, in seconds.
-FIRST_S, CUT_S, ASKED_S, TOLD_S, LAST_S = 4.0, 1.5, 0.9, 2.0, 3.0
+FIRST_S, CUT_S, REQUEST_FRAME_S, RESPONSE_FRAME_S, LAST_S = 4.0, 1.5, 0.9, 2.0, 3.0
 EDGE = 20  # The card's padding, in pixels.
 R, LINE = 35, 126  # A node's radius, and the y coordinate of the row of nodes.
 LEFT, RIGHT = 62, 46  # The margins for the labels above the outermost nodes.
@@ -30,21 +30,23 @@ TELLS = {"ok": ("✓ ok", "answered"), "fail": ("✗ refused", "cut"), "info": (
 STILL = "@media (prefers-reduced-motion: reduce) { .frame { display: none } .last { opacity: 1 !important } }"
 
 AnimationData = Mapping[str, Any]
-Told = tuple[str, str, str]  # The request's label, the response's label and the response's colour.
+ResponseLabels = tuple[
+    str, str, str
+]  # The request's label, the response's label and the response's colour.
 
 
 class LessonFrame(NamedTuple):
     """One frame of the lesson's animation.
 
     It lasts `seconds`, has the caption `words` and shows the simulated time `at`. For each
-    database, `told` holds the labels above its nodes, `asks` the request whose messages are
+    database, `responses` holds the labels above its nodes, `asks` the request whose messages are
     animated, and `ends` the outcome line with its colour.
     """
 
     seconds: float
     words: str
     at: int
-    told: Sequence[Mapping[int, Told]]
+    responses: Sequence[Mapping[int, ResponseLabels]]
     asks: Sequence[Mapping[str, Any] | None] = ()
     ends: Sequence[tuple[str, str]] = ()
 
@@ -73,8 +75,8 @@ def build_lesson_frames(shown: Mapping[str, Any]) -> list[LessonFrame]:
     first, healed = kinds.index("cut"), kinds.index("heal") if "heal" in kinds else len(kinds)
     scenes = shown["scenes"][first:healed]
     ends = [scene["at"] for scene in shown["scenes"][first + 1 : healed + 1]]
-    labels: list[dict[int, Told]] = [{} for _ in animations]
-    writes: list[dict[int, Told]] = [{} for _ in animations]
+    labels: list[dict[int, ResponseLabels]] = [{} for _ in animations]
+    writes: list[dict[int, ResponseLabels]] = [{} for _ in animations]
     frames: list[LessonFrame] = []
     settled = int(shown["until"])
     for scene, end in zip(scenes, [*ends, shown["until"]]):
@@ -86,13 +88,15 @@ def build_lesson_frames(shown: Mapping[str, Any]) -> list[LessonFrame]:
                 if ask:
                     words[ask["node"]] = (question, "…", "faint")
             before = [dict(words) for words in labels]
-            frames.append(LessonFrame(ASKED_S, _caption(scene), scene["at"] - 1, before, asks))
+            frames.append(
+                LessonFrame(REQUEST_FRAME_S, _caption(scene), scene["at"] - 1, before, asks)
+            )
             for words, kept, animation, ask in zip(labels, writes, animations, asks):
                 if ask:
                     words[ask["node"]] = _reply(animation, ask, question)
                     if ask["f"] == "write":
                         kept[ask["node"]] = words[ask["node"]]
-        lasts = TOLD_S if any(asks) else CUT_S
+        lasts = RESPONSE_FRAME_S if any(asks) else CUT_S
         frames.append(
             LessonFrame(lasts, _caption(scene), settled, [dict(words) for words in labels])
         )
@@ -120,7 +124,7 @@ def _caption(scene: Mapping[str, Any]) -> str:
     return re.split(r"[,.;:]", scene["remark"] or scene["words"])[0] + "."
 
 
-def _reply(animation: AnimationData, ask: Mapping[str, Any], question: str) -> Told:
+def _reply(animation: AnimationData, ask: Mapping[str, Any], question: str) -> ResponseLabels:
     """Return the labels and the colour to show above a node after it has responded."""
     if ask["f"] == "read" and ask["type"] == "ok":
         result = str(ask.get("result"))
@@ -220,8 +224,8 @@ class LessonAnimation:
         out.parts += self._messages(animation, ask, xs, cut, picture.seconds) if ask else []
         for node, x in enumerate(xs):
             self._machine(out, animation, node, x, picture.at)
-            if node in picture.told[number]:
-                request_label, answer, colour = picture.told[number][node]
+            if node in picture.responses[number]:
+                request_label, answer, colour = picture.responses[number][node]
                 out.text(x, request_label, 14, "faint", anchor="middle", down=48)
                 out.text(x, answer, 18, colour, 700, "middle", 70)
         stopped = ask is not None and cut is not None and self._is_stopped(animation, ask)

@@ -27,7 +27,7 @@ from capray.measures.consistency.list_anomalous_operations import LOST
 from capray.measures.inputs.phases import is_ok
 from capray.measures.measure import measure
 from capray.measures.story_expectations import MeasuredRecord, judge
-from capray.play.animation.verdict import NOBODY_ASKED
+from capray.play.animation.verdict import NO_REQUESTS_YET
 from capray.play.site.incidents import file_of, incidents
 from capray.play.site.mitigations import (
     ACKNOWLEDGED_AND_LOST,
@@ -80,7 +80,8 @@ def _run(tried: Mitigation, at_us: int, lengths: Sequence[int]) -> MitigationRes
     return MitigationResult(
         name=tried.name,
         came=describe_watched_outcome(tried.watch, narrated, seen),
-        wrong=narrated.wrong or ("both were told yes" if NOBODY_ASKED in narrated.verdict else ""),
+        wrong=narrated.wrong
+        or ("both were told yes" if NO_REQUESTS_YET in narrated.verdict else ""),
         outages=[_cut(setup, at_us, length) for length in lengths],
         leads=leads,
         again_us=_new_leader(setup, at_us) if lengths and leads else None,
@@ -88,7 +89,7 @@ def _run(tried: Mitigation, at_us: int, lengths: Sequence[int]) -> MitigationRes
     )
 
 
-def describe_watched_outcome(watch: str, told: NarratedStory, seen: MeasuredRecord) -> str:
+def describe_watched_outcome(watch: str, narration: NarratedStory, seen: MeasuredRecord) -> str:
     """Describe the outcome that an incident watches, in the plain words of the play pages.
 
     `watch` is the time of a request (`12s`), a metric, or a node's final value (`C holds x`).
@@ -96,7 +97,7 @@ def describe_watched_outcome(watch: str, told: NarratedStory, seen: MeasuredReco
     """
     if watch[0].isdecimal():
         at_us = duration_us(watch, "watch")
-        lines = [line for line in told.lines if (line.kind, line.at_us) == ("request", at_us)]
+        lines = [line for line in narration.lines if (line.kind, line.at_us) == ("request", at_us)]
         if not lines:
             raise invalid_value(
                 "watch", watch, "the time of a request, a metric, or NODE holds KEY"

@@ -113,7 +113,9 @@ def _list_names() -> str:
 
     return RUN.format(
         policies="  " + ", ".join(sorted(POLICIES)),
-        faults="\n".join(f"  {name:17}  {parse_fault_profile(name).said(True)}" for name in KINDS),
+        faults="\n".join(
+            f"  {name:17}  {parse_fault_profile(name).describe(True)}" for name in KINDS
+        ),
         shapes="  Others: " + ", ".join(name for name in SHAPES if name not in COMMON_SHAPES),
     )
 

@@ -29,7 +29,7 @@ from capray.report.prose.violation import NarratedRequest
 from capray.report.prose.weak_violation import describe_weak_violation
 from capray.theme import TERMINAL, can_encode, format_duration
 
-GUILTY = "\u25b6"
+VIOLATION_MARK = "\u25b6"
 _VALID = {
     "linearizable": " A single copy of the data could have returned all of these results.",
     "strict-serializable": (
@@ -51,7 +51,7 @@ _GAVE_UP = "The search reached its limit before it found a valid order or a viol
 
 def print_answer(
     checked: Any,
-    told: NarratedRequest | None,
+    violation: NarratedRequest | None,
     proof: str,
     is_one: bool,
     out: TextIO | None = None,
@@ -59,19 +59,19 @@ def print_answer(
 ) -> None:
     """Print the verdict on one history.
 
-    `told` describes the violation, and `proof` is the formal evidence if the user asked for it.
+    `violation` describes the violation, and `proof` is the formal evidence if the user asked for it.
     `is_one` is true if this is the only history, and `is_drawn` if the user asked for a figure.
     """
     console = Console(file=out or sys.stdout, highlight=False, soft_wrap=True, markup=False)
-    ascii = not can_encode(console.encoding, GUILTY)
-    for line in _lines(checked, told, proof, ascii):
+    ascii = not can_encode(console.encoding, VIOLATION_MARK)
+    for line in _lines(checked, violation, proof, ascii):
         console.print(line)
-    if is_one or told is not None:
+    if is_one or violation is not None:
         more = (
             "" if is_drawn else " Add --figure FILE.html for a diagram.",
             " Add --proof for the formal evidence.",
         )
-        see = "".join(more) if told is not None and not proof else ""
+        see = "".join(more) if violation is not None and not proof else ""
         console.print(Text(_size(checked), TERMINAL["faint"]))
         if see:
             console.print(Text(see.strip(), TERMINAL["faint"]))
@@ -147,12 +147,12 @@ def _answer(checked: Any, violation: NarratedRequest | None) -> list[str]:
 
 def _table(violation: NarratedRequest, ascii: bool) -> list[Text]:
     """Format one line per request of a violation, and mark the offending request."""
-    mark = ">" if ascii else GUILTY
+    mark = ">" if ascii else VIOLATION_MARK
     rows: list[TableRow] = [
         (
-            mark if number == violation.guilty else " ",
+            mark if number == violation.highlighted else " ",
             request.when,
-            request.asked,
+            request.invocation,
             TableCell(request.answer, TERMINAL["stale"] if request.wrong else ""),
         )
         for number, request in enumerate(violation.requests)

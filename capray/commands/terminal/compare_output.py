@@ -117,7 +117,7 @@ def _outcome_dots(sides: list[tuple[int, OutcomeShares]], is_ascii: bool) -> Tex
     """Draw the outcomes of one kind of request on all sides as ten dots, or as blanks if there were
     no such requests.
     """
-    if not any(served.asked for _, served in sides):
+    if not any(served.has_requests for _, served in sides):
         return Text(" " * DOTS)
     nodes = sum(count for count, _ in sides)
     answered, wrong = (

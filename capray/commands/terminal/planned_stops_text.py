@@ -52,7 +52,7 @@ def _describe_start_time(scenario: Scenario, seed: int) -> str:
 def _describe_clients(scenario: Scenario) -> str:
     """Say which clients a switchover's result holds for, because their reconnection decides it."""
     if scenario.clients:
-        libraries = dict.fromkeys(host.library.name for host in scenario.visitors)
+        libraries = dict.fromkeys(host.library.name for host in scenario.remote_clients)
         return f"remote clients with the library {join_names(list(libraries))}"
     return (
         "one on each node, which follows a new leader as soon as it can. An application that keeps "

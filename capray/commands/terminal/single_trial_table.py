@@ -103,10 +103,10 @@ def _choose_rows(rows: Sequence[OutcomeRow], trial: TrialSummary, room: int) -> 
     rows, the rows for the sides are left out.
     """
     before, *others = rows
-    shown = [row for row in others if row.asked]
+    shown = [row for row in others if row.requests]
     if len(shown) >= room and len(trial.rows.sides) > 2:
-        shown = [row for row in (others[0], others[-1]) if row.asked]
-    if not before.asked:
+        shown = [row for row in (others[0], others[-1]) if row.requests]
+    if not before.requests:
         return shown
     wrong = any(row.wrong for row in [before, *shown])
     healthy = before.share == 1 and (before.old or 0) < SEEN and not (before.lost or before.unread)

@@ -18,7 +18,7 @@ from capray.measures.inputs.trial_data import LOCKS
 from capray.measures.story_expectations import UNSENT
 from capray.play.animation.anomalies import TrialAnomalies
 from capray.play.animation.remote_clients import without_lock_notifications
-from capray.play.animation.verdict import HARMLESS_ANOMALY, NO, NOBODY_ASKED, OPEN, Verdict
+from capray.play.animation.verdict import HARMLESS_ANOMALY, NO, NO_REQUESTS_YET, OPEN, Verdict
 from capray.play.animation.write_outcomes import is_complete_partition
 from capray.policies.common.sql_driver import READ_ONLY
 from capray.record.record import Operation, Record
@@ -112,7 +112,7 @@ def summarize_verdict(
     if violation := describe_violation(record, anomalies, verdict):
         heading = "Not linearizable" if status == "invalid" else "Consistency violation"
         return f"{heading}: {name_nodes(violation, names)}."
-    if verdict.answer == NOBODY_ASKED:
+    if verdict.answer == NO_REQUESTS_YET:
         return f"Undecided: {CONFLICTING_WRITES}, and no read shows which of them survives."
     if record.history and not any(op.type == "ok" for op in record.history):
         return f"Undecided: no request succeeded. {_describe_failures(record)}".strip()

@@ -94,19 +94,25 @@ def _changes(was: Raw, now: Raw) -> list[str]:
 
 
 def print_story_summary(
-    title: str, told: NarratedStory, heading: str, seen: MeasuredRecord, incident: Incident | None
+    title: str,
+    narration: NarratedStory,
+    heading: str,
+    seen: MeasuredRecord,
+    incident: Incident | None,
 ) -> None:
     """Print a story's timeline and verdict, and an incident's mitigations or changed outcome.
 
     The mitigations are left out for a variant of the incident and for a trial on real servers.
     """
     is_changed = incident is not None and bool(incident.changes)
-    print_story(title, _without_expectations(told) if is_changed else told, heading, columns())
-    print(told.summary)
+    print_story(
+        title, _without_expectations(narration) if is_changed else narration, heading, columns()
+    )
+    print(narration.summary)
     if incident is None:
         return
     if is_changed:
-        print("", *_compare_with_original(incident, told, seen), sep="\n")
+        print("", *_compare_with_original(incident, narration, seen), sep="\n")
         return
     if seen.record.real is not None:
         return  # The table of mitigations is simulated, and would be mistaken for real results.
@@ -115,17 +121,19 @@ def print_story_summary(
         print(*_describe_mitigations(incident, table, columns()), sep="\n")
 
 
-def raise_if_unexpected(told: NarratedStory, incident: Incident | None, title: str = "") -> None:
+def raise_if_unexpected(
+    narration: NarratedStory, incident: Incident | None, title: str = ""
+) -> None:
     """Raise TrialsFailed if an expectation of a story failed, without repeating a printed `title`.
 
     An incident that options have changed fails only if it also has a consistency violation.
     """
-    if not told.failed():
+    if not narration.failed():
         return
     if incident is None or not incident.changes:
-        raise TrialsFailed(told.complaint(title))
-    if told.wrong:
-        raise TrialsFailed(f"with {join_names(incident.changes)}: {told.violation}")
+        raise TrialsFailed(narration.complaint(title))
+    if narration.wrong:
+        raise TrialsFailed(f"with {join_names(incident.changes)}: {narration.violation}")
 
 
 def _without_expectations(narrated: NarratedStory) -> NarratedStory:
@@ -219,7 +227,7 @@ def _name_request(line: StoryLine) -> str:
 # ---- mitigations ---------------------------------------------------------------------------------
 def _describe_mitigations(incident: Incident, table: MitigationTable, width: int) -> Iterator[str]:
     """Yield the recommended mitigation, its configuration lines and a table of all mitigations."""
-    yield f"\nMitigation: {table.says}"
+    yield f"\nMitigation: {table.summary}"
     yield from _indented(table.best.lines if table.best else {})
     yield ""
     stored = mitigation_results_path(incident.file).read_bytes()

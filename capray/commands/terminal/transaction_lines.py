@@ -31,11 +31,14 @@ SQL_ERRORS = {
 
 
 def with_transactions(
-    lines: Sequence[StoryLine], asked: Sequence[Operation], record: Record, names: Sequence[str]
+    lines: Sequence[StoryLine],
+    first_attempts: Sequence[Operation],
+    record: Record,
+    names: Sequence[str],
 ) -> list[StoryLine]:
     """Return the request lines with each transaction's outcome filled in.
 
-    `asked` holds the first operation of each line.
+    `first_attempts` holds the first operation of each line.
     """
     outcomes, updated = outcomes_by_transaction(record), list(lines)
     ended = {
@@ -44,14 +47,14 @@ def with_transactions(
         if is_transaction_attempt(attempt)
     }
     committed = final_ledger(record).transactions if ended else set()
-    for i, first in enumerate(asked):
+    for i, first in enumerate(first_attempts):
         if is_transaction_attempt(first):
             outcome, last = outcomes[first.value["id"]], ended[first.value["id"]]
             is_wrong, at = outcome.kind == WRONG, last.value["ended_us"]
             more = f" ({outcome.more})" if outcome.more and not is_wrong else ""
             updated[i] = replace(
                 updated[i],
-                answer=outcome.told + more,
+                answer=outcome.summary + more,
                 wrong=outcome.more if is_wrong else "",
                 result=_describe_failed_attempt(last, committed),
                 took_us=at - first.invoke if outcome.kind == OK and not more else None,

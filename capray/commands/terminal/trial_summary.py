@@ -55,7 +55,7 @@ STALE_COLUMNS = (
     "order of writes. The columns stale_share and stale_reads are lower bounds, because they count "
     "only the reads that the clients' history alone proves stale."
 )
-MOST_TOLD = 1_000_000  # a trial with more requests gets no prose summary
+MAX_SUMMARIZED_REQUESTS = 1_000_000  # a trial with more requests gets no prose summary
 VERDICTS_FIRST = (
     "Transactions",
     "Inconsistency",
@@ -75,13 +75,13 @@ def print_trial_summary(
     """Print a one-screen summary of a trial, or with `every` all its faults and metrics.
 
     `answer` has the keys `policy`, `nodes`, `seed`, `engine`, `digest` and `measurement`. `out` is
-    the directory that holds the trial's HTML report. A trial with more than `MOST_TOLD` requests is
+    the directory that holds the trial's HTML report. A trial with more than `MAX_SUMMARIZED_REQUESTS` requests is
     always printed as with `every`.
     """
     from rich.console import Console
 
     console = Console(file=sys.stdout, highlight=False, soft_wrap=True)
-    if every or len(record.history) > MOST_TOLD:
+    if every or len(record.history) > MAX_SUMMARIZED_REQUESTS:
         _whole(console, answer, record, scenario)
         return
     trial = summarize_trial(
@@ -128,7 +128,7 @@ def _whole(
         profile = profile_of(scenario.policy_class)
         for note in profile.describe_known_differences(scenario.policy_settings, record):
             console.print(f"  {note}", markup=False)
-    if len(record.history) <= MOST_TOLD:
+    if len(record.history) <= MAX_SUMMARIZED_REQUESTS:
         fault_details = (
             FaultDetails() if scenario is None else extract_fault_details(scenario, record)
         )

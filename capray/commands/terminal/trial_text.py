@@ -148,7 +148,7 @@ def label_rows(trial: TrialSummary, record: Record, scenario: Scenario | None) -
         affected = len(_details(record, scenario).nodes or record.faults[0].nodes)
         counts = {"affected": affected, "others": record.nodes - affected}
         names = [f"{name} ({format_count(count, 'node')})" for name, count in counts.items()]
-    if not sides and trial.running and 0 < trial.running.asked < main.asked:
+    if not sides and trial.running and 0 < trial.running.requests < main.requests:
         sides, names = [trial.running], ["at running nodes"]
     labels[2:2] = [f"  {name}" for name in names]
     return [row._replace(label=label) for row, label in zip([before, main, *sides, after], labels)]

@@ -26,7 +26,7 @@ LOST, TWICE, CREATED, VANISHED = "lost", "twice", "created", "vanished"
 OVERWRITTEN, OVERDRAWN, NOBODY = "overwritten", "overdrawn", "nobody"
 FORK, STALE = "long fork", "stale read"
 # The singular and plural description of each kind of damage, most severe first.
-SAID = {
+ANOMALY_DESCRIPTIONS = {
     LOST: ("1 acknowledged transaction was lost", "{:,} acknowledged transactions were lost"),
     TWICE: ("1 payment was made twice", "{:,} payments were made twice"),
     CREATED: ("money worth {:,} came from nothing",) * 2,
@@ -40,16 +40,16 @@ SAID = {
 
 
 class BankAnomaly(NamedTuple):
-    """One kind of damage (a key of `SAID`), its amount, and the attempts that caused or saw it."""
+    """One kind of damage (a key of `ANOMALY_DESCRIPTIONS`), its amount, and the attempts that caused or saw it."""
 
     what: str
     size: int
     tries: Sequence[Operation]
 
     @property
-    def said(self) -> str:
+    def description(self) -> str:
         """A description for users, such as `1 payment was made twice`."""
-        return SAID[self.what][self.size > 1].format(self.size)
+        return ANOMALY_DESCRIPTIONS[self.what][self.size > 1].format(self.size)
 
     @property
     def at_us(self) -> int:

@@ -175,7 +175,7 @@ def staleness_columns(
         row[metric_column_name("stale_share", phase, side)] = share(len(stale_here), answered)
         row[metric_column_name("staleness_max_us", phase, side)] = max(ages, default=None)
         row[metric_column_name("versions_behind_max", phase, side)] = max(behind, default=None)
-    finals = (ops.is_read & ops.said_ok & ops.final).any()
+    finals = (ops.is_read & ops.acknowledged & ops.final).any()
     row["stale_reads_final"] = (
         sum([ops[read.position].final for read in found]) if found is not None and finals else None
     )
@@ -192,7 +192,7 @@ def measure_inconsistency(
 def measure(seen: TrialData) -> Row:
     """Return the inconsistency columns that can be computed from the client history alone."""
     row = _by_search(seen) if seen.clusters is None else _by_clusters(seen)
-    if row["linearizable"] == "valid" and not seen.history.said_ok.any():
+    if row["linearizable"] == "valid" and not seen.history.acknowledged.any():
         row["linearizable"] = "unknown"  # No response could have shown a violation.
     return row
 

@@ -131,7 +131,7 @@ def _ages(
         key: OverwriteTimes(holdings, deletes, kept.get(key)) for key, holdings in keys.items()
     }
     start, ages = canonical(initial), {}
-    for i in np.flatnonzero(ops.is_read & ops.said_ok).tolist():
+    for i in np.flatnonzero(ops.is_read & ops.acknowledged).tolist():
         op = ops[i]
         timeline = timelines.get(op.key)  # type: ignore[arg-type]
         if timeline is None:

@@ -313,7 +313,7 @@ def last_reads(ops: Sequence[Operation]) -> list[int]:
     and a key that was never written or deleted has no last reads.
     """
     columns = with_columns(ops)
-    answered = columns.is_read & columns.said_ok
+    answered = columns.is_read & columns.acknowledged
     if (answered & columns.final).any():
         return np.flatnonzero(answered & columns.final).tolist()
     reads = np.flatnonzero(answered).tolist()

@@ -30,7 +30,7 @@ class HistoryColumns(list[Operation]):
     Attributes:
         due, invoke, complete, deadline: Times in microseconds, or `NEVER_US` if there is none.
         ok: Whether the operation got a valid response before its deadline.
-        said_ok: Whether the operation has the type `ok`, even if the response was late.
+        acknowledged: Whether the operation has the type `ok`, even if the response was late.
         unanswered: Whether the operation timed out or its outcome is unknown.
         final, is_read: Whether the operation is a final read, and whether it is a read or a poll.
         node: The node that received the operation, or -1 if the node is unknown.
@@ -54,10 +54,12 @@ class HistoryColumns(list[Operation]):
         if self.functions & (READS - {"read"}):
             reads = _flags([kind_of(op) == "read" for op in self])
         self.deadline = _times([NEVER_US if op.deadline is None else op.deadline for op in self])
-        self.said_ok = _flags([op.type == "ok" for op in self])
-        self.ok = self.said_ok & ((self.complete <= self.deadline) | (self.complete == NEVER_US))
+        self.acknowledged = _flags([op.type == "ok" for op in self])
+        self.ok = self.acknowledged & (
+            (self.complete <= self.deadline) | (self.complete == NEVER_US)
+        )
         self.unanswered = np.zeros(len(self), bool)
-        others = np.flatnonzero(~self.said_ok)
+        others = np.flatnonzero(~self.acknowledged)
         self.ok[others] = [is_ok(self[i]) for i in others.tolist()]
         self.unanswered[others] = [is_unanswered(self[i]) for i in others.tolist()]
         self.of = {"": ~self.final, "read": reads & ~self.final, "write": ~(reads | self.final)}
@@ -123,7 +125,7 @@ def tally_reads_by_phase_and_side(
     places, place = ops.places(calendar)
     reads = ops.is_read & ~ops.final
     meant = np.bincount(place[reads], minlength=len(places)).tolist()
-    answered = np.bincount(place[reads & ops.said_ok], minlength=len(places)).tolist()
+    answered = np.bincount(place[reads & ops.acknowledged], minlength=len(places)).tolist()
     by_place: dict[int, list[Found]] = {}
     for position, finding in (stale or {}).items():
         if not ops[position].final:

@@ -108,7 +108,7 @@ class TrialData:
             ]
             return partitions(history, logs_at_end(self.record))
         final = self.history.final
-        was_read = final.any() and self.history.said_ok[final].all()
+        was_read = final.any() and self.history.acknowledged[final].all()
         return partitions(self.history, {} if was_read else logs_at_end(self.record))
 
     @cached_property

@@ -100,7 +100,7 @@ class OutageFinder:
         succeeded, failed = ops.ok.copy(), ~ops.ok
         if lost:
             # A deposed leader also answers deletes and failed conditions, which leave no evidence.
-            unchecked = np.array([op.f == "delete" for op in ops], bool) | ~ops.said_ok
+            unchecked = np.array([op.f == "delete" for op in ops], bool) | ~ops.acknowledged
             succeeded &= ~(unchecked & ops.of["write"])
             succeeded[lost], failed[lost] = False, True
         return succeeded, failed

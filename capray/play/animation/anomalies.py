@@ -166,8 +166,8 @@ def _find_sibling_reads(history: Sequence[Operation]) -> frozenset[int]:
     )
 
 
-def snapshot_time_us(f: str, value: Any, asked: int, answered: int | None, before: int) -> int:
-    """Return the time at which the nodes are drawn for a request that was invoked at `asked`.
+def snapshot_time_us(f: str, value: Any, invoked_us: int, answered: int | None, before: int) -> int:
+    """Return the time at which the nodes are drawn for a request that was invoked at `invoked_us`.
 
     `answered` is the time at which the request succeeded, or None. A read that succeeded before the
     next step, which starts at `before`, is drawn at that time. Other requests are drawn after
@@ -175,7 +175,7 @@ def snapshot_time_us(f: str, value: Any, asked: int, answered: int | None, befor
     it expires, unless the response came later.
     """
     calm = min(CALM_US, value[1] // 2) if f == "write-for" else CALM_US
-    settled = min(before - 1, asked + calm)
+    settled = min(before - 1, invoked_us + calm)
     if answered is None or answered >= before:
         return settled
     return answered if f in READS else max(settled, answered)

@@ -221,7 +221,7 @@ class AnimationRecorder:
     def _visit(self, at: int, event: Entry) -> None:
         """Record the newly completed operations of a remote client, and the server that it uses."""
         machine = self.trial.nodes[event[1]]
-        ends, last_servers = self.ends[event[1]], machine.replica.asked  # type: ignore[attr-defined]
+        ends, last_servers = self.ends[event[1]], machine.replica.server_of_request  # type: ignore[attr-defined]
         answered = event[2] == DELIVERY and event[3] < self.scenario.nodes
         over = machine.client.history[len(ends) :]
         for operation in over:

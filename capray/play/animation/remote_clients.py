@@ -49,8 +49,8 @@ def names_of(story: Story, scenario: Scenario) -> list[str]:
     """Return the name of each remote client, or "" for a member of a group that is too large to
     draw individually.
     """
-    alike = Counter(visitor.group for visitor in scenario.visitors)
-    groups = [visitor.group for visitor in scenario.visitors]
+    alike = Counter(visitor.group for visitor in scenario.remote_clients)
+    groups = [visitor.group for visitor in scenario.remote_clients]
     return [
         name if alike[group] <= MOST_ALIKE else "" for name, group in zip(story.people(), groups)
     ]

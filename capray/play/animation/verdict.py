@@ -34,7 +34,7 @@ from capray.theme import format_duration, join_names
 
 YES, NO, OPEN = "yes", "no", "open"
 TRUTH, IN_TURN = "One truth told?", "One at a time?"
-NOBODY_ASKED = "Nobody has asked yet"
+NO_REQUESTS_YET = "Nobody has asked yet"
 
 HARMLESS_ANOMALY = "The transactions were not serializable, but the stored data is correct."
 
@@ -73,12 +73,12 @@ class Verdict(msgspec.Struct, frozen=True, kw_only=True):
 
 class ConsistencyViolation(NamedTuple):
     """An anomaly that is visible from time `at` on. `short` is its text in the player's running
-    indicator, and `said` is its text in the final answer.
+    indicator, and `description` is its text in the final answer.
     """
 
     at: int
     short: str
-    said: str
+    description: str
 
 
 class WriteConflict(NamedTuple):
@@ -89,7 +89,7 @@ class WriteConflict(NamedTuple):
     at: int
     until: int | None
     writes: tuple[int, int]
-    said: str
+    description: str
 
 
 def verdict_of(
@@ -106,7 +106,8 @@ def verdict_of(
         list(_find_write_conflicts(record)),
     )
     faults[:0] = [
-        ConsistencyViolation(harm.at_us, "no", harm.said) for harm in find_bank_anomalies(record)
+        ConsistencyViolation(harm.at_us, "no", harm.description)
+        for harm in find_bank_anomalies(record)
     ]
     anomaly = [] if faults else _serialization_anomaly(record)
     if any(op.value["do"] == "check" for op in anomaly):
@@ -118,9 +119,9 @@ def verdict_of(
     unserved = _describe_failed_requests(record)
     if faults:
         truth, reach = NO, ""
-        answer = f"No: {faults[0].said}"
+        answer = f"No: {faults[0].description}"
     elif undecided:
-        truth, answer, reach = OPEN, NOBODY_ASKED, undecided[0].said
+        truth, answer, reach = OPEN, NO_REQUESTS_YET, undecided[0].description
     elif found.judged.linearizable == "unknown":
         truth, answer, reach = OPEN, "Nobody can say", ""
     else:
@@ -229,7 +230,7 @@ def _running_verdict(
         if known := [event.short for event in faults if event.at <= at]:
             return known[0], NO
         if any(event.at <= at and (event.until is None or at < event.until) for event in doubts):
-            return NOBODY_ASKED.lower(), OPEN
+            return NO_REQUESTS_YET.lower(), OPEN
         return ("not known", OPEN) if unknown and not faults else ("yes", YES)
 
     turns = {0, *(event.at for event in faults)}

@@ -48,11 +48,11 @@ HARMED = {  # anomaly -> (suffix of the outcome, explanation)
 
 
 class TransactionOutcome(NamedTuple):
-    """The outcome of a transaction attempt: a short text (`told`), the kind that selects its style,
+    """The outcome of a transaction attempt: a short text (`summary`), the kind that selects its style,
     and an optional explanation (`more`).
     """
 
-    told: str
+    summary: str
     kind: str
     more: str = ""
 
@@ -69,7 +69,7 @@ def outcomes_by_attempt(record: Record) -> dict[int, TransactionOutcome]:
         for attempt in harm.tries:
             outcome = _client_outcome(attempt, kept)
             outcomes[attempt.value["id"]] = TransactionOutcome(
-                outcome.told + (added if attempt.type == "ok" else ""), WRONG, why
+                outcome.summary + (added if attempt.type == "ok" else ""), WRONG, why
             )
     return outcomes
 
@@ -106,7 +106,7 @@ def combine_attempt_outcomes(tries: Sequence[TransactionOutcome]) -> Transaction
     first, last = tries[0], tries[-1]
     if len(tries) == 1:
         return first
-    return last._replace(more=f"first: {first.told}{f'; {last.more}' if last.more else ''}")
+    return last._replace(more=f"first: {first.summary}{f'; {last.more}' if last.more else ''}")
 
 
 def outcomes_by_transaction(record: Record) -> dict[int, TransactionOutcome]:

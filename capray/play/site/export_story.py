@@ -11,8 +11,12 @@ from capray.play.site.story_presentation import StoryPresentation
 PICTURES = (".svg", ".png", ".pdf")
 
 
-def render_story_for_path(told: StoryPresentation, path: Path) -> str:
+def render_story_for_path(presentation: StoryPresentation, path: Path) -> str:
     """Return the story's share card as SVG if `path` has an image extension, and otherwise its HTML
     page. The caller converts the SVG to PNG or PDF.
     """
-    return render_share_card(told) if path.suffix.lower() in PICTURES else story_page(told)
+    return (
+        render_share_card(presentation)
+        if path.suffix.lower() in PICTURES
+        else story_page(presentation)
+    )

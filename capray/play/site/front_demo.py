@@ -41,14 +41,14 @@ LESSON = '<a class="go" href="lesson.html">Why? The lesson</a>'
 class Step(NamedTuple):
     """One screen of the front page's demo, which shows the nodes at time `at`.
 
-    `says` is the caption, `press` is the button's label, and `click` is the number of the click (0
+    `caption` is the caption, `press` is the button's label, and `click` is the number of the click (0
     on the last screen). `on` is a CSS class, which selects the part of the picture that is also
     clickable.
     """
 
     at: int
     click: int
-    says: str
+    caption: str
     press: str
     on: str
 
@@ -58,11 +58,11 @@ def load_demo_story() -> StoryPresentation:
     return load_presentation(FILE)
 
 
-def render_front_demo(told: StoryPresentation, touch: bool = False) -> str:
+def render_front_demo(presentation: StoryPresentation, touch: bool = False) -> str:
     """Return the HTML section of the three-click demo. `touch` says whether the site includes the
     interactive page play.html.
     """
-    shown, value_colours = told.sides[0].shown, ValueColours()
+    shown, value_colours = presentation.sides[0].shown, ValueColours()
     free, cut, buys, _, asks = (scene.at for scene in shown.scenes)
     steps = (
         Step(
@@ -105,7 +105,7 @@ def render_front_demo(told: StoryPresentation, touch: bool = False) -> str:
             STEP.format(
                 on=step.on,
                 hidden=" hidden" if drawn else "",
-                says=count + step.says,
+                says=count + step.caption,
                 then=then if step.click else (TOUCH if touch else LESSON) + AFTER,
                 sides="".join(sides),
             )

@@ -154,11 +154,11 @@ def _chips(counted: Iterable[tuple[str, int]]) -> str:
     return "".join(CHIP.format(name, count) for name, count in counted)
 
 
-def incident_card(told: StoryPresentation) -> str:
+def incident_card(presentation: StoryPresentation) -> str:
     """Return the HTML of an incident's card on the front page, which is a short animation of the
     incident's first database.
     """
-    shown = told.sides[0].shown
+    shown = presentation.sides[0].shown
     animation, value_colours, events = (
         animations_of(shown)[0],
         ValueColours(),
@@ -170,11 +170,11 @@ def incident_card(told: StoryPresentation) -> str:
         FRAME.format(
             kind=event.cells[0].kind,
             on=" on" if i == still else "",
-            says=escape(f"{event.broke} {event.says}".strip()),
+            says=escape(f"{event.broke} {event.description}".strip()),
             machines=machines_svg(
                 animation, event.key, event.cells[0].at, value_colours, event.cells[0].answered
             ),
-            told=escape(event.cells[0].told),
+            told=escape(event.cells[0].summary),
         )
         for i, event in enumerate(events)
         if first <= i < first + FRAMES
@@ -183,17 +183,17 @@ def incident_card(told: StoryPresentation) -> str:
         chapter.title
         for chapter in chapters()
         for incident in chapter.incidents
-        if incident.file == told.name
+        if incident.file == presentation.name
     )
     database = re.split(
-        ", | with | under ", policy_name(told.policy, len(animation.names), plain=True)
+        ", | with | under ", policy_name(presentation.policy, len(animation.names), plain=True)
     )[0]
     return CARD.format(
-        name=told.name,
+        name=presentation.name,
         still=still - first,
         harm=escape(harm),
         database=escape(database),
         frames="".join(frames),
-        title=escape(told.title),
-        line=escape(told.line),
+        title=escape(presentation.title),
+        line=escape(presentation.line),
     )

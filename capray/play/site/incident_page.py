@@ -66,7 +66,7 @@ PREVIEW = """
 
 
 def incident_page(
-    told: StoryPresentation, url: str = "", picture: str = "", touch: bool = False
+    presentation: StoryPresentation, url: str = "", picture: str = "", touch: bool = False
 ) -> str:
     """Return the HTML page of an incident.
 
@@ -74,27 +74,31 @@ def incident_page(
     both used for link previews. `touch` says whether the site includes the interactive page
     play.html.
     """
-    after, side, value_colours = _next_incident(told.name), told.sides[0], ValueColours()
+    after, side, value_colours = (
+        _next_incident(presentation.name),
+        presentation.sides[0],
+        ValueColours(),
+    )
     events = list_story_events(side.shown)
     frames = "".join(
         _frame(side, event, value_colours) for event in events
     ) + _render_verdict_frame(side)
-    about = {"title": escape(told.title), "line": escape(told.line)}
+    about = {"title": escape(presentation.title), "line": escape(presentation.line)}
     body = INCIDENT.format(
         **about,
-        story=escape(f"{told.story}."),
+        story=escape(f"{presentation.story}."),
         poster="".join(
             _still(side, event, value_colours)
-            for event in pick_key_events(events, shows=told.shows)
+            for event in pick_key_events(events, shows=presentation.shows)
         ),
         frames=frames,
         key=f'<p class="faint below">{COUNTS}</p>' if shows_counts(side) else "",
-        player=player_file(told.name),
-        helps=_render_mitigations(told.helps) if told.helps else "",
-        tables=render_story_tables(told),
-        touch=TOUCH.format(name=told.name) if touch else "",
-        source=_render_source(told.source),
-        name=told.name,
+        player=player_file(presentation.name),
+        helps=_render_mitigations(presentation.helps) if presentation.helps else "",
+        tables=render_story_tables(presentation),
+        touch=TOUCH.format(name=presentation.name) if touch else "",
+        source=_render_source(presentation.source),
+        name=presentation.name,
         next=after.file,
         next_title=escape(after.title),
     )
@@ -102,7 +106,7 @@ def incident_page(
     if url:
         head += PREVIEW.format(**about, url=escape(url.rstrip("/")), picture=picture)
     return static_page(
-        told.line,
+        presentation.line,
         body,
         read_web_asset("site.css") + read_web_asset("incident.css"),
         read_web_asset("incident.js"),
@@ -115,19 +119,19 @@ def player_file(name: str) -> str:
     return f"{name}.film.html"
 
 
-def player_page(told: StoryPresentation, touch: bool = False) -> str:
+def player_page(presentation: StoryPresentation, touch: bool = False) -> str:
     """Return the HTML of the `capray play` player with an incident's animations embedded."""
-    links = {f"{told.name}.html": "What helps"}
-    links |= {f"play.html#story={told.name}": "Touch it here"} if touch else {}
+    links = {f"{presentation.name}.html": "What helps"}
+    links |= {f"play.html#story={presentation.name}": "Touch it here"} if touch else {}
     return render_player_page(
-        build_player_data(told), links, "" if touch else f"capray play {told.name}"
+        build_player_data(presentation), links, "" if touch else f"capray play {presentation.name}"
     )
 
 
 # ---- Pictures and animation ----------------------------------------------------------------------
 def _render_caption(event: StoryEvent) -> str:
     broke = f"<em>{escape(event.broke)}</em> " if event.broke else ""
-    return broke + escape(event.says)
+    return broke + escape(event.description)
 
 
 def _machines(
@@ -144,12 +148,12 @@ def _still(side: VariantGroup, event: StoryEvent, value_colours: ValueColours) -
         at=format_duration(event.at),
         says=_render_caption(event),
         machines=_machines(side, 0, event, value_colours),
-        told=escape(cell.told),
+        told=escape(cell.summary),
     )
 
 
 def _panel(name: str, cell: EventOutcome, machines: str) -> str:
-    result, small = escape(cell.told), escape(cell.small)
+    result, small = escape(cell.summary), escape(cell.small)
     return PANEL.format(
         kind=cell.kind, name=escape(name), machines=machines, told=result, small=small
     )
@@ -177,7 +181,7 @@ def _render_verdict_frame(side: VariantGroup) -> str:
 # ---- Mitigations ---------------------------------------------------------------------------------
 def _render_mitigations(table: MitigationTable) -> str:
     best = table.best
-    first, stop, rest = table.says.partition(". ")
+    first, stop, rest = table.summary.partition(". ")
     files = best.lines.items() if best else ()
     lines = "\n".join(
         f"<small>{escape(file)}</small>\n" + escape("\n".join(settings)) for file, settings in files
@@ -198,7 +202,7 @@ def _row(tried: Mitigation, heads: Sequence[str], cells: Sequence[MitigationCell
     lines = "".join(f"<code>{escape(line)}</code>" for line in config)
     results = (
         TableCell(
-            html=f"<span>{escape(cell.said)}<small>{escape(cell.small)}</small></span>",
+            html=f"<span>{escape(cell.result)}<small>{escape(cell.small)}</small></span>",
             attributes={"data-is": head, "class": cell.kind},
         )
         for head, cell in zip(heads, cells)

@@ -48,12 +48,12 @@ class MachinesDrawing:
         self.now, self.value_colours, self.colour = now, value_colours, colour
         self.x, self.high, self.parts = 4.0, 0.0, list[str]()
 
-    def text(self, x: float, y: float, said: str, size: float, colour: str, bold: bool) -> None:
-        """Draw the text `said`, centred horizontally at `x`."""
+    def text(self, x: float, y: float, content: str, size: float, colour: str, bold: bool) -> None:
+        """Draw the text `content`, centred horizontally at `x`."""
         weight = ' font-weight="700"' if bold else ""
         self.parts.append(
             f'<text x="{x:g}" y="{y:.4g}" font-size="{size:.3g}"{weight} '
-            f'fill="{self.colour(colour)}">{escape(said)}</text>'
+            f'fill="{self.colour(colour)}">{escape(content)}</text>'
         )
 
     def machines(self, key: str, answered: Sequence[int] = ()) -> None:

@@ -98,7 +98,7 @@ class MitigationResult(msgspec.Struct, frozen=True, omit_defaults=True):
 class MitigationCell(NamedTuple):
     """A cell of the mitigation table: the main result, details in small type, and a CSS class."""
 
-    said: str
+    result: str
     small: str = ""
     kind: str = ""
 
@@ -106,12 +106,12 @@ class MitigationCell(NamedTuple):
 class MitigationTable(NamedTuple):
     """The contents of an incident's "What helps" section.
 
-    `says` is the recommendation. A column other than the first in which all mitigations have the
+    `summary` is the recommendation. A column other than the first in which all mitigations have the
     same result is replaced by a sentence in `alike`. `method` explains how the numbers were
     measured.
     """
 
-    says: str
+    summary: str
     tried: list[Mitigation]
     heads: list[str]
     rows: list[list[MitigationCell]]
@@ -243,4 +243,4 @@ def _crash_cell(run: MitigationResult) -> MitigationCell:
 
 def _sentence(head: str, cell: MitigationCell) -> str:
     small = f"{',' if '%' in cell.small else ''} {cell.small}" if cell.small else ""
-    return f"With each of them, if {head}: {cell.said}{small}."
+    return f"With each of them, if {head}: {cell.result}{small}."

@@ -60,15 +60,15 @@ def pick_key_events(
     between = range(first + 1, last)
     turns = [i for i in between if events[i].between]
     broke = [i for i in (*between, *range(first)[::-1]) if events[i].broke]
-    results = [i for i in between if events[i].cells[0].told] if kind == WRONG else []
+    results = [i for i in between if events[i].cells[0].summary] if kind == WRONG else []
     wanted = [first, last, *turns[:1], *results[:1], *broke[:1], *range(first)[::-1]]
     return [events[i] for i in sorted(list(dict.fromkeys(wanted))[:3])]
 
 
-def render_share_card(told: StoryPresentation) -> str:
+def render_share_card(presentation: StoryPresentation) -> str:
     """Return the SVG of a story's share card, which has a heading and up to three key events."""
     drawing = Card()
-    [side, *_] = told.sides
+    [side, *_] = presentation.sides
     animation, value_colours, events = (
         animations_of(side.shown)[0],
         ValueColours(),
@@ -76,9 +76,9 @@ def render_share_card(told: StoryPresentation) -> str:
     )
     for event in events:  # Assign colours to values in the same order as the story's page.
         draw_machines(animation, event.key, event.cells[0].at, value_colours)
-    chosen = pick_key_events(events, told.still, told.shows)
+    chosen = pick_key_events(events, presentation.still, presentation.shows)
     wrong = any(event.cells[0].kind == WRONG for event in chosen)
-    top = drawing.heading(told.title, told.line, "said" if wrong else "ink")
+    top = drawing.heading(presentation.title, presentation.line, "said" if wrong else "ink")
     wide = (WIDTH - 2 * EDGE - GAP * (len(chosen) - 1)) / len(chosen)
     for i, event in enumerate(chosen):
         cell = event.cells[0]
@@ -87,13 +87,13 @@ def render_share_card(told: StoryPresentation) -> str:
             animation, event.key, cell.at, value_colours, colours, cell.answered
         )
         drawing.draw_event(EDGE + i * (wide + GAP), top, wide, event, machines)
-    name = policy_name(told.policy, len(animation.names), plain=True)
+    name = policy_name(presentation.policy, len(animation.names), plain=True)
     drawing.text(EDGE, 598, f"{name}, simulated", 22, "faint")
-    if told.title:
-        drawing.text(WIDTH - EDGE, 598, f"capray play {told.name}", 22, "ink", 700, "end")
+    if presentation.title:
+        drawing.text(WIDTH - EDGE, 598, f"capray play {presentation.name}", 22, "ink", 700, "end")
     else:
         drawing.text(WIDTH - EDGE, 598, "capray", 22, "ink", 700, "end")
-    return drawing.svg(told.line)
+    return drawing.svg(presentation.line)
 
 
 class Card:
@@ -106,7 +106,7 @@ class Card:
         self,
         x: float,
         y: float,
-        said: str,
+        content: str,
         size: float,
         colour: str = "ink",
         weight: int = 400,
@@ -115,7 +115,7 @@ class Card:
         """Draw one line of text on the card."""
         self.parts.append(
             f'<text x="{x:.0f}" y="{y:.0f}" font-size="{size:.3g}" font-weight="{weight}" '
-            f'fill="{LIGHT[colour]}" text-anchor="{anchor}">{escape(said)}</text>'
+            f'fill="{LIGHT[colour]}" text-anchor="{anchor}">{escape(content)}</text>'
         )
 
     def heading(self, title: str, line: str, colour: str) -> float:
@@ -147,7 +147,7 @@ class Card:
             f'fill="{LIGHT[fill]}" stroke="{LIGHT[edge]}" stroke-width="2"/>'
         )
         self.text(x + 22, y + 38, format_duration(event.at), 20, "faint")
-        lines = wrap(f"{event.broke} {event.says}".strip(), int((wide - 44) / LETTER_PX))[:3]
+        lines = wrap(f"{event.broke} {event.description}".strip(), int((wide - 44) / LETTER_PX))[:3]
         for i, line in enumerate(lines):
             self.text(x + 22, y + 68 + 27 * i, line, 22)
         inside, across, down = machines
@@ -157,9 +157,9 @@ class Card:
         top = begin + (end - begin - down * scale) / 2
         place = f"translate({left:.0f} {top:.0f}) scale({scale:.3f})"
         self.parts.append(f'<g transform="{place}" text-anchor="middle">{inside}</g>')
-        size = min(32, (wide - 36) / (LETTER * max(1, len(cell.told))))
+        size = min(32, (wide - 36) / (LETTER * max(1, len(cell.summary))))
         colour = COLOURS.get(cell.kind, "ink")
-        self.text(x + wide / 2, y + high - 26, cell.told, size, colour, 700, "middle")
+        self.text(x + wide / 2, y + high - 26, cell.summary, size, colour, 700, "middle")
 
     def svg(self, title: str) -> str:
         """Return the finished card as an SVG document."""

@@ -25,7 +25,9 @@ from capray.scenario.fault_kinds import kind_named
 from capray.scenario.stories.steps import fault_step
 from capray.theme import join_names, percent
 
-MENDED_US = 20_000_000  # The time that replicas get to converge after a network partition heals.
+CONVERGENCE_US = (
+    20_000_000  # The time that replicas get to converge after a network partition heals.
+)
 SLOW_US = 1_500_000  # A lock that is granted later than this gets its own event.
 APART_US = 300_000  # A leader change this close to a step counts as part of that step.
 MOST_BETWEEN = 3  # The largest number of events that are not steps of the story.
@@ -37,7 +39,7 @@ class EventOutcome(NamedTuple):
     """What the clients of one database saw at one event of a story.
 
     Attributes:
-        told: The result in a few words.
+        summary: The result in a few words.
         small: An explanation that is shown in smaller type.
         kind: OK, WRONG (an anomaly), NONE (a request failed or timed out), or "".
         at: The time at which the nodes are drawn.
@@ -46,7 +48,7 @@ class EventOutcome(NamedTuple):
         has_lost_values: Whether values are gone after the recovery from a fault.
     """
 
-    told: str = ""
+    summary: str = ""
     small: str = ""
     kind: str = ""
     at: int = 0
@@ -57,13 +59,13 @@ class EventOutcome(NamedTuple):
 class StoryEvent(NamedTuple):
     """One event of a story, with its outcome in each database (`cells`).
 
-    The caption consists of `broke`, which describes a fault and is emphasized, followed by `says`.
+    The caption consists of `broke`, which describes a fault and is emphasized, followed by `description`.
     The pictures show the values of `key`.
     """
 
     at: int
     broke: str
-    says: str
+    description: str
     key: str
     cells: list[EventOutcome]
     between: bool = False  # True for an event that is not a step of the story.
@@ -169,7 +171,7 @@ def _step_outcome(animation: Animation, scene: Scene, key: str, after: int) -> E
     the next step.
     """
     ends_fault = scene.do == "heal" or (scene.do == "restart" and after == animation.until)
-    at = min(after - 1, scene.at + (MENDED_US if ends_fault else CALM_US))
+    at = min(after - 1, scene.at + (CONVERGENCE_US if ends_fault else CALM_US))
     requests = (op for op in animation.asked if (op.at, op.f) == (scene.at, scene.f))
     op = next(requests, None) if scene.f else None
     if op is not None:
@@ -307,7 +309,7 @@ class SpontaneousEvent(NamedTuple):
     """An event that is not a step of the story, such as a leader change."""
 
     at: int
-    says: str
+    description: str
 
 
 def _events_between_steps(
@@ -323,7 +325,7 @@ def _events_between_steps(
     for turn in sorted(_find_spontaneous_events(animations[0], steps))[:MOST_BETWEEN]:
         key = next((event.key for event in reversed(events) if event.at <= turn.at), events[0].key)
         cells = [_leaders_or_lock_holders(animation, turn.at + CALM_US) for animation in animations]
-        yield StoryEvent(turn.at, "", turn.says, key, cells, between=True)
+        yield StoryEvent(turn.at, "", turn.description, key, cells, between=True)
 
 
 def _find_spontaneous_events(

@@ -29,7 +29,7 @@ KEY = f"A circle is a machine (a node), with what it holds. {_SYMBOLS}"
 COUNTS = "The number in a machine counts the requests that it answered ok until the next step."
 BANK = "Each line of boxes is what a server shows. A padlock says who has the row locked."
 LOCKS = "Who takes the lock for their own is filled."
-TOLD = """
+STORY_BODY = """
 <main><p class="faint">{title}</p><h1>{line}</h1>{tables}
 <pre>capray play {name}</pre></main>"""
 ROW = '<div class="event"><time>{at}</time>{broke}{says}</div>'
@@ -43,21 +43,21 @@ def static_page(title: str, body: str, style: str = "", script: str = "", head: 
     return html_page(title, body, read_web_asset("story.css") + style, script, head)
 
 
-def story_page(told: StoryPresentation) -> str:
+def story_page(presentation: StoryPresentation) -> str:
     """Return a standalone HTML page that shows a story step by step."""
-    body = TOLD.format(
-        title=escape(told.title),
-        line=escape(told.line),
-        tables=render_story_tables(told),
-        name=escape(told.name),
+    body = STORY_BODY.format(
+        title=escape(presentation.title),
+        line=escape(presentation.line),
+        tables=render_story_tables(presentation),
+        name=escape(presentation.name),
     )
-    return static_page(told.line, body)
+    return static_page(presentation.line, body)
 
 
-def render_story_tables(told: StoryPresentation) -> str:
+def render_story_tables(presentation: StoryPresentation) -> str:
     """Return the HTML table of a story, followed by a table for each variant with its own steps."""
     drawn = []
-    for i, side in enumerate(told.sides):
+    for i, side in enumerate(presentation.sides):
         heading = f"<h2>{escape(side.columns[0])}</h2>" if i else ""
         drawn.append(f"{heading}{_key(side)}{render_story_table(side)}")
     return "".join(drawn)
@@ -96,7 +96,7 @@ def render_story_table(side: VariantGroup) -> str:
     parts.append(f'<div class="event end">{animations[0].verdict.question}</div>')
     for name, animation in zip(side.columns, animations):
         last = verdict_cell(animation)
-        verdict = escape(last.told) + _small(last)
+        verdict = escape(last.summary) + _small(last)
         parts.append(f'<div class="end {last.kind}" data-name="{escape(name)}">{verdict}</div>')
     many = " three" if len(animations) > 2 else ""
     return f'<div class="story{many}" style="--columns:{len(animations)}">{"".join(parts)}</div>'
@@ -105,7 +105,7 @@ def render_story_table(side: VariantGroup) -> str:
 def render_event_row(event: StoryEvent) -> str:
     """Return the first cell of a story table's row, which has the event's time and caption."""
     broke = f"<b>{escape(event.broke)}</b> " if event.broke else ""
-    return ROW.format(at=format_duration(event.at), broke=broke, says=escape(event.says))
+    return ROW.format(at=format_duration(event.at), broke=broke, says=escape(event.description))
 
 
 def _cells(names: Sequence[str], cells: Sequence[EventOutcome], drawn: Sequence[str]) -> list[str]:
@@ -121,7 +121,7 @@ def _cells(names: Sequence[str], cells: Sequence[EventOutcome], drawn: Sequence[
             kind=cell.kind,
             same=later_class if i else first_class,
             name=escape(name),
-            told=escape(cell.told),
+            told=escape(cell.summary),
             small=_small(cell),
             machines=picture,
         )

@@ -91,12 +91,14 @@ def presentation_from_dict(raw: dict[str, Any], file: Path, variant: str = "") -
     )
 
 
-def build_player_data(told: StoryPresentation) -> PlayerData:
+def build_player_data(presentation: StoryPresentation) -> PlayerData:
     """Return the player's data for a story's first group of databases, titled as in its table."""
-    side = told.sides[0]
+    side = presentation.sides[0]
     stores = [{**store, "title": name} for store, name in zip(side.shown.stores, side.columns)]
-    opening = side.shown.opening or f"{told.story}."
-    return msgspec.structs.replace(side.shown, title=told.line, stores=stores, opening=opening)
+    opening = side.shown.opening or f"{presentation.story}."
+    return msgspec.structs.replace(
+        side.shown, title=presentation.line, stores=stores, opening=opening
+    )
 
 
 def split_source_url(source: str) -> tuple[str, str]:

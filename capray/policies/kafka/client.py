@@ -163,7 +163,7 @@ class Client:
         nodes = self.nodes[first:] + self.nodes[:first]
         links = {node: self.net.link(node) for node in nodes}
         if able := [node for node in nodes if self.net.can_ask(node)]:
-            return min(able, key=lambda node: len(links[node].asked))
+            return min(able, key=lambda node: len(links[node].pending_requests))
         if dialled := [node for node in nodes if links[node].state in (DIALLED, GREETED)]:
             return dialled[-1]
         now = self.elapsed

@@ -56,7 +56,7 @@ def connection_name(channel: str, node: int) -> str:
     return f"{channel} of {node}"
 
 
-class Asked(msgspec.Struct, frozen=True):
+class InFlightRequest(msgspec.Struct, frozen=True):
     """A request in flight, with the time at which it was sent and the callback for its response."""
 
     at: int
@@ -66,7 +66,15 @@ class Asked(msgspec.Struct, frozen=True):
 class Link:
     """The state of one Kafka thread's connection to one node."""
 
-    __slots__ = ("asked", "dials", "failures", "not_before", "patience", "state", "tried")
+    __slots__ = (
+        "dials",
+        "failures",
+        "not_before",
+        "patience",
+        "pending_requests",
+        "state",
+        "tried",
+    )
 
     def __init__(self) -> None:
         self.state = CLOSED
@@ -75,7 +83,7 @@ class Link:
         self.not_before = LONG_AGO_US
         self.failures = 0  # failures since the connection was last open
         self.dials = 0  # consecutive connection attempts that failed
-        self.asked: dict[int, Asked] = {}
+        self.pending_requests: dict[int, InFlightRequest] = {}
 
 
 class Connections:
@@ -151,13 +159,13 @@ class Connections:
         for link in self.links.values():
             if link.state == DIALLED:
                 yield link.tried + link.patience
-            for request in islice(link.asked.values(), 1):
+            for request in islice(link.pending_requests.values(), 1):
                 yield request.at + self.timeout_us
 
     def _overdue(self, link: Link) -> bool:
         if link.state == DIALLED:
             return self._ms_since(link.tried) > link.patience // MS
-        request = next(iter(link.asked.values()), None)
+        request = next(iter(link.pending_requests.values()), None)
         if request is None:
             return False
         return self._ms_since(request.at) > self.timeout_us // MS
@@ -198,7 +206,7 @@ class Connections:
         if self.owner.elapsed >= self.awake + self._sleeps_us():
             self.poll()
             self.act()
-        if any(link.asked or link.state == DIALLED for link in self.links.values()):
+        if any(link.pending_requests or link.state == DIALLED for link in self.links.values()):
             self._watch()
 
     # ---- sending requests ------------------------------------------------------------------------
@@ -211,7 +219,7 @@ class Connections:
     def can_ask(self, node: int) -> bool:
         """Return whether the connection to `node` is open and has room for another request."""
         link = self.link(node)
-        return link.state == OPEN and len(link.asked) < self.in_flight
+        return link.state == OPEN and len(link.pending_requests) < self.in_flight
 
     def is_dialling(self) -> bool:
         return any(link.state in (DIALLED, GREETED) for link in self.links.values())
@@ -229,7 +237,7 @@ class Connections:
                 self.wake_in(left)
             else:
                 self._dial(node, link)
-        return link.state == OPEN and len(link.asked) < self.in_flight
+        return link.state == OPEN and len(link.pending_requests) < self.in_flight
 
     def _dial(self, node: int, link: Link) -> None:
         self.awake = link.tried = self.owner.elapsed
@@ -257,7 +265,9 @@ class Connections:
         """
         self.awake = self.owner.elapsed
         self.tell(node, kind, *about)
-        (self.links.get(node) or self.link(node)).asked[self.number] = Asked(self.awake, then)
+        (self.links.get(node) or self.link(node)).pending_requests[self.number] = InFlightRequest(
+            self.awake, then
+        )
         if not self.watched:
             self._watch()
 
@@ -274,7 +284,7 @@ class Connections:
 
     # ---- responses and connection events ---------------------------------------------------------
     def answered(self, node: int, answer: Answer) -> None:
-        request = self.link(node).asked.pop(answer.number, None)
+        request = self.link(node).pending_requests.pop(answer.number, None)
         if request is not None:
             request.then(answer)
             self.act()
@@ -310,7 +320,7 @@ class Connections:
         link.not_before = link.tried + backoff(self.owner, self.reconnect_us, link.failures)
         link.failures += 1
         self.lost()
-        failed, link.asked = link.asked, {}
+        failed, link.pending_requests = link.pending_requests, {}
         for request in failed.values():
             request.then(None)
 

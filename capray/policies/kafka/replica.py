@@ -123,7 +123,7 @@ class Kafka(Replica):
         self.running = False
         self.stored: list[Any] = []  # the saved KRaft records, kept until the process has booted
         self.first = settings.servers(nodes)[0]
-        self.said = ""  # the role that was last announced
+        self.announced_role = ""  # the role that was last announced
         self.image = Image({}, {})
         self.quorum = Quorum(self, self, settings)
         servers = settings.servers(nodes)
@@ -290,8 +290,8 @@ class Kafka(Replica):
             self._announce(LEADER if partition.leader == self.node else in_sync)
 
     def _announce(self, role: str) -> None:
-        if role != self.said:
-            self.said = role
+        if role != self.announced_role:
+            self.announced_role = role
             self.role(role)
 
     def leads(self) -> None:

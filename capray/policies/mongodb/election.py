@@ -54,7 +54,7 @@ class Election:
         self.needed = majority(len(settings.voters(me.nodes)))
         self.priorities = [settings.priority(node, me.nodes) for node in range(me.nodes)]
         self.voted_in = 0  # the last term in which this member voted
-        self.asked: set[int] = set()  # the voters that have not responded yet
+        self.awaited_voters: set[int] = set()  # the voters that have not responded yet
         self.votes: set[int] | None = None  # the votes won, or None if it is not a candidate
         self.frozen_until = LONG_AGO_US
         self.is_handing_over = False
@@ -157,7 +157,7 @@ class Election:
 
     def _ask_votes(self, dry_run: bool) -> None:
         me = self.me
-        self.votes, self.asked = {me.node}, {peer.node for peer in self.voters}
+        self.votes, self.awaited_voters = {me.node}, {peer.node for peer in self.voters}
         for peer in self.voters:
             then, wait = (
                 partial(self._take_vote, peer.node, dry_run),
@@ -169,7 +169,7 @@ class Election:
         self._count(dry_run)
 
     def _take_vote(self, node: int, dry_run: bool, vote: Vote | str) -> None:
-        self.asked.discard(node)
+        self.awaited_voters.discard(node)
         if isinstance(vote, Vote):
             # The term is handled first, because a newer term ends the candidacy and the vote must
             # then not count.
@@ -190,14 +190,14 @@ class Election:
         if len(self.votes) >= self.needed:
             self._stop_asking()
             (self._begin_term if dry_run else self._win)()
-        elif not self.asked:
+        elif not self.awaited_voters:
             self.withdraw()
 
     def _stop_asking(self) -> None:
         # Closing the connections keeps a late dry-run vote from counting in the real election.
-        for node in sorted(self.asked):
+        for node in sorted(self.awaited_voters):
             self.me.lines.to(node, "votes").close()
-        self.votes, self.asked = None, set()
+        self.votes, self.awaited_voters = None, set()
 
     def withdraw(self) -> None:
         """Cancel this member's candidacy and any scheduled takeover, after a loss or a newer

@@ -27,7 +27,9 @@ def describe_status(me: MongoDB) -> Doing:
         return Doing("is elected, and takes no write until it has asked all for newer ones", silent)
     if election.votes is not None:
         text = f"wants to lead: {election.needed} must vote for it"
-        return Doing(text, tuple(sorted(election.asked)), needs=election.needed, lacks=LEADERLESS)
+        return Doing(
+            text, tuple(sorted(election.awaited_voters)), needs=election.needed, lacks=LEADERLESS
+        )
     if me.state == ARBITER:
         return Doing("votes, and keeps no copy")
     if me.state in (STARTUP, STARTUP2):

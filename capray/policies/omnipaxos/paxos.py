@@ -38,13 +38,13 @@ from capray.replica import Message, majority
 LEADER, FOLLOWER = "leader", "follower"
 NONE, PREPARE, ACCEPT, RECOVER = "none", "prepare", "accept", "recover"
 # A peer has not promised yet, has promised this leader, or has promised a higher ballot.
-ASKED, PROMISED, HIGHER = range(3)
+PREPARE_SENT, PROMISED, HIGHER = range(3)
 
 
 class Peer(msgspec.Struct, eq=False):
     """The leader's view of one follower."""
 
-    state: int = ASKED
+    state: int = PREPARE_SENT
     promise: Promise | None = None
     accepted: int = 0
     session: int = 0
@@ -112,7 +112,7 @@ class SequencePaxos:
         """Resend the Prepare, Promise or PrepareReq messages that are still unanswered."""
         if self.role == LEADER:
             for peer, known in self.peers.items():
-                if known.state == ASKED:
+                if known.state == PREPARE_SENT:
                     self.prepare(peer)
         elif self.phase == PREPARE and self.promised is not None:
             self.say(self.log.promise[1], self.promised)
@@ -164,7 +164,7 @@ class SequencePaxos:
 
     def on_prepare_request(self, src: int, message: PrepareRequest) -> None:
         if self.role == LEADER and message.ballot <= self.ballot:
-            self.peers[src].state = ASKED
+            self.peers[src].state = PREPARE_SENT
             self.prepare(src)
 
     def on_promise(self, src: int, message: Promise) -> None:

@@ -39,7 +39,7 @@ from capray.policies.omnipaxos.messages import (
     HeartbeatReply,
     HeartbeatRequest,
 )
-from capray.policies.omnipaxos.paxos import ACCEPT, ASKED, FOLLOWER, LEADER, SequencePaxos
+from capray.policies.omnipaxos.paxos import ACCEPT, FOLLOWER, LEADER, PREPARE_SENT, SequencePaxos
 from capray.policies.omnipaxos.sessions import Sessions
 from capray.policies.omnipaxos.settings import OmniPaxosSettings
 from capray.replica import Doing, PendingWork, Request
@@ -94,7 +94,7 @@ class OmniPaxos(Sessions):
         if paxos.role == LEADER:
             behind = tuple(n for n, p in paxos.peers.items() if p.accepted < len(self.log.entries))
             if paxos.phase != ACCEPT:
-                awaited = tuple(n for n, p in paxos.peers.items() if p.state == ASKED)
+                awaited = tuple(n for n, p in paxos.peers.items() if p.state == PREPARE_SENT)
                 status = f"wants to lead: {needed} must promise to follow"
                 return Doing(status, awaited, needs=most, lacks=leaderless)
             if self.log.decided < len(self.log.entries):

@@ -31,7 +31,7 @@ from capray.policies.redis.messages import NOBODY, ReplicaOf
 from capray.policies.redis.sentinel_watched_process import (
     DONE,
     INFO_PERIOD_US,
-    NOT_TOLD,
+    NOT_SENT,
     PING_PERIOD_US,
     SENT,
     Watched,
@@ -237,15 +237,15 @@ class Failover:
             for node in sentinel.order
             if node not in (sentinel.master, self.promoted) and sentinel.watches(node)
         ]
-        busy = sum(replica.reconf not in (NOT_TOLD, DONE) for replica in replicas)
+        busy = sum(replica.reconf not in (NOT_SENT, DONE) for replica in replicas)
         for replica in replicas:
             if busy >= self.settings.parallel_syncs:
                 break
             if replica.late:
                 continue
             if replica.reconf == SENT and now - replica.reconf_at > RECONF_TIMEOUT_US:
-                replica.late, replica.reconf = True, NOT_TOLD
-            if replica.reconf == NOT_TOLD and not replica.disconnected:
+                replica.late, replica.reconf = True, NOT_SENT
+            if replica.reconf == NOT_SENT and not replica.disconnected:
                 replica.send(ReplicaOf(self.promoted))
                 replica.reconf, replica.reconf_at = SENT, now
                 busy += 1
@@ -262,7 +262,7 @@ class Failover:
         timeout = now - self.changed_at > self.settings.failover_timeout_us
         if timeout:
             for replica in replicas:
-                if replica.reconf == NOT_TOLD and not replica.late and not replica.disconnected:
+                if replica.reconf == NOT_SENT and not replica.late and not replica.disconnected:
                     replica.send(ReplicaOf(self.promoted))
         if timeout or all(
             replica.reconf == DONE or replica.late or replica.s_down for replica in replicas

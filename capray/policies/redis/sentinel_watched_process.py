@@ -29,7 +29,7 @@ PING_PERIOD_US = 1_000_000
 INFO_PERIOD_US = 10_000_000
 PUBLISH_PERIOD_US = 2_000_000
 SUBSCRIBER_SILENCE_US = 3 * PUBLISH_PERIOD_US
-NOT_TOLD, SENT, IN_PROGRESS, DONE = range(4)  # the stages of reconfiguring a replica
+NOT_SENT, SENT, IN_PROGRESS, DONE = range(4)  # the stages of reconfiguring a replica
 
 
 class Watched(msgspec.Struct, eq=False):
@@ -69,7 +69,7 @@ class Watched(msgspec.Struct, eq=False):
     offset: int = 0
     runid: int = 0
     promoted: bool = False
-    reconf: int = NOT_TOLD
+    reconf: int = NOT_SENT
     reconf_at: int = 0
     late: bool = False  # whether its reconfiguration timed out, which counts as done
     # The following fields apply to another Sentinel.

@@ -16,6 +16,7 @@ from capray.record.importers.field_aliases import (
     ENDS,
     EXTRAS,
     FIELDS,
+    MAPPABLE_FIELDS,
     NEW,
     OLD,
     OPERATIONS,
@@ -23,7 +24,6 @@ from capray.record.importers.field_aliases import (
     OUTCOME_COLUMNS,
     OWN,
     TIMES,
-    TOLD,
     USUAL,
 )
 from capray.record.importers.fill_transaction_columns import holds_transactions
@@ -51,9 +51,9 @@ def parse_columns(text: str | None) -> dict[str, str]:
     columns: dict[str, str] = {}
     for pair in text.split(",") if text else ():
         ours, equals, theirs = map(str.strip, pair.partition("="))
-        if not equals or ours not in {*TOLD, *OWN, *OUR_WORDS} or not theirs:
+        if not equals or ours not in {*MAPPABLE_FIELDS, *OWN, *OUR_WORDS} or not theirs:
             accepts = (
-                f"FIELD=COLUMN,... with the fields {', '.join(TOLD)}, or pairs such as "
+                f"FIELD=COLUMN,... with the fields {', '.join(MAPPABLE_FIELDS)}, or pairs such as "
                 "read=NAME that rename an operation"
             )
             raise invalid_value("columns", pair, accepts)

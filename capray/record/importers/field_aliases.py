@@ -11,7 +11,14 @@ FIELDS = ("process", "f", "key", "value", "result", "invoke", "complete", "type"
 EXTRAS = ("node", "intended", "deadline", "error", "final", "session", "ts")
 OWN = frozenset((*FIELDS, *EXTRAS, "time", "at", "final?"))
 OTHER = "other"  # In --columns, this marks a column to ignore.
-TOLD = (*FIELDS, "time", "duration", "transaction", *EXTRAS, OTHER)  # fields in --columns
+MAPPABLE_FIELDS = (
+    *FIELDS,
+    "time",
+    "duration",
+    "transaction",
+    *EXTRAS,
+    OTHER,
+)  # fields in --columns
 OPERATIONS = "(operations)"  # the alias of a column such as `type` that holds operation names
 # The aliases of each field, with the most likely alias first.
 USUAL: Mapping[str, tuple[str, ...]] = {

@@ -358,19 +358,23 @@ def _cas_of_pairs(functions: Sequence[str], values: Sequence[Any]) -> list[Any]:
     ]
 
 
-def are_independent_tuples(functions: Sequence[str], asked: Sequence[Any]) -> bool:
+def are_independent_tuples(functions: Sequence[str], invoked_values: Sequence[Any]) -> bool:
     """Return whether the values of the invocations are `[key value]` tuples of jepsen.independent.
 
     Every value must be a pair. Transactions, Kafka micro-operations and the plain `[old new]` of a
     compare-and-set are not such tuples.
     """
-    if set(map(type, asked)) != {list} or set(map(len, asked)) != {2} or "txn" in functions:
+    if (
+        set(map(type, invoked_values)) != {list}
+        or set(map(len, invoked_values)) != {2}
+        or "txn" in functions
+    ):
         return False
-    if not {dict, type(None)}.isdisjoint([type(key) for key, _ in asked]):
+    if not {dict, type(None)}.isdisjoint([type(key) for key, _ in invoked_values]):
         return False
-    if any(map(are_kafka_micro_ops, asked)):
+    if any(map(are_kafka_micro_ops, invoked_values)):
         return False
-    swapped = zip(functions, asked) if "cas" in functions else ()
+    swapped = zip(functions, invoked_values) if "cas" in functions else ()
     return all(isinstance(pair[1], list) and len(pair[1]) == 2 for f, pair in swapped if f == "cas")
 
 

@@ -47,12 +47,12 @@ def check_unused_columns(
     ours: Mapping[str, str],
     others: Sequence[str],
     file: str,
-    told: Mapping[str, str] = {},
+    column_mapping: Mapping[str, str] = {},
 ) -> list[str]:
     """Return the unused columns (`others`) that deserve a note.
 
     Raise InputError if an unused column might change the verdict. `ours` maps the used columns to
-    capray's fields, and `told` does the same for the columns that `--columns` names.
+    capray's fields, and `column_mapping` does the same for the columns that `--columns` names.
     """
     fields = {field: name for name, field in ours.items()}
     for name in others:
@@ -60,9 +60,9 @@ def check_unused_columns(
         if all(cell is None for cell in cells):
             continue
         field, at = _find_relevance(word, name, cells, table, fields)
-        is_settled = field in told.values()
+        is_settled = field in column_mapping.values()
         if field and not (is_settled and field in ("invoke", "time")):  # The user chose the clock.
-            so_far = "".join(f"{theirs}={column}," for column, theirs in told.items())
+            so_far = "".join(f"{theirs}={column}," for column, theirs in column_mapping.items())
             takes = "" if is_settled else f"--columns {so_far}{field}={name} to use the field, or "
             raise InputError(
                 f"{file}:{table.lines[at]}: the field {name} (here {cells[at]!r}) is not "

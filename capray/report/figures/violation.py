@@ -130,7 +130,7 @@ def draw_violation(
             figure.y += 27
             is_note_placed = True
             figure.path(f"M0 {figure.y:g}H{figure.width:g}", "said", 1.5, _DOTTED)
-        _draw_request(figure, request, number == explanation.guilty, places, layout)
+        _draw_request(figure, request, number == explanation.highlighted, places, layout)
     if explanation.since and is_wide:
         x = places[explanation.since[0]] + 10
         figure.path(f"M{x:g} {top:g}V{figure.y + 6:g}", "said", 1.5, _DOTTED)
@@ -185,7 +185,9 @@ def _draw_request(
 
     figure.y = top + layout.label_y
     figure.text(12, request.when, 13, "faint")
-    figure.text(layout.label_x, _truncate(request.asked, layout.label_letters), layout.label_size)
+    figure.text(
+        layout.label_x, _truncate(request.invocation, layout.label_letters), layout.label_size
+    )
     figure.y = top + layout.height
     figure.path(f"M0 {figure.y:g}H{figure.width:g}", "rule", 1)
 

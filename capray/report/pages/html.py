@@ -71,7 +71,7 @@ class Status(NamedTuple):
     The page reloads itself after `renew_s` seconds, or never if `renew_s` is 0.
     """
 
-    said: str
+    message: str
     renew_s: float = 0.0
 
 
@@ -84,7 +84,7 @@ def write_page(path: Path, *page: Any, **more: Any) -> None:
 
 def page_text(
     title: str,
-    said: str,
+    overline: str,
     nav: Sequence[tuple[str, str]],
     sections: Sequence[str],
     heading: str = "",
@@ -93,7 +93,7 @@ def page_text(
 ) -> str:
     """Return a self-contained HTML page with these sections, their data and all scripts.
 
-    `said` is a line of HTML above the heading, and `subtitle` is plain text below the heading.
+    `overline` is a line of HTML above the heading, and `subtitle` is plain text below the heading.
     `heading` defaults to `title`. `nav` lists links to sections as pairs of anchor and text.
     """
     text = "\n".join(sections)
@@ -109,9 +109,9 @@ def page_text(
         title=html.escape(title),
         css=f"{theme.css()}\n{CSS}",
         heading=html.escape(heading or title),
-        said=said,
+        said=overline,
         subtitle=f"<p class=kicker id=subtitle>{html.escape(subtitle)}</p>" if subtitle else "",
-        status="" if status is None else f"<p class=status id=status>{status.said}</p>",
+        status="" if status is None else f"<p class=status id=status>{status.message}</p>",
         links="".join(f"<a href='#{anchor}'>{html.escape(name)}</a>" for anchor, name in nav),
         sections=EMBEDDED.sub("", text),
         data=embed_compressed("packed-data", lines),

@@ -44,20 +44,20 @@ def write_run(
     trial: tuple[str, Record],
     path: Path,
     notes: Sequence[str] = (),
-    asked: FaultDetails = UNASKED,
+    fault_details: FaultDetails = UNASKED,
     story: StorySection | None = None,
     why: str = "",
 ) -> None:
     """Write the HTML report of one trial to `path`.
 
     `trial` is the configuration's name and the trial's record. `notes` are warnings about the
-    faults, and `asked` holds fault details from the scenario. `why` is an HTML section on the cause
+    faults, and `fault_details` holds fault details from the scenario. `why` is an HTML section on the cause
     of a failure.
     """
     name, record = trial
-    summary = summarize_trial(record, asked)
+    summary = summarize_trial(record, fault_details)
     outcome = make_units_nonbreaking(
-        describe_trial_outcome(summary, name, record, bool(asked.stalls))
+        describe_trial_outcome(summary, name, record, bool(fault_details.stalls))
     )
     verdicts = "".join(
         f"<dt>{label}</dt><dd>{escape(make_units_nonbreaking(text))}</dd>"
@@ -74,7 +74,7 @@ def write_run(
     sections = [
         first,
         verdicts and f"<section id=verdicts><dl class=run>{verdicts}</dl></section>",
-        trial_section([trial], notes=notes, asked=[asked], alone=True),
+        trial_section([trial], notes=notes, fault_details=[fault_details], alone=True),
         why,
         collapsible_section("measures", "All metrics", _measures(row), "with their definitions"),
         run_section([row], manifest),

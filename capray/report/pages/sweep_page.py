@@ -155,7 +155,7 @@ def write_report(
             _with_display_names(trials, manifest),
             notes=notes,
             trial_notes=trial_notes,
-            asked=asked,
+            fault_details=asked,
             among=_count_trials_by_digest(rows),
         ),
         "theorem": theorem_section(normalized, manifest, overview.shown),

@@ -77,7 +77,7 @@ def trial_section(
     trials: Sequence[tuple[str, Record]],
     light: bool = False,
     notes: Sequence[str] = (),
-    asked: Sequence[FaultDetails] = (),
+    fault_details: Sequence[FaultDetails] = (),
     alone: bool = False,
     among: Mapping[str, int] = {},
     trial_notes: Sequence[Sequence[str]] = (),
@@ -88,7 +88,7 @@ def trial_section(
         trials: The title and the record of each trial.
         light: Whether to show only the request strips of the most varied trial.
         notes: Warnings about the faults.
-        asked: The fault details from the scenario of each trial.
+        fault_details: The fault details from the scenario of each trial.
         alone: Whether the page is about this one trial and describes it in its heading.
         among: The number of trials at each trial's grid point, keyed by the record's digest.
         trial_notes: The warnings about each trial, which are visible only together with that trial.
@@ -100,7 +100,7 @@ def trial_section(
             title, digest := record.digest(), record, details, alone, among.get(digest, 1), warnings
         )
         for (title, record), details, warnings in zip(
-            trials, chain(asked, repeat(UNASKED)), chain(trial_notes, repeat(()))
+            trials, chain(fault_details, repeat(UNASKED)), chain(trial_notes, repeat(()))
         )
     ]
     first = max(range(len(shown)), key=lambda i: (outcome_entropy(_cached_summary(shown[i])), -i))

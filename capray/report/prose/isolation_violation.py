@@ -82,7 +82,7 @@ def narrate_isolation_violation(
             f"{labels[at]} {process_name(ops[at], names)}",
         )
         line = f"{name} {'; '.join(steps)}"
-        requests[number] = requests[number]._replace(asked=line, parts=(name, *steps))
+        requests[number] = requests[number]._replace(invocation=line, parts=(name, *steps))
     more = (
         f" The first {len(shown)} of {len(places):,} transactions are shown."
         if len(places) > len(shown)

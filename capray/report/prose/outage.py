@@ -113,7 +113,7 @@ def describe_writes_on_both_sides(record: Record) -> str:
         if len(fault.groups) < 2:
             continue
         since, until = span_of(fault)
-        during = ops.of["write"] & ops.said_ok & (ops.invoke >= since) & (ops.complete < until)
+        during = ops.of["write"] & ops.acknowledged & (ops.invoke >= since) & (ops.complete < until)
         for index, begins, ends in record.whole:
             if index == number:
                 during &= (ops.complete < begins) | (ops.invoke >= ends)

@@ -51,7 +51,7 @@ class RequestLine(NamedTuple):
     """
 
     when: str
-    asked: str
+    invocation: str
     answer: str
     begin: int
     end: int | None
@@ -72,7 +72,7 @@ class NarratedRequest(NamedTuple):
         problem: The violation, as a sentence.
         one_copy: What a correct database would have done, or "" if that is unknown.
         requests: The operations to show.
-        guilty: The index in `requests` of the highlighted operation.
+        highlighted: The index in `requests` of the highlighted operation.
         since: A time, and a fact that held from then on and that the violation contradicts.
         circle: The length of the dependency cycle, or 0 if there is none.
     """
@@ -80,7 +80,7 @@ class NarratedRequest(NamedTuple):
     problem: str
     one_copy: str
     requests: list[RequestLine]
-    guilty: int
+    highlighted: int
     since: tuple[int, str] | None = None
     circle: int = 0
 

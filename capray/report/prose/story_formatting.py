@@ -133,7 +133,7 @@ def format_node_values(held: Mapping[str, str] | None) -> str:
     return "; ".join(f"{value} on {','.join(nodes)}" for value, nodes in where.items())
 
 
-def print_story(title: str, told: NarratedStory, heading: str, width: int = 80) -> None:
+def print_story(title: str, narration: NarratedStory, heading: str, width: int = 80) -> None:
     """Print a story's timeline and the results of its expectations.
 
     If a request's line would exceed `width`, the values on the nodes are printed below it.
@@ -145,12 +145,12 @@ def print_story(title: str, told: NarratedStory, heading: str, width: int = 80) 
         console.print(title, style="bold")
     if heading:
         console.print(heading, style="dim")
-    rows = [_columns(line) for line in told.lines]
+    rows = [_columns(line) for line in narration.lines]
     widths = DisplayTable(rows).column_widths()
     room = width - sum(widths[:3]) - 2 * len(widths)
     fitting = [(*row[:3], row[3] if len(row[3]) <= room else "") for row in rows]
     texts = DisplayTable(fitting, align="><", gaps=(2,)).text_lines()
-    for line, (*_, held), text in zip(told.lines, rows, texts):
+    for line, (*_, held), text in zip(narration.lines, rows, texts):
         if line.kind in ACROSS:  # The line's text follows its time and spans the other columns.
             text = f"{text[: 2 + widths[0]]}  {line.said}".rstrip()
         failed = line.judged is not None and not line.judged.holds
@@ -167,7 +167,7 @@ def print_story(title: str, told: NarratedStory, heading: str, width: int = 80) 
             result = line.result or line.judged.found
             outcome = f"EXPECTED {line.judged.expect}, but the result was: {result}"
             console.print(" " * (widths[0] + 6) + outcome, style=style)
-    for expectation in told.expect:
+    for expectation in narration.expect:
         outcome = "as expected" if expectation.holds else "NOT AS EXPECTED"
         if expectation.found != title:  # A counterexample has its violation as its title.
             outcome += f" ({expectation.found})"

@@ -81,7 +81,7 @@ class OutcomePhase(NamedTuple):
         """The length of the period in seconds."""
         return self.until - self.since
 
-    def said(self, what: str) -> str:
+    def describe(self, what: str) -> str:
         """Describe how much of this phase had the outcome `what`, as in "unavailable for 23 s" or
         "47% stale".
         """
@@ -142,7 +142,7 @@ class TrialSummary(NamedTuple):
         return fault.at / S, self.end if fault.until is None else fault.until / S
 
 
-def summarize_trial(record: Record, asked: FaultDetails = UNASKED) -> TrialSummary:
+def summarize_trial(record: Record, fault_details: FaultDetails = UNASKED) -> TrialSummary:
     """Classify and count the requests of a trial.
 
     Final reads, the lock operations of remote clients and the requests that were scheduled while
@@ -157,12 +157,12 @@ def summarize_trial(record: Record, asked: FaultDetails = UNASKED) -> TrialSumma
     every = [tuple(range(record.nodes))]
     groups = sorted(cut.groups, key=len) if cut and len(cut.groups) <= MOST_PARTS else every
     end = max([requests[-1].at if requests else 0.0, (fault.at if fault else 0) / S]) + 0.5
-    rows = _rows(record, calendar, requests, asked.nodes)
+    rows = _rows(record, calendar, requests, fault_details.nodes)
     truth = False if wrong else is_trial_consistent(seen)
     others = tuple(other for other in record.faults[:MOST_SHOWN] if other is not fault)
-    broke = describe_trial_faults(record, asked)
+    broke = describe_trial_faults(record, fault_details)
     harm = (
-        next((anomaly.said for anomaly in find_bank_anomalies(record)), "")
+        next((anomaly.description for anomaly in find_bank_anomalies(record)), "")
         if truth is False
         else ""
     )
@@ -376,9 +376,9 @@ def describe_trial(trial: TrialSummary) -> str:
 
 def _describe_effect(trial: TrialSummary) -> str:
     before, main, sides, after = trial.rows
-    if not main.asked:  # The fault was instantaneous.
-        main, sides = (after, []) if after.asked else (before, [])
-    if not main.asked:
+    if not main.requests:  # The fault was instantaneous.
+        main, sides = (after, []) if after.requests else (before, [])
+    if not main.requests:
         return "clients sent no requests"
     availability, consistency = _describe_availability(main), _describe_consistency(trial, main)
     if main.lost:  # the loss comes first
@@ -397,7 +397,7 @@ def _describe_effect(trial: TrialSummary) -> str:
         others = sides[-1]
         served = "all" if others.share == 1 else f"{percent(others.share)} of"
         return f"{others.label} served {served} requests, and {consistency}"
-    if min([row.share or 0 for row in sides if row.asked] or [main.share or 0]) >= WELL:
+    if min([row.share or 0 for row in sides if row.requests] or [main.share or 0]) >= WELL:
         return f"{availability}, and {consistency}"
     return f"{consistency}, but {_describe_unavailability(main, sides)} succeeded"
 
@@ -441,7 +441,7 @@ def _describe_consistency(trial: TrialSummary, main: OutcomeRow) -> str:
 def _describe_unavailability(main: OutcomeRow, sides: Sequence[OutcomeRow]) -> str:
     if (main.share or 0) <= NONE:
         return "no request"
-    unavailable = next((row for row in sides if row.asked and (row.share or 0) <= NONE), None)
+    unavailable = next((row for row in sides if row.requests and (row.share or 0) <= NONE), None)
     if unavailable is None:
         return f"only {percent(main.share)} of requests"
     if not unavailable.label[0].isdigit():

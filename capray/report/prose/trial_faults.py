@@ -70,7 +70,7 @@ def unfinished_restart_outcome(record: Record) -> str:
     return ""
 
 
-def describe_trial_faults(record: Record, asked: FaultDetails = UNASKED) -> str:
+def describe_trial_faults(record: Record, fault_details: FaultDetails = UNASKED) -> str:
     """Describe a trial's faults, as in `2 of 5 nodes, including the leader, were isolated for 20
     s`.
     """
@@ -78,8 +78,8 @@ def describe_trial_faults(record: Record, asked: FaultDetails = UNASKED) -> str:
     if not faults:
         if stop := describe_server_stop(record):
             return stop[0].upper() + stop[1:]
-        if asked.stalls:
-            return f"The disks were slow ({asked.stalls})"
+        if fault_details.stalls:
+            return f"The disks were slow ({fault_details.stalls})"
         return (
             f"{record.nodes} nodes ran without faults" if record.nodes > 1 else "No fault occurred"
         )
@@ -89,7 +89,7 @@ def describe_trial_faults(record: Record, asked: FaultDetails = UNASKED) -> str:
     clause = (
         _describe_partition(record, fault)
         if fault.groups
-        else _describe_node_fault(record, fault, asked)
+        else _describe_node_fault(record, fault, fault_details)
     )
     return f"{clause[0].upper()}{clause[1:]}{_describe_duration(record, fault)}"
 
@@ -144,7 +144,7 @@ def _describe_node_fault(record: Record, fault: FaultWindow, fault_details: Faul
 
 def _fill_wording(fault: FaultWindow, who: str, many: bool, manner: str = "") -> str:
     words = fault_wording(fault)
-    return words.said.format(
+    return words.clause.format(
         who=who,
         was="were" if many else "was",
         its="their" if many else "its",

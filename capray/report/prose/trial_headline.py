@@ -59,19 +59,19 @@ def describe_unsettled_end(record: Record) -> str:
 def _describe_requests(trial: TrialSummary, name: str, record: Record, has_stalls: bool) -> str:
     before, main, _, after = trial.rows
     when = "with stalling disks" if has_stalls and not record.faults else _describe_period(record)
-    is_crash = trial.running is not None and bool(main.asked)
+    is_crash = trial.running is not None and bool(main.requests)
     is_command = bool(record.faults) and all(kind_named(it.kind).is_command for it in record.faults)
-    if is_command and after.asked:  # The harm of a switchover begins during it and outlasts it.
+    if is_command and after.requests:  # The harm of a switchover begins during it and outlasts it.
         began = record.faults[0].at / SECOND
         main = tally_requests("", [it for it in trial.requests if it.at >= began])
-    elif not main.asked:  # The fault was instantaneous, or nearly so.
-        main = after if after.asked else before
-    if not main.asked:
+    elif not main.requests:  # The fault was instantaneous, or nearly so.
+        main = after if after.requests else before
+    if not main.requests:
         return f"{name} received no requests {when}."
     served = trial.running if trial.running and is_crash else main
-    where = " at the running nodes" if served.asked < main.asked else ""
+    where = " at the running nodes" if served.requests < main.requests else ""
     succeeded = f"{percent(served.share)} of requests{where} succeeded"
-    if not served.asked:
+    if not served.requests:
         succeeded = "no node was running"
     outage = _describe_write_outage(trial, record)
     if main.lost:
@@ -99,7 +99,7 @@ def _describe_requests(trial: TrialSummary, name: str, record: Record, has_stall
         return f"{name} answered no request successfully {when}, so its consistency is unknown."
     if (served.share or 0) <= NONE:  # A database that answers nothing is consistent in vain.
         reason = (
-            succeeded if served.answered or not served.asked else f"no request{where} succeeded"
+            succeeded if served.answered or not served.requests else f"no request{where} succeeded"
         )
         return f"{name} was unavailable {when}: {reason}.{outage}"
     verdict = "stayed consistent" if trial.truth else "showed no anomaly"

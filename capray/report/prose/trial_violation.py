@@ -49,7 +49,7 @@ def describe_trial_violation(record: Record) -> str:
     seen = TrialData(record.history, FaultTimeline(record.faults, record.nodes), record=record)
     ops = list(seen.history)
     if "txn" in seen.history.functions:
-        return next((anomaly.said for anomaly in find_bank_anomalies(record)), NO_ORDER)
+        return next((anomaly.description for anomaly in find_bank_anomalies(record)), NO_ORDER)
     if seen.logs is not None:
         worst = find_worst_violation(seen.logs.values())
         return NO_ORDER if worst is None else _as_clause(describe_log_problem(worst.problem))

@@ -47,7 +47,7 @@ class Explanation(NamedTuple):
     """A model-specific explanation of a violation.
 
     `problem`, `one_copy` and `since` are as in `NarratedRequest`. `answers` overrides result texts
-    by index in the history, and `beside` lists further operations to show. `guilty` highlights
+    by index in the history, and `beside` lists further operations to show. `highlighted` highlights
     another operation than the one that was examined.
     """
 
@@ -56,7 +56,7 @@ class Explanation(NamedTuple):
     answers: Mapping[int, str] = {}
     beside: Iterable[int] = ()
     since: tuple[int, str] | None = None
-    guilty: int | None = None
+    highlighted: int | None = None
 
 
 class ViolationContext(NamedTuple):
@@ -144,7 +144,7 @@ def narrate_violation(
         these = f"these {count} operations" if count <= MOST_SHOWN else f"{count:,} operations"
         these = these if count > 1 else "the operations"
         cause = cause._replace(problem=f"No valid order of {these} produces these results.")
-    highlighted = at if cause.guilty is None else cause.guilty
+    highlighted = at if cause.highlighted is None else cause.highlighted
     first = {highlighted, at, *evidence.offending, *cause.answers}
     rest = sorted({*evidence.operations, *cause.beside} - first, key=lambda i: -ops[i].invoke)
     shown = [*sorted(first, key=lambda i: (i != highlighted, i != at, -ops[i].invoke)), *rest]
@@ -249,7 +249,7 @@ def _register(case: ViolationContext) -> Explanation | None:
         answers = {i: f"{describe_value(ops[i].result)} (stale)" for i in reads[: MOST_SHOWN - 3]}
         sentence = f"An acknowledged write was lost: no read returned {describe_value(instead)}."
         return Explanation(
-            sentence, expected, {**answers, write: "ok, but lost"}, old, since, guilty=write
+            sentence, expected, {**answers, write: "ok, but lost"}, old, since, highlighted=write
         )
     sentence, result = _describe_outdated_read(case, bool(sources))
     return Explanation(sentence, expected, {case.at: result}, [*old, *witnesses[:1]], since)
@@ -544,7 +544,7 @@ def _bank(case: ViolationContext) -> Explanation | None:
             sentence = f"A balance was negative: account {name} had {amount}."
             moves = case.done("transfer")[-3:]
             return Explanation(
-                sentence, "A correct bank would have rejected a transfer.", {}, moves, guilty=i
+                sentence, "A correct bank would have rejected a transfer.", {}, moves, highlighted=i
             )
     totals = {i: sum(balance for _, balance in _balances(ops[i].result)) for i in reversed(reads)}
     first = next(iter(totals.values()), 0)

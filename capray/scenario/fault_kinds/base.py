@@ -88,7 +88,7 @@ class FaultWording(NamedTuple):
     is the kind's name, and `{process}` is the process that the fault names.
 
     Attributes:
-        said: The clause that describes a trial. `{manner}` says how strong the fault was.
+        clause: The clause that describes a trial. `{manner}` says how strong the fault was.
         during: The label for the time in which the fault is active.
         struck: The adjective for an affected node.
         manner: The default for `{manner}`.
@@ -98,7 +98,7 @@ class FaultWording(NamedTuple):
         ended: The line at which the fault ends, or "" if the end gets no line.
     """
 
-    said: str
+    clause: str
     during: str = "during the fault"
     struck: str = "affected"
     manner: str = ""
@@ -144,14 +144,14 @@ class FaultTemplate(NamedTuple):
     """A value of the option `--fault`.
 
     Attributes:
-        said: A description with the placeholders `{long}` for the duration, and `{who}` and
+        description: A description with the placeholders `{long}` for the duration, and `{who}` and
             `{whose}` for the affected node.
         usual_us: The default duration, or 0 if the fault takes no duration.
         fault: Returns the fields of the scenario's fault, given the duration.
         own_timing: Says what the duration means, if it is not how long the fault lasts.
     """
 
-    said: str
+    description: str
     usual_us: int = MINUTE
     fault: Callable[[int], Mapping[str, Any]] = lambda us: {}
     own_timing: str = ""

@@ -74,7 +74,7 @@ class CrashHost(_Crash, frozen=True):
 
     loses_unsynced_writes = True
     wording = CrashProcess.wording._replace(
-        said="{who} lost power",
+        clause="{who} lost power",
         state="{who} without power",
         noun="host crash",
         begun="power loss on {who}",

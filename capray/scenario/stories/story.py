@@ -40,7 +40,7 @@ AFTER_LOAD_US = 20_000_000  # A story with load continues this long, like any sc
 LETTERS = "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
 NOTHING = "nothing"
 # The history's names for these steps.
-ASKED = {"lock": "acquire", "unlock": "release", "send": "append"}
+OPERATION_OF_STEP = {"lock": "acquire", "unlock": "release", "send": "append"}
 ANSWERS = ("ok", "refused", "no answer", "not ok", NOTHING)
 _NUMBER = re.compile(r"-?\d+")
 _NAME = re.compile(r"[^\W\d]\w*")
@@ -250,7 +250,7 @@ def step_request(step: Step) -> tuple[str, Any]:
         return "cas", (None if step.old == NOTHING else step.old, step.value)
     if step.for_us:
         return "write-for", (step.value, step.for_us)
-    return ASKED.get(step.do, step.do), step.value
+    return OPERATION_OF_STEP.get(step.do, step.do), step.value
 
 
 def is_story(raw: Mapping[str, Any]) -> bool:

@@ -389,7 +389,7 @@ class Network(Transport):
 
     def remote_client_sides(self) -> tuple[int, ...]:
         """Return for each remote client the node whose side it shares in a network partition."""
-        return tuple([client.beside for client in self.scenario.visitors])
+        return tuple([client.beside for client in self.scenario.remote_clients])
 
     def heal(self, t: int, index: int) -> None:
         """Unblock the links that the fault `index` blocked."""

@@ -111,7 +111,7 @@ class RemoteClient(Client):
                 )
                 self._copy_transaction_attempt_to_operation(operation, attempt, now)
             else:
-                self._set_server_and_session(operation, library.asked.get(request))
+                self._set_server_and_session(operation, library.server_of_request.get(request))
         lock_changes = [self._build_lock_change_operation(*change) for change in library.news]
         return operations + lock_changes
 
@@ -127,7 +127,7 @@ class RemoteClient(Client):
             operation.complete = now
         operation.f = "txn"
         operation.key = None
-        operation.value = attempt.told(now)
+        operation.value = attempt.history_value(now)
         operation.result = list(attempt.steps)
         operation.deadline = operation.invoke + self.deadline_us
         self._set_server_and_session(operation, attempt.server)

@@ -131,7 +131,7 @@ class ColouredCell(NamedTuple):
 
 def plot_cell_table(
     title: str,
-    said: str,
+    subtitle: str,
     boxes: Sequence[ColouredCell],
     meaning: Mapping[str, str],
     heads: Mapping[float, str],
@@ -140,7 +140,7 @@ def plot_cell_table(
     size: int = 12,
     top: float = EDGE,
 ) -> go.Figure:
-    """Draw a table of coloured cells, with `said` as its subtitle.
+    """Draw a table of coloured cells, with `subtitle` as its subtitle.
 
     `meaning` maps each colour to its legend text, and the legend lists only the colours in use.
     `heads` maps column positions to headings, and `names` labels the rows. `size` is the font size,
@@ -159,7 +159,7 @@ def plot_cell_table(
             figure.add_trace(
                 make_scatter(text, [None], [None], LineStyle(colour, "square", ""), 12)
             )
-    apply_common_layout(figure, title, said, height).update_annotations(font_size=size)
+    apply_common_layout(figure, title, subtitle, height).update_annotations(font_size=size)
     plain = {"tickmode": "array", "showgrid": False, "showline": False, "ticks": ""}
     across = {"tickvals": list(heads), "ticktext": list(heads.values()), "tickangle": 0}
     ends = [min(heads) - 0.55, max(heads) + 0.55]

@@ -24,7 +24,7 @@ from capray.sweep.storage.manifest import Manifest
 
 __all__ = ["Page", "Part", "split_off_title", "write_study"]
 
-TOLD = ("name", "version", "engine", "digest", "command")
+RUN_DETAIL_FIELDS = ("name", "version", "engine", "digest", "command")
 
 
 class Part(NamedTuple):
@@ -85,7 +85,9 @@ def write_study(
     if drawn and not first:
         _, _, first = drawn.pop(0)
     others = [(anchor_of(part.heading), *part) for part in page.parts if part.text]
-    run_details = {name: str(manifest.get(name)) for name in TOLD if manifest.get(name)}
+    run_details = {
+        name: str(manifest.get(name)) for name in RUN_DETAIL_FIELDS if manifest.get(name)
+    }
     run_details.setdefault("digest", "none, because the sweep is not complete")
     run = "".join(
         f"<dt>{name}</dt><dd class={name}>{html.escape(value)}</dd>"

@@ -200,15 +200,15 @@ def figures(results: Results) -> dict[str, Any]:
     return dict(read_study_results(results.path).page.figures)
 
 
-def select_names(field: str, asked: Sequence[str] | None, known: Sequence[str]) -> list[str]:
+def select_names(field: str, requested: Sequence[str] | None, known: Sequence[str]) -> list[str]:
     """Return the requested names without duplicates, or all known names if none was requested.
 
     Raise InputError for an unknown name.
     """
-    for name in asked or ():
+    for name in requested or ():
         if name not in known:
             raise invalid_value(field, name, "one of " + "; ".join(known))
-    return list(dict.fromkeys(asked or known))
+    return list(dict.fromkeys(requested or known))
 
 
 def build_mismatch_section(

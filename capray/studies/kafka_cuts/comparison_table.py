@@ -46,9 +46,9 @@ def format_comparison_table(found: Iterable[Answer]) -> str:
     ).items():
         if event in SHOWN_EVENTS and (setting in SHOWN or event in ALL_SHOWN):
             by_metric = {answer.measure: answer for answer in group}
-            fault_name = EVENTS[event].says if event != last else ""
+            fault_name = EVENTS[event].description if event != last else ""
             cells = [_cell(by_metric[name]) if name in by_metric else "" for name in COLUMNS]
-            lines.append((fault_name, SETTINGS[setting].says, *cells))
+            lines.append((fault_name, SETTINGS[setting].description, *cells))
             last = event
     return "\n".join(f"| {' | '.join(line)} |" for line in lines)
 
@@ -72,7 +72,7 @@ def format_mismatch_table(found: Iterable[Answer]) -> str:
     )
     lines = [("faults", "medians", "explanation"), ("---",) * 3]
     for why, group in outside.items():
-        events = dict.fromkeys(EVENTS[answer["event"]].says for answer in group)
+        events = dict.fromkeys(EVENTS[answer["event"]].description for answer in group)
         lines.append(("; ".join(events), str(len(group)), why))
     return "\n".join(f"| {' | '.join(line)} |" for line in lines)
 

@@ -22,10 +22,10 @@ class FaultCase(NamedTuple):
     """A fault schedule under which the real Kafka cluster was measured.
 
     Each entry of `faults` holds a start in seconds after AT_S, a duration in seconds and the
-    fault's fields. Clients write for `run_s` seconds. `says` is part of the trials' label.
+    fault's fields. Clients write for `run_s` seconds. `description` is part of the trials' label.
     """
 
-    says: str
+    description: str
     run_s: int
     faults: tuple[tuple[float, float, dict[str, Any]], ...]
     nodes: int = 3
@@ -124,7 +124,7 @@ EVENTS = {
 class ClientTopicConfig(NamedTuple):
     """The producer and topic settings of one measured Kafka configuration."""
 
-    says: str
+    description: str
     client: Mapping[str, Any] = NOTHING
     topic: Mapping[str, Any] = NOTHING
     flow: bool = False  # Whether the producer sends 200 writes per second without waiting.
@@ -161,7 +161,7 @@ class RealMeasurement(NamedTuple):
 
     @property
     def name(self) -> str:
-        return f"{EVENTS[self.event].says}; {SETTINGS[self.setting].says}"
+        return f"{EVENTS[self.event].description}; {SETTINGS[self.setting].description}"
 
 
 REAL = tuple(

@@ -18,7 +18,7 @@ class MeasurementSource(NamedTuple):
     settings.
     """
 
-    says: str
+    description: str
     exact_s: float
     rate: float
     client: dict[str, Any]
@@ -59,7 +59,7 @@ class RealMeasurement(NamedTuple):
     measured: dict[str, float]
 
     @property
-    def says(self) -> str:
+    def description(self) -> str:
         """A description of the fault and the settings, which is part of the trials' label."""
         lasts = f" for {self.lasts_s:g} s" if self.lasts_s else ""
         typed = self.typed.replace(" .", " ").removeprefix(".").replace(" ", ", ")
@@ -67,7 +67,7 @@ class RealMeasurement(NamedTuple):
 
     @property
     def name(self) -> str:
-        return f"{self.source}: {self.says}"
+        return f"{self.source}: {self.description}"
 
     def settings(self, of_client: bool) -> dict[str, Any]:
         pairs = [pair.split("=") for pair in self.typed.split()]

@@ -83,7 +83,7 @@ SHARES = (
     *("stale_share_during", "availability_during_minority_write"),
     "availability_during_minority_read",
 )
-ASKED = ("lost_writes", *SHARES, "gap_write_us")
+COMPARED_METRICS = ("lost_writes", *SHARES, "gap_write_us")
 
 
 def options(parser: ArgumentParser) -> None:
@@ -163,7 +163,9 @@ def row_of(scenario: Scenario, record: Record) -> Row:
     """
     if not scenario.clients:
         row = build_default_row(scenario, record)
-        return {name: row[name] for name in ("record", "messages", "linearizable", *ASKED)}
+        return {
+            name: row[name] for name in ("record", "messages", "linearizable", *COMPARED_METRICS)
+        }
     began = AT_S * SECOND
     ended = max((fault.until or 0 for fault in record.faults), default=began)
 
@@ -200,7 +202,7 @@ def answers(sweep: Sweep | None, rows: Sequence[Row]) -> list[Answer]:
         answer_from(measure, [row[measure] for row in groups[choice.name]], choice.name)
         for choice in CHOICES
         if choice.name in groups
-        for measure in ASKED
+        for measure in COMPARED_METRICS
     ]
     return measured + [
         _beside(real, measure, groups[real.name])
@@ -289,7 +291,7 @@ def page(sweep: Sweep, rows: Sequence[Row], found: list[Answer]) -> Page:
     for name, source in SOURCES.items():
         (heads, lines), (whose, _, how) = (
             tabulate_real_vs_simulated(found, name),
-            source.says.partition(": "),
+            source.description.partition(": "),
         )
         if lines:
             parts.append(Part(whose, f"<p>{escape(how)}.</p>{render_html_table(heads, lines)}"))

@@ -436,10 +436,12 @@ VERSION_SAMPLES = {"ci": 1_500, "default": 10_000, "full": 50_000}
 BATCH = 25_000  # The maximum number of keys in one trial, unless --seeds is given.
 
 
-def add_read_times(plain: Setup, anchors: list[PublishedValue], asked: Sequence[int] = ()) -> Setup:
+def add_read_times(
+    plain: Setup, anchors: list[PublishedValue], requested_times: Sequence[int] = ()
+) -> Setup:
     """Return the configuration with the delays after a write at which each sample reads again.
 
-    The delays are `asked` or, if that is empty, the published time at which the probability of a
+    The delays are `requested_times` or, if that is empty, the published time at which the probability of a
     fresh read reaches 0.999. The times of the plotted curve are added unless almost every read is
     fresh from the start.
     """
@@ -447,7 +449,8 @@ def add_read_times(plain: Setup, anchors: list[PublishedValue], asked: Sequence[
         anchor for anchor in anchors if anchor.label == plain.label and anchor.value >= 0.999
     ]
     matter = tuple(
-        asked or [anchor.at for anchor in near_certain if anchor.at and anchor.value == 0.999]
+        requested_times
+        or [anchor.at for anchor in near_certain if anchor.at and anchor.value == 0.999]
     )
     sure = not matter and any(anchor.measure == "p_fresh_0" for anchor in near_certain)
     curve = [round(t * 1000) for t in GRIDS.get(plain.fit, OTHER_GRID)]
@@ -457,7 +460,7 @@ def add_read_times(plain: Setup, anchors: list[PublishedValue], asked: Sequence[
 
 
 def setups(
-    alone: Setup | None, anchors: list[PublishedValue], asked: Sequence[int] = ()
+    alone: Setup | None, anchors: list[PublishedValue], requested_times: Sequence[int] = ()
 ) -> list[Setup]:
     """Return the PBS configurations to run: only `alone` if it is given, or else all that have
     published values.
@@ -468,7 +471,9 @@ def setups(
     table = [Setup(fit=fit, r=r, w=w) for fit, (r, w) in product(FITS, TABLE_4)]
     table += [Setup(fit=fit, n=n) for fit, n, *_ in CURVES]
     table = [alone] if alone else list(dict.fromkeys(table))
-    setups = [add_read_times(setup, anchors, asked) for setup in table if setup.fit != VERSIONS]
+    setups = [
+        add_read_times(setup, anchors, requested_times) for setup in table if setup.fit != VERSIONS
+    ]
     for setup in dict.fromkeys(
         replace(setup, fit=VERSIONS) for setup in table if setup.r + setup.w <= setup.n
     ):

@@ -252,7 +252,7 @@ primary's side block. With Patroni, the old primary steps down when it has not r
 retry_timeout.</p>"""
 
 
-SAID = {  # The sentence of the main finding for each configuration.
+FINDING_SENTENCES = {  # The sentence of the main finding for each configuration.
     "Patroni": (
         "With <b>Patroni</b>, the write outage lasts <b>{silent:.0f} s</b>, and "
         "<b>{lost:.0f}</b> acknowledged writes are lost"
@@ -278,7 +278,7 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
         words.format(
             silent=marks[system, "gap_majority"].simulated, lost=marks[system, "lost"].simulated
         )
-        for system, words in SAID.items()
+        for system, words in FINDING_SENTENCES.items()
         if (system, "lost") in marks
     ]
     return Page(

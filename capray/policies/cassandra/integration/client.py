@@ -206,7 +206,9 @@ class CassandraDriver(RenewedLocks):
     def on_answer(self, server: int, request: Request, answer: Answer) -> None:
         if answer.error == REFUSED:
             self.unsent.update(
-                number for number, recipient in self.asked.items() if recipient == server
+                number
+                for number, recipient in self.server_of_request.items()
+                if recipient == server
             )
             self._hang_up(server)
         elif answer.error == SHUTTING_DOWN:

@@ -110,7 +110,7 @@ class EtcdClient(Library):
     def on_message(self, src: int, message: Any) -> None:
         """Handle a response, or give up the connection to a member that has closed its port."""
         if type(message) is Answer and message.error == REFUSED and src in self.connected:
-            if self.asked.get(message.id) == src:
+            if self.server_of_request.get(message.id) == src:
                 self.unsent.add(message.id)
             self.close(src)
             self.on_disconnected(src)

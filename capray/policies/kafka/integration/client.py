@@ -56,7 +56,7 @@ class KafkaClient(Library):
         self.reply(request, outcome, result, error)
 
     def asks(self, request: int, server: int) -> None:
-        self.asked[request] = server
+        self.server_of_request[request] = server
 
     def on_message(self, src: int, message: Any) -> None:
         self.java.net(message.channel).answered(src, message)

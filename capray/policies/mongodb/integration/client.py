@@ -40,7 +40,7 @@ class MongoClient(Library):
         super().__init__(*arguments)
         self.lines = PeerConnections(self)
         self.driver = Driver(self, self.lines, self.settings, self.tell)
-        self.driver.asks = self.asked.__setitem__
+        self.driver.asks = self.server_of_request.__setitem__
 
     def on_start(self) -> None:
         self.driver.start(self.servers)

@@ -98,7 +98,7 @@ class Pool:
         self.left = 0  # how many Sentinels are left to ask, including the current Sentinel
         self.turn = 0  # the index of the Sentinel that is being asked
         self.failures: list[int] = []  # the failure count before each remaining retry
-        self.asked = 0  # the request id of the latest query
+        self.query_id = 0  # the request id of the latest query
 
 
 class SentinelClient(RenewedLocks):
@@ -231,7 +231,7 @@ class SentinelClient(RenewedLocks):
         pool = self.pools[wanted]
         sentinel = self.servers[pool.turn]
         timeout_us = self._timeout_us(sentinel in self.linked)
-        pool.asked = self.ask(
+        pool.query_id = self.ask(
             sentinel, pool.question, lambda *response: self._on_sentinel_response(pool, *response)
         )
         self.later(timeout_us, self._on_sentinel_timeout, wanted)
@@ -241,7 +241,7 @@ class SentinelClient(RenewedLocks):
         query.
         """
         pool = self.pools[wanted]
-        self.forget(pool.asked)
+        self.forget(pool.query_id)
         self._hang_up(self.servers[pool.turn])
         self._ask_again(pool)
 
@@ -309,7 +309,7 @@ class SentinelClient(RenewedLocks):
                 del self.unplaced[request.id]
                 if request.f == "acquire":
                     self.waiting[request.id] = request
-                    self.asked[request.id] = self.servers[self.first]
+                    self.server_of_request[request.id] = self.servers[self.first]
                     self.ask_again(request)
                 else:
                     self.tell(request, "fail", None, NO_PRIMARY)

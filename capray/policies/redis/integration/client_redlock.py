@@ -46,7 +46,7 @@ class Redlock(RenewedLocks):
             self.call(self.servers[0], request)
             return
         self.waiting[request.id] = request
-        self.asked[request.id] = self.servers[0]
+        self.server_of_request[request.id] = self.servers[0]
         votes = self.votes[request.id] = []
         for server in self.servers:
             vote = partial(self._vote, request.id, votes)

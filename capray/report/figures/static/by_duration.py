@@ -33,13 +33,13 @@ BOUND = 'stroke-opacity=".25"'
 
 
 class PanelLine(NamedTuple):
-    """A line in a panel. `said` is its tooltip text, and `points` is keyed by partition
+    """A line in a panel. `tooltip` is its tooltip text, and `points` is keyed by partition
     duration.
     """
 
     colour: str
     width: float
-    said: str
+    tooltip: str
     points: Mapping[str, Estimate]
     look: str = ""
 
@@ -212,7 +212,7 @@ def _spot(x: float, length: str, estimate: Estimate, place: PanelSubject, line: 
     wanted = {"pick": {"label": place.label, "nodes": str(place.nodes), "duration": length}}
     trials = f"{estimate.trials} trial{'s' if estimate.trials != 1 else ''}"
     value = format_estimate_briefly(estimate)
-    tooltip = f"{format_partition_duration(length)}: {value} {line.said}, {trials}"
+    tooltip = f"{format_partition_duration(length)}: {value} {line.tooltip}, {trials}"
     return (
         f'<circle cx="{x:.1f}" cy="{_height(estimate.mean):.1f}" r="7" fill="transparent" '
         f'data-rows="{escape(json.dumps(wanted))}"><title>{escape(tooltip)}</title></circle>'

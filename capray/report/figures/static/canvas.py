@@ -24,9 +24,9 @@ class Drawing:
         self.y = 0.0
         self.parts: list[str] = []
 
-    def title(self, said: str, wide: bool) -> None:
+    def title(self, content: str, wide: bool) -> None:
         """Write a bold title in lines of similar length, and move `y` below the title."""
-        for line in wrap_evenly(said, 50 if wide else 32):
+        for line in wrap_evenly(content, 50 if wide else 32):
             self.y += 32 if wide else 24
             self.text(0, line, 26 if wide else 18, weight=700)
         self.y += 12
@@ -34,7 +34,7 @@ class Drawing:
     def text(
         self,
         x: float,
-        said: str,
+        content: str,
         size: float = 13,
         colour: str = "ink",
         weight: int = 400,
@@ -46,15 +46,15 @@ class Drawing:
         look += f' font-weight="{weight}"' if weight != 400 else ""
         look += f' text-anchor="{anchor}"' if anchor != "start" else ""
         place = f'x="{x:g}" y="{self.y + down:g}"'
-        self.parts.append(f"<text {place} {look}>{escape(said)}</text>")
+        self.parts.append(f"<text {place} {look}>{escape(content)}</text>")
 
-    def go_on(self, said: str, colour: str, look: str = "") -> None:
+    def go_on(self, content: str, colour: str, look: str = "") -> None:
         """Append words in another colour to the text that was written last.
 
         `look` holds further SVG attributes of the words.
         """
         attributes = f'fill="{self.colours[colour]}" {look}'.strip()
-        more = f"<tspan {attributes}> {escape(said)}</tspan></text>"
+        more = f"<tspan {attributes}> {escape(content)}</tspan></text>"
         self.parts[-1] = self.parts[-1].removesuffix("</text>") + more
 
     def path(self, way: str, colour: str, width: float, look: str = "") -> None:
@@ -104,15 +104,15 @@ class Drawing:
         )
 
 
-def wrap_evenly(said: str, most: int) -> list[str]:
+def wrap_evenly(text: str, most: int) -> list[str]:
     """Wrap a text into the fewest lines of at most `most` characters, all of similar length.
 
     A number is never separated from its unit.
     """
-    whole = make_units_nonbreaking(said)
+    whole = make_units_nonbreaking(text)
     count = len(textwrap.wrap(whole, most))
-    tried = (textwrap.wrap(whole, width) for width in range(len(said) // max(1, count), most + 1))
-    lines = next((wrapped for wrapped in tried if len(wrapped) == count), [said])
+    tried = (textwrap.wrap(whole, width) for width in range(len(text) // max(1, count), most + 1))
+    lines = next((wrapped for wrapped in tried if len(wrapped) == count), [text])
     return [line.replace("\u00a0", " ") for line in lines]
 
 

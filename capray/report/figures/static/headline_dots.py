@@ -41,7 +41,7 @@ FEW = 4  # configurations on the first screen of a phone
 FITS = 35  # characters of a name that fit at the normal font size
 LETTER = 8.0  # the width of a bold character, in pixels
 GAP = 8.0  # pixels between the dots and the partition line
-SAID = 104.0  # pixels that "available 100%" takes
+AVAILABLE_LABEL_PX = 104.0  # pixels that "available 100%" takes
 SHORT = "Available and consistent"
 TITLE_WITHOUT_PARTITION = "Outcomes of requests"
 TITLE = f"{TITLE_WITHOUT_PARTITION} during the network partition"
@@ -326,7 +326,11 @@ class DotsDrawing(Drawing):
         for block, side in zip(blocks, store.sides):
             x, anchor = (block.right, "end") if block.leftwards else (block.left, "start")
             if side.answered is not None:
-                what = "available " if block.leftwards and block.right - block.left > SAID else ""
+                what = (
+                    "available "
+                    if block.leftwards and block.right - block.left > AVAILABLE_LABEL_PX
+                    else ""
+                )
                 self.text(x, what + percent(side.answered), 13, "answered", 700, anchor)
 
     def wrong(self, store: DatabaseSummary, high: float, thick: bool) -> None:

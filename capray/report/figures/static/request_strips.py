@@ -21,7 +21,7 @@ from capray.report.prose.trial import (
 from capray.report.prose.trial_faults import fault_wording
 from capray.theme import LIGHT
 
-SAID = {"stale": "stale", "missing": "unavailable", "lost": "lost"}
+OUTCOME_LABELS = {"stale": "stale", "missing": "unavailable", "lost": "lost"}
 LOOKS = {
     "missing": ("missing", 1.1),
     "rejected": ("ink", 1.1),
@@ -148,8 +148,8 @@ class StripsDrawing(Drawing):
         for phase in find_outcome_phases(own, self.trial.during):
             x = max(self.at(phase.since), after)
             room = (self.at(phase.until) - x) / LETTER + (0 if self.wide else 4)
-            short = SAID[phase.mark]
-            tried = (phase.said(short), short)
+            short = OUTCOME_LABELS[phase.mark]
+            tried = (phase.describe(short), short)
             label = next((label for label in tried if len(label) < room), "")
             colour = "ink" if phase.mark == "missing" else "said"
             self.text(x, label, 12.5, colour, 700, down=12)

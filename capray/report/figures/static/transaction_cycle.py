@@ -21,7 +21,7 @@ _LINE = 21
 
 
 def draw_transaction_cycle(
-    told: NarratedRequest,
+    explanation: NarratedRequest,
     file: str,
     count: int,
     is_wide: bool = True,
@@ -30,26 +30,36 @@ def draw_transaction_cycle(
     """Return an isolation anomaly as SVG. `count` is the number of transactions in the history."""
     figure = Drawing(640 if is_wide else 372, dict(colours))
     figure.parts.append(f'<path d="M0 0h{figure.width:g}v9999H0z" fill="{colours["paper"]}"/>')
-    for words, size, colour in ((told.problem, 23, "ink"), (told.one_copy, 18, "faint")):
+    for words, size, colour in (
+        (explanation.problem, 23, "ink"),
+        (explanation.one_copy, 18, "faint"),
+    ):
         for line in wrap_evenly(words, 46 if is_wide else 32):
             figure.y += size + 5 if is_wide else size + 1
             figure.text(0, line, size if is_wide else size - 4, colour, 700)
     figure.y += 22
     top, letters = figure.y, 62 if is_wide else 34
-    for number, request in enumerate(told.requests, 1):
+    for number, request in enumerate(explanation.requests, 1):
         _card(figure, request, letters)
-        _remark(figure, request, letters - 3, bool(told.circle), number == told.circle, top)
-    if told.circle > len(told.requests):
-        more = f"and {told.circle - len(told.requests):,} more"
+        _remark(
+            figure,
+            request,
+            letters - 3,
+            bool(explanation.circle),
+            number == explanation.circle,
+            top,
+        )
+    if explanation.circle > len(explanation.requests):
+        more = f"and {explanation.circle - len(explanation.requests):,} more"
         _remark(figure, RequestLine("", "", more, 0, 0), letters, True, True, top)
-    why = "Each arrow means 'must precede'." if told.circle else ""
+    why = "Each arrow means 'must precede'." if explanation.circle else ""
     whose = f"{file} has {count:,} transactions." if is_wide else f"{count:,} transactions."
     figure.y += 10
     for line in filter(None, (why, whose)):
         figure.y += 18
         figure.text(0, line, 13, "faint")
     figure.y += 8
-    return figure.svg(f"{told.problem} {told.one_copy}")
+    return figure.svg(f"{explanation.problem} {explanation.one_copy}")
 
 
 def _card(figure: Drawing, request: RequestLine, letters: int) -> None:
