@@ -13,7 +13,10 @@ GIVEN_AWAY: dict[str, tuple[str, ...]] = {
     "capray.browser.course.grading": ("capray.browser.course.submissions",),
     "capray.checkers.linearizability.counter_total_bounds": ("capray.checkers.verdict",),
     "capray.checkers.linearizability.evidence": ("capray.report.figures.violation",),
-    "capray.checkers.linearizability.zones": ("capray.checkers.linearizability.check",),
+    "capray.checkers.linearizability.zones": (
+        "capray.checkers.linearizability.check",
+        "capray.checkers.problem_templates",
+    ),
     "capray.checkers.specs.builtin": ("capray.checkers.specs.base",),
     "capray.checkers.weak.set_consistency_levels": ("capray._compat.legacy_checker_functions",),
     "capray.choose.setting_advice_and_safety": ("capray._compat.database_tables.profiles",),

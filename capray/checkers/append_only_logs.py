@@ -331,15 +331,22 @@ def partitions(
 
 
 # ---- the verdict ---------------------------------------------------------------------------------
-_DESCRIPTIONS = {  # The description of each anomaly, in the singular and the plural.
-    LOST: ("an acknowledged record was lost", "{} acknowledged records were lost"),
-    GONE: ("a record that had been read is gone", "{} records that had been read are gone"),
-    REFUSED: ("a refused record was written", "{} refused records were written"),
-    UNSENT: ("a record was read that nobody had sent", "{} records were read that nobody had sent"),
-    TWICE: ("a record was written twice", "{} records were written twice"),
-    MOVED: ("two records were told one place", "{} records were told a place that another has"),
-    ORDER: ("a record is out of order", "{} records are out of order"),
+ANOMALY_TEMPLATES = {  # The description of each anomaly, in the singular and the plural.
+    LOST: ("an acknowledged record was lost", "{records} acknowledged records were lost"),
+    GONE: ("a record that had been read is gone", "{records} records that had been read are gone"),
+    REFUSED: ("a refused record was written", "{records} refused records were written"),
+    UNSENT: (
+        "a record was read that nobody had sent",
+        "{records} records were read that nobody had sent",
+    ),
+    TWICE: ("a record was written twice", "{records} records were written twice"),
+    MOVED: (
+        "two records were told one place",
+        "{records} records were told a place that another has",
+    ),
+    ORDER: ("a record is out of order", "{records} records are out of order"),
 }
+AFTER_A_READ = "after somebody had read"  # These words qualify the description of lost records.
 _UNREAD = (
     "No poll returned {:,} of the {:,} acknowledged records. They may be lost, although no anomaly "
     "was found. End the test with polls that read every log to its end."
@@ -363,7 +370,9 @@ def find_worst_violation(parts: Iterable[Partition]) -> LogViolation | None:
         return None
     count = Counter([fault.how for _, fault in anomalies])
     phrases = [
-        _DESCRIPTIONS[how][count[how] > 1].format(f"{count[how]:,}") for how in FAULTS if count[how]
+        ANOMALY_TEMPLATES[how][count[how] > 1].format(records=f"{count[how]:,}")
+        for how in FAULTS
+        if count[how]
     ]
     read = sum(fault.how == LOST and part.was_read(fault.at) for part, fault in anomalies)
     if read:
@@ -373,7 +382,7 @@ def find_worst_violation(parts: Iterable[Partition]) -> LogViolation | None:
             which = "all "
         else:
             which = ""
-        phrases[0] += f", {which}after somebody had read {'it' if read == 1 else 'them'}"
+        phrases[0] += f", {which}{AFTER_A_READ} {'it' if read == 1 else 'them'}"
     part, worst = min(anomalies, key=lambda pair: (FAULTS.index(pair[1].how), pair[1].at))
     return LogViolation("; ".join(phrases), part, worst)
 

@@ -19,8 +19,9 @@ from typing import Any
 
 import msgspec
 
+from capray.checkers import problem_templates as templates
 from capray.checkers.linearizability.wing_gong import Search
-from capray.checkers.linearizability.zones import NOTHING_WROTE, build_value_clusters, check_zones
+from capray.checkers.linearizability.zones import build_value_clusters, check_zones
 from capray.checkers.specs.base import REGISTERS, Call, Model, State
 from capray.checkers.value_equality import canonical
 from capray.checkers.verdict import EXPLAINED, NEVER_US, Evidence, Verdict, end_of
@@ -77,16 +78,18 @@ def _corrected(ops: Sequence[Operation], evidence: Evidence) -> str:
     The evidence was computed from a prefix of one key's operations, so the value may have been
     written later or to another key.
     """
-    if not evidence.problem.endswith(NOTHING_WROTE):
+    fields = templates.parse_problem(templates.NEVER_WRITTEN, evidence.problem)
+    if fields is None:
         return evidence.problem
     read = canonical(ops[evidence.offending[0]].result)
     written = [op for op in ops if op.f == "write" and canonical(op.value) == read]
     later = next((op for op in written if op.key == evidence.key and op.type != "fail"), None)
     if later is not None:
-        when = f"process {later.process} wrote it later, from {later.invoke} on"
-        return evidence.problem.removesuffix(NOTHING_WROTE) + when
-    elsewhere = [f"; key {op.key} was given it" for op in written if op.key != evidence.key]
-    return evidence.problem + "".join(elsewhere[:1])
+        return templates.WRITTEN_LATER.format(**fields, process=later.process, time=later.invoke)
+    elsewhere = next((op for op in written if op.key != evidence.key), None)
+    if elsewhere is not None:
+        return templates.WRITTEN_TO_OTHER_KEY.format(**fields, key=elsewhere.key)
+    return evidence.problem
 
 
 def _matters(op: Operation, model: Model) -> bool:
@@ -145,11 +148,10 @@ def _evidence_by_search(
     window = [i for i, op in zip(inside, known) if end_of(op) >= start]
     last = {i: op for i, op in zip(inside, known) if end_of(op) == end}
     last_text = ", ".join(format_operation(op, NO_NAMES) for op in last.values())
-    fixed = " whatever the state was at its start" if start > known[0].invoke else ""
+    any_state = templates.FROM_ANY_STATE if start > known[0].invoke else ""
     return Evidence(
-        problem=(
-            f"{last_text}: from {start} to {end} no order of the {len(window)} operations there is "
-            f"legal{fixed}; without it there is one"
+        problem=templates.NO_LEGAL_ORDER.format(
+            last=last_text, start=start, end=end, count=len(window), any_state=any_state
         ),
         operations=window,
         offending=list(last),

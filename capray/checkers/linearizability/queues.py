@@ -28,6 +28,7 @@ from bisect import bisect_left
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 
+from capray.checkers import problem_templates as templates
 from capray.checkers.value_equality import canonical
 from capray.checkers.verdict import NEVER_US, Evidence, end_of, evidence_of
 from capray.record.record import Operation
@@ -70,9 +71,12 @@ def judge_queue(ops: Sequence[Operation], initial: Any = None) -> tuple[str, Evi
             value = canonical(op.result)
             at = enqueued.get(value)
             if value not in first and (at is None or ops[at].invoke > end_of(op)):
-                return "invalid", evidence_of(ops, [i], f"{_show(op)}, which nobody had enqueued")
+                problem = templates.NEVER_ENQUEUED.format(dequeue=_show(op))
+                return "invalid", evidence_of(ops, [i], problem)
             if value in dequeued:
-                problem = f"{_show(ops[dequeued[value]])}, and so did process {op.process}"
+                problem = templates.DEQUEUED_TWICE.format(
+                    dequeue=_show(ops[dequeued[value]]), process=op.process
+                )
                 return "invalid", evidence_of(ops, [dequeued[value], i], problem)
             dequeued[value] = i
     stays = [
@@ -160,8 +164,8 @@ def _find_empty_violation(ops: Sequence[Operation], stays: Sequence[_Stay]) -> _
             at = bisect_left(begins, op.invoke) - 1
             if at >= 0 and spans[at][1] > end_of(op):
                 held = [e for e in spans[at][2] if e >= 0 and ops[e].invoke <= end_of(op)][-3:]
-                by = ", ".join(repr(ops[e].value) for e in held) or "what was there at first"
-                problem = f"{_show(op)}, and all the time something was in the queue: {by}"
+                by = ", ".join(repr(ops[e].value) for e in held) or templates.INITIAL_QUEUE_VALUE
+                problem = templates.QUEUE_NOT_EMPTY.format(dequeue=_show(op), values=by)
                 return _Refuted(evidence_of(ops, [*held, i], problem), True)
     return None
 
@@ -170,9 +174,9 @@ def _overtaken(ops: Sequence[Operation], first: _Stay, second: _Stay) -> Evidenc
     """Build evidence that the value `second` left the queue ahead of `first`, which was enqueued
     earlier.
     """
-    name = "what was there at first" if first.enqueue < 0 else repr(ops[first.enqueue].value)
-    late = "came out after it" if first.dequeue >= 0 else "never came out"
-    problem = f"{_show(ops[second.dequeue])}; {name}, enqueued before that was, {late}"
+    name = templates.INITIAL_QUEUE_VALUE if first.enqueue < 0 else repr(ops[first.enqueue].value)
+    template = templates.DEQUEUED_OUT_OF_ORDER if first.dequeue >= 0 else templates.NEVER_DEQUEUED
+    problem = template.format(dequeue=_show(ops[second.dequeue]), value=name)
     shown = [first.enqueue, second.enqueue, second.dequeue, first.dequeue]
     return evidence_of(ops, [i for i in shown if i >= 0], problem)
 

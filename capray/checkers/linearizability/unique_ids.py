@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Hashable, Sequence
 from typing import Any
 
+from capray.checkers import problem_templates as templates
 from capray.checkers.value_equality import canonical
 from capray.checkers.verdict import DISTINCT_ANSWERS, Evidence, Verdict, verdict_on
 from capray.record.record import Operation
@@ -37,9 +38,14 @@ def check_unique_ids(
 def _duplicate_evidence(ops: Sequence[Operation], i: int, former: int | None) -> Evidence:
     op = ops[i]
     shown = [i] if former is None else [former, i]
-    before = "before the history began" if former is None else f"to process {ops[former].process}"
+    if former is None:
+        problem = templates.ID_ALREADY_IN_USE.format(id=repr(op.result), process=op.process)
+    else:
+        problem = templates.ID_ISSUED_TWICE.format(
+            id=repr(op.result), process=op.process, former=ops[former].process
+        )
     return Evidence(
-        problem=f"{op.result!r} was given to process {op.process}, and {before}",
+        problem=problem,
         key=op.key,
         operations=shown,
         offending=shown,

@@ -28,12 +28,12 @@ from typing import Any, NamedTuple
 import numpy as np
 import numpy.typing as npt
 
+from capray.checkers import problem_templates as templates
 from capray.checkers.value_equality import PLAIN, canonical
 from capray.checkers.verdict import Evidence, Verdict, evidence_of
 from capray.record.record import Operation
 
 FOREVER = 1 << 61  # Half of NEVER_US, so that the difference of two times fits in 64 bits.
-NOTHING_WROTE = "nothing wrote that value"
 Times = npt.NDArray[np.int64]
 
 
@@ -265,14 +265,14 @@ def _show(ops: Sequence[Operation], i: int) -> str:
 
 
 def _never_written(ops: Sequence[Operation], i: int) -> Evidence:
-    return evidence_of(ops, [i], f"{_show(ops, i)}: {NOTHING_WROTE}")
+    return evidence_of(ops, [i], templates.NEVER_WRITTEN.format(read=_show(ops, i)))
 
 
 def _read_before_write(
     ops: Sequence[Operation], clusters: ValueClusters, i: int, cluster: int
 ) -> Evidence:
     write = clusters.write[cluster]
-    problem = f"{_show(ops, i)} was completed before {_show(ops, write)} began"
+    problem = templates.COMPLETED_BEFORE.format(earlier=_show(ops, i), later=_show(ops, write))
     return evidence_of(ops, [i, write], problem)
 
 
@@ -292,10 +292,13 @@ def _contradiction(ops: Sequence[Operation], clusters: ValueClusters, a: int, b:
         ended = [i for i in members[before] if ops[i].complete is not None]
         offending.append(late)
         if clusters.write[before] < 0:
-            parts.append(f"the initial value was there before {_show(ops, late)}")
+            parts.append(templates.INITIAL_VALUE_BEFORE.format(later=_show(ops, late)))
             continue
         early = min(ended, key=lambda i: ops[i].complete or 0)
         offending.append(early)
-        parts.append(f"{_show(ops, early)} was completed before {_show(ops, late)} began")
+        parts.append(
+            templates.COMPLETED_BEFORE.format(earlier=_show(ops, early), later=_show(ops, late))
+        )
     shown = [i for i in members[a] + members[b] if i in offending or ops[i].f == "write"]
-    return evidence_of(ops, sorted(offending), ", yet ".join(parts), shown)
+    problem = templates.CONTRADICTION.format(first=parts[0], second=parts[1])
+    return evidence_of(ops, sorted(offending), problem, shown)

@@ -26,6 +26,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
+from capray.checkers import problem_templates as templates
 from capray.checkers.verdict import Evidence, Verdict, evidence_of, verdict_on
 from capray.checkers.weak.precedence import INITIAL, NotDistinct, Precedence
 from capray.record.record import Operation
@@ -38,7 +39,6 @@ _NAMES = {
 }
 _PATTERNS = "bad patterns"
 _MOST_ROUNDS = 10_000
-_CYCLIC_HB = "CyclicHB (what one process read cannot be put in one order)"
 
 
 def check_causal(
@@ -93,7 +93,9 @@ def check_causal_levels(
 def explain_cycle(ops: Sequence[Operation], pattern: str, positions: Sequence[int]) -> Evidence:
     """Build evidence that names a bad pattern and lists the operations at `positions` in order."""
     steps = " -> ".join(_show(ops[i]) for i in positions)
-    return evidence_of(ops, sorted(positions), f"{pattern}: {steps}")
+    return evidence_of(
+        ops, sorted(positions), templates.BAD_PATTERN.format(pattern=pattern, steps=steps)
+    )
 
 
 def _show(op: Operation) -> str:
@@ -107,12 +109,12 @@ def _causal_consistency(ops: Sequence[Operation], order: Precedence) -> Evidence
     This also computes the vector clocks of `order`.
     """
     if order.thin:
-        return explain_cycle(ops, "ThinAirRead (nothing wrote that value)", order.thin[:1])
+        return explain_cycle(ops, templates.THIN_AIR_READ, order.thin[:1])
     cycle = order.close()
     if cycle:
         return explain_cycle(
             ops,
-            "CyclicCO (each came before the next in causal order)",
+            templates.CYCLIC_CO,
             [order.ops[e] for e in cycle],
         )
     for r in order.order:
@@ -123,13 +125,13 @@ def _causal_consistency(ops: Sequence[Operation], order: Precedence) -> Evidence
             if source == INITIAL:
                 return explain_cycle(
                     ops,
-                    "WriteCOInitRead (the initial value read after a write in causal order)",
+                    templates.WRITE_CO_INIT_READ,
                     [order.ops[w], order.ops[r]],
                 )
             if w != source and order.precedes(source, w):
                 return explain_cycle(
                     ops,
-                    "WriteCORead (an overwritten value read, in causal order)",
+                    templates.WRITE_CO_READ,
                     [order.ops[e] for e in (source, w, r)],
                 )
     return None
@@ -153,7 +155,7 @@ def _find_convergence_violation(ops: Sequence[Operation], order: Precedence) -> 
     return (
         explain_cycle(
             ops,
-            "CyclicCF (no one order of the writes explains every read)",
+            templates.CYCLIC_CF,
             [order.ops[e] for e in cycle],
         )
         if cycle
@@ -216,7 +218,7 @@ def find_happens_before_violation(
             if view.reads_from[r] == INITIAL and (before := view.last_writes(r)):
                 return explain_cycle(
                     ops,
-                    "WriteHBInitRead (the initial value read after a write)",
+                    templates.WRITE_HB_INIT_READ,
                     [order.ops[before[0]], order.ops[r]],
                 )
         new = [_order_before_source(view, view, r) for r in reads if view.reads_from[r] >= 0]
@@ -224,7 +226,7 @@ def find_happens_before_violation(
             return None
         cycle = view.close()
         if cycle:
-            return explain_cycle(ops, _CYCLIC_HB, [order.ops[e] for e in cycle])
+            return explain_cycle(ops, templates.CYCLIC_HB, [order.ops[e] for e in cycle])
     raise MemoryError("happened-before did not settle")
 
 
@@ -252,7 +254,7 @@ def check_pram(
 
 def _find_pram_violation(ops: Sequence[Operation], order: Precedence) -> Evidence | None:
     if order.thin:
-        return explain_cycle(ops, "ThinAirRead (nothing wrote that value)", order.thin[:1])
+        return explain_cycle(ops, templates.THIN_AIR_READ, order.thin[:1])
     for own in _reads_by_process(order).values():
         view = order.copy()
         mine = set(own)
@@ -261,7 +263,7 @@ def _find_pram_violation(ops: Sequence[Operation], order: Precedence) -> Evidenc
         ]
         cycle = view.close()
         evidence = (
-            explain_cycle(ops, _CYCLIC_HB, [order.ops[e] for e in cycle])
+            explain_cycle(ops, templates.CYCLIC_HB, [order.ops[e] for e in cycle])
             if cycle
             else find_happens_before_violation(ops, view, own)
         )

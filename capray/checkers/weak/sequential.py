@@ -25,6 +25,7 @@ from collections.abc import Mapping, Sequence
 from itertools import pairwise
 from typing import Any
 
+from capray.checkers import problem_templates as templates
 from capray.checkers.linearizability.check import DEFAULT_BUDGET, MEMORY_BYTES, check_linearizable
 from capray.checkers.specs.base import ILLEGAL, REGISTERS, Call, Model
 from capray.checkers.value_equality import canonical
@@ -101,12 +102,7 @@ def check_sequential(
             verdict.note + "\n" if verdict.note else ""
         ) + f"{BUDGET_NOTE} {verdict.states} states."
     elif verdict.status == "invalid":
-        verdict.evidence = Evidence(
-            problem=(
-                "no order of all operations keeps every process's own order and explains "
-                "every answer"
-            )
-        )
+        verdict.evidence = Evidence(problem=templates.NO_SEQUENTIAL_ORDER)
     return verdict
 
 
@@ -149,7 +145,7 @@ def verify_order(
     pure = [model.pure(call) for call in calls]
     for i, op in enumerate(ops):
         if op.type == "ok" and not pure[i] and order[i] is None:
-            return evidence_of(ops, [i], f"{show_op(op)} has no place in it")
+            return evidence_of(ops, [i], templates.NO_VERSION.format(operation=show_op(op)))
     ranked = sorted(
         [
             i
@@ -159,7 +155,7 @@ def verify_order(
         key=lambda i: order[i],
     )
     if any(order[i] == order[j] for i, j in pairwise(ranked)):
-        return Evidence(problem="two operations have the same place in it")
+        return Evidence(problem=templates.SAME_VERSION)
     states: dict[str | None, list[tuple[int, Any]]] = {}
     rank: dict[int, int] = {}
     for r, i in enumerate(ranked, 1):
@@ -167,7 +163,9 @@ def verify_order(
         line = states.setdefault(ops[i].key, [(0, model.start(initial))])
         after = model.step(line[-1][1], calls[i])
         if after is ILLEGAL:
-            return evidence_of(ops, [i], f"{show_op(ops[i])} is not legal where it stands")
+            return evidence_of(
+                ops, [i], templates.ILLEGAL_AT_VERSION.format(operation=show_op(ops[i]))
+            )
         line.append((r, after))
     return _place_reads(ops, model, initial, calls, rank, states)
 
@@ -187,7 +185,7 @@ def _place_reads(
         now = at.get(op.process, 0)
         if i in rank:
             if rank[i] <= now:
-                description = f"{show_op(op)} stands before what its process had done or seen"
+                description = templates.BEFORE_OWN_PAST.format(operation=show_op(op))
                 return evidence_of(ops, [i], description)
             if op.type == "ok":
                 at[op.process] = rank[i]
@@ -201,7 +199,7 @@ def _place_reads(
         while k < len(line) and model.step(line[k][1], calls[i]) is ILLEGAL:
             k += 1
         if k == len(line):
-            problem = f"{show_op(op)} is legal nowhere after what its process had done or seen"
+            problem = templates.NO_MATCHING_STATE.format(operation=show_op(op))
             return evidence_of(ops, [i], problem)
         cursor[op.process, op.key] = k
         at[op.process] = max(now, line[k][0])

@@ -17,6 +17,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from itertools import pairwise
 
+from capray.checkers import problem_templates as templates
 from capray.checkers.verdict import Evidence, evidence_of
 from capray.checkers.weak.precedence import INITIAL, Precedence, real_time_edges
 from capray.record.record import Operation
@@ -31,7 +32,7 @@ def refute_by_write_order(ops: Sequence[Operation], order: Precedence) -> Eviden
     """
     if order.thin:
         i = order.thin[0]
-        return evidence_of(ops, [i], f"{show_op(ops[i])}: nothing wrote that value")
+        return evidence_of(ops, [i], templates.NEVER_WRITTEN.format(read=show_op(ops[i])))
     _initial_first(order)
     cycle = _saturate(order)
     if not cycle:
@@ -39,7 +40,7 @@ def refute_by_write_order(ops: Sequence[Operation], order: Precedence) -> Eviden
     shown = [order.ops[e] for e in cycle]
     steps = " -> ".join(show_op(ops[i]) for i in shown)
     return Evidence(
-        problem=f"each must come before the next, and the last before the first: {steps}",
+        problem=templates.DEPENDENCY_CYCLE.format(steps=steps),
         operations=shown,
         offending=shown,
     )

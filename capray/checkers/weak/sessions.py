@@ -28,6 +28,7 @@ from collections.abc import Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from typing import Any
 
+from capray.checkers import problem_templates as templates
 from capray.checkers.value_equality import canonical
 from capray.checkers.verdict import LONG_AGO_US, NEVER_US, Evidence, Verdict, verdict_on
 from capray.checkers.weak.precedence import NotDistinct, positions_by_invocation, writers
@@ -109,9 +110,11 @@ def _verdict(ops: Sequence[Operation], guarantee: str, broken: list[int] | None)
     first = ops[broken[0]]
     shown = first.result if first.f == "read" else first.value
     proof = Evidence(
-        problem=(
-            f"{len(broken)} operations break {guarantee.replace('_', ' ')}, the first: "
-            f"process {first.process} {first.f} {shown!r} at {first.invoke}"
+        problem=templates.SESSION_VIOLATION.format(
+            count=len(broken),
+            guarantee=guarantee.replace("_", " "),
+            operation=f"process {first.process} {first.f} {shown!r}",
+            time=first.invoke,
         ),
         key=first.key,
         operations=broken[:20],

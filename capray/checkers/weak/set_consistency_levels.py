@@ -27,6 +27,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
+from capray.checkers import problem_templates as templates
 from capray.checkers.linearizability.counter_total_bounds import describe_commuting_op
 from capray.checkers.verdict import Evidence, end_of, evidence_of
 from capray.checkers.weak.precedence import real_time_edges
@@ -298,9 +299,7 @@ def _cycle(story: CommutingHistory, into: dict[int, set[int]], waits: dict[int, 
         i = next(a for a in into[i] if waits[a])
     ring = [event for event, place in walked.items() if place >= walked[i]][::-1]
     steps = " -> ".join(describe_commuting_op(story.ops[event]) for event in ring[:8])
-    return evidence_of(
-        story.ops, ring, "each must come before the next, and the last before the first: " + steps
-    )
+    return evidence_of(story.ops, ring, templates.DEPENDENCY_CYCLE.format(steps=steps))
 
 
 def check_set_sequential(causal: CausalRule) -> LevelResult:

@@ -9,6 +9,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from capray.checkers.append_only_logs import (
+    AFTER_A_READ,
+    ANOMALY_TEMPLATES,
     GONE,
     LOST,
     MOVED,
@@ -22,6 +24,7 @@ from capray.checkers.append_only_logs import (
     offset_of,
     partitions,
 )
+from capray.checkers.problem_templates import parse_problem
 from capray.checkers.value_equality import canonical
 from capray.record.record import Operation
 from capray.report.prose.violation import (
@@ -41,13 +44,18 @@ _ONE_LOG = {
     MOVED: "A correct log would give each record its own offset.",
     ORDER: "A correct log would have {record} at a later offset.",
 }
-# The checker's description is stored in results, so its phrases are replaced only for the reader.
-_STANDARD_TERMS = {
-    "refused": "rejected",
-    "that nobody had sent": "that no producer had sent",
-    "were told one place": "were acknowledged with the same offset",
-    "were told a place that another has": "were acknowledged with the offset of another record",
-    "somebody had read": "a consumer had read",
+# The checker's description is stored in results, so it is reworded only for the reader. Like
+# `ANOMALY_TEMPLATES`, this table has the singular and the plural.
+_STANDARD_TEMPLATES = {
+    REFUSED: ("a rejected record was written", "{records} rejected records were written"),
+    UNSENT: (
+        "a record was read that no producer had sent",
+        "{records} records were read that no producer had sent",
+    ),
+    MOVED: (
+        "two records were acknowledged with the same offset",
+        "{records} records were acknowledged with the offset of another record",
+    ),
 }
 
 
@@ -73,9 +81,17 @@ def narrate_log_violation(
 
 def describe_log_problem(problem: str) -> str:
     """Return the log checker's summary of anomalies as complete sentences in standard terms."""
-    for phrase, standard in _STANDARD_TERMS.items():
-        problem = problem.replace(phrase, standard)
-    return " ".join(f"{part[0].upper()}{part[1:]}." for part in problem.split("; "))
+    clauses = map(_in_standard_terms, problem.split("; "))
+    return " ".join(f"{clause[0].upper()}{clause[1:]}." for clause in clauses)
+
+
+def _in_standard_terms(clause: str) -> str:
+    """Reword the log checker's description of one kind of anomaly."""
+    for anomaly, standard_templates in _STANDARD_TEMPLATES.items():
+        for template, standard in zip(ANOMALY_TEMPLATES[anomaly], standard_templates):
+            if (fields := parse_problem(template, clause)) is not None:
+                return standard.format_map(fields)
+    return clause.replace(AFTER_A_READ, "after a consumer had read")
 
 
 def _at(poll: Operation, offset: int) -> object:
