@@ -93,6 +93,9 @@ _GUESSES = {
     "rpo data_loss": "lost_write_time lost_writes",
 }
 SIMILAR = 0.65  # The least similarity of a misspelling to its name, as difflib measures it.
+# The words with which a story expects a request to time out, or to have any result but success.
+NO_ANSWER = "no answer"
+NOT_OK = "not ok"
 
 
 def stored_name(name: str, table: Mapping[str, str]) -> str:

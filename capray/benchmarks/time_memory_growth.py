@@ -144,6 +144,11 @@ MEMORY: dict[str, tuple[str, Callable[[Point], float]]] = {
     "nodes": ("MB held a node", lambda point: point.held / point.x / 1e6),
     "trials in flight": ("MB held a trial", lambda point: point.held / point.x / 1e6),
 }
+_MEMORY_AXIS_TITLES = {
+    "messages": "MB held",
+    "nodes": "MB held per node",
+    "trials in flight": "MB held per trial",
+}
 
 
 def curves_to_bench_results(found: dict[str, list[Point]]) -> Iterator[Figure]:
@@ -174,14 +179,14 @@ def draw(found: dict[str, list[Point]], path: str) -> None:
 
     page = make_subplots(rows=2, cols=3, vertical_spacing=0.16, horizontal_spacing=0.08)
     for column, (against, points) in enumerate(found.items(), 1):
-        unit, memory = MEMORY[against]
+        _, memory = MEMORY[against]
         xs = [point.x for point in points]
         ticks = [f"{x // 1000}k" if x >= 10_000 else str(x) for x in xs]
         time_us = [point.message_us for point in points]
         held = [memory(point) for point in points]
         panels = (
             (1, time_us, "CPU time per message (µs)"),
-            (2, held, unit.replace(" a ", " per ")),
+            (2, held, _MEMORY_AXIS_TITLES[against]),
         )
         for row, ys, name in panels:
             line = go.Scatter(x=xs, y=ys, mode="lines+markers", showlegend=False)

@@ -24,6 +24,9 @@ from capray.replica.messages import Settings
 from capray.replica.replica import Replica
 from capray.replica.validation import describe_accepted_values
 
+# By convention, a policy's module docstring begins with these words. A summary leaves them out.
+MODEL_NOTE_OPENING = "This policy models "
+
 
 def settings_table(policy: type[Replica]) -> list[dict[str, Any]]:
     """Describe each setting of a policy as a dict of `setting`, `default`, `accepts` and
@@ -128,7 +131,7 @@ def summarize_policy(policy: type[Replica]) -> str:
     is_built_in = f"{policy.__module__}:{policy.__name__}" in POLICIES.values()
     text = _first_sentences(package) if is_built_in else policy_source_note(policy)
     sentence = re.split(r"\. (?=[A-Z`])", text or f"The class {policy.__name__} of {module}")[0]
-    return sentence.removesuffix(".").removeprefix("This policy models ")
+    return sentence.removesuffix(".").removeprefix(MODEL_NOTE_OPENING)
 
 
 def policy_source_note(policy: type[Replica]) -> str:

@@ -42,7 +42,7 @@ from capray.measures.inputs.replica_values import replica_values_at
 from capray.measures.measure import find_column, unknown_metric
 from capray.measures.service.leaders import leaderless_spans
 from capray.record.record import Operation, Record
-from capray.vocabulary import metric_name
+from capray.vocabulary import NO_ANSWER, NOT_OK, metric_name
 
 COMPARED = {
     "=": operator.eq,
@@ -115,7 +115,7 @@ def classify_response(operation: Operation) -> str:
     if operation.type == "ok":
         return "ok"
     is_rejected = operation.type == "fail" and operation.error not in ("timeout", UNSENT)
-    return "refused" if is_rejected else "no answer"
+    return "refused" if is_rejected else NO_ANSWER
 
 
 def judge_answer(expect: str, operation: Operation) -> ExpectationResult:
@@ -128,8 +128,8 @@ def judge_answer(expect: str, operation: Operation) -> ExpectationResult:
     observed = word
     if word == "ok" and operation.f in READS:
         observed = format_stored_value(READS[operation.f](operation.result))
-    if expect in ("ok", "refused", "no answer", "not ok"):
-        holds = word == expect or (expect == "not ok" and word != "ok")
+    if expect in ("ok", "refused", NO_ANSWER, NOT_OK):
+        holds = word == expect or (expect == NOT_OK and word != "ok")
         holds = holds or (expect == "refused" and operation.error == UNSENT)
     elif operation.f in READS:
         holds = word == "ok" and observed == _tidy(expect)

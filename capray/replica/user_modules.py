@@ -13,7 +13,7 @@ from importlib.util import find_spec
 from types import ModuleType
 from typing import Any
 
-from capray.errors import InputError, describe_user_exception, invalid_value
+from capray.errors import NOT_ACCEPTED, InputError, describe_user_exception, invalid_value
 
 MAIN = "__main__"  # The module name of a script or a notebook.
 KEPT_MAIN = "capray_main"  # The name under which a results directory stores a copy of `__main__`.
@@ -36,7 +36,7 @@ def import_user_module(field: str, name: str, module: str) -> ModuleType:
         reason = f"{error}; is its folder on PYTHONPATH?" if is_missing_itself else str(error)
     except Exception as error:  # noqa: BLE001  # A user's module can raise anything.
         reason = describe_user_exception(error)
-    raise InputError(f"{field}: {name!r} is not accepted; its module cannot be imported ({reason})")
+    raise InputError(f"{field}: {name!r} {NOT_ACCEPTED}; its module cannot be imported ({reason})")
 
 
 def name_functions(

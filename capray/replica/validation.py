@@ -18,7 +18,7 @@ from typing import Annotated, Any, Literal, Union, get_args, get_origin
 
 import msgspec
 
-from capray.errors import InputError, extract_violated_bound, warn_input
+from capray.errors import NOT_ACCEPTED, InputError, extract_violated_bound, warn_input
 from capray.replica.messages import Message, Notice, Settings
 from capray.replica.replica import Replica
 
@@ -61,7 +61,7 @@ def require_declared_message(policy: str, messages: tuple[type[Message], ...], w
     if what not in messages:
         known = ", ".join(each.__name__ for each in messages) or "nothing"
         raise InputError(
-            f"policy: {policy} sends {what.__qualname__}, which is not accepted; add the class to "
+            f"policy: {policy} sends {what.__qualname__}, which {NOT_ACCEPTED}; add the class to "
             f"MESSAGES, which now lists {known}"
         )
 
@@ -94,7 +94,7 @@ def check(name: str, policy: Any) -> None:
         or _hidden_method(policy)
     )
     if problem:
-        raise InputError(f"policy: {name!r} is not accepted; {problem}")
+        raise InputError(f"policy: {name!r} {NOT_ACCEPTED}; {problem}")
     if note := _misspelt_handler(policy):
         warn_input(f"policy {name}: {note}")
     if field := _changeable_field(policy.MESSAGES):
@@ -211,14 +211,14 @@ def _self_attribute_name(expression: ast.expr) -> str:
 def _message_problem(messages: Any) -> str:
     """Describe the first mistake in a policy's `MESSAGES`, or return "" if there is none."""
     if not isinstance(messages, tuple):
-        return f"MESSAGES: {messages!r} is not accepted; it takes a tuple of Message subclasses"
+        return f"MESSAGES: {messages!r} {NOT_ACCEPTED}; it takes a tuple of Message subclasses"
     for each in messages:
         if not (isinstance(each, type) and issubclass(each, Message) and each is not Message):
             takes = "subclasses of capray.replica.Message"
-            return f"MESSAGES: {each!r} is not accepted; it takes {takes}"
+            return f"MESSAGES: {each!r} {NOT_ACCEPTED}; it takes {takes}"
     names = [each.__name__ for each in messages]
     if twice := [each for each in names if names.count(each) > 1]:
-        return f"MESSAGES: {twice[0]} is not accepted twice; it takes classes with unique names"
+        return f"MESSAGES: {twice[0]} {NOT_ACCEPTED} twice; it takes classes with unique names"
     try:
         msgspec.msgpack.Decoder(Union[(*messages, Notice, bytes)])
     except (TypeError, NameError) as error:
@@ -232,7 +232,7 @@ def _settings_problem(settings: Any) -> str:
     """Describe the first mistake in a policy's `Settings` class, or return "" if there is none."""
     if not (isinstance(settings, type) and issubclass(settings, Settings)):
         takes = "a subclass of capray.replica.Settings"
-        return f"Settings: {settings!r} is not accepted; it takes {takes}"
+        return f"Settings: {settings!r} {NOT_ACCEPTED}; it takes {takes}"
     try:
         fields = msgspec.structs.fields(settings)
     except (TypeError, NameError) as error:
@@ -261,4 +261,4 @@ def _default_problem(field: Any) -> str:
         bounds = extract_violated_bound(error)
     if is_valid and not (isinstance(default, bool) and kind is int):
         return ""
-    return f"setting {name}: its default {default!r} is not accepted; it takes {accepted}{bounds}"
+    return f"setting {name}: its default {default!r} {NOT_ACCEPTED}; it takes {accepted}{bounds}"

@@ -31,14 +31,13 @@ from capray.report.curve_marks import find_axis_marks
 from capray.report.curve_points import PointSummary, summarize_point
 from capray.report.figures.interactive.style import DASHES, MARKERS, LineStyle
 from capray.report.metric_titles import title_of
-from capray.report.plot_series import Estimate, merge_names_across_sizes
+from capray.report.plot_series import LINE_NAME, Estimate, merge_names_across_sizes
 from capray.report.prose.curves_caption import (
     DISTINCT_OUTCOMES,
     describe_curves,
     describe_missing_values,
     describe_omitted_points,
     describe_real_servers,
-    restrict_caption_to_lines,
 )
 from capray.report.summary_by_database import default_size_and_duration
 from capray.sweep.results import resolve_metric_column
@@ -181,6 +180,7 @@ class Curves(NamedTuple):
     across: int = 0  # The most panels side by side in an overlay, or 0 for as many as fit.
     statistic: str = "mean"
     plot_height: float = 0  # The height of each panel in pixels, or 0 to let the layout choose.
+    caption_of_lines: str = ""  # The caption to use once real trials are added as markers.
 
     @property
     def varies(self) -> bool:
@@ -279,7 +279,9 @@ def build_curves(
     if not metrics or any(metric.is_loss for metric in metrics):
         notes += _describe_overwriting(lines, drawn)
     plotted = [own[0].metric.column for own in columns]
-    caption = describe_curves(axes, manifest, plotted, has_medians(chain(*columns)))
+    shows_medians = has_medians(chain(*columns))
+    caption = describe_curves(axes, manifest, plotted, shows_medians)
+    of_lines = describe_curves(axes, manifest, plotted, shows_medians, has_real_markers=True)
     if overlay is None:
         overlay = bool(metrics or by) and len(shown) <= MOST_OVERLAID
     if overlay and not series:
@@ -297,6 +299,7 @@ def build_curves(
         [CurveLine(*named, _series_style(number)) for number, named in enumerate(series.items())],
         omitted,
         statistic=statistic,
+        caption_of_lines=" ".join([of_lines, *notes]),
     )
 
 
@@ -430,8 +433,7 @@ def build_lines(rows: Sequence[Row]) -> list[CurveLine]:
         label = line_label(row)
         if name := row.get("name"):
             if swept_values := row["label"].removeprefix(label):  # The name ends with them too.
-                is_raw = name.endswith(swept_values)
-                name = name.removesuffix(swept_values) if is_raw else name.rsplit(" (", 1)[0]
+                name = row.get(LINE_NAME) or name.removesuffix(swept_values)
             names.setdefault(label, {})[name] = None
         policies[label] = str(row.get("policy", ""))
     styles = assign_configuration_styles(policies)
@@ -484,12 +486,12 @@ def add_real_trials(curves: Curves, rows: Sequence[Row]) -> Curves:
                 points.setdefault(label, []).extend(_single_points(tick, summary))
         return panel._replace(real_points=points, sides=list(map(with_real_points, panel.sides)))
 
-    of_lines = restrict_caption_to_lines(curves.caption)
+    of_lines = curves.caption_of_lines or curves.caption
     caption = f"{of_lines} Each filled marker is one real trial. {describe_real_servers(rows)}"
     columns = (panel.metric.column for panel in curves.panels[0])
     caption = " ".join([caption, *describe_missing_values(rows, columns, "on real servers")])
     panels = [[with_real_points(panel) for panel in row] for row in curves.panels]
-    return curves._replace(panels=panels, caption=caption)
+    return curves._replace(panels=panels, caption=caption, caption_of_lines=caption)
 
 
 def value_ticks_for(

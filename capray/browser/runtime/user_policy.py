@@ -17,7 +17,7 @@ from types import ModuleType
 from capray.browser.runtime.loop_guard import AT, EndlessLoop, LoopGuard, instrument_module
 from capray.browser.runtime.module_per_node import ModuleCopies, mark_classes
 from capray.engines import watchdog
-from capray.errors import InputError, TrialsFailed, error_text, summarize_traceback
+from capray.errors import NOT_ACCEPTED, InputError, TrialsFailed, error_text, summarize_traceback
 from capray.policies import load
 from capray.replica import Replica
 from capray.searching.claims import claim_named, stored_claim
@@ -121,7 +121,7 @@ def _validate_policy(policy: type[Replica], line: int) -> str:
         load(name)
     except InputError as error:
         raise UserCodeError(
-            str(error).removeprefix(f"policy: {name!r} is not accepted; "), line
+            str(error).removeprefix(f"policy: {name!r} {NOT_ACCEPTED}; "), line
         ) from None
     return name
 

@@ -42,9 +42,10 @@ from capray.report.prose.story_formatting import NarratedStory, StoryLine, print
 from capray.scenario.stories.story import apply_variant, story_from_dict, variants_of
 from capray.scenario.toml_format import read_toml
 from capray.theme import format_duration, join_names, percent
+from capray.vocabulary import NO_ANSWER
 
 # The verb phrase for a failed request, by its answer in the story language.
-UNANSWERED = {"refused": "is rejected", "no answer": "gets no successful response"}
+UNANSWERED = {"refused": "is rejected", NO_ANSWER: "gets no successful response"}
 # The standard terms for the plain words in the stored results of mitigations.
 OUTCOME_TERMS = {"refused": REJECTED, ACKNOWLEDGED_AND_LOST: "ok, later lost", OLD: "stale"}
 MOST_NAMED = 3  # The most newly failing requests that are named.
@@ -250,7 +251,7 @@ def _describe_mitigations(incident: Incident, table: MitigationTable, width: int
 
 def _outcome_cell(tried: Mitigation, result: MitigationResult) -> str:
     """Describe what a mitigation does to the request or metric that the incident watches."""
-    if result.came != "no answer":
+    if result.came != NO_ANSWER:
         return _in_standard_terms(result.came)
     # The stored result does not distinguish a timeout from an error, so the story is run again.
     story = story_from_dict(tried.raw)

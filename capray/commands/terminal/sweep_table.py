@@ -64,7 +64,7 @@ def format_sweep_table(
     yield from paragraph(bold, TERMINAL["answer"])
     yield from paragraph(proof)
     yield Text()
-    yield from paragraph(describe_cluster_and_workload(cut).replace(" Workload:", "\nWorkload:"))
+    yield from paragraph(describe_cluster_and_workload(cut, separator="\n"))
     hidden = "\n".join([*describe_hidden_results(_listed(cut)), *_describe_shortest_losses(cut)])
     if len(cut.stores) > 1 or cut.stores[0].trials > 1:
         table = build_sweep_columns(cut, between)

@@ -31,7 +31,7 @@ from capray.report.figures.static.plot_frame import PlotArea, trial_legend
 from capray.report.pages.curves_html import line_sample_svg
 from capray.report.pages.html import collapsible_section
 from capray.report.pages.sweep_page import add_display_names, variants_of
-from capray.report.plot_series import normalize_rows, sort_rows
+from capray.report.plot_series import LINE_NAME, normalize_rows, sort_rows
 from capray.report.prose.curves_caption import describe_curves
 from capray.report.summary_by_database import default_size_and_duration
 from capray.sweep.stats import verdict_to_bool
@@ -62,7 +62,7 @@ def merge_results(
         for row in rows_for_plotting(rows, manifest):
             renamed = {
                 column: f"{name}: {row[column]}"
-                for column in ("label", "name", f"{AXIS_PREFIX}label")
+                for column in ("label", "name", LINE_NAME, f"{AXIS_PREFIX}label")
                 if row.get(column)
             }
             by_configuration.setdefault(line_label(row), []).append(row | renamed)

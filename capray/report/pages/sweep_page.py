@@ -59,6 +59,7 @@ from capray.report.pages.trial_table import (
 )
 from capray.report.plot_series import (
     BROKE,
+    LINE_NAME,
     WORKLOAD,
     ZONES,
     deadline_of,
@@ -346,11 +347,14 @@ def add_display_names(rows: Sequence[Row], manifest: Manifest) -> list[Row]:
         label, nodes = str(row.get("label")), row.get("nodes") or 0
         place = label, nodes, str(row.get("duration"))
         name = names[nodes].get(label)
+        line_name = ""
         if label in swept:
             raw, in_words = swept[label]
-            name = (name or label).removesuffix(raw) + in_words
+            line_name = (name or label).removesuffix(raw)
+            name = line_name + in_words
         words = {
             "name": name,
+            LINE_NAME: line_name,
             BROKE: faults.get(place),
             WORKLOAD: workloads.get(place),
             ZONES: zones.get(place),

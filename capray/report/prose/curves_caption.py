@@ -21,8 +21,6 @@ if TYPE_CHECKING:
 
 
 DISTINCT_OUTCOMES = "Rings show the single trials of a point if their outcomes are distinct."
-_SIMULATED = "The trials are simulated."
-_POINTS_ARE = "Points are"
 _RATE = re.compile(r"([\d.]+) (requests/s) per node(.*)")
 
 
@@ -31,27 +29,26 @@ def describe_curves(
     manifest: Manifest,
     columns: Sequence[str],
     has_medians: bool = False,
+    has_real_markers: bool = False,
 ) -> str:
-    """Return the caption for a figure of the metrics `columns` against these axes."""
+    """Return the caption for a figure of the metrics `columns` against these axes.
+
+    If the figure's markers are real trials (`has_real_markers`), the caption covers only the lines.
+    """
     points = [rows for axis in axes for ticks in axis.trials.values() for rows in ticks.values()]
     rows = list({id(row): row for point in points for row in point}.values())  # Axes can cross.
+    seed_counts = [len({row["seed"] for row in point}) for point in points]
     sentences = [
-        _describe_source(manifest, columns, rows),
+        _describe_source(manifest, columns, rows, has_real_markers),
         *_describe_fixed_values(axes),
         *_describe_each_dimension(axes, _describe_partition),
         "The trials also contain other faults." if any(BROKE in row for row in rows) else "",
         *_describe_each_dimension(axes, _describe_workload),
-        _describe_seeds([len({row["seed"] for row in point}) for point in points], has_medians),
+        _describe_seeds(seed_counts, has_medians, has_real_markers),
         *describe_missing_values(rows, columns),
         describe_unsettled_trials(rows, with_example=False),
     ]
     return " ".join(sentence for sentence in sentences if sentence)
-
-
-def restrict_caption_to_lines(caption: str) -> str:
-    """Adapt a caption of `describe_curves` to a figure whose markers are real trials."""
-    caption = caption.replace(_SIMULATED, "The lines are simulated.")
-    return caption.replace(_POINTS_ARE, "The lines join")
 
 
 def _describe_each_dimension(
@@ -138,8 +135,11 @@ def describe_real_servers(rows: Sequence[Row]) -> str:
     return sentence
 
 
-def _describe_source(manifest: Manifest, columns: Sequence[str], rows: Sequence[Row]) -> str:
-    sources = {"sweep": _SIMULATED, "recorded": "The histories were recorded."}
+def _describe_source(
+    manifest: Manifest, columns: Sequence[str], rows: Sequence[Row], has_real_markers: bool
+) -> str:
+    simulated = "The lines are simulated." if has_real_markers else "The trials are simulated."
+    sources = {"sweep": simulated, "recorded": "The histories were recorded."}
     source = sources.get(manifest.get("kind", ""), "")
     source = describe_real_servers(rows) or source
     partitioned = [bool(row["duration_us"]) for row in rows]
@@ -211,11 +211,12 @@ def _total_workload(rows: Sequence[Row]) -> str:
     return totals.pop() if len(totals) == 1 else ""
 
 
-def _describe_seeds(counts: Sequence[int], has_medians: bool) -> str:
+def _describe_seeds(counts: Sequence[int], has_medians: bool, has_real_markers: bool) -> str:
     fewest, most = min(counts), max(counts)
     if most == 1:
         return "Each point is a single trial and therefore has no confidence interval."
     seeds = str(most) if fewest == most else f"{fewest} to {most}"
+    opening = "The lines join" if has_real_markers else "Points are"
     if has_medians:
-        return f"{_POINTS_ARE} medians of {seeds} seeds, and bars show their range."
-    return f"{_POINTS_ARE} means of {seeds} seeds with 95% confidence intervals."
+        return f"{opening} medians of {seeds} seeds, and bars show their range."
+    return f"{opening} means of {seeds} seeds with 95% confidence intervals."

@@ -78,9 +78,9 @@ def _is_partial(cut: PartitionSummary) -> bool:
     return all(len(store.sides) == 1 and not store.has_remote_clients for store in cut.stores)
 
 
-def describe_cluster_and_workload(cut: PartitionSummary) -> str:
+def describe_cluster_and_workload(cut: PartitionSummary, separator: str = " ") -> str:
     """Return the dot figure's caption, which states the cluster, the sides of the partition and the
-    workload.
+    workload. `separator` precedes the sentence that states the workload.
     """
     # The workload of an imported history is not known.
     has_workload = any(store.workload for store in cut.stores)
@@ -96,22 +96,22 @@ def describe_cluster_and_workload(cut: PartitionSummary) -> str:
     sentences = [f"{cluster}."]
     if {store.leader_in_minority for store in cut.stores} - {None} == {True}:
         sentences.append("If there is a leader, it is in the minority.")
-    if cut.workload:
-        sentences.append(f"Workload: {cut.workload}.")
-    elif has_workload:
-        sentences.append(_describe_different_workloads(cut.stores))
+    if workload := cut.workload or _describe_different_workloads(cut.stores):
+        return f"{' '.join(sentences)}{separator}Workload: {workload}."
+    if has_workload:
+        sentences.append("The configurations have different workloads.")
     return " ".join(sentences)
 
 
 def _describe_different_workloads(stores: Sequence[DatabaseSummary]) -> str:
-    """Give the usual workload and its exception, or else say only that the workloads differ."""
+    """Return the usual workload and its exception, or "" unless exactly two workloads are known."""
     workloads = [text for text, _ in Counter(store.workload for store in stores).most_common()]
-    if len(workloads) > 2 or not all(workloads):
-        return "The configurations have different workloads."
+    if len(workloads) != 2 or not all(workloads):
+        return ""
     usual, other = workloads
     changes = [part for part in other.split(", ") if part not in usual.split(", ")]
     names = join_names([store.name for store in stores if store.workload == other])
-    return f"Workload: {usual} ({', '.join(changes) or other} for {names})."
+    return f"{usual} ({', '.join(changes) or other} for {names})"
 
 
 def describe_other_sizes(cut: PartitionSummary) -> str:

@@ -32,7 +32,7 @@ from capray.scenario.stories.steps import (
 )
 from capray.scenario.toml_format import read_toml
 from capray.scenario.workload import LEADER
-from capray.vocabulary import nearest_names
+from capray.vocabulary import NO_ANSWER, NOT_OK, nearest_names
 
 OWN = ("story", "source", "names", "seed", "steps", "expect", "claim", "variants", "helps")
 AFTER_US = 1_000_000  # A story without load ends this long after its last step.
@@ -41,7 +41,7 @@ LETTERS = "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
 NOTHING = "nothing"
 # The history's names for these steps.
 OPERATION_OF_STEP = {"lock": "acquire", "unlock": "release", "send": "append"}
-ANSWERS = ("ok", "refused", "no answer", "not ok", NOTHING)
+ANSWERS = ("ok", "refused", NO_ANSWER, NOT_OK, NOTHING)
 _NUMBER = re.compile(r"-?\d+")
 _NAME = re.compile(r"[^\W\d]\w*")
 _IN_CUT = re.compile(

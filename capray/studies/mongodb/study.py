@@ -233,7 +233,8 @@ def _format_mean_share(trials: Sequence[Row], column: str) -> str:
     summary = summarize_metric(trials, column)
     if summary.mean is None:
         return "not observed"
-    return f"{percent(summary.mean)} ({summary.note(column)})".removesuffix(" ()")
+    note = summary.note(column)
+    return f"{percent(summary.mean)} ({note})" if note else percent(summary.mean)
 
 
 def tabulate_concerns(rows: Sequence[Row]) -> tuple[Sequence[str], list[Sequence[str]]]:

@@ -54,7 +54,8 @@ from capray.theme import LINES
 
 MARK = 21  # the diameter of a large marker, in pixels
 TITLE = "Consistency and availability during a network partition"
-IMPOSSIBLE = "linearizable and available: impossible in a partition"
+_IMPOSSIBLE_SHORT = "impossible in a partition"
+IMPOSSIBLE = f"linearizable and available: {_IMPOSSIBLE_SHORT}"
 COLOURS = tuple(INK if colour == LINES["black"] else colour for colour in style.COLOURS)
 
 
@@ -148,7 +149,7 @@ def build_cap_plane_dict(
         ]
         drawn = [trace for mark in marks for trace in _traces(mark, nodes, frame)]
         full_title = format_figure_title(title, _subtitle(own, nodes, deadline_us, frame))
-        corner_text = IMPOSSIBLE.rpartition(": ")[2] if frame.narrow else IMPOSSIBLE
+        corner_text = _IMPOSSIBLE_SHORT if frame.narrow else IMPOSSIBLE
         corner = make_annotation(
             1, 1, corner_text, xanchor="right", yanchor="bottom", xshift=12, yshift=13
         )
