@@ -139,7 +139,7 @@ GIVEN_AWAY: dict[str, tuple[str, ...]] = {
     "capray.scenario.faults": ("capray.scenario.partition_shapes",),
     "capray.scenario.latency.distributions": ("capray.scenario.latency.inverse_cdf",),
     "capray.scenario.latency.sample_files": ("capray._compat.legacy_reader_functions",),
-    "capray.scenario.scenario": ("capray.scenario.toml_format",),
+    "capray.scenario.scenario": ("capray.scenario.toml_format", "capray.scenario.validation"),
     "capray.scenario.unused_settings": (
         "capray.scenario.setting_rules",
         "capray._compat.database_tables.setting_rules",

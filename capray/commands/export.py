@@ -17,7 +17,8 @@ from capray.real.stored_records import is_real, load_record
 from capray.record.history_files import write_history
 from capray.record.record import Record
 from capray.record.shiviz import format_shiviz_log
-from capray.scenario.scenario import MAX_US, Scenario
+from capray.scenario.scenario import Scenario
+from capray.scenario.validation import MAX_US
 from capray.sweep.import_runs import FOLDER, read_record_of_run, runs_listed_in_manifest
 from capray.sweep.results import Results
 from capray.sweep.trial_replay import replay, scenario_of_row

@@ -32,7 +32,7 @@ from capray.configs.source import Source, source_of, with_source
 from capray.configs.topology import image_version, keep_largest_cluster
 from capray.errors import InputError, invalid_value
 from capray.policies.common.render_config_files import format_value
-from capray.scenario.scenario import MAX_NODES
+from capray.scenario.validation import MAX_NODES
 from capray.theme import join_names
 
 

@@ -1,14 +1,14 @@
 """`Scenario`, which describes everything about a trial except its seed.
 
 A scenario comes from Python or from parsed TOML (`from_dict`). `Scenario.resolved` loads its
-presets and files and validates it, and the simulator then reads its derived properties. In TOML and
-on the command line, a duration has a unit and its name has no suffix, so `at = "10s"` sets `at_us`.
+presets and files and applies the checks in `validation.py`, and the simulator then reads its derived
+properties. In TOML and on the command line, a duration has a unit and its name has no suffix, so
+`at = "10s"` sets `at_us`.
 """
 
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Iterator
 from functools import cached_property
 from typing import Any, Literal, get_args, get_origin
 
@@ -20,9 +20,7 @@ from capray.clients.server_side import RemoteCallAdapter
 from capray.clients.transactions.application import Application
 from capray.errors import (
     InputError,
-    describe_failed_checks,
     invalid_value,
-    show_us,
     translate_msgspec_error,
     warn_input,
 )
@@ -36,7 +34,6 @@ from capray.replica.recovery import median_us
 from capray.replica.replica import Replica
 from capray.scenario.contradictions import find_contradictions
 from capray.scenario.fault_kinds import KINDS
-from capray.scenario.fault_triggers import unknown_message_problems
 from capray.scenario.faults import Fault
 from capray.scenario.latency.distributions import AnyDistribution
 from capray.scenario.links import Link, disk_preset, link_preset, load_files, region_names
@@ -53,21 +50,13 @@ from capray.scenario.toml_format import convert_units
 from capray.scenario.transaction_clients import (
     application_settings_by_host,
     resolve_client_groups,
-    transaction_problems,
 )
-from capray.scenario.workload import FOR_THE_NAMED, OF_LOGS, ScheduledRequest, Workload
+from capray.scenario.validation import MAX_COPIES, MAX_OPERATIONS, MAX_US, scenario_problems
+from capray.scenario.workload import OF_LOGS, ScheduledRequest, Workload
 from capray.scenario.zones import zone_names, zone_problems
 
 DEFAULT_AFTER_US = 20_000_000
 DEFAULT_LOAD_US = 30_000_000
-MAX_NODES = 1000
-AT_LEAST_0 = "0 or more microseconds"
-# The limit for one trial, which keeps its history in memory. An operation needs about 200 bytes,
-# and more while metrics are computed.
-MAX_OPERATIONS = 20_000_000
-MAX_COPIES = 50_000_000  # The limit for writes times replicas, for the same reason.
-MAX_US = 366 * 86_400_000_000  # Even an idle trial has to simulate heartbeats and timers.
-CUT_MODES = ("policy", "drop", "deliver", "hold", "tcp")
 # The key in a scenario's `__dict__` that marks it as validated. A modified copy does not have it.
 VALIDATED = "_is_validated"
 
@@ -187,7 +176,7 @@ class Scenario(
         scenario = msgspec.structs.replace(self, link=link, disk=disk, settings=settings)
         faults = [fault.numbered(self.nodes, scenario.regions) for fault in self.faults]
         scenario = msgspec.structs.replace(scenario, faults=tuple(faults))
-        for message in scenario._problems():
+        for message in scenario_problems(scenario, scenario._uncapped_settings):
             raise InputError(message)
         for message in find_contradictions(scenario):
             warn_input(message)
@@ -214,153 +203,6 @@ class Scenario(
         parsed = settings_of(self.policy_class, self.settings)
         names = [field_name(type(parsed), name) for name in self.settings]
         return {name: getattr(parsed, name) for name in names}
-
-    def _problems(self) -> Iterator[str]:
-        """Yield an error message for each invalid field of the scenario."""
-        nodes, accepted = self.nodes, f"a whole number from 1 to {MAX_NODES}"
-        yield from describe_failed_checks([("nodes", nodes, 1 <= nodes <= MAX_NODES, accepted)])
-        yield from self._timing_problems()
-        for group in self.clients:
-            yield from group.problems(nodes)
-        yield from self.link_used.problems()
-        yield from [f"disk: {problem}" for problem in self.storage.problems()]
-        yield from self.workload.problems()
-        yield from self._too_long()
-        for fault in self.faults:
-            yield from fault.problems(nodes, self.regions, self.hosts)
-            yield from fault.what.policy_problems(fault, self.policy_class, self.policy)
-            yield from self._outlasts(fault)
-        yield from unknown_message_problems(self.faults, self.policy, self.messages)
-        members = (
-            "members",
-            self.members,
-            0 <= self.members <= nodes,
-            f"a number from 0 to {nodes}",
-        )
-        yield from describe_failed_checks([members])
-        setting_problems = self._uncapped_settings.problems(nodes)
-        # A user's policy may return a string.
-        yield from [setting_problems] if isinstance(setting_problems, str) else setting_problems
-        yield from transaction_problems(self)
-        yield from self._request_problems()
-        yield from self._load_problems()
-        yield from self._too_many_copies()
-
-    def _timing_problems(self) -> list[str]:
-        """Return error messages about the transport, the durations and the clocks."""
-        nodes, mode, stream = self.nodes, self.cut_mode, self.transport == "tcp"
-        bytes_only = f"tcp, because {self.policy} needs reliable, ordered delivery"
-        whole = "drop, deliver or hold if the transport is datagram"
-        each = f"one number for each of the {nodes} nodes"
-        offsets, drifts, trace = self.clock_offset_us, self.clock_drift_ppm, self.trace_us
-        slow = all(abs(ppm) < 500_000 for ppm in drifts)
-        traced = (
-            len(trace) in (0, 2) and list(trace) == sorted(trace) and min(trace, default=0) >= 0
-        )
-        return describe_failed_checks(
-            [
-                ("cut_mode", mode, mode in CUT_MODES, f"one of {', '.join(CUT_MODES)}"),
-                (
-                    "link.transport",
-                    "datagram",
-                    stream or bool(self.policy_class.datagrams),
-                    bytes_only,
-                ),
-                ("cut_mode", mode, stream or mode != "tcp", whole),
-                ("duration_us", self.duration_us, self.duration_us >= 0, AT_LEAST_0),
-                ("quiet_us", self.quiet_us, self.quiet_us >= 0, AT_LEAST_0),
-                ("service_us", self.service_us, self.service_us >= 0, AT_LEAST_0),
-                ("start_time_us", self.start_time_us, (self.start_time_us or 0) >= 0, AT_LEAST_0),
-                ("clock_offset_us", offsets, len(offsets) in (0, nodes), each),
-                ("clock_drift_ppm", drifts, len(drifts) in (0, nodes), each),
-                ("clock_drift_ppm", drifts, slow, "parts per million between -500000 and 500000"),
-                ("trace_us", trace, traced, "a start time and an end time in microseconds"),
-            ]
-        )
-
-    def _load_problems(self) -> list[str]:
-        """Return an error message for each part of the workload that the policy does not
-        support.
-        """
-        load, policy, settings = self.workload, self.policy_class, self.policy_settings
-        known, clients = policy.levels(settings), bool(self.clients)
-        at = (
-            ", ".join(known)
-            or "no value, because this policy has no per-request consistency levels"
-        )
-        asks = ", ".join(self.answers) or "only reads and writes"
-        unasked = f"a value only if `clients` support it; those of {self.policy} support {asks}"
-        beside = "only 0 without `clients`, because the nodes' own clients only read and write"
-        adds, lends = ("increment" in self.answers, "write-for" in self.answers)
-        deletes = bool(policy.deletes(settings))
-        unable = f"only 0, because {self.policy}'s clients cannot delete with these settings"
-        reached = not self.keeps_logs or load.client_placement == "beside"
-        outside = f"only beside; use `clients` to give {self.policy} clients outside the partition"
-        logs = f"only 0, because {self.policy}'s clients can only append to a log and poll it"
-        checks = [
-            *[("levels", level, level in known, at) for level, _ in load.levels],
-            ("update_share", load.update_share, not (self.keeps_logs and load.update_share), logs),
-            ("update_share", load.update_share, clients or not load.update_share, beside),
-            ("increments", load.increments, adds and clients or not load.increments, unasked),
-            ("ttl_us", load.ttl_us, lends and clients or not load.ttl_us, unasked),
-            ("delete_share", load.delete_share, deletes or not load.delete_share, unable),
-            ("client_placement", load.client_placement, reached, outside),
-        ]
-        return describe_failed_checks(checks, "workload.")
-
-    def _outlasts(self, fault: Fault) -> list[str]:
-        """Return an error message if `fault` does not end before the workload does."""
-        ends = fault.at_us + fault.for_us <= self.load_us and fault.at_us < self.load_us
-        lasts = f"at {show_us(fault.at_us)} + for {show_us(fault.for_us)}"
-        accepts = (
-            f"a fault that ends within the trial, but {lasts} is after {show_us(self.load_us)}"
-        )
-        return describe_failed_checks([("for", show_us(fault.for_us), ends, accepts)])
-
-    def _request_problems(self) -> Iterator[str]:
-        """Yield an error message for each mistake in the scheduled requests."""
-        policy, settings = self.policy_class, self.policy_settings
-        deletes = policy.deletes(settings)
-        known = (*self.answers, *([deletes] if deletes in ("delete", "remove") else ()))
-        named = "read or write, because other operations need a remote client from `clients`"
-        soon = f"a time up to {show_us(self.load_us)}, when clients stop sending requests"
-        for request in self.requests:
-            yield from request.problems(self.hosts, known, policy.levels(settings))
-            is_allowed = request.node >= self.nodes or request.f not in FOR_THE_NAMED
-            checks = [
-                ("f", request.f, is_allowed, named),
-                ("at", show_us(request.at_us), request.at_us <= self.load_us, soon),
-            ]
-            yield from describe_failed_checks(checks, "request.")
-
-    def _too_long(self) -> list[str]:
-        """Return an error message if the trial exceeds the limit on its duration or its
-        operations.
-        """
-        rate = sum(self.rates)
-        most = min(MAX_US, int(MAX_OPERATIONS * 1_000_000 / rate)) if rate else MAX_US
-        load = f"{self.nodes} nodes x {self.workload.rate:g} per second"
-        accepts = f"at most {show_us(most)} (366 days, or {MAX_OPERATIONS:,} operations: {load})"
-        ends = self.load_us + self.quiet_us <= most
-        deadline_us = self.workload.deadline_us
-        waits = "at most 366 days, because the trial ends one client timeout after its final reads"
-        return describe_failed_checks(
-            [
-                ("duration", show_us(self.load_us), ends, accepts),
-                ("workload.deadline", show_us(deadline_us), deadline_us <= MAX_US, waits),
-            ]
-        )
-
-    def _too_many_copies(self) -> list[str]:
-        """Return an error message if the trial's replicated writes would use too much memory."""
-        copies = len(self.policy_class.placement("k0", self.nodes, self.policy_settings))
-        written = copies * sum(self.rates) * (1 - self.workload.read_share)
-        most = int(MAX_COPIES * 1_000_000 / written) if written else MAX_US
-        all_of_it = f"{self.nodes} nodes x {self.workload.rate:g} per second x {copies} replicas"
-        accepts = f"at most {show_us(most)} ({MAX_COPIES:,} replicated writes: {all_of_it})"
-        return describe_failed_checks(
-            [("duration", show_us(self.load_us), self.load_us <= most, accepts)]
-        )
 
     # ---- Derived properties of a resolved scenario -----------------------------------------------
     @cached_property

@@ -15,7 +15,7 @@ from capray.commands.support.policy_file import resolve_policy_file
 from capray.errors import duration_us, invalid_value
 from capray.policies import load
 from capray.scenario.faults import FIELD_DURATIONS
-from capray.scenario.scenario import MAX_NODES
+from capray.scenario.validation import MAX_NODES
 from capray.sweep.grid import Grid, Sweep, Variant, points
 from capray.theme import policy_name
 

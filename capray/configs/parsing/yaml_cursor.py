@@ -29,7 +29,7 @@ from capray.configs.parsing.yaml_files import (
     scalars,
 )
 from capray.configs.values import parse_boolean
-from capray.scenario.scenario import MAX_NODES
+from capray.scenario.validation import MAX_NODES
 
 RENDER = "Pass the rendered file instead, such as the output of `helm template`"
 

@@ -19,7 +19,7 @@ from capray.errors import InputError, describe_names, invalid_value
 from capray.scenario.fault_kinds import StoryStep, kind_named
 from capray.scenario.partition_shapes import REST, SHAPES, WHO_LEADS, shape_problems
 from capray.scenario.remote_clients import MOST
-from capray.scenario.scenario import MAX_NODES, Scenario, from_dict, overrun_in
+from capray.scenario.scenario import Scenario, from_dict, overrun_in
 from capray.scenario.stories.steps import (
     ANY,
     ASKS,
@@ -31,6 +31,7 @@ from capray.scenario.stories.steps import (
     validate_recovery_steps,
 )
 from capray.scenario.toml_format import read_toml
+from capray.scenario.validation import MAX_NODES
 from capray.scenario.workload import LEADER
 from capray.vocabulary import NO_ANSWER, NOT_OK, nearest_names
 
