@@ -277,8 +277,8 @@ def _all_answer(parts: re.Match[str], seen: MeasuredRecord, at_us: int | None) -
     if silent := [seen.names[node] for node in sorted(live - answered)]:
         return False, f"{', '.join(silent)} did not answer"
     running = FaultTimeline(record.faults, record.nodes).up_at(record.end)
-    if unasked := [seen.names[node] for node in sorted(running - {op.node for op in last_reads})]:
-        return False, f"{UNKNOWN}no request was sent to {', '.join(unasked)} at the end"
+    if unread := [seen.names[node] for node in sorted(running - {op.node for op in last_reads})]:
+        return False, f"{UNKNOWN}no request was sent to {', '.join(unread)} at the end"
     return bool(live), "every node answered" if live else "every node is down"
 
 

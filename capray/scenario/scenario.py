@@ -238,7 +238,7 @@ class Scenario(
         answers = self.policy_class.answers(self.policy_settings)
         if self.keeps_logs:
             return (*OF_LOGS.values(), *answers)
-        libraries = [visitor.library for visitor in self.remote_clients]
+        libraries = [client.library for client in self.remote_clients]
         libraries = libraries or [load_library(default_library(self.policy))]
         adds = "cas" in answers and all(library.increments for library in libraries)
         return (*answers, "increment") if adds else answers
@@ -287,8 +287,8 @@ class Scenario(
         and a client library if the host is a remote client.
         """
         if host >= self.nodes:
-            visitor = self.remote_clients[host - self.nodes]
-            library = visitor.library(host, self.nodes, visitor.settings, stream, visitor.servers)
+            client = self.remote_clients[host - self.nodes]
+            library = client.library(host, self.nodes, client.settings, stream, client.servers)
             library.replicas_of, library.cluster_settings = self.placement, self.policy_settings
             answers = self.policy_class.answers(self.policy_settings)
             library.checks = self.workload.updates == "checked" and "cas" in answers
@@ -307,7 +307,7 @@ class Scenario(
         """
         if not self.clients:
             return src, dst
-        seats = [*range(self.nodes), *(max(visitor.beside, 0) for visitor in self.remote_clients)]
+        seats = [*range(self.nodes), *(max(client.beside, 0) for client in self.remote_clients)]
         return seats[src], seats[dst]
 
     def placement(self, key: str) -> tuple[int, ...]:

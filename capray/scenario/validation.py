@@ -113,7 +113,9 @@ def _load_problems(scenario: Scenario) -> list[str]:
     known, clients = policy.levels(settings), bool(scenario.clients)
     at = ", ".join(known) or "no value, because this policy has no per-request consistency levels"
     asks = ", ".join(scenario.answers) or "only reads and writes"
-    unasked = f"a value only if `clients` support it; those of {scenario.policy} support {asks}"
+    needs_support = (
+        f"a value only if `clients` support it; those of {scenario.policy} support {asks}"
+    )
     beside = "only 0 without `clients`, because the nodes' own clients only read and write"
     adds, lends = ("increment" in scenario.answers, "write-for" in scenario.answers)
     deletes = bool(policy.deletes(settings))
@@ -125,8 +127,8 @@ def _load_problems(scenario: Scenario) -> list[str]:
         *[("levels", level, level in known, at) for level, _ in load.levels],
         ("update_share", load.update_share, not (scenario.keeps_logs and load.update_share), logs),
         ("update_share", load.update_share, clients or not load.update_share, beside),
-        ("increments", load.increments, adds and clients or not load.increments, unasked),
-        ("ttl_us", load.ttl_us, lends and clients or not load.ttl_us, unasked),
+        ("increments", load.increments, adds and clients or not load.increments, needs_support),
+        ("ttl_us", load.ttl_us, lends and clients or not load.ttl_us, needs_support),
         ("delete_share", load.delete_share, deletes or not load.delete_share, unable),
         ("client_placement", load.client_placement, reached, outside),
     ]

@@ -302,7 +302,7 @@ def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
     return [
         answer_of(store, case, order, label, by_label[label])
         for store, case, order in product(STORES, CASES, ORDERS)
-        if (label := labels.get((store.name, case.said, order), "")) in by_label
+        if (label := labels.get((store.name, case.description, order), "")) in by_label
     ]
 
 

@@ -243,6 +243,7 @@ RENAMED: dict[str, dict[str, str]] = {
         "Broke": "FaultWording",
         "what_broke": "describe_trial_faults",
         "words_of": "fault_wording",
+        "UNASKED": "NO_FAULT_DETAILS",
     },
     "capray.report.prose.violation": {
         "Case": "ViolationContext",

@@ -53,8 +53,8 @@ def measure(seen: TrialData) -> Row:
     for operation in seen.history if seen.record.visitors else ():
         if operation.session is not None and not operation.final:
             requests_by_client[operation.session].append(operation)
-    for number, visitor in enumerate(seen.record.visitors):
-        groups[visitor.group].append(requests_by_client[number])
+    for number, placement in enumerate(seen.record.visitors):
+        groups[placement.group].append(requests_by_client[number])
     row: Row = {}
     for group, clients in groups.items():
         row.update(_group(group, clients, seen.keys or {}, seen.calendar))

@@ -55,7 +55,7 @@ def _nodes_beside(ops: HistoryColumns, remote_clients: Sequence[ClientPlacement]
     """
     if not remote_clients:
         return ops.node
-    places = [max(visitor.beside, 0) for visitor in remote_clients]
+    places = [max(client.beside, 0) for client in remote_clients]
     return np.array(
         [
             node if op.session is None else places[op.session]

@@ -49,8 +49,8 @@ def names_of(story: Story, scenario: Scenario) -> list[str]:
     """Return the name of each remote client, or "" for a member of a group that is too large to
     draw individually.
     """
-    alike = Counter(visitor.group for visitor in scenario.remote_clients)
-    groups = [visitor.group for visitor in scenario.remote_clients]
+    alike = Counter(client.group for client in scenario.remote_clients)
+    groups = [client.group for client in scenario.remote_clients]
     return [
         name if alike[group] <= MOST_ALIKE else "" for name, group in zip(story.people(), groups)
     ]
@@ -99,5 +99,7 @@ def is_lock_notification(operation: Operation) -> bool:
     """Return whether `operation` is a notification rather than a request: a client learns that it
     has lost a lock, or that it holds the lock after all.
     """
-    unasked = operation.session is not None and operation.node is None and operation.type == "ok"
-    return operation.f == "lost" or unasked
+    answered_locally = (
+        operation.session is not None and operation.node is None and operation.type == "ok"
+    )
+    return operation.f == "lost" or answered_locally

@@ -22,7 +22,7 @@ from capray.report.pages.labels_and_captions import definition_of
 from capray.report.pages.sections import run_section
 from capray.report.pages.trial_section import trial_section
 from capray.report.prose.trial import summarize_trial
-from capray.report.prose.trial_faults import UNASKED, FaultDetails
+from capray.report.prose.trial_faults import NO_FAULT_DETAILS, FaultDetails
 from capray.report.prose.trial_headline import describe_trial_outcome, list_recovery, list_verdicts
 from capray.sweep.storage.manifest import Manifest
 from capray.theme import make_units_nonbreaking
@@ -44,7 +44,7 @@ def write_run(
     trial: tuple[str, Record],
     path: Path,
     notes: Sequence[str] = (),
-    fault_details: FaultDetails = UNASKED,
+    fault_details: FaultDetails = NO_FAULT_DETAILS,
     story: StorySection | None = None,
     why: str = "",
 ) -> None:

@@ -26,7 +26,7 @@ from capray.report.figures.violation import draw_violation
 from capray.report.pages.figure_html import adapt_for_phone, split_off_title
 from capray.report.pages.html import as_json, embed_json, height_of
 from capray.report.prose.trial import TrialSummary, summarize_trial
-from capray.report.prose.trial_faults import UNASKED, FaultDetails
+from capray.report.prose.trial_faults import NO_FAULT_DETAILS, FaultDetails
 from capray.report.record_violation import explain_record_violation
 
 TRIAL_BYTES = 5_000_000  # before compression, which leaves less than a third
@@ -67,7 +67,7 @@ class DisplayedTrial:
     title: str
     digest: str
     record: Record = field(compare=False)
-    asked: FaultDetails = UNASKED
+    asked: FaultDetails = NO_FAULT_DETAILS
     alone: bool = False
     among: int = field(default=1, compare=False)
     notes: Sequence[str] = field(default=(), compare=False)
@@ -100,7 +100,7 @@ def trial_section(
             title, digest := record.digest(), record, details, alone, among.get(digest, 1), warnings
         )
         for (title, record), details, warnings in zip(
-            trials, chain(fault_details, repeat(UNASKED)), chain(trial_notes, repeat(()))
+            trials, chain(fault_details, repeat(NO_FAULT_DETAILS)), chain(trial_notes, repeat(()))
         )
     ]
     first = max(range(len(shown)), key=lambda i: (outcome_entropy(_cached_summary(shown[i])), -i))

@@ -42,7 +42,7 @@ from capray.replica import SECOND as S
 from capray.report.prose.story_formatting import is_partial
 from capray.report.prose.trial_faults import (
     MOST_PARTS,
-    UNASKED,
+    NO_FAULT_DETAILS,
     FaultDetails,
     describe_trial_faults,
     fault_wording,
@@ -142,7 +142,7 @@ class TrialSummary(NamedTuple):
         return fault.at / S, self.end if fault.until is None else fault.until / S
 
 
-def summarize_trial(record: Record, fault_details: FaultDetails = UNASKED) -> TrialSummary:
+def summarize_trial(record: Record, fault_details: FaultDetails = NO_FAULT_DETAILS) -> TrialSummary:
     """Classify and count the requests of a trial.
 
     Final reads, the lock operations of remote clients and the requests that were scheduled while
@@ -310,7 +310,7 @@ def _phase(calendar: FaultTimeline, at_us: int) -> str:
 
 def _groups(record: Record, requests: Sequence[RequestOutcome]) -> list[OutcomeRow]:
     """Count the requests of each group of remote clients, if there are at least two groups."""
-    names = dict.fromkeys(visitor.group for visitor in record.visitors)
+    names = dict.fromkeys(client.group for client in record.visitors)
     if len(names) < 2:
         return []
     return [

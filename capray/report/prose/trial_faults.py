@@ -30,7 +30,7 @@ class FaultDetails(NamedTuple):
     stalls: str = ""
 
 
-UNASKED = FaultDetails()
+NO_FAULT_DETAILS = FaultDetails()
 
 
 def format_seconds(us: int) -> str:
@@ -70,7 +70,7 @@ def unfinished_restart_outcome(record: Record) -> str:
     return ""
 
 
-def describe_trial_faults(record: Record, fault_details: FaultDetails = UNASKED) -> str:
+def describe_trial_faults(record: Record, fault_details: FaultDetails = NO_FAULT_DETAILS) -> str:
     """Describe a trial's faults, as in `2 of 5 nodes, including the leader, were isolated for 20
     s`.
     """
