@@ -18,7 +18,7 @@ from capray.replica.membership import Change
 from capray.replica.messages import Request
 from capray.replica.recovery import PendingWork
 from capray.replica.replica import REPLY, SEND, Replica
-from capray.replica.status_text import Doing
+from capray.replica.status_text import Activity
 from capray.replica.validation import call_connection_handler
 
 FIRST_CALL = 1 << 40  # remote requests get IDs above this value, and local requests below it
@@ -137,5 +137,5 @@ class RemoteCallAdapter(Replica):
     def peek(self, key: str) -> Any:
         return self.replica.peek(key)
 
-    def describe_activity(self) -> Doing | None:
+    def describe_activity(self) -> Activity | None:
         return self.replica.describe_activity()

@@ -41,4 +41,4 @@ from capray.replica.replica import VERSION as VERSION
 from capray.replica.replica import WHEN_SYNCED as WHEN_SYNCED
 from capray.replica.replica import Replica as Replica
 from capray.replica.replica import majority as majority
-from capray.replica.status_text import Doing as Doing
+from capray.replica.status_text import Activity as Activity

@@ -12,7 +12,7 @@ import msgspec
 AND_WAITS = ", and waits"
 
 
-class Doing(msgspec.Struct, frozen=True, array_like=True, gc=False):
+class Activity(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """A description of a replica's current activity, as `Replica.describe_activity` returns it.
 
     Only the field `says`, which describes the activity in words, is required. The numeric fields
@@ -35,7 +35,7 @@ class Doing(msgspec.Struct, frozen=True, array_like=True, gc=False):
         lacks: The condition that the current election is meant to end, such as "has no leader".
 
     Example:
-        >>> Doing("waits for a vote from {2}", awaits=(2,), needs=2).awaits
+        >>> Activity("waits for a vote from {2}", awaits=(2,), needs=2).awaits
         (2,)
     """
 
@@ -51,7 +51,7 @@ class Doing(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 def node_placeholder(node: int) -> str:
-    """Return the placeholder for a node's name in `Doing.says`, such as `{2}`."""
+    """Return the placeholder for a node's name in `Activity.says`, such as `{2}`."""
     return f"{{{node}}}"
 
 

@@ -17,6 +17,7 @@ import typer
 import capray
 import capray.replica
 import capray.replica.testing
+from capray._compat.imports import ALIASES
 from capray.clients import all_libraries, default_library, load_library
 from capray.commands.cli import app
 from capray.commands.policies import format_default, meaning, settings_table
@@ -156,11 +157,12 @@ def replica_api_page() -> str:
 `capray.replica` has the classes for writing a policy, and `capray.replica.testing` has the tools for
 testing a policy. [Writing a policy](../own-policy.md) is the tutorial.
 """
+    old_names = ALIASES.get("capray.replica", {})
     offered = sorted(vars(capray.replica).items(), key=lambda item: item[0].casefold())
     parts = [
         describe_object(f"capray.replica.{name}", value)
         for name, value in offered
-        if callable(value) and not name.startswith("_")
+        if callable(value) and not name.startswith("_") and name not in old_names
     ]
     parts += [
         describe_object(f"capray.replica.testing.{name}", getattr(capray.replica.testing, name))

@@ -258,7 +258,11 @@ RENAMED: dict[str, dict[str, str]] = {
         "later": "advance_state",
         "outputs": "generate_outputs",
     },
-    "capray.replica.status_text": {"called": "node_placeholder", "without": "nodes_not_in_mask"},
+    "capray.replica.status_text": {
+        "Doing": "Activity",
+        "called": "node_placeholder",
+        "without": "nodes_not_in_mask",
+    },
     "capray.replica.tcp": {
         "lost_us": "loss_delay_us",
         "orphan_at": "orphan_retransmission_at",

@@ -116,7 +116,7 @@ RENAMED_MEMBERS: dict[str, dict[str, dict[str, str]]] = {
         "Store": {"answers": "extra_operations"},
     },
     "capray.play.animation.recorder": {
-        "AnimationRecorder": {"film": "animation", "stands": "servers_used"}
+        "AnimationRecorder": {"doings": "activities", "film": "animation", "stands": "servers_used"}
     },
     "capray.play.animation.remote_clients": {
         "AnimatedClient": {"ails": "outages", "stands": "servers_used"}

@@ -3,7 +3,7 @@ Where A is silent, the others answer a read from their copies."""
 
 from typing import Any
 
-from capray.replica import Doing, Message, Replica, Request
+from capray.replica import Activity, Message, Replica, Request
 
 
 class Ask(Message, frozen=True):
@@ -89,5 +89,7 @@ class Copies(Replica):
     def peek(self, key: str) -> Any:
         return self.data[key].value if key in self.data else None
 
-    def describe_activity(self) -> Doing:
-        return Doing("keeps a copy" if self.node else "orders all writes")
+    def describe_activity(self) -> Activity:
+        return Activity(
+            "keeps a copy" if self.node else "orders all writes"
+        )

@@ -45,7 +45,7 @@ from capray.play.prose.explain_response import (
 )
 from capray.play.prose.transaction_outcomes import TransactionOutcome
 from capray.record.record import FaultWindow, Operation, Record, TraceEvent
-from capray.replica import NEVER_US, Doing
+from capray.replica import NEVER_US, Activity
 from capray.scenario.scenario import Scenario
 from capray.scenario.stories.steps import TRANSACTIONS
 from capray.scenario.stories.story import Story
@@ -55,7 +55,7 @@ from capray.simulation.trial import Trial
 LONGEST_US = 900_000_000  # An animation may continue for this long after its last step.
 MOST_MESSAGES = 5_000  # With more messages than this, the background traffic is sampled.
 CUTTING = ("begin", "end", "turn", "widen")  # The network events that change connectivity.
-SILENT = Doing("")  # The status of a node that is down or does not report its status.
+SILENT = Activity("")  # The status of a node that is down or does not report its status.
 AFTERMATH_US = 50_000  # All messages within this time of a request or a response are kept.
 
 
@@ -152,7 +152,7 @@ class AnimationRecorder:
         self.names = story.node_names()
         self.looks: list[list[NodeSnapshot]] = [[] for _ in range(self.scenario.nodes)]
         # The status behind each snapshot.
-        self.doings: list[list[Doing]] = [[] for _ in self.looks]
+        self.activities: list[list[Activity]] = [[] for _ in self.looks]
         self.people = names_of(story, self.scenario)
         # For each remote client, (time, server) pairs that say which server it uses from that time
         # on.
@@ -173,7 +173,9 @@ class AnimationRecorder:
         self.trial.advance(until)
         self.now = until
         self.looks = [[look for look in looks if look.at <= until] for looks in like.looks]
-        self.doings = [entries[: len(looks)] for entries, looks in zip(like.doings, self.looks)]
+        self.activities = [
+            entries[: len(looks)] for entries, looks in zip(like.activities, self.looks)
+        ]
         self.ends = [[end for end in ends if end[0] <= until] for ends in like.ends]
         self.servers_used = [
             [entry for entry in entries if entry[0] <= until] for entries in like.servers_used
@@ -216,7 +218,7 @@ class AnimationRecorder:
         look = NodeSnapshot(at, up, paused, role, holds, status_text, status.alive)
         if not looks or astuple(look)[1:] != astuple(looks[-1])[1:]:
             looks.append(look)
-            self.doings[number].append(status)
+            self.activities[number].append(status)
 
     def _visit(self, at: int, event: Entry) -> None:
         """Record the newly completed operations of a remote client, and the server that it uses."""
@@ -257,14 +259,14 @@ class AnimationRecorder:
             if not looks[-1].up:
                 return "is down"
             return self._reason(server, operation, newest)
-        status_text, status = looks[newest].doing, self.doings[server][newest]
+        status_text, status = looks[newest].doing, self.activities[server][newest]
         return explain_from_prior_status(
             status_text, status, operation.f, self.names, self._reached(server)
         )
 
     def _reason(self, node: int, operation: Operation, look: int) -> str:
         """Explain the result of an operation from the snapshot of `node` with the index `look`."""
-        status_text, status = self.looks[node][look].doing, self.doings[node][look]
+        status_text, status = self.looks[node][look].doing, self.activities[node][look]
         if known := REFUSALS.get((operation.error or "").partition(" ")[0]):
             return known
         names, reached = self.names, self._reached(node)

@@ -1,6 +1,6 @@
 """Explain to a beginner why a node answered a request or failed to answer it.
 
-A policy reports each node's status as a `Doing`, which may include quorum sizes. This module
+A policy reports each node's status as an `Activity`, which may include quorum sizes. This module
 compares those sizes with the number of reachable nodes, and writes clauses such as "needs one other
 machine to agree, and can reach none". If a policy gives no quorum sizes, its own status text is
 used.
@@ -12,7 +12,7 @@ import re
 from collections.abc import Sequence
 from functools import lru_cache
 
-from capray.replica import Doing
+from capray.replica import Activity
 from capray.replica.status_text import AND_WAITS
 from capray.theme import join_names
 
@@ -64,7 +64,7 @@ def to_past_tense(status_text: str) -> str:
 
 
 def describe_node_status(
-    status: Doing, node: int, names: Sequence[str], reached: Sequence[str]
+    status: Activity, node: int, names: Sequence[str], reached: Sequence[str]
 ) -> str:
     """Describe what a node is doing, which unreachable nodes it waits for, and which nodes it
     considers down. If the node cannot reach a quorum, describe only that.
@@ -78,7 +78,7 @@ def describe_node_status(
     return status_text + _out_of_reach(status, lost) + describe_suspected_nodes(status, names, "; ")
 
 
-def _out_of_reach(status: Doing, lost: Sequence[str]) -> str:
+def _out_of_reach(status: Activity, lost: Sequence[str]) -> str:
     """Return a clause that names the unreachable nodes (`lost`) that a node waits for. A node that
     still forwards writes is described as not having noticed yet.
     """
@@ -88,7 +88,7 @@ def _out_of_reach(status: Doing, lost: Sequence[str]) -> str:
     return f", until it notices that {cannot}" if _passes_writes_on(status) else f"; {cannot}"
 
 
-def describe_suspected_nodes(status: Doing, names: Sequence[str], joined: str) -> str:
+def describe_suspected_nodes(status: Activity, names: Sequence[str], joined: str) -> str:
     """Return a clause, prefixed with `joined`, that names the nodes that a node considers down.
     Return "" if it considers all nodes alive.
     """
@@ -97,11 +97,11 @@ def describe_suspected_nodes(status: Doing, names: Sequence[str], joined: str) -
     return f"{joined}takes {join_names(dead)} for down" if dead else ""
 
 
-def explain_missing_quorum(status: Doing, reached: Sequence[str]) -> str:
+def explain_missing_quorum(status: Activity, reached: Sequence[str]) -> str:
     """Explain why a node that can reach only the nodes in `reached` has no quorum. Return "" if it
     can reach enough nodes, or if its policy gives no quorum size.
 
-    >>> explain_missing_quorum(Doing("leads: 2 of 3 nodes must write it down, 1 did", needs=2), [])
+    >>> explain_missing_quorum(Activity("leads: 2 of 3 nodes must write it down, 1 did", needs=2), [])
     'needs one other machine to agree, and can reach none'
     """
     others = status.more or status.needs - 1
@@ -112,7 +112,7 @@ def explain_missing_quorum(status: Doing, reached: Sequence[str]) -> str:
     return _need(others, reached)
 
 
-def explain_success(status_text: str, status: Doing, f: str, reached: Sequence[str]) -> str:
+def explain_success(status_text: str, status: Activity, f: str, reached: Sequence[str]) -> str:
     """Explain why an operation of type `f` succeeded. `status` is the node's status until then, and
     `status_text` is that status as the page shows it.
     """
@@ -128,7 +128,7 @@ def explain_success(status_text: str, status: Doing, f: str, reached: Sequence[s
 
 
 def explain_from_prior_status(
-    status_text: str, status: Doing, f: str, names: Sequence[str], reached: Sequence[str]
+    status_text: str, status: Activity, f: str, names: Sequence[str], reached: Sequence[str]
 ) -> str:
     """Explain why a remote client's operation of type `f` succeeded, from the status that its
     server had just before. If the operation is not a read and the server forwards writes, name the
@@ -140,7 +140,7 @@ def explain_from_prior_status(
 
 
 def explain_failure(
-    status_text: str, status: Doing, f: str, names: Sequence[str], reached: Sequence[str]
+    status_text: str, status: Activity, f: str, names: Sequence[str], reached: Sequence[str]
 ) -> str:
     """Explain why an operation of type `f` failed, from the node's status until then."""
     needed = _needed(status, f)
@@ -154,14 +154,14 @@ def explain_failure(
     return f"needs {needed}{f' of {status.copies}' if status.copies else ''} copies to agree{down}"
 
 
-def _needed(status: Doing, f: str) -> int:
+def _needed(status: Activity, f: str) -> int:
     """Return the quorum size for an operation of type `f`, or 0 if the policy does not report
     it.
     """
     return status.reads if f == "read" else status.writes
 
 
-def _passes_writes_on(status: Doing) -> bool:
+def _passes_writes_on(status: Activity) -> bool:
     return bool(status.reads and not status.writes and status.awaits)
 
 

@@ -42,7 +42,7 @@ from mypy_extensions import mypyc_attr
 
 from capray.policies.abd.messages import Ask, Newest, Store, Stored, Tag
 from capray.policies.abd.settings import AbdSettings
-from capray.replica import Doing, Replica, Request, majority
+from capray.replica import Activity, Replica, Request, majority
 
 Held = tuple[Any, ...]  # a tag and the value that it orders
 NOTHING: Held = ((0, 0), None)  # what a replica without a value holds
@@ -96,16 +96,16 @@ class Abd(Replica):
     def peek(self, key: str) -> Any:
         return self.data.get(key, (None, None))[1]
 
-    def describe_activity(self) -> Doing:
+    def describe_activity(self) -> Activity:
         most = self.majority
         needed = f"{most} of {self.nodes} nodes"
         if not self.running:
-            return Doing(f"answers when {needed} have answered it", reads=most, writes=most)
+            return Activity(f"answers when {needed} have answered it", reads=most, writes=most)
         newest = self.running[max(self.running)]
         asks = "store it" if newest.storing else "say what they hold"
         did = newest.answered.bit_count()
         status = f"{newest.f}s {newest.key}: {needed} must {asks}, {did} did"
-        return Doing(status, self.peers, needs=most)
+        return Activity(status, self.peers, needs=most)
 
     def on_restart(self, journal: list[Any]) -> None:
         self.signature = (self.node, self.stream.below(1 << 32))

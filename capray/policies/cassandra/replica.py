@@ -57,7 +57,7 @@ from capray.policies.cassandra.writes import Writes
 from capray.policies.common import lww_cells, ring
 from capray.policies.common.expiring_keys import written_value
 from capray.policies.common.lww_cells import ABSENT
-from capray.replica import Change, Doing, Message, PendingWork, Request, Stream
+from capray.replica import Activity, Change, Message, PendingWork, Request, Stream
 from capray.replica.recovery import median_us
 
 
@@ -117,7 +117,7 @@ class Cassandra(Server):
     def deletes(cls, settings: CassandraSettings) -> str:
         return "delete"
 
-    def describe_activity(self) -> Doing:
+    def describe_activity(self) -> Activity:
         return describe_node(self)
 
     # ---- Start, restart and requests -------------------------------------------------------------

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from capray.replica.status_text import Doing, node_placeholder
+from capray.replica.status_text import Activity, node_placeholder
 
 if TYPE_CHECKING:
     from capray.policies.cassandra.replica import Cassandra
 
 
-def describe_node(host: Cassandra) -> Doing:
+def describe_node(host: Cassandra) -> Activity:
     """Describe what a Cassandra node is doing now, for `capray play`.
 
     The text says why the node serves no clients, or which responses a pending request still needs.
@@ -18,23 +18,23 @@ def describe_node(host: Cassandra) -> Doing:
     """
     alive = tuple(node for node, up in enumerate(host.gossiper.alive) if up)
     if not host.membership.joined:
-        return Doing("joins: waits for its data", tuple(host.membership.awaited), alive)
+        return Activity("joins: waits for its data", tuple(host.membership.awaited), alive)
     if host.drain.is_stopping:
-        return Doing("is shutting down, and takes no clients", (), alive)
+        return Activity("is shutting down, and takes no clients", (), alive)
     if host.drain.has_failed:
-        return Doing("could not write to its disk, and takes no clients", (), alive)
+        return Activity("could not write to its disk, and takes no clients", (), alive)
     if not host.serves:
-        return Doing("has started, and takes no clients until gossip has settled", (), alive)
+        return Activity("has started, and takes no clients until gossip has settled", (), alive)
     for write in reversed(host.writes.pending.values()):
         if not write.answered:
             more = sum(max(0, missing) for _, missing in write.missing)
             status = f"writes {write.key}: waits for {more} more to acknowledge it"
-            return Doing(status, tuple(write.waiting), alive, more=more)
+            return Activity(status, tuple(write.waiting), alive, more=more)
     for read in reversed(host.reads.pending.values()):
         if not read.enough():
             more = sum(max(0, missing) for _, missing in read.missing)
             status = f"reads {read.key}: waits for {more} more to answer"
-            return Doing(status, tuple(sorted(read.sent)), alive, more=more)
+            return Activity(status, tuple(sorted(read.sent)), alive, more=more)
     copies = sum(host.settings.factors(host.nodes))
     writes = sum(count for _, count in host.writes.needs)
     reads = sum(count for _, count in host.read_needs)
@@ -43,4 +43,4 @@ def describe_node(host: Cassandra) -> Doing:
     missed = host.hints.targets()
     if missed:
         status += f"; keeps what {' and '.join(map(node_placeholder, missed))} missed"
-    return Doing(status, missed, alive, reads=reads, writes=writes, copies=copies)
+    return Activity(status, missed, alive, reads=reads, writes=writes, copies=copies)

@@ -58,7 +58,7 @@ from capray.policies.common.sql_driver import REFUSED, Ready, Result
 from capray.policies.postgres.backup import Backup, Fetch, Part, backup_connection_name
 from capray.policies.postgres.receiver import IDLE
 from capray.policies.postgres.server import MESSAGES, READ_WRITE, STANDBY, STOPPED
-from capray.replica import Action, Doing, Message, PendingWork, Replica, Request, Stream
+from capray.replica import Action, Activity, Message, PendingWork, Replica, Request, Stream
 from capray.replica.actions import SWITCHOVER
 from capray.replica.status_text import node_placeholder
 
@@ -130,26 +130,26 @@ class CloudNativePg(Replica):
     def peek(self, key: str) -> Any:
         return self.server.peek(key)
 
-    def describe_activity(self) -> Doing:
+    def describe_activity(self) -> Activity:
         server = self.server
         if self.node not in self.servers:
             return (
-                Doing("runs Kubernetes and the operator")
+                Activity("runs Kubernetes and the operator")
                 if self.plane
                 else self.driver.describe_activity()
             )
         if not server.state:
-            return Doing("is down, and waits to learn its role", (self.caller.api_node,))
+            return Activity("is down, and waits to learn its role", (self.caller.api_node,))
         if server.is_primary and self.manager.is_terminating:
-            return Doing("is shutting down, but still serves its open connections")
+            return Activity("is shutting down, but still serves its open connections")
         if server.is_primary:
-            return Doing("is the primary: answers writes and reads")
+            return Activity("is the primary: answers writes and reads")
         if server.streams:
             upstream = server.upstream
-            return Doing(
+            return Activity(
                 f"is a standby: copies the log of {node_placeholder(upstream)}", (upstream,)
             )
-        return Doing("is a standby without a primary")
+        return Activity("is a standby without a primary")
 
     # ---- start and restart -----------------------------------------------------------------------
     def on_start(self) -> None:

@@ -47,7 +47,7 @@ from capray.policies.common.sql_messages import Result as Result
 from capray.policies.common.sql_messages import Select as Select
 from capray.policies.common.sql_messages import Startup as Startup
 from capray.policies.common.sql_messages import Update as Update
-from capray.replica import LONG_AGO_US, NEVER_US, Doing, Replica, Request
+from capray.replica import LONG_AGO_US, NEVER_US, Activity, Replica, Request
 from capray.replica.status_text import AND_WAITS, node_placeholder
 from capray.replica.validation import takes_connection_name
 
@@ -361,11 +361,11 @@ class Driver(Pool):
         # the idle connections whose liveness check is pending
         self.looked_at: dict[int, tuple[int, str]] = {}
 
-    def describe_activity(self) -> Doing:
+    def describe_activity(self) -> Activity:
         """Return the status text of a node that only runs this driver."""
         if self.pending:
-            return Doing(f"asks {node_placeholder(self.server)}{AND_WAITS}", (self.server,))
-        return Doing(f"keeps nothing: its clients are served by {node_placeholder(self.server)}")
+            return Activity(f"asks {node_placeholder(self.server)}{AND_WAITS}", (self.server,))
+        return Activity(f"keeps nothing: its clients are served by {node_placeholder(self.server)}")
 
     def ask(self, request: Request, server: int | None = None) -> None:
         """Send a client's request to `server`, by default to the server of an idle connection."""

@@ -44,7 +44,7 @@ from capray.policies.crdt import types
 from capray.policies.crdt.increment_tracing import Increments, Trace, merge_traces
 from capray.policies.crdt.settings import CrdtSettings
 from capray.policies.crdt.type_adapters import LATTICES, MESSAGES, Acknowledge
-from capray.replica import Doing, Replica, Request, Stream
+from capray.replica import Activity, Replica, Request, Stream
 
 Items = dict[str, tuple[Any, Trace]]  # key -> (a state or a delta, its trace of increments)
 
@@ -87,9 +87,9 @@ class Crdt(Replica):
         state = self.states.get(key)
         return None if state is None else self.lattice.read(state)
 
-    def describe_activity(self) -> Doing:
+    def describe_activity(self) -> Activity:
         status = "answers alone, and tells the others by and by"
-        return Doing(status, tuple(p for p in self.peers if self.acked[p] < self.sequence))
+        return Activity(status, tuple(p for p in self.peers if self.acked[p] < self.sequence))
 
     # ---- Start and restart -----------------------------------------------------------------------
     def on_start(self) -> None:

@@ -80,7 +80,7 @@ from capray.policies.kafka.pending_work import find_pending_work
 from capray.policies.kafka.quorum import Quorum
 from capray.policies.kafka.settings import KafkaSettings
 from capray.policies.kafka.switchover import switch_over
-from capray.replica import Action, Doing, Message, PendingWork, Replica, Request, Stream
+from capray.replica import Action, Activity, Message, PendingWork, Replica, Request, Stream
 from capray.replica.recovery import median_us
 
 LEADER, FOLLOWER, LAGGING = "leader", "follower", "lagging"  # a lagging broker is not in the ISR
@@ -177,7 +177,7 @@ class Kafka(Replica):
             None if replica is None else [v for batch in replica.log.batches for v in batch.values]
         )
 
-    def describe_activity(self) -> Doing:
+    def describe_activity(self) -> Activity:
         return status_text.describe_status(self)
 
     # ---- starting and restarting -----------------------------------------------------------------

@@ -93,7 +93,7 @@ from capray.policies.mongodb.oplog import Oplog
 from capray.policies.mongodb.pending_work import find_pending_work
 from capray.policies.mongodb.settings import MongoSettings
 from capray.policies.mongodb.status_text import describe_status
-from capray.replica import Action, Doing, PendingWork, Replica, Request, Stream
+from capray.replica import Action, Activity, PendingWork, Replica, Request, Stream
 from capray.replica.recovery import median_us
 
 NOOP_US = 10_000_000  # periodicNoopIntervalSecs
@@ -183,7 +183,7 @@ class MongoDB(Replica):
     def peek(self, key: str) -> Any:
         return self.oplog.read(key, self.oplog.applied)
 
-    def describe_activity(self) -> Doing:
+    def describe_activity(self) -> Activity:
         return describe_status(self)
 
     # ---- starting and restarting -----------------------------------------------------------------

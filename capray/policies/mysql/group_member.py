@@ -45,7 +45,7 @@ from capray.policies.mysql.server import Server
 from capray.policies.mysql.settings import MySqlSettings
 from capray.policies.mysql.thread import XcomThread
 from capray.policies.mysql.xcom import XCOM, GroupChannel
-from capray.replica import LONG_AGO_US, Action, Doing, Replica, majority
+from capray.replica import LONG_AGO_US, Action, Activity, Replica, majority
 from capray.replica.status_text import node_placeholder
 
 ONLINE, RECOVERING, ERROR, OFFLINE = "online", "recovering", "error", "offline"
@@ -99,18 +99,22 @@ class GroupMember(Server):
         for kind in (Alive, Xcom, Read, Learn, Join, Install):
             self.handlers[kind] = lambda src, message: self.channel.on_message(src, message)
 
-    def describe_activity(self) -> Doing:
+    def describe_activity(self) -> Activity:
         if self.state != ONLINE:
             texts = {RECOVERING: "has rejoined the group, and catches up", OFFLINE: "is offline"}
-            return Doing(texts.get(self.state, "is outside the group, and is read-only"))
+            return Activity(texts.get(self.state, "is outside the group, and is read-only"))
         detector, needs = self.channel.detector, majority(len(self.channel.nodes))
         alive = tuple(detector.reachable())
         if not detector.has_majority():
             text = f"reaches {len(alive)} of the {needs} members that a write needs"
-            return Doing(text, tuple(detector.suspected_at), alive, needs)
+            return Activity(text, tuple(detector.suspected_at), alive, needs)
         if self.primary == self.owner.node:
-            return Doing(f"is the primary: a write needs {needs} members", (), alive, writes=needs)
-        return Doing(f"is a secondary of {node_placeholder(self.primary)}", (self.primary,), alive)
+            return Activity(
+                f"is the primary: a write needs {needs} members", (), alive, writes=needs
+            )
+        return Activity(
+            f"is a secondary of {node_placeholder(self.primary)}", (self.primary,), alive
+        )
 
     def refusal(self) -> str:
         return OFFLINE_MODE if self.state == OFFLINE else super().refusal()

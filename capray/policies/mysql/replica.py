@@ -69,7 +69,7 @@ from capray.policies.mysql.pending_work import find_pending_work
 from capray.policies.mysql.server import Query, Server
 from capray.policies.mysql.settings import MySqlSettings
 from capray.policies.mysql.source import ReplicatingServer
-from capray.replica import Action, Doing, Message, PendingWork, Replica, Request, Stream
+from capray.replica import Action, Activity, Message, PendingWork, Replica, Request, Stream
 from capray.replica.recovery import median_us
 
 
@@ -146,9 +146,9 @@ class MySql(Replica):
     def peek(self, key: str) -> Any:
         return self.server.values.get(key, self.server.innodb.peek(key))
 
-    def describe_activity(self) -> Doing:
+    def describe_activity(self) -> Activity:
         if self.server.is_stopping:
-            return Doing("shuts down")
+            return Activity("shuts down")
         return (
             self.server.describe_activity() if self.has_server else self.driver.describe_activity()
         )

@@ -36,7 +36,7 @@ from capray.policies.mysql.innodb import InnoDb
 from capray.policies.mysql.locks import EXCLUSIVE, LockRequest, Resume, RowLocks
 from capray.policies.mysql.messages import Event, GtidSet
 from capray.policies.mysql.settings import MySqlSettings
-from capray.replica import Action, Doing, Message, Replica
+from capray.replica import Action, Activity, Message, Replica
 
 TOO_MANY_CONNECTIONS = "1040 too many connections"
 SHUT_DOWN = "1053 server shutdown in progress"
@@ -131,9 +131,9 @@ class Server:
         self.innodb.disconnected(name)
         self.unaccepted.pop((peer, name), None)
 
-    def describe_activity(self) -> Doing:
+    def describe_activity(self) -> Activity:
         """Return the server's status text."""
-        return Doing("is the one server, and answers alone")
+        return Activity("is the one server, and answers alone")
 
     def has_caught_up(self) -> bool:
         """Return whether this restarted server is a full and up-to-date member again."""

@@ -37,7 +37,7 @@ from capray.policies.mysql.receiver import STOPPED, STREAMING, Receiver, binlog_
 from capray.policies.mysql.server import SHUT_DOWN, Server
 from capray.policies.mysql.settings import MySqlSettings
 from capray.policies.mysql.source_switchover import SWITCHOVER, SwitchoverRequests
-from capray.replica import LONG_AGO_US, Action, Doing, Replica
+from capray.replica import LONG_AGO_US, Action, Activity, Replica
 from capray.replica.status_text import node_placeholder
 
 SOURCE = "source"  # the kind of journal record that names the source and its epoch
@@ -84,22 +84,22 @@ class ReplicatingServer(Server):
             HandoverEnded: self.switchovers.on_ended,
         }
 
-    def describe_activity(self) -> Doing:
+    def describe_activity(self) -> Activity:
         source = node_placeholder(self.source)
         if self.source != self.owner.node:
             verbs = {STREAMING: "copies the log of", STOPPED: "has stopped trying to reach"}
             verb = verbs.get(self.receiver.state, "tries to reach")
-            return Doing(f"is a replica: {verb} {source}", (self.source,))
+            return Activity(f"is a replica: {verb} {source}", (self.source,))
         if self.is_frozen:
-            return Doing("is the source: is read-only for a switchover")
+            return Activity("is the source: is read-only for a switchover")
         if not self.is_waiting_on:
-            return Doing("is the source: answers alone, and replicates later")
+            return Activity("is the source: answers alone, and replicates later")
         needs = self.settings.rpl_semi_sync_source_wait_for_replica_count + 1
         if self.deadlines:
-            return Doing(
+            return Activity(
                 f"is the source: waits until {needs} nodes have a write", self.others, needs=needs
             )
-        return Doing(f"is the source: a write needs {needs} nodes", reads=1, writes=needs)
+        return Activity(f"is the source: a write needs {needs} nodes", reads=1, writes=needs)
 
     # ---- roles -----------------------------------------------------------------------------------
     def recover(self, journal: list[Any]) -> None:

@@ -42,7 +42,7 @@ from capray.policies.omnipaxos.messages import (
 from capray.policies.omnipaxos.paxos import ACCEPT, FOLLOWER, LEADER, PREPARE_SENT, SequencePaxos
 from capray.policies.omnipaxos.sessions import Sessions
 from capray.policies.omnipaxos.settings import OmniPaxosSettings
-from capray.replica import Doing, PendingWork, Request
+from capray.replica import Activity, PendingWork, Request
 from capray.replica.status_text import AND_WAITS, node_placeholder
 
 ROUND, RESEND, RECONNECTED = "round", "resend", "reconnected"  # events other than messages
@@ -88,7 +88,7 @@ class OmniPaxos(Sessions):
     def peek(self, key: str) -> Any:
         return self.store.get(key, (None, 0))[0]
 
-    def describe_activity(self) -> Doing:
+    def describe_activity(self) -> Activity:
         paxos, most = self.paxos, self.paxos.majority
         needed, leaderless = f"{most} of {self.nodes} nodes", "has no leader"
         if paxos.role == LEADER:
@@ -96,22 +96,22 @@ class OmniPaxos(Sessions):
             if paxos.phase != ACCEPT:
                 awaited = tuple(n for n, p in paxos.peers.items() if p.state == PREPARE_SENT)
                 status = f"wants to lead: {needed} must promise to follow"
-                return Doing(status, awaited, needs=most, lacks=leaderless)
+                return Activity(status, awaited, needs=most, lacks=leaderless)
             if self.log.decided < len(self.log.entries):
                 have = self.nodes - len(behind)
                 status = f"leads: {needed} must write it down, {have} did"
-                return Doing(status, behind, needs=most)
-            return Doing(f"leads: whatever it answers needs {needed}", reads=most, writes=most)
+                return Activity(status, behind, needs=most)
+            return Activity(f"leads: whatever it answers needs {needed}", reads=most, writes=most)
         leader = self.log.promise[1]
         if leader in (-1, self.node):
             status = f"{leaderless}: one must reach {needed}"
-            return Doing(status, paxos.others, needs=most, lacks=leaderless)
+            return Activity(status, paxos.others, needs=most, lacks=leaderless)
         status = (
             f"has asked {node_placeholder(leader)}{AND_WAITS}"
             if self.own
             else f"follows {node_placeholder(leader)}"
         )
-        return Doing(status, (leader,))
+        return Activity(status, (leader,))
 
     def pending_work(self) -> PendingWork | None:
         if not self.election.happy:

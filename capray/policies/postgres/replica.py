@@ -66,7 +66,7 @@ from capray.policies.postgres.server import (
     Server,
 )
 from capray.policies.postgres.settings import PostgresSettings
-from capray.replica import Action, Change, Doing, Message, PendingWork, Replica, Request, Stream
+from capray.replica import Action, Activity, Change, Message, PendingWork, Replica, Request, Stream
 from capray.replica.actions import SWITCHOVER
 from capray.replica.status_text import node_placeholder
 
@@ -145,24 +145,24 @@ class Postgres(Replica):
     def peek(self, key: str) -> Any:
         return self.server.peek(key)
 
-    def describe_activity(self) -> Doing:
+    def describe_activity(self) -> Activity:
         server = self.server
         if server.is_empty:
-            return Doing("has no data yet: copies the primary's", self.others)
+            return Activity("has no data yet: copies the primary's", self.others)
         if server.process:
-            return Doing("shuts down", tuple(server.senders.connected))
+            return Activity("shuts down", tuple(server.senders.connected))
         if not server.state:
             return self.driver.describe_activity()
         if server.state == STANDBY:
             what = "copies" if server.streams else "asks for"
             upstream = server.upstream
-            return Doing(
+            return Activity(
                 f"is the standby: {what} the log of {node_placeholder(upstream)}", (upstream,)
             )
         if server.sessions.waits():
             waits = ", ".join(map(node_placeholder, self.others))
-            return Doing(f"is the primary: waits for {waits} to have it too", self.others)
-        return Doing("is the primary: answers writes and reads")
+            return Activity(f"is the primary: waits for {waits} to have it too", self.others)
+        return Activity("is the primary: answers writes and reads")
 
     # ---- start and restart -----------------------------------------------------------------------
     def on_start(self) -> None:

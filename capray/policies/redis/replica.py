@@ -93,8 +93,8 @@ from capray.policies.redis.shutdown import Shutdown
 from capray.policies.redis.stop_hook import StopHook
 from capray.replica import (
     Action,
+    Activity,
     Change,
-    Doing,
     Message,
     PendingWork,
     Replica,
@@ -211,25 +211,25 @@ class Redis(Replica):
     def peek(self, key: str) -> Any:
         return written_value(self.server.read(key))
 
-    def describe_activity(self) -> Doing:
+    def describe_activity(self) -> Activity:
         down = {instance.node for instance in self.sentinel.redis if instance.s_down}
         alive = tuple(node for node in range(self.nodes) if node not in down)
         master, elected = self.server.master, self.sentinel.failover.promoted
         if elected != NOBODY:
-            return Doing(f"makes {node_placeholder(elected)} the primary", (elected,), alive)
+            return Activity(f"makes {node_placeholder(elected)} the primary", (elected,), alive)
         if not self.server.is_running:
-            return Doing("runs only its Sentinel", (), alive)
+            return Activity("runs only its Sentinel", (), alive)
         if master == NOBODY:
-            return Doing("is primary: answers alone, and copies later", (), alive)
+            return Activity("is primary: answers alone, and copies later", (), alive)
         if master in down:
             votes = max(majority(self.nodes), self.settings.quorum)
             others = tuple(node for node in range(self.nodes) if node != self.node)
             status = f"copied {node_placeholder(master)}: {votes} of {self.nodes} must vote for a new primary"
-            return Doing(status, others, alive, needs=votes, lacks="has no primary")
+            return Activity(status, others, alive, needs=votes, lacks="has no primary")
         status = f"copies {node_placeholder(master)}"
         if self.pools.pending:
             status += ", and has asked it"
-        return Doing(status, (master,), alive)
+        return Activity(status, (master,), alive)
 
     # ---- starting and restarting -----------------------------------------------------------------
     def on_start(self) -> None:

@@ -79,7 +79,7 @@ from capray.policies.write_all.two_phase_messages import (
     Transaction,
     Vote,
 )
-from capray.replica import Doing, PendingWork, Replica, Request, Stream
+from capray.replica import Activity, PendingWork, Replica, Request, Stream
 from capray.replica.status_text import node_placeholder
 
 BACKOFF_LIMIT = 4  # how many times the pause between attempts may double
@@ -122,21 +122,21 @@ class WriteAll(Replica):
         row = self.rows.get(key)
         return None if row is None else row.value
 
-    def describe_activity(self) -> Doing:
+    def describe_activity(self) -> Activity:
         for write in reversed(self.transactions.values()):
             missing = tuple(peer for peer in self.others if write.missing >> peer & 1)
             if write.phase == PREPARING:
                 agreed = self.nodes - len(missing)
                 status = f"writes {write.key}: all {self.nodes} nodes must agree, {agreed} did"
-                return Doing(status, missing, needs=self.nodes)
+                return Activity(status, missing, needs=self.nodes)
             if write.phase == LOGGED:
-                return Doing(f"has committed {write.key}, and tells the others", missing)
+                return Activity(f"has committed {write.key}, and tells the others", missing)
         for tid, (key, _) in self.in_doubt.items():
-            return Doing(
+            return Activity(
                 f"agreed to write {key}, and waits for {node_placeholder(tid[0])}'s word", (tid[0],)
             )
         status = f"answers reads alone; a write needs all {self.nodes} nodes"
-        return Doing(status, reads=1, writes=self.nodes)
+        return Activity(status, reads=1, writes=self.nodes)
 
     def pending_work(self) -> PendingWork | None:
         # Every write is in doubt for a moment, so only a write that has outlasted both phases counts.

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from capray.replica import Doing, Message, Replica, Request
+from capray.replica import Activity, Message, Replica, Request
 
 Stamp = tuple[int, int]  # the larger is the newer: a count, a machine
 
@@ -102,5 +102,5 @@ class Equals(Replica):
     def peek(self, key: str) -> Any:
         return self.held(key)[1]
 
-    def describe_activity(self) -> Doing:
-        return Doing("keeps a copy")
+    def describe_activity(self) -> Activity:
+        return Activity("keeps a copy")

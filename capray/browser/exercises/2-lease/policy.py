@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from capray.replica import Doing, Message, Replica, Request
+from capray.replica import Activity, Message, Replica, Request
 
 PATIENCE = 800_000  # microseconds that A waits for a silent machine
 RENEW = 200_000  # so often a new lease is asked for
@@ -124,7 +124,7 @@ class Leases(Replica):
     def peek(self, key: str) -> Any:
         return self.data[key].value if key in self.data else None
 
-    def describe_activity(self) -> Doing:
-        return Doing(
+    def describe_activity(self) -> Activity:
+        return Activity(
             "asks for leases" if self.node else "orders all writes"
         )

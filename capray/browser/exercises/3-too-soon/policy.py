@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from capray.replica import Doing, Message, Replica, Request
+from capray.replica import Activity, Message, Replica, Request
 
 
 class Ask(Message, frozen=True):
@@ -72,5 +72,5 @@ class Keeper(Replica):
     def peek(self, key: str) -> Any:
         return self.data.get(key)
 
-    def describe_activity(self) -> Doing:
-        return Doing("asks A" if self.node else "keeps all data")
+    def describe_activity(self) -> Activity:
+        return Activity("asks A" if self.node else "keeps all data")
