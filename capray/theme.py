@@ -167,15 +167,19 @@ def make_units_nonbreaking(said: str) -> str:
     return _UNIT.sub("\\1\u00a0\\2", said)
 
 
-def policy_name(policy: str, nodes: int, plain: bool = False) -> str:
+def policy_name(policy: str, nodes: int | None, plain: bool = False) -> str:
     """Return the display name of a policy, whatever its settings are. With `plain`, return the
     name in plain words, which the lesson and the `play` pages use.
 
     >>> policy_name("redis", 3), policy_name("write-all", 5, plain=True), policy_name("mine", 3)
     ('Redis Sentinel', 'A database writing to all 5 machines', 'mine')
+    >>> policy_name("write-all", None, plain=True)
+    'A database writing to all machines'
     """
     profile = registered_profile(policy)
-    return (profile.plain_title.format(nodes=nodes) if plain else "") or profile.title or policy
+    if plain and profile.plain_title:
+        return " ".join(profile.plain_title.format(nodes="" if nodes is None else nodes).split())
+    return profile.title or policy
 
 
 def database_name(policy: str, settings: Mapping[str, Any], nodes: int, plain: bool = False) -> str:

@@ -77,9 +77,7 @@ def _touch_page(tasks: Sequence[Exercise]) -> str:
         + "</optgroup>"
         for chapter in chapters()
     ]
-    names = {
-        name: theme.policy_name(name, 3, plain=True).replace("all 3", "all") for name in POLICIES
-    }
+    names = {name: theme.policy_name(name, None, plain=True) for name in POLICIES}
     lesson = build_session_from_file(None, [], [], {}).show()
     body = Template(_text("touch.html")).substitute(
         STORIES="".join(stories),

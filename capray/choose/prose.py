@@ -15,6 +15,7 @@ from capray.choose.question import Candidate, differing_setting_names
 from capray.choose.ranking import Findings
 from capray.choose.setting_advice_and_safety import is_safer, phrase_advice
 from capray.errors import UNITS_US, duration_us
+from capray.policies.profiles import registered_profile
 from capray.theme import format_count, join_names, policy_name
 
 CUT_WISH = "No configuration stayed both linearizable and available on both sides."
@@ -95,7 +96,8 @@ class RecommendationText:
 
         The name is "the cluster" if several databases are compared or the name has several words.
         """
-        name = _database_name(self.settings[candidate]).partition(",")[0].removesuffix(" Sentinel")
+        setting = self.settings[candidate]
+        name = registered_profile(setting.policy).product or _database_name(setting)
         return "the cluster" if self.stores or " " in name else name
 
     def _best(self) -> str:

@@ -94,6 +94,7 @@ class DatabaseProfile:
         title: The display name as operators say it, such as `Redis Sentinel`.
         plain_title: The display name in plain words, for the lesson and the `play` pages. It may
             contain `{nodes}`. By default it is `title`.
+        product: The name of the database alone, if its title also names a failover tool.
         leader: What the database calls its leader, such as `primary`. It is empty if the database
             has no leader.
         conflict_winner: Which write survives if both sides of a network partition accepted one: the
@@ -128,6 +129,7 @@ class DatabaseProfile:
     name: ClassVar[str] = ""
     title: ClassVar[str] = ""
     plain_title: ClassVar[str] = ""
+    product: ClassVar[str] = ""
     leader: ClassVar[str] = "leader"
     conflict_winner: ClassVar[Literal["newer", "primary", ""]] = ""
     client_library: ClassVar[str] = "balancer"

@@ -28,6 +28,7 @@ class CurveAxis(NamedTuple):
 
     `fixed` has a phrase for each value that all these trials share. If the lines stand for the
     values of a dimension, `configuration` is the label of the configuration that they belong to.
+    `fixed_in_sentence` pairs each phrase with its form in a sentence, beginning with the cluster size.
     """
 
     name: str
@@ -38,6 +39,7 @@ class CurveAxis(NamedTuple):
     is_numeric: bool = True  # Otherwise the positions only put the values in order.
     noun: str = ""
     configuration: str = ""
+    fixed_in_sentence: tuple[tuple[str, str], ...] = ()
 
     @property
     def ticks(self) -> list[Tick]:
@@ -211,6 +213,10 @@ def split_into_axes(
     return [
         _build_axis(candidates[place], trials)._replace(
             fixed=tuple(named[i].phrases[tick] for i, tick in fixed),
+            fixed_in_sentence=tuple(
+                (named[i].phrases[tick], named[i].in_sentence.get(tick, named[i].phrases[tick]))
+                for i, tick in sorted(fixed, key=lambda value: named[value[0]].name != NODES)
+            ),
             configuration=configurations[configuration] if by else "",
         )
         for (configuration, place, fixed), trials in sorted(groups.items())

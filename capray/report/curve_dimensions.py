@@ -54,6 +54,7 @@ class Dimension(NamedTuple):
         phrases: The words for each tick in a legend, such as `election timeout 2 s`.
         log_from: The factor that the values must span to get a log scale, or 0 if the values are
             not numbers.
+        in_sentence: The words for each tick in a sentence, if they differ from its phrase.
     """
 
     name: str
@@ -63,6 +64,7 @@ class Dimension(NamedTuple):
     ticks: Mapping[Any, Tick]
     phrases: Mapping[Tick, str]
     log_from: float
+    in_sentence: Mapping[Tick, str] = {}
 
     @property
     def varies(self) -> bool:
@@ -123,7 +125,9 @@ def _duration_dimension(rows: Sequence[Row]) -> Dimension:
     durations_us: dict[str, list[float]] = {}
     for row in rows:
         durations_us.setdefault(row[DURATION], []).append(row["duration_us"])
-    ticks, phrases = {}, {}
+    ticks = {}
+    phrases = {}
+    in_sentence = {}
     for text, values in durations_us.items():
         is_fixed = text[:1].isdigit()  # Otherwise each seed drew a duration from a distribution.
         if any(values):
@@ -136,8 +140,12 @@ def _duration_dimension(rows: Sequence[Row]) -> Dimension:
             phrase = f"no partition for {seconds:.4g} s" if seconds else "no partition"
         ticks[text] = Tick(seconds, f"{seconds:.4g}" if is_fixed else text)
         phrases[ticks[text]] = phrase
+        if is_fixed and any(values):
+            in_sentence[ticks[text]] = f"a partition of {seconds:.4g} s"
     noun, title = "partition duration", "Partition duration (s)"
-    return Dimension(DURATION, noun, title, DURATION, ticks, phrases, DURATION_LOG_FROM)
+    return Dimension(
+        DURATION, noun, title, DURATION, ticks, phrases, DURATION_LOG_FROM, in_sentence
+    )
 
 
 def _setting_dimension(rows: Sequence[Row], name: str) -> Dimension:

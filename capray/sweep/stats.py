@@ -101,15 +101,20 @@ class MetricSummary(NamedTuple):
             del fields["censored"], fields["omitted"]
         return fields
 
-    def note(self, column: str) -> str:
+    def note(self, column: str, separator: str = " ") -> str:
         """Say how many trials the mean of `column` leaves out, or return "" if it has them all.
+
+        `separator` stands between the number of trials and the event that never happened in them.
 
         >>> MetricSummary(16.5, None, None, 1, 14, 0).note("convergence_us")
         '14 of 15 trials never converged'
         """
         noun = "trial" if self.total == 1 else "trials"
-        counts = ((self.censored, describe_censoring(column)), (self.omitted, "had no value"))
-        return " and ".join(f"{n} of {self.total} {noun} {what}" for n, what in counts if n)
+        counts = (
+            (self.censored, separator + describe_censoring(column)),
+            (self.omitted, " had no value"),
+        )
+        return " and ".join(f"{n} of {self.total} {noun}{what}" for n, what in counts if n)
 
 
 class Difference(NamedTuple):

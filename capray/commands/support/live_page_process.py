@@ -63,7 +63,8 @@ SHARE = 0.02
 MOST_ROWS = 20_000  # the live report of a larger sweep uses only its first trials
 OFTEN_S, SELDOM_S = 4.0, 60.0  # the shortest and longest time between updates
 ORPHANED_S = 2.0
-RUNNING_STATUS = re.compile("(id=status><b>[^<]*</b>[^<]*: )the sweep is running[^<]*")
+RUNNING = "the sweep is running"
+RUNNING_STATUS = re.compile(f"(id=status><b>[^<]*</b>[^<]*: ){re.escape(RUNNING)}[^<]*")
 
 
 class LivePageRenderer:
@@ -170,11 +171,9 @@ def status_words(where: dict[str, Any], running: bool, manifest: Manifest) -> st
     done, total, failed = (f"{where[name]:,}" for name in ("done", "total", "failed"))
     counts = f"<b>{done} of {total} trials</b>" + (f", {failed} failed" if where["failed"] else "")
     if running and where.get("missing"):
-        return f"{counts}: the sweep is running, and this page updates as trials finish."
+        return f"{counts}: {RUNNING}, and this page updates as trials finish."
     if running:
-        return (
-            f"{counts}: the sweep is running. Every point has a trial, and more seeds will follow."
-        )
+        return f"{counts}: {RUNNING}. Every point has a trial, and more seeds will follow."
     return f"{counts}: {describe_how_to_resume(manifest)}"
 
 

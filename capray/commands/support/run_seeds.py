@@ -103,7 +103,7 @@ def _run_trials(
 ) -> Iterator[SeededTrial]:
     """Yield the measured trials as they finish. Raises TrialsFailed or InputError if one fails."""
     jobs = [(index, scenario_for(seed), seed) for index, seed in enumerate(seeds)]
-    measure_trial = partial(_measure_trial, request)
+    measure_trial = partial(_measure_trial, request, seeds)
     with Engine(request.where, "run") as engine:
         # Ray's workers may lack the user's metrics and claims, so their records are measured here.
         is_local = request.where.engine == "local"
@@ -118,7 +118,9 @@ def _run_trials(
             yield measure_trial(scenario, outcome) if isinstance(outcome, Record) else outcome
 
 
-def _measure_trial(request: RunRequest, scenario: Scenario, record: Record) -> SeededTrial:
+def _measure_trial(
+    request: RunRequest, seeds: range, scenario: Scenario, record: Record
+) -> SeededTrial:
     """Reduce a trial's record to what the summary needs."""
     measurement = measure(record)
     custom = compute_user_measures(request.measures, record, measurement)
@@ -135,7 +137,7 @@ def _measure_trial(request: RunRequest, scenario: Scenario, record: Record) -> S
         digest=record.digest(),
         measurement=measurement,
         custom_metrics=list(custom),
-        setup=list_setup(record, scenario),
+        setup=list_setup(record, scenario, seeds),
         notes=fault_notes(scenario, record),
         unexpected=unexpected,
     )

@@ -197,11 +197,9 @@ def _headline(metrics: dict[str, MetricOverSeeds]) -> Iterator[str]:
 
 def _list_setup(trials: Sequence[SeededTrial]) -> Iterator[tuple[str, str]]:
     """Yield the first trial's setup, and mark the lines that differ in other trials."""
-    first, last = trials[0], trials[-1]
+    first = trials[0]
     for label, text in first.setup:
-        if text.endswith(f"seed {first.seed}") and last is not first:
-            text = f"{text.rpartition('seed ')[0]}seeds {first.seed} to {last.seed}"
-        elif any((label, text) not in trial.setup for trial in trials):
+        if any((label, text) not in trial.setup for trial in trials):
             text += f" (with seed {first.seed})"
         yield label, text
 

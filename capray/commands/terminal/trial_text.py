@@ -50,12 +50,16 @@ def _details(record: Record, scenario: Scenario | None) -> FaultDetails:
 
 
 # ---- the setup -----------------------------------------------------------------------------------
-def list_setup(record: Record, scenario: Scenario | None) -> list[Pair]:
-    """Return the lines that describe the cluster, the faults and the workload."""
+def list_setup(record: Record, scenario: Scenario | None, seeds: range = range(0)) -> list[Pair]:
+    """Return the lines that describe the cluster, the faults and the workload.
+
+    If the trial is one of several, `seeds` are the seeds of them all.
+    """
     settings = [] if scenario is None else _list_settings(scenario)
     kind = "simulated node" if record.real is None else "real node"
     zones = f" in {scenario.zones} zones" if scenario and scenario.zones else ""
-    cluster = [format_count(record.nodes, kind) + zones, *settings, f"seed {record.seed}"]
+    seed = f"seeds {seeds[0]} to {seeds[-1]}" if len(seeds) > 1 else f"seed {record.seed}"
+    cluster = [format_count(record.nodes, kind) + zones, *settings, seed]
     pairs = [("Cluster", ", ".join(cluster))]
     faults = record.scheduled_faults
     for fault in faults[:MOST_FAULTS]:

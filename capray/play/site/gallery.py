@@ -22,6 +22,7 @@ from capray.play.site.share_card import worst_event_index
 from capray.play.site.story_events import animations_of, list_story_events
 from capray.play.site.story_page import static_page
 from capray.play.site.story_presentation import StoryPresentation
+from capray.policies.profiles import registered_profile
 from capray.theme import ValueColours, policy_name
 
 FRAMES = 7  # The largest number of frames in a card's animation.
@@ -185,9 +186,8 @@ def incident_card(presentation: StoryPresentation) -> str:
         for incident in chapter.incidents
         if incident.file == presentation.name
     )
-    database = re.split(
-        ", | with | under ", policy_name(presentation.policy, len(animation.names), plain=True)
-    )[0]
+    plain_name = policy_name(presentation.policy, len(animation.names), plain=True)
+    database = registered_profile(presentation.policy).product or plain_name
     return CARD.format(
         name=presentation.name,
         still=still - first,

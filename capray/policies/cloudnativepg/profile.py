@@ -18,6 +18,7 @@ class Profile(DatabaseProfile):
     name = "cloudnativepg"
     title = "PostgreSQL, CloudNativePG"
     plain_title = "PostgreSQL under CloudNativePG"
+    product = "PostgreSQL"
     leader = "primary"
     conflict_winner = "primary"
     client_library = "libpq"

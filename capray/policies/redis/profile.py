@@ -22,6 +22,7 @@ class Profile(DatabaseProfile):
     name = "redis"
     title = "Redis Sentinel"
     plain_title = "Redis with Sentinel"
+    product = "Redis"
     leader = "primary"
     conflict_winner = "primary"
     explanations = (SPLIT_BRAIN, NO_LEADER)

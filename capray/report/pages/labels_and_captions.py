@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 from capray.measures.definition import Definition
 from capray.measures.measure import DEFINITIONS, definition_of
-from capray.report.plot_series import BROKE, LINE_NAME, OF_RESULT, WORKLOAD, ZONES
+from capray.report.plot_series import BROKE, LINE_NAME, OF_RESULT, TOTAL_WORKLOAD, WORKLOAD, ZONES
 from capray.sweep.stats import is_censored
 from capray.sweep.user_measures import is_user_measure_column
 from capray.vocabulary import metric_column
@@ -69,7 +69,7 @@ def select_measure_columns(rows: Sequence[Mapping[str, Any]]) -> list[MeasureCol
             "us" if name.endswith("_us") else "count",
         )
         for name in columns
-        if name not in (OF_RESULT, BROKE, LINE_NAME, WORKLOAD, ZONES)
+        if name not in (OF_RESULT, BROKE, LINE_NAME, WORKLOAD, TOTAL_WORKLOAD, ZONES)
         and is_user_measure_column(name)
     ]
     lines = [*SUMMARY, *custom]

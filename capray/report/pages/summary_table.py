@@ -123,7 +123,7 @@ def _estimated(column: MeasureColumn, rows: Sequence[Row]) -> str:
     """
     estimate, missing = best_estimate(rows, column.column), count_missing(rows, column.column)
     if missing.censored:
-        return escape(missing.note(column.column)).replace(" never", "<br>never")
+        return escape(missing.note(column.column, separator="\n")).replace("\n", "<br>")
     if estimate is None:
         return "\N{EN DASH}"
     mean, _, interval = format_estimate_briefly(estimate, column.how).partition(" [")

@@ -60,6 +60,7 @@ from capray.report.pages.trial_table import (
 from capray.report.plot_series import (
     BROKE,
     LINE_NAME,
+    TOTAL_WORKLOAD,
     WORKLOAD,
     ZONES,
     deadline_of,
@@ -332,6 +333,7 @@ def add_display_names(rows: Sequence[Row], manifest: Manifest) -> list[Row]:
     """
     names, faults = {}, describe_sweep_faults(manifest)
     workloads, swept = describe_sweep_workloads(manifest), describe_swept_values(rows)
+    total_workloads = describe_sweep_workloads(manifest, in_total=True)
     zones = _count_zones(manifest)
     for nodes in {row.get("nodes") or 0 for row in rows}:
         # Only configurations that ran at this size can be confused with each other.
@@ -357,6 +359,7 @@ def add_display_names(rows: Sequence[Row], manifest: Manifest) -> list[Row]:
             LINE_NAME: line_name,
             BROKE: faults.get(place),
             WORKLOAD: workloads.get(place),
+            TOTAL_WORKLOAD: total_workloads.get(place),
             ZONES: zones.get(place),
         }
         more = {column: text for column, text in words.items() if text}

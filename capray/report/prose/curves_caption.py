@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Collection, Iterable, Sequence
 from typing import TYPE_CHECKING
 
@@ -11,7 +10,7 @@ from capray.plain_data import Row
 from capray.policies.profiles import registered_profile
 from capray.report.curve_axes import CurveAxis, line_label, point_of
 from capray.report.metric_titles import title_of
-from capray.report.plot_series import BROKE, WORKLOAD, ZONES, describe_missing
+from capray.report.plot_series import BROKE, TOTAL_WORKLOAD, WORKLOAD, ZONES, describe_missing
 from capray.report.prose.unsettled_trials import describe_unsettled_trials
 from capray.sweep.partition_side_sizes import side_sizes
 from capray.theme import format_count, join_names
@@ -21,7 +20,6 @@ if TYPE_CHECKING:
 
 
 DISTINCT_OUTCOMES = "Rings show the single trials of a point if their outcomes are distinct."
-_RATE = re.compile(r"([\d.]+) (requests/s) per node(.*)")
 
 
 def describe_curves(
@@ -106,17 +104,16 @@ def common_fixed_values(axes: Sequence[CurveAxis]) -> list[str]:
 def _describe_fixed_values(axes: Sequence[CurveAxis]) -> list[str]:
     if len({axis.name for axis in axes}) < len(axes) or axes[0].configuration:
         common = common_fixed_values(axes)
-        return [f"All points use {_join_values(common)}."] if common else []
+        return [f"All points use {_join_values(axes[0], common)}."] if common else []
     return [
-        f"The plots by {axis.noun} use {_join_values(axis.fixed)}."
+        f"The plots by {axis.noun} use {_join_values(axis, axis.fixed)}."
         for axis in axes
         if len(axis.fixed) > 1  # A single value is easy to see in the axis's title.
     ]
 
 
-def _join_values(values: Sequence[str]) -> str:
-    values = sorted(values, key=lambda value: not re.fullmatch(r"\S+ nodes?", value))
-    return join_names([re.sub(r"^(\S+ s) partition$", r"a partition of \1", it) for it in values])
+def _join_values(axis: CurveAxis, values: Collection[str]) -> str:
+    return join_names([words for value, words in axis.fixed_in_sentence if value in values])
 
 
 def describe_real_servers(rows: Sequence[Row]) -> str:
@@ -190,8 +187,9 @@ def _isolates_leader(shape: str, nodes: int) -> bool:
 
 def _describe_workload(rows: Sequence[Row]) -> str:
     workloads = list(dict.fromkeys(row[WORKLOAD] for row in rows if WORKLOAD in row))
-    if len(workloads) > 1 and (total := _total_workload(rows)):
-        workloads = [total]
+    totals = {row.get(TOTAL_WORKLOAD) for row in rows}
+    if len(workloads) > 1 and len(totals) == 1 and None not in totals:
+        workloads = list(totals)
     if len(workloads) > 2:
         return "The workload differs between the points."
     if len(workloads) == 2:
@@ -199,16 +197,6 @@ def _describe_workload(rows: Sequence[Row]) -> str:
             f"Depending on the point, the workload is either ({workloads[0]}) or ({workloads[1]})."
         )
     return f"The workload is {workloads[0]}." if workloads else ""
-
-
-def _total_workload(rows: Sequence[Row]) -> str:
-    """Return the workload of the whole cluster if it is the same at every size, and else ""."""
-    totals = set()
-    for workload, nodes in {(row.get(WORKLOAD, ""), row["nodes"]) for row in rows}:
-        if (match := _RATE.fullmatch(workload)) is None:
-            return ""
-        totals.add(f"{float(f'{float(match[1]) * nodes:.3g}'):g} {match[2]} in total{match[3]}")
-    return totals.pop() if len(totals) == 1 else ""
 
 
 def _describe_seeds(counts: Sequence[int], has_medians: bool, has_real_markers: bool) -> str:

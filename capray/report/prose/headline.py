@@ -324,7 +324,9 @@ def _describe_unavailability(store: DatabaseSummary) -> str:
 
 
 def _spell_out_bounds(text: str) -> str:
-    return re.sub(r">(?=\d+%)", "more than ", re.sub(r"<(?=\d+%|1 ack|1 of)", "less than ", text))
+    """Write the signs of rounded numbers, as in `>99%` and `<1`, in words."""
+    text = re.sub(r"(?<!\w)<(?=\d+%|1 )", "less than ", text)
+    return re.sub(r">(?=\d+%)", "more than ", text)
 
 
 def format_mean_count(mean: float) -> str:

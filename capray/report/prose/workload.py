@@ -18,8 +18,12 @@ if TYPE_CHECKING:
     from capray.sweep.storage.manifest import Manifest
 
 
-def describe_workload(load: OfferedLoad, key_noun: str = "key") -> str:
-    """Return a phrase such as `8 requests/s per node, 90% reads, 1 key, 1 s timeout`."""
+def describe_workload(load: OfferedLoad, key_noun: str = "key", total_of: int = 0) -> str:
+    """Return a phrase such as `8 requests/s per node, 90% reads, 1 key, 1 s timeout`.
+
+    If every node sends requests at the same rate, `total_of` can give the number of nodes, and the
+    phrase then has their total rate.
+    """
     timeout = f"{format_duration(load.timeout_us)} timeout"
     if not any(load.rates):
         return f"no background load, {timeout}"
@@ -31,19 +35,25 @@ def describe_workload(load: OfferedLoad, key_noun: str = "key") -> str:
         return f"{rate} transactions/s per {sender}, {timeout}"
     reads = " to ".join(map(percent, sorted({min(load.read_shares), max(load.read_shares)})))
     keys = format_count(load.keys, key_noun)
-    return f"{rate} requests/s per {sender}, {reads} reads, {keys}, {timeout}"
+    requests = f"{rate} requests/s per {sender}"
+    if total_of and len(load.rates) == 1 and not load.has_remote_clients:
+        requests = f"{float(f'{min(load.rates) * total_of:.3g}'):g} requests/s in total"
+    return f"{requests}, {reads} reads, {keys}, {timeout}"
 
 
-def describe_sweep_workloads(manifest: Manifest) -> dict[Place, str]:
+def describe_sweep_workloads(manifest: Manifest, in_total: bool = False) -> dict[Place, str]:
     """Return the workload of each point of a sweep. Other kinds of results have no entries.
 
+    With `in_total`, the rate is that of the whole cluster if all its nodes have the same rate.
     A point is left out if another version of capray stored workload fields that are unknown here.
     """
     if manifest.get("kind") != "sweep":
         return {}
     sweep = sweep_from_manifest(manifest)
     return {
-        (point.variant.label, point.nodes, point.duration): describe_workload(load)
+        (point.variant.label, point.nodes, point.duration): describe_workload(
+            load, total_of=point.nodes if in_total else 0
+        )
         + _describe_scheduled(build_scenario_dict(sweep, point, 0))
         for point in points(sweep)
         if (load := offered_load_of_point(sweep, point)) is not None
