@@ -3,6 +3,7 @@
 import ast
 import graphlib
 import re
+from collections.abc import Callable, Iterator
 from functools import cache
 from pathlib import Path
 from typing import NamedTuple
@@ -46,10 +47,12 @@ class Import(NamedTuple):
     kind: str
 
 
+@cache
 def place(path: Path) -> str:
     return path.relative_to(PACKAGE).as_posix()
 
 
+@cache
 def layer(path: Path) -> str:
     """Return `policies` for `capray/policies/common/ring.py`, `errors` for `capray/errors.py`, and
     `clients` for `capray/policies/redis/integration/client.py`."""
@@ -63,14 +66,23 @@ MODULES = {
     f"capray/{place(path)[:-3]}".removesuffix("/__init__").replace("/", "."): path for path in FILES
 }
 LAYERED = [path for path in FILES if layer(path) not in FACADES]
+# Most nodes are expressions, and an expression can import only in a file that matches this pattern.
+IMPORT_BY_NAME = re.compile(r"""["']capray\.|import_module|__import__""")
 
 
-@cache
-def syntax_tree(path: Path) -> ast.Module:
-    return ast.parse(path.read_text())
+def child_statements(node: ast.AST) -> list[ast.AST]:
+    """Return the statements, exception handlers and match cases directly under `node`."""
+    blocks = ("body", "handlers", "cases", "orelse", "finalbody")
+    return [child for block in blocks for child in getattr(node, block, ())]
 
 
-def find_imports(node: ast.AST, kind: str = "statement") -> list[Import]:
+def walk_statements(node: ast.AST) -> Iterator[ast.AST]:
+    yield node
+    for child in child_statements(node):
+        yield from walk_statements(child)
+
+
+def find_imports(node: ast.AST, children: Callable, kind: str = "statement") -> list[Import]:
     """Return every import under `node`, including imports in functions and imports by name.
 
     Any string that holds the path of one of capray's modules counts as an import by name, because
@@ -85,12 +97,14 @@ def find_imports(node: ast.AST, kind: str = "statement") -> list[Import]:
         path = node.value.partition(":")[0].rstrip(".")
         return [Import(path, "name")] if path in MODULES and path != "capray" else []
     if isinstance(node, ast.If) and ast.unparse(node.test) == "TYPE_CHECKING":
-        typing = [found for child in node.body for found in find_imports(child, "typing")]
-        return typing + [found for child in node.orelse for found in find_imports(child, kind)]
+        typing = [found for child in node.body for found in find_imports(child, children, "typing")]
+        return typing + [
+            found for child in node.orelse for found in find_imports(child, children, kind)
+        ]
     imports = []
-    for child in ast.iter_child_nodes(node):
+    for child in children(node):
         if not isinstance(child, (ast.Name, ast.expr_context)):  # half of all nodes
-            imports += find_imports(child, kind)
+            imports += find_imports(child, children, kind)
     if not isinstance(node, ast.Call):
         return imports
     called = node.func
@@ -104,9 +118,43 @@ def find_imports(node: ast.AST, kind: str = "statement") -> list[Import]:
     return imports
 
 
+def count_lines(node, lines, limit):
+    """Return `lines`, without the docstrings under `node` if it would otherwise exceed `limit`."""
+    if lines <= limit:
+        return lines
+    documented = (ast.Module, ast.ClassDef, ast.FunctionDef, ast.AsyncFunctionDef)
+    return lines - sum(
+        inner.body[0].end_lineno - inner.body[0].lineno + 1
+        for inner in walk_statements(node)
+        if isinstance(inner, documented) and ast.get_docstring(inner, clean=False) is not None
+    )
+
+
+class Outline(NamedTuple):
+    """A file's imports, and its own and its functions' lengths according to `count_lines`."""
+
+    imports: list[Import]
+    lines: int
+    function_lines: list[tuple[str, int]]
+
+
+@cache
+def outline(source: str) -> Outline:
+    """Parse `source` once. The tree is not kept, because the garbage collector would scan it."""
+    tree = ast.parse(source)
+    children = ast.iter_child_nodes if IMPORT_BY_NAME.search(source) else child_statements
+    function_lines = [
+        (node.name, count_lines(node, node.end_lineno - node.lineno + 1, 60))
+        for node in walk_statements(tree)
+        if isinstance(node, (ast.FunctionDef, ast.AsyncFunctionDef))
+    ]
+    lines = count_lines(tree, source.count("\n"), 600)
+    return Outline(find_imports(tree, children), lines, function_lines)
+
+
 @cache
 def imports_of(path: Path) -> list[Import]:
-    return find_imports(syntax_tree(path))
+    return outline(path.read_text()).imports
 
 
 @pytest.mark.parametrize(
@@ -124,7 +172,7 @@ def imports_of(path: Path) -> list[Import]:
     ],
 )
 def test_import_scanner_finds_every_form_of_import(source, expected):
-    assert expected in find_imports(ast.parse(source))
+    assert expected in outline(source).imports
 
 
 def test_every_layer_is_listed_and_may_import_only_earlier_layers():
@@ -201,25 +249,9 @@ def test_policies_import_no_clock_randomness_or_network_modules():
             assert not forbidden & {module.split(".")[0] for module, _ in imports_of(path)}, path
 
 
-def count_lines_without_docstrings(node, lines):
-    documented = (ast.Module, ast.ClassDef, ast.FunctionDef, ast.AsyncFunctionDef)
-    return lines - sum(
-        inner.body[0].end_lineno - inner.body[0].lineno + 1
-        for inner in ast.walk(node)
-        if isinstance(inner, documented) and ast.get_docstring(inner, clean=False) is not None
-    )
-
-
 def test_files_have_at_most_600_lines_and_functions_at_most_60():
     for path in FILES:
-        tree = syntax_tree(path)
-        lines = path.read_text().count("\n")
-        if lines > 600:
-            lines = count_lines_without_docstrings(tree, lines)
+        _, lines, function_lines = outline(path.read_text())
         assert lines <= 600, f"{place(path)} has {lines} lines without its docstrings"
-        for node in ast.walk(tree):
-            if isinstance(node, (ast.FunctionDef, ast.AsyncFunctionDef)):
-                length = node.end_lineno - node.lineno + 1
-                if length > 60:
-                    length = count_lines_without_docstrings(node, length)
-                assert length <= 60, f"{place(path)}: {node.name} has {length} lines"
+        for name, length in function_lines:
+            assert length <= 60, f"{place(path)}: {name} has {length} lines"
