@@ -131,6 +131,19 @@ def pytest_collection_finish() -> None:
     gc.enable()
 
 
+@pytest.fixture(scope="session", autouse=True)
+def delay_live_reports() -> None:
+    """Let the sweeps of this process render their own reports, as a very short sweep does.
+
+    Otherwise, a sweep that happens to last half a second starts a second interpreter for its live
+    report, which costs more than most sweeps here. test_live_page.py tests that process.
+    """
+    from capray.commands.support import live_page
+
+    if not os.environ.get("CAPRAY_FULL"):
+        live_page.WAIT_S = 600
+
+
 @pytest.fixture(scope="session")
 def shared_ray() -> None:
     """Start one local Ray cluster for all tests, because a start takes longer than most tests."""

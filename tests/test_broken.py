@@ -9,21 +9,19 @@ from __future__ import annotations
 
 import json
 import os
-import subprocess
-import sys
 from collections import Counter
 from functools import lru_cache
 from pathlib import Path
 
 import pytest
 from broken.table import BUGS, SCHEDULES, Bug, broken_claims
+from support.command_line import run_cli
 
 from capray.policies import POLICIES, load
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario, from_dict
 from capray.simulation.trial import simulate
 
-HERE = Path(__file__).parent
 FULL = bool(os.environ.get("CAPRAY_FULL"))
 SEEDS = 200 if FULL else 1
 # 200 trials a test, on a machine that may be busy
@@ -81,32 +79,15 @@ def test_every_seeded_bug_documents_the_violated_rule() -> None:
         assert "Violates" in (load(f"broken.{bug.mutant}").__doc__ or ""), bug.mutant
 
 
-def test_run_and_check_commands_detect_a_broken_policy(tmp_path: Path) -> None:
+def test_run_and_check_commands_detect_a_broken_policy(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
     """As a user types it; what the sound policy's row says there is the test above."""
-    history, where = (
-        tmp_path / "history.jsonl",
-        {**os.environ, "PYTHONPATH": os.pathsep.join([str(HERE), *sys.path])},
-    )
-    capray, policy = (sys.executable, "-m", "capray"), "broken.etcd:UnsafeNoFsync"
-    command = (
-        *capray,
-        "run",
-        str(SCHEDULES / "etcd_power_loss.toml"),
-        "--policy",
-        policy,
-        "--seed",
-        "1",
-        "--json",
-        "--history",
-        str(history),
-    )
-    answer = json.loads(
-        subprocess.run(command, env=where, capture_output=True, text=True, check=True).stdout
-    )
+    history, policy = tmp_path / "history.jsonl", "broken.etcd:UnsafeNoFsync"
+    options = ("--policy", policy, "--seed", 1, "--json", "--history", history)
+    schedule = SCHEDULES / "etcd_power_loss.toml"
+    status, out, _ = run_cli(monkeypatch, capsys, "run", schedule, *options)
+    assert status == 0
+    answer = json.loads(out)
     assert answer["policy"] == policy and answer["measurement"]["linearizable"] == "invalid"
-    assert (
-        subprocess.run(
-            (*capray, "check", str(history)), env=where, capture_output=True, check=False
-        ).returncode
-        == 1
-    )
+    assert run_cli(monkeypatch, capsys, "check", history)[0] == 1

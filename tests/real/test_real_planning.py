@@ -207,6 +207,8 @@ def test_a_rejected_command_prints_a_single_line_error_and_writes_no_files(
 ):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))  # This hides the user's installed servers.
+    # No trial runs, so the sweep's plans need not simulate an election each.
+    monkeypatch.setattr("capray.real.plan.simulate_first_leader", lambda scenario, seed: 0)
     code, out, err = run_cli(monkeypatch, capsys, *arguments.split())
     assert (code, out, err.count("\n")) == (2, "", 1) and re.search(message, err)
     assert not list(tmp_path.iterdir())

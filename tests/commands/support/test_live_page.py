@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from support.chromium import CHROMIUM, open_browser
 
 from capray.commands.compare import compare_directories
-from capray.commands.support.live_page import LivePage
+from capray.commands.support.live_page import WAIT_S, LivePage
 from capray.commands.support.live_page_process import (
     LivePageRenderer,
     mark_page_as_stopped,
@@ -171,7 +171,23 @@ def test_resumed_sweep_records_its_command_in_the_manifest_before_completing(
     assert seen[-1] == "capray sweep --fresh"
 
 
-def test_very_short_sweep_starts_no_renderer_process(half: Path) -> None:
+def test_a_longer_sweep_leaves_its_final_page_to_the_renderer_process(
+    whole: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("capray.commands.support.live_page.WAIT_S", 0)
+    page = LivePage(shutil.copytree(whole, tmp_path / "again"))
+    page.path.unlink()
+    page.begin()
+    page.timer.join()
+    page.complete()
+    assert page.end(whole=True) is True
+    assert page.path.read_text() == (whole / "report.html").read_text()
+
+
+def test_very_short_sweep_starts_no_renderer_process(
+    half: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("capray.commands.support.live_page.WAIT_S", WAIT_S)  # See conftest.py.
     page = LivePage(half)
     page.begin()
     assert page.end(whole=True) is False and page.drawer is None
