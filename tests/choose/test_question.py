@@ -6,7 +6,7 @@ from contextlib import suppress
 
 import pytest
 from hypothesis import given, settings
-from hypothesis import strategies as st
+from support.random_strings import strings
 
 from capray.choose.comparison_metrics import correct_answer_share
 from capray.choose.constraints import (
@@ -132,7 +132,7 @@ def test_a_comma_in_brackets_or_quotes_belongs_to_its_value(text, values):
 
 
 @settings(max_examples=60, derandomize=True, database=None)
-@given(st.text("ab=,() '\"\\", max_size=12))
+@given(strings("ab=,() '\"\\", max_size=12))
 def test_arbitrary_vary_argument_is_parsed_or_raises_input_error(text):
     with suppress(InputError):
         names = list(parse_settings_to_vary([text]))

@@ -15,6 +15,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from support.command_line import run_cli
+from support.random_strings import strings
 
 from capray.browser.course.exercise import OURS, fill_in_answer, folders_in, read_exercise
 from capray.browser.course.grading import grade_in_process
@@ -233,7 +234,7 @@ def test_each_answer_is_matched_to_its_exercise(tmp_path):
     assert "must be the whole file" in answers[-1].problem
 
 
-@given(st.text(list("ab #&=\n“é😀"), min_size=1), st.integers(1, 8))
+@given(strings("ab #&=\n“é😀", min_size=1), st.integers(1, 8))
 def test_submission_link_round_trips_its_code_and_a_truncated_link_is_rejected(code, lost):
     whole = link(code)
     assert (

@@ -6,6 +6,7 @@ from typing import Any
 
 from hypothesis import given
 from hypothesis import strategies as st
+from support.random_strings import strings
 
 from capray.policies.cassandra.replica import Cassandra
 from capray.policies.cassandra.settings import CassandraSettings
@@ -15,7 +16,7 @@ from capray.replica.testing import FakeLink
 
 S = 1_000_000
 row = st.tuples(st.integers(0, 1000), st.one_of(st.none(), st.integers(0, 9)), st.just(0))
-rows = st.dictionaries(st.text("abcdé", min_size=1, max_size=3), row, max_size=25)
+rows = st.dictionaries(strings("abcdé", min_size=1, max_size=3), row, max_size=25)
 
 
 @given(rows, rows)

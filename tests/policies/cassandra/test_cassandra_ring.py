@@ -6,6 +6,7 @@ from __future__ import annotations
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
+from support.random_strings import strings
 
 from capray.policies.common import ring
 
@@ -29,7 +30,7 @@ def test_initial_tokens_are_evenly_spaced_around_the_ring() -> None:
 
 
 @pytest.mark.slow
-@given(st.text(max_size=20), st.integers(1, 30))
+@given(strings(max_size=20), st.integers(1, 30))
 def test_a_key_belongs_to_the_first_node_clockwise_from_its_token(key: str, nodes: int) -> None:
     tokens = ring.initial_tokens(nodes)
     at_or_after = [n for n in range(nodes) if tokens[n] >= ring.token(key)]

@@ -13,6 +13,7 @@ import msgspec
 import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
+from support.random_strings import strings
 
 from capray.benchmarks.history_generators import KINDS, random_history
 from capray.checkers.specs.builtin import MODELS
@@ -84,7 +85,7 @@ def test_a_history_gets_the_same_verdict_in_every_file_format(
 
 
 VALUES = st.recursive(
-    st.none() | st.booleans() | st.integers() | st.text('ab :,;[]{}nil\\"\n/', max_size=6),
+    st.none() | st.booleans() | st.integers() | strings('ab :,;[]{}nil\\"\n/', max_size=6),
     lambda items: st.lists(items, max_size=3),
     max_leaves=4,
 )

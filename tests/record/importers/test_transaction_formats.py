@@ -13,6 +13,7 @@ from typing import Any
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
+from support.random_strings import strings
 
 from capray.checkers.transactions.micro_ops import steps_of
 from capray.commands.check import check
@@ -146,7 +147,7 @@ def test_transactions_round_trip_through_every_format(
 
 @settings(QUICK, max_examples=60)
 @given(
-    st.sampled_from(list(WRITERS)[:4]), st.integers(0, 400), st.text('[]{}(),:=!-"1x\n', max_size=3)
+    st.sampled_from(list(WRITERS)[:4]), st.integers(0, 400), strings('[]{}(),:=!-"1x\n', max_size=3)
 )
 def test_a_corrupted_file_is_either_parsed_or_rejected_with_a_single_line_error(
     name: str, position: int, junk: str

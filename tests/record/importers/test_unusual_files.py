@@ -14,6 +14,7 @@ from typing import Any
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
+from support.random_strings import strings
 
 from capray.commands.check import check
 from capray.errors import InputWarning
@@ -88,7 +89,7 @@ def test_a_stale_read_is_detected_in_every_unusual_file_format(tmp_path: Path, f
 
 
 @pytest.mark.slow
-@given(st.lists(st.lists(st.text("ab1.", max_size=5), min_size=3, max_size=3), max_size=5))
+@given(st.lists(st.lists(strings("ab1.", max_size=5), min_size=3, max_size=3), max_size=5))
 def test_stripping_table_borders_preserves_cells_and_rows(rows: list[list[str]]) -> None:
     lines = ["| " + " | ".join(row) + " |" for row in (["x", "y", "z"], *rows)]
     found = strip_table_borders(framed(lines, "|---|---|---|")).split("\n")
