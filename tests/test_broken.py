@@ -1,6 +1,9 @@
 """Broken on purpose: `capray run` and the checkers expose every bug of tests/broken/table.py, and
 pass the sound policy on the same schedules.
 
+Plain `pytest` tries the first bug of each policy for each property, and the first schedule of each
+policy. The extended tests try the others.
+
 With CAPRAY_FULL=1 the sound policies run with 200 seeds each, and every bug and seed of the table
 is tried.
 """
@@ -16,6 +19,7 @@ from pathlib import Path
 import pytest
 from broken.table import BUGS, SCHEDULES, Bug, broken_claims
 from support.command_line import run_cli
+from support.extended import first_of_each
 
 from capray.policies import POLICIES, load
 from capray.record.record import Record
@@ -46,7 +50,9 @@ def trial(bug: Bug, broken: bool, seed: int) -> Record:
     return simulate(scenario(bug, broken), seed)
 
 
-@pytest.mark.parametrize("bug", TRIED, ids=lambda bug: bug.mutant)
+@pytest.mark.parametrize(
+    "bug", first_of_each(TRIED, lambda bug: (bug.policy, bug.keeps)), ids=lambda bug: bug.mutant
+)
 def test_checkers_detect_every_deliberately_broken_policy(bug: Bug) -> None:
     """By every seed of the table; in the quick run by one, so that a protocol whose random draws
     move does not break the suite."""
@@ -55,7 +61,9 @@ def test_checkers_detect_every_deliberately_broken_policy(bug: Bug) -> None:
     assert all(exposed) if FULL else any(exposed)
 
 
-@pytest.mark.parametrize("schedule", BY_SCHEDULE)
+@pytest.mark.parametrize(
+    "schedule", first_of_each(BY_SCHEDULE, lambda name: BY_SCHEDULE[name][0].policy)
+)
 def test_correct_policy_passes_the_same_fault_schedule(schedule: str) -> None:
     bugs = BY_SCHEDULE[schedule]
     claims = list(dict.fromkeys(bug.keeps for bug in bugs))

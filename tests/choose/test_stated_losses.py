@@ -23,7 +23,7 @@ def test_a_loss_that_all_options_share_is_stated(choose):
     )
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 def test_the_first_sentence_says_that_a_limit_costs_writes(choose):
     out = choose(REDIS + "down_after=2s,30s --require write_outage<=9s")
     assert "To meet write_outage<=9s, set down_after=2s, which loses acknowledged writes." in out

@@ -50,6 +50,7 @@ def test_zookeeper_client_write_outage_is_in_the_expected_range_for_each_fault(f
     assert least < found["client_gap_out_write_us"] / 1_000_000 < most
 
 
+@pytest.mark.extended
 def test_kazoo_reconnect_times_cluster_in_steps_because_servers_are_tried_in_turn():
     # measured: 40 clients were back after 16, 18, 20 or 30 s; its pauses are too short for the
     # election, so that each dials the dead machine before there is a new leader

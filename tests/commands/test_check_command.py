@@ -341,7 +341,7 @@ def test_recorded_etcd_history_is_invalid_only_with_serializable_reads() -> None
     assert status == 1
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 def test_checker_benchmark_time_grows_linearly_with_history_size(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

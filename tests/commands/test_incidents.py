@@ -7,6 +7,7 @@ import tomllib
 from pathlib import Path
 
 import pytest
+from support.extended import extended
 
 from capray.commands.support.narrate_story import narrate_story
 from capray.measures.measure import measure
@@ -22,10 +23,16 @@ TOLD = [
     for file in FILES
     for variant in ("", *tomllib.loads(file.read_text()).get("variants", {}))
 ]
+# Plain `pytest` runs one story of each policy, and the extended tests run the others.
+FIRST_OF_POLICY = {
+    tomllib.loads(file.read_text()).get("policy"): (file, "") for file in reversed(FILES)
+}
 
 
 @pytest.mark.parametrize(
-    ("file", "variant"), TOLD, ids=[f"{file.stem} {variant}".strip() for file, variant in TOLD]
+    ("file", "variant"),
+    [case if case in FIRST_OF_POLICY.values() else extended(*case) for case in TOLD],
+    ids=[f"{file.stem} {variant}".strip() for file, variant in TOLD],
 )
 def test_every_incident_story_meets_its_expectations(file: Path, variant: str) -> None:
     story = read_story(file, variant)

@@ -24,7 +24,7 @@ def test_legacy_plot_functions_still_return_figures(name):
     assert len(drawn.data) > 3 and drawn.layout.title.text
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 def test_legacy_figures_are_still_available_by_name():
     from capray import plots
 
@@ -62,7 +62,7 @@ def test_legacy_figure_helpers_still_import_from_their_old_paths():
     assert [one.visible for one in figure.data] == [True, False] and figure.layout.updatemenus
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 def test_the_legacy_draw_pngs_function_still_exports_a_results_directory(tmp_path, monkeypatch):
     from capray.commands.report import draw_pngs
 

@@ -222,7 +222,7 @@ def test_faults_never_crash_an_external_etcd_node():
     assert [0, 1] in crashed and not any(2 in nodes for nodes in crashed)
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("policy", "safe", "lazy"),
     [
@@ -324,6 +324,7 @@ def test_fix_is_rejected_if_another_fault_gets_a_worse_outcome(before, mended, o
     assert is_improvement(before, mended, [mended, other], column) is is_fix
 
 
+@pytest.mark.extended
 def test_quorum_is_recommended_only_together_with_a_third_replica(simulate):
     settings = {"replication_factor": 2, "write_consistency": "ONE"}
     fix = simulate("cassandra", settings, "replica is isolated").fix

@@ -6,6 +6,7 @@ from functools import cache
 
 import pytest
 from support.command_line import run_cli
+from support.extended import extended
 
 from capray import Results, measure, simulate
 from capray.choose.comparison_metrics import WHILE_CUT, WHOLE
@@ -54,6 +55,14 @@ steps = """
 2.2s  write x = new at B, expect ok
 """
 '''
+# The readers are the same for every policy, so plain `pytest` tries only four unlike policies.
+each_policy = pytest.mark.parametrize(
+    "policy",
+    [
+        name if name in ("cassandra", "etcd", "kafka", "redis") else extended(name)
+        for name in POLICIES
+    ],
+)
 
 
 @cache
@@ -68,7 +77,7 @@ def trial(policy):
     return record, row, {name: it for name, it in names.items() if type(row[it]) in (int, float)}
 
 
-@pytest.mark.parametrize("policy", POLICIES)
+@each_policy
 def test_conditions_summaries_and_comparisons_use_the_column_of_a_name(policy):
     record, row, names = trial(policy)
     assert {"write_outage", "availability", "lost_writes"} <= set(names)
@@ -92,7 +101,7 @@ def test_conditions_summaries_and_comparisons_use_the_column_of_a_name(policy):
         assert summarize_metric([row], column).mean == pytest.approx(value, rel=1e-5), name
 
 
-@pytest.mark.parametrize("policy", POLICIES)
+@each_policy
 def test_the_summary_choose_and_why_use_the_column_of_a_name(policy):
     record, row, names = trial(policy)
     printed = dict(format_whole_trial_rows(row))
@@ -111,7 +120,7 @@ def test_the_summary_choose_and_why_use_the_column_of_a_name(policy):
             assert criterion.value(row) in (row[criterion.column], NEVER)
 
 
-@pytest.mark.parametrize("policy", POLICIES)
+@each_policy
 def test_a_frame_has_a_column_under_each_name_and_keeps_the_stored_one(policy, tmp_path):
     _, row, names = trial(policy)
     (tmp_path / "trials.jsonl").write_text(json.dumps({**COORDINATES, **row}) + "\n")
@@ -120,7 +129,7 @@ def test_a_frame_has_a_column_under_each_name_and_keeps_the_stored_one(policy, t
     assert frame["gap_write_us"][0] == frame["write_outage"][0]
 
 
-@pytest.mark.parametrize("policy", POLICIES)
+@each_policy
 def test_plots_and_compare_use_the_column_of_a_name(policy):
     _, row, names = trial(policy)
     # Each column is doubled in the second trial, so that a reader of another column would show.
@@ -159,6 +168,7 @@ def test_a_story_with_a_discarded_write_does_not_confirm_that_none_was_lost(
         assert status == 1 and "unknown, because last-write-wins discarded 1" in err
 
 
+@pytest.mark.extended
 def test_why_explains_the_discarded_write_of_a_story(tmp_path, monkeypatch, capsys):
     (tmp_path / "story.toml").write_text(BICYCLE)
     _, out, _ = run_cli(monkeypatch, capsys, "why", str(tmp_path / "story.toml"))

@@ -9,6 +9,7 @@ from collections.abc import Callable
 from typing import Any, NamedTuple
 
 import pytest
+from support.extended import first_of_each
 from support.policy_rules import always_available, replicas_agree, writes_are_totally_ordered
 
 from capray.policies import POLICIES, load
@@ -90,7 +91,9 @@ def test_the_fault_search_cases_cover_every_register_policy() -> None:
     assert {case.policy for case in CASES} == set(POLICIES) - logs
 
 
-@pytest.mark.parametrize("case", CASES, ids=lambda case: case.name)
+@pytest.mark.parametrize(
+    "case", first_of_each(CASES, lambda case: case.policy), ids=lambda case: case.name
+)
 def test_each_policy_keeps_its_guarantees_under_random_faults(case: Case) -> None:
     settings = {**(RUNG[case.name].settings if case.name in RUNG else {}), **(case.settings or {})}
     withstands(

@@ -61,6 +61,7 @@ def test_writes_lost_only_on_real_servers_fail_a_requirement_with_exit_code_1(
     assert code == 1 and "is violated when the primary is isolated (on real servers)" in err
 
 
+@pytest.mark.extended
 def test_a_requirement_is_not_confirmed_by_a_trial_on_a_busy_machine(servers, monkeypatch, capsys):
     servers.lags = [900_000]
     code, _, err = run_cli(monkeypatch, capsys, *COMMAND, "--require", "gap_write_us<=60s")

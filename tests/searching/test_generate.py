@@ -5,6 +5,7 @@ from __future__ import annotations
 from contextlib import suppress
 
 import pytest
+from support.extended import extended
 
 from capray.errors import InputError
 from capray.policies import load
@@ -25,7 +26,9 @@ from capray.searching.shrink import shrink
 from capray.searching.story_conversion import story_of
 
 
-@pytest.mark.parametrize("policy", ["etcd", "crdt", "rdbms", "patroni", "mongodb"])
+@pytest.mark.parametrize(
+    "policy", ["etcd", "crdt", *map(extended, ("rdbms", "patroni", "mongodb"))]
+)
 def test_generated_and_mutated_schedules_are_valid_as_scenarios_and_as_scripts(policy: str) -> None:
     kinds = []
     for kind in FAULTS:

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 from broken.invariant_violations import VIOLATIONS, Violation
+from support.extended import first_of_each
 
 from capray import search, simulate
 from capray.errors import InputError
@@ -80,7 +81,11 @@ def scenario_of(policy: type[Replica] | str, **fields):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("row", VIOLATIONS, ids=lambda row: row.scenario["policy"].split(".")[-1])
+@pytest.mark.parametrize(
+    "row",
+    first_of_each(VIOLATIONS, lambda row: row.scenario["policy"].partition(":")[0]),
+    ids=lambda row: row.scenario["policy"].split(".")[-1],
+)
 def test_a_broken_policy_violates_its_invariants(row: Violation) -> None:
     scenario = parse_scenario_quietly({**row.scenario, "scripted": True})
     assert set(row.invariants) <= set(promised_invariants(scenario))

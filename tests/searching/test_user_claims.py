@@ -62,6 +62,7 @@ def test_a_violation_survives_pickling():
     assert (str(copy), copy.find) == (str(raised.value), raised.value.find)
 
 
+@pytest.mark.extended
 @pytest.mark.ray
 def test_ray_workers_can_check_properties_that_are_not_importable(shared_ray):
     given = [lambda record: "", partial(limit_nodes, limit=1)]

@@ -6,6 +6,7 @@ from itertools import islice
 from random import Random
 
 import pytest
+from support.extended import extended
 
 from capray.replica.random_streams import COMPILED, Stream
 from capray.scenario.latency.distributions import Constant, Exponential, Pareto, inverse_cdf_table
@@ -57,8 +58,8 @@ def drawn(
     "link",
     [
         Link(floor_us=200, latency=Exponential(75)),
-        Link(latency=Pareto(1, 1.1)),
-        Link(latency=Constant(0)),
+        extended(Link(latency=Pareto(1, 1.1))),
+        extended(Link(latency=Constant(0))),
         Link(floor_us=200, latency=Exponential(500_000)),  # a bin is wider than a microsecond
     ],
     ids=["lan", "no floor", "nothing", "slow"],

@@ -44,19 +44,21 @@ def test_all_eight_repair_combinations_and_every_hint_window_are_swept():
     ]
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 def test_replicas_never_converge_without_hints_read_repair_or_anti_entropy(lines):
     assert lines["nothing", "converged_share"]["simulated"] == 0
     assert lines["nothing", "convergence_s"]["simulated"] is None
     assert lines["nothing", "divergence_final"]["simulated"] > 0.02
 
 
+@pytest.mark.extended
 def test_confidence_intervals_are_clipped_at_zero(lines):
     assert all(line["low"] is None or line["low"] >= 0 for line in lines.values())
     # a t interval of two seeds reaches below
     assert any(line["low"] == 0 < line["simulated"] for line in lines.values())
 
 
+@pytest.mark.extended
 def test_hinted_handoff_alone_converges_within_35_seconds(lines):
     """A hint is flushed within 10 s and dispatched within 10 s more."""
     assert lines["hints", "converged_share"]["simulated"] == 1
@@ -64,11 +66,13 @@ def test_hinted_handoff_alone_converges_within_35_seconds(lines):
     assert 0 < lines["hints", "convergence_s"]["simulated"] < 35
 
 
+@pytest.mark.extended
 def test_anti_entropy_alone_converges_in_about_its_interval(lines):
     assert lines["anti-entropy", "converged_share"]["simulated"] == 1
     assert 0 < lines["anti-entropy", "convergence_s"]["simulated"] < 45
 
 
+@pytest.mark.extended
 def test_read_repair_alone_reduces_divergence_but_does_not_converge(lines):
     assert lines["read repair", "converged_share"]["simulated"] == 0
     assert (
@@ -78,6 +82,7 @@ def test_read_repair_alone_reduces_divergence_but_does_not_converge(lines):
     )
 
 
+@pytest.mark.extended
 def test_writes_after_the_hint_window_are_not_hinted_and_never_arrive(lines):
     assert lines["hint window 5s", "converged_share"]["simulated"] == 0
     assert (
@@ -100,6 +105,7 @@ def test_convergence_caused_by_the_final_reads_does_not_count():
     )
 
 
+@pytest.mark.extended
 def test_the_figures_name_every_combination(lines):
     figure = script.combinations_figure(list(lines.values()))
     assert {trace.name for trace in figure.data if trace.showlegend} == set(SHOWN[:4])

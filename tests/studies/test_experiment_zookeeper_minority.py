@@ -42,7 +42,7 @@ def answers(*arguments: str, seeds: int = 1) -> dict[tuple[str, str, str], Answe
     }
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("tick", "limit", "cut"), [("1s", 2, "15s"), ("1s", 5, "18s"), ("500ms", 5, "14s")]
 )

@@ -73,7 +73,7 @@ def table(tmp_path_factory):
     ).read_text()
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 @pytest.mark.parametrize("place", KNOWN, ids=" under ".join)
 def test_each_policy_reaches_its_published_consistency_level(table, place):
     level, loses = KNOWN[place]
@@ -83,6 +83,7 @@ def test_each_policy_reaches_its_published_consistency_level(table, place):
     assert bool(cell.loses or cell.reorders) == loses
 
 
+@pytest.mark.extended
 def test_a_violated_consistency_level_is_reported_with_a_reason(table):
     told = table[0]["etcd lease reads", "pause + cut"].as_json()
     assert told["published"] == "sequential" and told["within"] is True
@@ -92,6 +93,7 @@ def test_a_violated_consistency_level_is_reported_with_a_reason(table):
     )
 
 
+@pytest.mark.extended
 def test_the_report_shows_the_violation_and_its_replay_command(table):
     page = " ".join(table[1].split())
     assert (

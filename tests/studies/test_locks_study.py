@@ -7,7 +7,7 @@ from capray.studies.framework.study import read_study_results
 from capray.sweep.run import run_sweep
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 def test_a_paused_lock_holder_breaks_mutual_exclusion_except_in_postgresql(tmp_path):
     _, sweep, _ = parse_request("locks", ["--scale", "ci", "--seeds", "1"])
     run_sweep(sweep, tmp_path, "local")

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import msgspec
 import pytest
+from support.extended import extended
 
 from capray.commands.experiment import parse_request
 from capray.simulation.trial import simulate
@@ -45,8 +46,8 @@ def table(store: str) -> dict[str, Answer]:
 @pytest.mark.parametrize(
     ("store", "added_first"),
     [
-        ("etcd", "refused"),
-        ("etcd, unchecked", "stops"),
+        extended("etcd", "refused"),
+        extended("etcd, unchecked", "stops"),
         ("ZooKeeper, reconfig", "refused"),
         ("ZooKeeper, restarts", "stops"),
     ],

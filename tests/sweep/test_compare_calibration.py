@@ -67,6 +67,7 @@ def synthetic_trials(seeds, timeout_us=10e6):
     return rows
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("seeds", [3, 10])
 def test_synthetic_sweeps_that_differ_only_in_their_seeds_rarely_fail(seeds):
     pool = synthetic_trials(range(200))

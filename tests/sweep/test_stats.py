@@ -171,7 +171,7 @@ def covered(samples: list[list[float]], true_mean: float) -> float:
     ) / len(samples)
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 def test_intervals_cover_about_95_percent() -> None:
     """1,000 sets of 8 normal trials (t is exact), and 600 of 24 exponential ones, which every
     method covers somewhat less."""

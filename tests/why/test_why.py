@@ -131,6 +131,7 @@ def test_a_failure_caused_by_chance_is_traced_to_the_decisive_event() -> None:
     assert msgspec.json.decode(msgspec.json.encode(found), type=Why) == found
 
 
+@pytest.mark.extended
 def test_a_failure_caused_by_the_schedule_is_traced_to_the_decisive_fault() -> None:
     slow = {"kind": "skew", "nodes": [1], "offset": "1ms", "at": "1s", "for": "500ms"}
     cut = {"shape": "0|1,2", "at": "2s", "for": "1s"}
@@ -145,6 +146,7 @@ def test_a_failure_caused_by_the_schedule_is_traced_to_the_decisive_fault() -> N
     )
 
 
+@pytest.mark.extended
 def test_every_fault_necessary_for_the_failure_is_named() -> None:
     """A write has no majority only where two are gone; a clock that is set does not matter."""
     steps = ["100ms cut A|B,C for 2s", "300ms skew C by 1s", "500ms crash B for 2s"]

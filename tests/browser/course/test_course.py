@@ -60,6 +60,7 @@ def test_correct_answer_passes_the_bundled_checks_and_the_starter_code_fails(our
     assert grade_in_process(exercise, exercise.code, 0, 0).says
 
 
+@pytest.mark.extended
 def test_missing_check_is_generated_from_a_wrong_answer_and_saved(folder, monkeypatch, capsys):
     shutil.rmtree(folder / "checks")
     code, out, err = run_cli(monkeypatch, capsys, "course", folder)
@@ -92,6 +93,7 @@ def test_invalid_exercise_folder_gives_a_one_line_error_and_exit_code_2(
     assert not (folder / "site").exists()
 
 
+@pytest.mark.extended
 def test_exercise_is_rejected_if_no_fault_schedule_breaks_its_wrong_answer(folder, monkeypatch):
     monkeypatch.setattr("capray.browser.course.exercise.SCHEDULES", 1)
     monkeypatch.setattr("capray.browser.course.exercise.FURTHER_SCHEDULES", 1)
@@ -156,6 +158,7 @@ def test_check_generation_tries_other_fault_kinds_if_a_wrong_answer_survives(tmp
         assert "crash" in read_exercise(tmp_path / "own").checks[0]
 
 
+@pytest.mark.extended
 def test_folder_of_submissions_is_graded_into_json_and_csv(folder, tmp_path, monkeypatch, capsys):
     """The page has no check on four nodes here, so only a hidden schedule fails `=bob.py`."""
     (folder / "checks" / "found-1.toml").unlink()

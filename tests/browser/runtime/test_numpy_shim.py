@@ -40,7 +40,7 @@ def test_shim_defines_every_numpy_name_that_the_browser_code_uses():
     assert not asked
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 def test_replays_metrics_and_counterexamples_are_identical_with_the_shim():
     is_full = os.environ.get("CAPRAY_FULL")
     names = ["lesson", *incidents(), "every policy", "a search"] if is_full else FEW

@@ -72,7 +72,7 @@ def test_optimized_search_matches_the_search_without_reductions(model: str) -> N
         assert Search(ops, MODELS[model], MODELS[model].initial).run(10**6) == found, seed
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 @pytest.mark.parametrize("model", KINDS)
 def test_checker_matches_brute_force_with_many_indeterminate_operations(model: str) -> None:
     """The reductions that are about `info` operations need several of them that matter at once."""
@@ -420,7 +420,7 @@ def test_search_handles_5000_operations_with_repeated_values() -> None:
     assert check_linearizable(ops, MODELS["register"]).status == "valid"
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 def test_a_hundred_thousand_distinct_operations_take_well_under_a_second() -> None:
     ops = register_history(100_000)
     began = time.process_time()

@@ -254,7 +254,7 @@ def test_unmutated_checker_matches_brute_force(file: str, ask: Any, model: str) 
     assert first_wrong(ask, mutant(file, []), model, 300) is None
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 @pytest.mark.parametrize("model", ["cas-register", "kv", "queue", "register"])
 def test_code_paths_for_high_concurrency_match_brute_force_on_small_histories(model: str) -> None:
     """What is there for hundreds of calls in flight, made to serve always: bit masks by class, few

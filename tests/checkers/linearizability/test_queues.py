@@ -84,6 +84,7 @@ def test_evidence_indexes_refer_to_the_whole_multi_key_history() -> None:
     assert verdict.evidence.key == "q"
 
 
+@pytest.mark.extended
 def test_large_queue_history_is_decided_without_a_search() -> None:
     rows = [
         row

@@ -128,6 +128,7 @@ def test_page_reports_a_stopped_sweep_if_the_sweep_process_exits_early(half: Pat
     assert "capray sweep tiny.toml" in status_of(page) and "data-renew" not in page.read_text()[:99]
 
 
+@pytest.mark.extended
 def test_final_page_is_written_only_after_the_sweep_has_finished(
     whole: Path, tmp_path: Path
 ) -> None:
@@ -151,6 +152,7 @@ def test_final_page_is_written_only_after_the_sweep_has_finished(
     assert page.read_text() == wanted
 
 
+@pytest.mark.extended
 def test_sweep_that_exits_before_writing_its_table_is_reported_as_stopped(half: Path) -> None:
     lines = b'{"done": 4, "total": 4, "failed": 0}\n{"complete": true}\n'
     command = [sys.executable, "-m", "capray.commands.support.live_page_process", str(half)]

@@ -182,6 +182,7 @@ def test_story_compiles_to_a_scenario_with_requests_and_faults(
     assert len(bicycle[1].history) == 4  # and nobody else asks, not even in the end
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("policy", ["etcd", "zookeeper", "cassandra", "redis"])
 @pytest.mark.parametrize("rate", [0, 10])
 def test_story_gives_the_same_digest_with_lookahead_windows(policy: str, rate: int) -> None:

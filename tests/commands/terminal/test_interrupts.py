@@ -12,6 +12,7 @@ from pathlib import Path
 
 import psutil
 import pytest
+from support.extended import extended
 
 from capray.commands.terminal.interrupts import describe_interrupt, exit_on_interrupt
 from capray.sweep.results import Results
@@ -61,7 +62,7 @@ def interrupt(command: subprocess.Popen[str], number: int) -> list[str]:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
+@pytest.mark.parametrize("number", [signal.SIGINT, extended(signal.SIGTERM)])
 def test_an_interrupted_sweep_says_how_to_resume(tmp_path: Path, number: int) -> None:
     sweep = start("-m", "capray", "sweep", "--engine", "local", "--out", "a", cwd=tmp_path)
     wait_until(lambda: (tmp_path / "a/trials.jsonl").exists() or sweep.poll() is not None)

@@ -260,6 +260,7 @@ def test_ray_startup_error_message_is_included_in_the_error(
         raycluster.start_ray("auto")
 
 
+@pytest.mark.extended
 def test_a_fleet_reserves_cpus_and_gives_the_same_records_with_plain_ray_calls() -> None:
     def reserved() -> float:
         groups = ray.util.placement_group_table().values()

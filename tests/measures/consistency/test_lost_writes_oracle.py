@@ -5,6 +5,7 @@ import random
 
 import pytest
 from support import set_test_oracle as oracle
+from support.extended import extended
 
 from capray.measures.measure import measure
 from capray.policies import load
@@ -193,7 +194,7 @@ def shards_of(record):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("policy", "settings"), CONFIGURATIONS)
-@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize("seed", [extended(seed) if seed else seed for seed in SEEDS])
 def test_loss_and_outage_agree_with_the_oracle(policy, settings, seed):
     rng = random.Random(f"{policy} {seed}")
     nodes = rng.choice((3, 5))
@@ -203,7 +204,7 @@ def test_loss_and_outage_agree_with_the_oracle(policy, settings, seed):
     compare_with_oracle(record, can_stay_down=settings == {"replication": "group"})
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 @pytest.mark.parametrize(("policy", "settings"), CONFIGURATIONS)
 @pytest.mark.parametrize("seed", SEEDS[: len(SEEDS) // 2])
 def test_loss_and_outage_of_planned_faults_agree_with_the_oracle(policy, settings, seed):

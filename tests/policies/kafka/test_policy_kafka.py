@@ -424,6 +424,7 @@ def test_clients_know_the_leaders_before_their_first_request(clients: list[Any])
     assert appends and all(map(is_ok, appends))
 
 
+@pytest.mark.extended
 def test_a_refresh_that_is_due_at_a_disconnect_keeps_a_producer_with_its_isolated_leader() -> None:
     """NetworkClient.handleServerDisconnect counts that refresh as failed, so it backs off."""
 

@@ -539,6 +539,7 @@ def test_a_single_node_cluster_serves_reads_and_writes() -> None:
 
 
 # ---- broken on purpose ---------------------------------------------------------------------------
+@pytest.mark.extended
 def test_protocol_mutants_fail_the_scenario_tests(monkeypatch: pytest.MonkeyPatch) -> None:
     """A vote not written down; a leader without a majority; a branch kept; a configuration taken
     whatever its epoch; acting in TILT."""
@@ -588,7 +589,7 @@ def test_protocol_mutants_fail_the_scenario_tests(monkeypatch: pytest.MonkeyPatc
 
 
 # ---- trouble -------------------------------------------------------------------------------------
-@pytest.mark.slow
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("seed", "appendonly", "backlog"),
     [(0, "always", 1 << 20), (1, "no", 600), (2, "everysec", 600), (34, "always", 600)],

@@ -40,7 +40,7 @@ def trial(
     )
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 def test_availability_failover_time_and_lost_writes_match_real_redis() -> None:
     """The recorded runs of tests/data/README.md: availability within 3 points or inside the
     spread, failover within 0.5 s, losses and staleness."""

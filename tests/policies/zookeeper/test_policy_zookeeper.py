@@ -12,6 +12,7 @@ import pytest
 from broken.zookeeper import AckBeforeDisk, HalfIsEnough, HistoryIgnored, TruncationForgotten
 from hypothesis import given
 from hypothesis import strategies as st
+from support.extended import extended
 from support.recordings import REAL_SERVERS
 from support.zookeeper_cluster import (
     SECOND,
@@ -187,7 +188,7 @@ def test_the_last_vote_is_sent_again_on_a_new_connection() -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("cut_s", "least", "most"), [(20, 2.9, 4.6), (30, 6.5, 8.2), (60, 4.6, 4.9)]
+    ("cut_s", "least", "most"), [(20, 2.9, 4.6), extended(30, 6.5, 8.2), extended(60, 4.6, 4.9)]
 )
 def test_an_isolated_server_rejoins_when_tcp_retransmits_its_vote(
     cut_s: int, least: float, most: float

@@ -14,6 +14,7 @@ from typing import Any
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
+from support.extended import extended
 
 from capray.commands.check import check
 from capray.errors import InputError
@@ -339,22 +340,22 @@ def test_the_together_option_checks_several_files_as_a_single_history(tmp_path: 
 
 
 @pytest.mark.slow
-def test_json_output_is_valid_in_any_terminal_encoding(tmp_path: Path) -> None:
+@pytest.mark.parametrize("encoding", ["ascii", extended("utf-8"), extended("latin-1")])
+def test_json_output_is_valid_in_any_terminal_encoding(tmp_path: Path, encoding: str) -> None:
     (tmp_path / "h.csv").write_text(TABLE.format("é"), encoding="utf-8")
-    for encoding in ("ascii", "utf-8", "latin-1"):
-        done = subprocess.run(
-            [
-                sys.executable,
-                "-m",
-                "capray",
-                "check",
-                "--json",
-                "--initial",
-                "null",
-                str(tmp_path / "h.csv"),
-            ],
-            env={**os.environ, "PYTHONIOENCODING": encoding},
-            capture_output=True,
-            check=False,
-        )
-        assert "é" in json.loads(done.stdout.decode(encoding))["evidence"]["problem"]
+    done = subprocess.run(
+        [
+            sys.executable,
+            "-m",
+            "capray",
+            "check",
+            "--json",
+            "--initial",
+            "null",
+            tmp_path / "h.csv",
+        ],
+        env={**os.environ, "PYTHONIOENCODING": encoding},
+        capture_output=True,
+        check=False,
+    )
+    assert "é" in json.loads(done.stdout.decode(encoding))["evidence"]["problem"]

@@ -67,7 +67,7 @@ def as_events(ops: list[Operation], folder: Path) -> Iterator[tuple[str, bytes]]
 
 
 # each is judged in 14 forms
-@pytest.mark.slow
+@pytest.mark.extended
 @settings(max_examples=settings.default.max_examples // 2)
 @given(st.sampled_from(sorted(KINDS)), st.integers(0, 10**6), st.integers(1, 3))
 def test_a_history_gets_the_same_verdict_in_every_file_format(
