@@ -27,6 +27,7 @@ SCENARIO_PAGES = ("getting-started.md", "scenarios.md", "researchers.md", "fault
 # Where each command's work begins.
 WORK = (
     "run.run_one",
+    "support.run_seeds.run_seeds",
     "config_table.run_fault_table",
     "search.search_and_print",
     "why.explain",

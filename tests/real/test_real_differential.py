@@ -7,6 +7,7 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 from support.command_line import run_cli
+from support.extended import extended
 from support.mock_sandbox import mock_real_record, replace_sandbox
 
 from capray.commands import differential
@@ -59,13 +60,13 @@ def test_random_schedules_are_supported_on_real_servers_and_have_seeds_of_their_
     assert len(long) >= 104
 
 
-@pytest.mark.parametrize("policy", LOSSY_SETTINGS)
+@pytest.mark.parametrize("policy", [it if it == "redis" else extended(it) for it in LOSSY_SETTINGS])
 def test_a_third_of_the_schedules_lose_writes_in_the_simulation(policy):
     rows = [measure(simulate(*trial)) for _, *trial in trials_of([policy], range(6))]
     assert sum(bool(row["lost_writes"]) for row in rows) >= 2
 
 
-@pytest.mark.parametrize("policy", LONG_TIMEOUTS)
+@pytest.mark.parametrize("policy", [it if it == "etcd" else extended(it) for it in LONG_TIMEOUTS])
 def test_a_long_timeout_separates_the_outages_of_a_halved_and_a_doubled_one(policy):
     scenario = next(it for _, it, seed in trials_of([policy], range(1)) if seed % 1000)
 
