@@ -10,18 +10,26 @@ plots the writes that succeed on each side. The application stays the same at ev
 By default, the clusters have up to 30 nodes. `--scale full` goes up to 99 nodes, and to 300 for
 Cassandra and Kafka. The first seed of every point with up to 99 nodes runs with one Ray actor for
 each node, which then needs 7 GB of memory. `--engine local` gives the same results without Ray.
+
+`--engine real` runs clusters of up to 9 nodes on real servers, which takes half an hour. The figure
+shows these trials as markers if they are in `cluster-size-real` beside the simulated results.
 """
 
+import json
 import sys
+from argparse import Namespace
+from contextlib import redirect_stdout
 from math import comb
 
 import polars as pl
 
 import capray
+from capray.commands.terminal.stdout import print_table
 from capray.report.configuration_styles import COLOURS
 from capray.report.curve_axes import NODES, CurveAxis, Tick
 from capray.report.curves import (
     CurveLine,
+    CurvePoint,
     Curves,
     Metric,
     Panel,
@@ -33,6 +41,9 @@ from capray.report.figures.interactive.style import LineStyle
 from capray.report.figures.static.curves_svg import draw_curves_svg
 from capray.report.pages.curves_html import curves_as_page
 from capray.report.plot_series import Estimate
+from capray.report.prose.curves_caption import describe_real_servers
+from capray.studies.differential.partition_sides import compare_sides, tabulate_sides
+from capray.studies.differential.predictions import VERDICTS
 from capray.theme import format_count
 
 TITLE = "Successful writes during a partition, by cluster size"
@@ -58,6 +69,17 @@ RING_PARTITION = "5s"  # Cassandra has no failover to wait for.
 # With the usual timeout of 1 s, TCP would deliver the last writes of that short partition after it.
 RING_DEADLINE_US = 100_000
 RING = {"strategy": "network_topology", "num_tokens": 16}
+REAL = "cluster-size-real"
+# These are the sizes that a machine with two cores carries without being too busy.
+REAL_SIZES = {
+    "mysql": (3, 9),
+    "patroni": (3, 9),
+    "zookeeper": (3, 6),
+    "kafka": (3, 6),
+    "cassandra": (3,),
+}
+REAL_KEYS = 24  # The real engine polls every key, which takes CPU time away from the servers.
+REAL_RING_PARTITION = "20s"
 REPLICAS = 3
 REPLICAS_NEEDED = {"Cassandra ONE, RF=3": 1, "Cassandra QUORUM, RF=3": 2}
 
@@ -133,6 +155,51 @@ def build_scaled_sweep(scale: str) -> capray.Sweep:
 def build_sweep(small: bool) -> capray.Sweep:
     """Return the sweep of the default scale, or with `small` only a few short trials."""
     return build_scaled_sweep("ci" if small else "default")
+
+
+def build_real_grid(policy: str, nodes: int) -> capray.Grid:
+    """Return the trials of one database at one size in a form that real servers can run.
+
+    The real engine has no remote clients, so every node has a client like those of `CLIENTS`.
+    Cassandra gets the usual timeout and a longer partition, because a real JVM can stall for 100 ms.
+    """
+    workload = {"read_share": 0, "keys": REAL_KEYS if policy in SHARDED else 1}
+    if policy == "zookeeper":
+        workload["rate"] = CLUSTER_RATES[policy] / nodes
+    else:
+        workload |= {"rate": CLIENTS[0]["rate"], "arrivals": "even"}
+    faults = (ZONE,) if nodes == 3 else (ZONE, RANDOM)  # A third of three nodes is a zone.
+    names = [name for name, (own_policy, _) in DEPLOYMENTS.items() if own_policy == policy]
+    return capray.Grid(
+        nodes=(nodes,),
+        durations=(REAL_RING_PARTITION if policy == "cassandra" else FAILOVER_PARTITION,),
+        labels=tuple(f"{name}: {fault}" for name in names for fault in faults),
+        base={"workload": workload},
+    )
+
+
+def build_real_sweep(scale: str = "default") -> capray.Sweep:
+    """Return the trials for real servers. The scale `ci` has only the smallest MySQL cluster."""
+    sizes_by_policy = {"mysql": (3,)} if scale == "ci" else REAL_SIZES
+    return capray.Sweep(
+        name=REAL,
+        variants=tuple(it for it in CONFIGURATIONS if not it.label.endswith(FEW_HOSTS)),
+        grids=tuple(
+            build_real_grid(policy, nodes)
+            for policy, sizes in sizes_by_policy.items()
+            for nodes in sizes
+        ),
+        seeds=1,
+        at="3s",
+        after="1s",
+        base={"zones": 3, "quiet_us": 1_000_000},
+    )
+
+
+def choose_sweep(options: Namespace) -> capray.Sweep:
+    """Return the sweep that the command line asks for."""
+    build = build_real_sweep if options.engine == "real" else build_scaled_sweep
+    return build(options.scale)
 
 
 def closed_form(side: str, nodes: int, needed: int) -> float:
@@ -214,23 +281,51 @@ def build_side_panel(writes: pl.DataFrame, name: str, side: str) -> Panel:
     )
 
 
+def read_real_trials(results: capray.Results) -> list[dict]:
+    """Return the real trials that are stored beside the simulated results, if there are any."""
+    path = results.path.with_name(REAL)
+    return list(capray.Results(path).ordered()) if path.is_dir() else []
+
+
+def with_real_markers(panel: Panel, real: list[dict]) -> Panel:
+    """Add a marker for each real trial of the panel's database."""
+    markers = {}
+    for row in real:
+        name, _, fault = row["label"].rpartition(": ")
+        if name == panel.axis.configuration:
+            tick = Tick(row["nodes"], str(row["nodes"]))
+            value = Estimate(row[panel.metric.column], None, None, 1)
+            markers.setdefault(fault, []).append(CurvePoint(tick, value, [row]))
+    return panel._replace(real_points=markers)
+
+
 def size_curves(results: capray.Results) -> Curves:
     """Return the figure, which has a panel for each database and side."""
     writes = with_writes_by_side(results.frame())
     seconds = dict(writes.select("policy", pl.col("duration_us") // 1_000_000).rows())
     seeds = format_count(writes["seed"].n_unique(), "seed")
     caption = (
-        f"Simulated clusters in three zones. Points are means of {seeds} "
+        f"Simulated clusters in three zones. The lines join means of {seeds} "
         f"with 95% confidence intervals. The partition lasts {seconds['kafka']} s, or "
         f"{seconds['cassandra']} s for Cassandra, which has no failover. MySQL, Patroni and Kafka "
         "have one client on each side, whose driver lists every node unless noted. ZooKeeper and "
         f"Cassandra get writes on every node. Kafka and Cassandra have {KEYS} keys. A failover "
         "loses the writes that MySQL and Patroni acknowledge on the minority side."
     )
+    real = read_real_trials(results)
+    if real:
+        caption += (
+            " Each marker is one real trial, with a client on every node and its own random third. "
+            f"{describe_real_servers(real)}"
+        )
+    panels = [
+        [with_real_markers(build_side_panel(writes, name, side), real) for side in SIDES]
+        for name in DEPLOYMENTS
+    ]
     return Curves(
         TITLE,
         build_lines([{"label": name} for name in DEPLOYMENTS]),
-        [[build_side_panel(writes, name, side) for side in SIDES] for name in DEPLOYMENTS],
+        panels,
         caption,
         is_overlay=True,
         plot_height=120,
@@ -245,15 +340,23 @@ def draw_plot(results: capray.Results) -> str:
 
 STUDY = capray.Study(
     question=__doc__.partition("\n")[0],
-    sweep=lambda options: build_scaled_sweep(options.scale),
+    sweep=choose_sweep,
     seeds=SEEDS,
     on_actors="large",
 )
 
-if __name__ == "__main__":
-    results = capray.run_sweep_script(STUDY, __doc__)
-    output = sys.stderr if "--json" in sys.argv else sys.stdout
-    print(answer(results.frame()), file=output)
+
+def compare_real_trials(results: capray.Results) -> None:
+    """Print each real trial beside the range of its simulations, and store these values."""
+    lines = compare_sides(results)
+    text = "".join(json.dumps(line) + "\n" for line in lines)
+    (results.path / VERDICTS).write_text(text, encoding="utf-8")
+    print_table(tabulate_sides(lines))
+
+
+def write_plots(results: capray.Results) -> None:
+    """Print the answer, and write the figure as SVG, CSV and HTML."""
+    print(answer(results.frame()))
     curves = size_curves(results)
     for suffix, render in (
         ("svg", draw_curves_svg),
@@ -261,4 +364,13 @@ if __name__ == "__main__":
         ("html", curves_as_page),
     ):
         (results.path / f"plot.{suffix}").write_text(render(curves), encoding="utf-8")
-    print("Plot:", results.path / "plot.html", file=output)
+    print("Plot:", results.path / "plot.html")
+
+
+if __name__ == "__main__":
+    results = capray.run_sweep_script(STUDY, __doc__)
+    with redirect_stdout(sys.stderr if "--json" in sys.argv else sys.stdout):
+        if results.manifest()["engine"] == "real":
+            compare_real_trials(results)
+        else:
+            write_plots(results)

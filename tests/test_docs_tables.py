@@ -23,7 +23,6 @@ from support.docs_outputs import incidents, output
 from support.docs_reference import reference_pages
 from support.layers import MAY_IMPORT, PACKAGE
 from support.validation_tables import TABLES as VALIDATION_TABLES
-from support.validation_tables import tabulate_planned_restarts
 
 import capray
 from capray.commands.maintenance.lesson_animation_svg import draw_lesson
@@ -109,17 +108,6 @@ def policies() -> str:
         assert subject, f'The docstring of {name} must begin with "This policy models".'
         found.append((f"[`{name}`](reference/policies/{name}.md)", subject[1]))
     return markdown_table(("Policy", "What it models"), found)
-
-
-def notable_planned_restarts() -> str:
-    """Tabulate the procedures that lost writes or whose outage the simulation missed.
-
-    The page's figure already shows the real and simulated trials of all procedures.
-    """
-    table, _, summary = tabulate_planned_restarts().partition("\n\n")
-    heading, rule, *rows = table.splitlines()
-    notable = [row for row in rows if "**" in row or re.search(r"\| [1-9]\d* of ", row)]
-    return "\n".join([heading, rule, *notable, "", summary.replace(" rows,", " procedures,")])
 
 
 def order_of_members() -> str:
@@ -226,7 +214,6 @@ def pictures() -> dict[str, str]:
 
 MARKS = {
     **VALIDATION_TABLES,
-    "planned restarts on real servers": notable_planned_restarts,
     **{
         f"configurations of {name}": partial(tabulate_configurations, name, DOCS / f"{name}.md")
         for name in CONFIGURATIONS

@@ -2,8 +2,8 @@
 
 `python tests/test_readme.py` reruns results/main-experiment and results/partition-duration, and then
 writes the generated parts of the README and of docs/main-experiment.md. With `--no-sweep`, it uses
-the stored results as they are. It never reruns results/main-experiment-real, results/cluster-size or
-results/loss-probability.
+the stored results as they are. It never reruns results/cluster-size, results/loss-probability or
+trials on real servers.
 """
 
 from __future__ import annotations

@@ -10,7 +10,13 @@ import pytest
 import capray
 from capray.engines.engine import Engine, EngineConfig
 from capray.engines.trial_jobs import Job
+from capray.real.comparison import ComparedMetric, compared_metric_as_json
+from capray.real.stored_records import load_record
+from capray.studies.differential.partition_sides import COLUMNS, tabulate_sides, with_groups_of
+from capray.studies.differential.predictions import read_judged_schedules
 from capray.sweep.grid import build_trial_scenario, points
+from capray.sweep.results import Results
+from capray.sweep.trial_replay import scenario_of_row
 
 pytestmark = pytest.mark.extended
 
@@ -72,3 +78,61 @@ def test_the_script_runs_its_small_sweep_and_plots_every_database(monkeypatch, t
     assert len(capray.Results(tmp_path).frame()) == len(points(SCRIPT["build_sweep"](True)))
     assert [name for name in (*SCRIPT["DEPLOYMENTS"], "Closed form") if name not in page] == []
     assert "percentage points" in capsys.readouterr().out
+
+
+REAL = Results(Path(PATH).parents[1] / "results/cluster-size-real")
+
+
+def test_the_stored_real_trials_are_those_of_the_script_and_each_has_its_markers():
+    planned = {(it.variant.label, it.nodes) for it in points(SCRIPT["build_real_sweep"]())}
+    rows = list(REAL.ordered())
+    assert {(row["label"], row["nodes"]) for row in rows} == planned
+    curves = SCRIPT["size_curves"](Results(REAL.path.with_name("cluster-size")))
+    drawn = [
+        (marker.trials[0]["record"], panel.metric.column, marker.estimate.mean)
+        for panels in curves.panels
+        for panel in panels
+        for markers in panel.real_points.values()
+        for marker in markers
+    ]
+    assert sorted(drawn) == sorted((row["record"], it, row[it]) for row in rows for it in COLUMNS)
+
+
+def test_the_stored_comparison_has_each_sides_successful_writes_in_the_real_history():
+    lines = read_judged_schedules(REAL.path)
+    assert {line["record"] for line in lines} == {row["record"] for row in REAL.ordered()}
+    for line in lines:
+        record = load_record(REAL.path, line["record"])
+        [window] = record.faults
+        during = [op for op in record.history if window.at <= op.intended < window.until]
+        majority_first = sorted(window.groups, key=len, reverse=True)
+        for side, metric in zip(majority_first, line["comparison"], strict=True):
+            counted = mean(op.type == "ok" for op in during if op.node in side)
+            assert metric["real"] == pytest.approx(counted, abs=0.01), line["label"]
+
+
+def test_every_seed_is_simulated_with_the_random_third_of_the_real_trial():
+    row = next(row for row in REAL.ordered() if row["label"].endswith(SCRIPT["RANDOM"]))
+    real = load_record(REAL.path, row["record"])
+    scenario = scenario_of_row(REAL.manifest(), row)
+
+    def minorities(simulated):
+        windows = (capray.simulate(simulated, seed).faults[0] for seed in range(1, 4))
+        return {min(window.groups, key=len) for window in windows}
+
+    assert len(minorities(scenario)) > 1
+    assert minorities(with_groups_of(scenario, real)) == {min(real.faults[0].groups, key=len)}
+
+
+@pytest.mark.parametrize(
+    ("is_outside", "is_busy", "verdict"),
+    [(False, False, "agrees"), (True, False, "differs"), (False, True, "machine too busy")],
+)
+def test_a_real_trial_agrees_only_if_both_sides_do_on_an_idle_machine(is_outside, is_busy, verdict):
+    metrics = (
+        ComparedMetric(COLUMNS[0], 0.5, 0.4, 0.6, False),
+        ComparedMetric(COLUMNS[1], 0.2, 0.0, 0.0, is_outside),
+    )
+    comparison = list(map(compared_metric_as_json, metrics))
+    line = {"label": "a", "nodes": 9, "machine_busy": is_busy, "comparison": comparison}
+    assert tabulate_sides([line])[1] == ("a", "9", "50%", "40% to 60%", "20%", "0%", verdict)

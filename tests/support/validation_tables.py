@@ -6,6 +6,7 @@ from statistics import median
 from capray.policies.profiles import all_profiles
 from capray.report.applicability import is_loss_measurable
 from capray.studies.differential import accuracy
+from capray.studies.differential.partition_sides import tabulate_sides
 from capray.studies.differential.predictions import read_judged_schedules
 from capray.studies.framework.measured_vs_published import group_by
 from capray.sweep.results import Results
@@ -59,22 +60,34 @@ def _compare_procedure(simulated: list[dict], real: list[dict]) -> tuple[str, ..
 
 
 def tabulate_planned_restarts() -> str:
-    """Compare the median write outage and the lost writes of each procedure with real servers."""
+    """Tabulate the procedures that lost writes or whose real outage the simulation missed."""
     simulated, real = (
         group_by(Results(ROOT / "results" / name).ordered(), lambda row: row["label"])
         for name in ("planned-restarts", "planned-restarts-real")
     )
-    body = [(label, *_compare_procedure(simulated[label], real[label])) for label in real]
+    cells = {label: _compare_procedure(simulated[label], real[label]) for label in real}
+    missed = [label for label in real if cells[label][2].startswith("**")]
+    lossy = [it for it in real if any(row["lost_writes"] for row in real[it] + simulated[it])]
+    body = [(label, *cells[label]) for label in real if label in missed + lossy]
     heads = ("Procedure", "Real trials", "Real outage (s)", "Simulated outage (s)")
     table = markdown_table(
         (*heads, "Real trials with a loss", "Simulated trials with a loss"), body
     )
-    close = sum("**" not in row[3] for row in body)
-    summary = f"In {close} of {len(body)} rows, the simulated median is within 0.5 s or a fifth of"
-    return f"{table}\n{_paragraph(f'{summary} the real one. The others are bold.')}"
+    summary = (
+        f"In {len(real) - len(missed)} of {len(real)} procedures, the simulated median is within "
+        "0.5 s or a fifth of the real one. The others are bold."
+    )
+    return f"{table}\n{_paragraph(summary)}"
+
+
+def tabulate_real_cluster_sizes() -> str:
+    """Compare each real trial of the experiment on cluster sizes with its simulations."""
+    heads, *body = tabulate_sides(read_judged_schedules(ROOT / "results/cluster-size-real"))
+    return markdown_table(heads, body)
 
 
 TABLES = {
+    "cluster sizes on real servers": tabulate_real_cluster_sizes,
     "planned restarts on real servers": tabulate_planned_restarts,
     "accuracy": lambda: _paragraph(accuracy.headline(read_judged_schedules(ACCURACY))),
     "errors by database": tabulate_errors,

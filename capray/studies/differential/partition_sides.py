@@ -1,0 +1,71 @@
+"""Compare the availability on each side of a real partition with simulations of that partition.
+
+A random partition can separate the voters or leave them together, so the range of trials with other
+partitions would be so wide that any real value lies in it. The simulated trials here therefore have
+the groups of the real trial. experiments/by_cluster_size.py uses this for its real trials.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from msgspec.structs import replace
+
+from capray.plain_data import Row
+from capray.real.comparison import (
+    ComparedMetric,
+    compare_with_simulation,
+    compared_metric_as_json,
+    scenario_as_real_trial_began,
+    simulate_rows,
+)
+from capray.real.stored_records import load_record
+from capray.record.record import Record
+from capray.scenario.scenario import Scenario
+from capray.sweep.results import Results
+from capray.sweep.trial_replay import scenario_of_row
+
+SIDES = ("majority", "minority")
+COLUMNS = tuple(f"availability_during_{side}" for side in SIDES)
+
+
+def with_groups_of(scenario: Scenario, real: Record) -> Scenario:
+    """Return a scenario whose only fault partitions the same nodes as in the real trial."""
+    [fault] = scenario.faults
+    [window] = real.faults
+    shape = "|".join(",".join(map(str, group)) for group in window.groups)
+    return replace(scenario, faults=(replace(fault, shape=shape),)).resolved()
+
+
+def compare_sides(results: Results) -> list[Row]:
+    """Simulate each stored real trial with other seeds, and return one line for each trial."""
+    manifest = results.manifest()
+    lines = []
+    for row in results.ordered():
+        real = load_record(results.path, row["record"])
+        scenario = scenario_as_real_trial_began(scenario_of_row(manifest, row), real)
+        simulated = simulate_rows(with_groups_of(scenario, real), real.seed + 1)
+        comparison = compare_with_simulation(row, simulated, scenario, COLUMNS)
+        line = {name: row[name] for name in ("label", "nodes", "record", "machine_busy")}
+        lines.append(line | {"comparison": list(map(compared_metric_as_json, comparison))})
+    return lines
+
+
+def tabulate_sides(lines: Sequence[Row]) -> list[tuple[str, ...]]:
+    """Return the lines of `compare_sides` as a table, which begins with its headings."""
+    headings = [f"{side.title()}, {kind}" for side in SIDES for kind in ("real", "simulated")]
+    table = [("Configuration", "Nodes", *headings, "Verdict")]
+    for line in lines:
+        metrics = [
+            ComparedMetric(*(fields[name] for name in ComparedMetric._fields))
+            for fields in line["comparison"]
+        ]
+        cells = []
+        for metric in metrics:
+            ends = dict.fromkeys(f"{end:.0%}" for end in (metric.lowest, metric.highest))
+            cells += [f"{metric.real:.0%}", " to ".join(ends)]
+        verdict = "differs" if any(metric.is_outside for metric in metrics) else "agrees"
+        if line["machine_busy"]:
+            verdict = "machine too busy"
+        table.append((line["label"], str(line["nodes"]), *cells, verdict))
+    return table
