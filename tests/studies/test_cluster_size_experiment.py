@@ -136,3 +136,8 @@ def test_a_real_trial_agrees_only_if_both_sides_do_on_an_idle_machine(is_outside
     comparison = list(map(compared_metric_as_json, metrics))
     line = {"label": "a", "nodes": 9, "machine_busy": is_busy, "comparison": comparison}
     assert tabulate_sides([line])[1] == ("a", "9", "50%", "40% to 60%", "20%", "0%", verdict)
+
+
+def test_the_closed_form_is_a_dotted_line_in_each_of_cassandras_panels():
+    svg = SCRIPT["draw_plot"](Results(REAL.path.with_name("cluster-size")))
+    assert svg.count('stroke-dasharray="2 3"') == 1 + 4  # The legend has the first.

@@ -256,7 +256,7 @@ class PlotFrame:
         places = {point.tick: self._place(panel, point) for point in panel.points.get(label, ())}
         drawn = ""
         for (has_value, _), ticks in groupby(
-            sorted(panel.axis.trials[label]),
+            sorted({*panel.axis.trials[label], *places}),  # A computed line has no trials.
             lambda tick: (tick in places, tick.position < break_at),
         ):
             if has_value:
