@@ -61,8 +61,9 @@ def prepare_folder_like_a_clone(page: Path, folder: Path) -> None:
     (folder / "tests").symlink_to(ROOT / "tests")
     (folder / "docs").symlink_to(ROOT / "docs")
     (folder / "experiments").mkdir()
-    for sweep in (ROOT / "experiments").glob("*.toml"):
-        shutil.copy(sweep, folder / "experiments")
+    for pattern in ("*.toml", "*.py"):
+        for experiment in (ROOT / "experiments").glob(pattern):
+            shutil.copy(experiment, folder / "experiments")
     files = SHARED_FILES | {block.file: block.text for block in code_blocks(page) if block.file}
     if page.name == "researchers.md":  # This page calls the reader's own sweep file `mine.toml`.
         files["mine.toml"] = files["sweep.toml"]
