@@ -42,7 +42,7 @@ from capray.report.figures.static.curves_svg import draw_curves_svg
 from capray.report.pages.curves_html import curves_as_page
 from capray.report.plot_series import Estimate
 from capray.report.prose.curves_caption import describe_real_servers
-from capray.studies.differential.partition_sides import compare_sides, tabulate_sides
+from capray.studies.differential.partition_sides import SIDES, agrees, compare_sides, tabulate_sides
 from capray.studies.differential.predictions import VERDICTS
 from capray.theme import format_count
 
@@ -51,7 +51,6 @@ ZONE = "Leader's zone"
 RANDOM = "Random third"
 FEW_HOSTS = "Leader's zone, driver lists 3 hosts"
 SHAPES = {ZONE: "leader-zone", RANDOM: "leader-random-minority:1/3"}
-SIDES = ("majority", "minority")
 SEEDS = {"ci": 1, "default": 8, "full": 8}
 SIZES = {"ci": (3, 6), "default": (3, 9, 30), "full": (3, 9, 30, 99, 300)}
 MOST_REPLICAS = 99  # Only a database that shards its data grows beyond this size.
@@ -347,11 +346,17 @@ STUDY = capray.Study(
 
 
 def compare_real_trials(results: capray.Results) -> None:
-    """Print each real trial beside the range of its simulations, and store these values."""
+    """Print each real trial beside the range of its simulations, and store these values.
+
+    The script then exits with code 1 unless every trial agrees with its simulations.
+    """
     lines = compare_sides(results)
     text = "".join(json.dumps(line) + "\n" for line in lines)
     (results.path / VERDICTS).write_text(text, encoding="utf-8")
     print_table(tabulate_sides(lines))
+    agreeing = sum(map(agrees, lines))
+    if agreeing < len(lines):
+        sys.exit(f"Only {agreeing} of {len(lines)} real trials agree with the simulation.")
 
 
 def write_plots(results: capray.Results) -> None:

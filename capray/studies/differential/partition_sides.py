@@ -51,20 +51,29 @@ def compare_sides(results: Results) -> list[Row]:
     return lines
 
 
+def _compared_metrics(line: Row) -> list[ComparedMetric]:
+    return [
+        ComparedMetric(*(fields[name] for name in ComparedMetric._fields))
+        for fields in line["comparison"]
+    ]
+
+
+def agrees(line: Row) -> bool:
+    """Return whether a real trial was undisturbed, and both sides are known to be as simulated."""
+    is_inside = all(metric.is_outside is False for metric in _compared_metrics(line))
+    return is_inside and not line["machine_busy"]
+
+
 def tabulate_sides(lines: Sequence[Row]) -> list[tuple[str, ...]]:
     """Return the lines of `compare_sides` as a table, which begins with its headings."""
     headings = [f"{side.title()}, {kind}" for side in SIDES for kind in ("real", "simulated")]
     table = [("Configuration", "Nodes", *headings, "Verdict")]
     for line in lines:
-        metrics = [
-            ComparedMetric(*(fields[name] for name in ComparedMetric._fields))
-            for fields in line["comparison"]
-        ]
         cells = []
-        for metric in metrics:
+        for metric in _compared_metrics(line):
             ends = dict.fromkeys(f"{end:.0%}" for end in (metric.lowest, metric.highest))
             cells += [f"{metric.real:.0%}", " to ".join(ends)]
-        verdict = "differs" if any(metric.is_outside for metric in metrics) else "agrees"
+        verdict = "agrees" if agrees(line) else "differs"
         if line["machine_busy"]:
             verdict = "machine too busy"
         table.append((line["label"], str(line["nodes"]), *cells, verdict))
