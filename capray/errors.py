@@ -34,7 +34,7 @@ UNITS_US = {
 # An error lists all accepted names if there are this few. The second limit applies if no name is
 # similar to what the user typed.
 FEW_NAMES, MOST_NAMES = 10, 20
-NOT_ACCEPTED = "is not accepted"  # These words mark the message of an invalid value.
+NOT_ACCEPTED = "is not accepted"
 ONE_OF = "one of"  # These words introduce a list of accepted names.
 _DURATION = re.compile(r"\s*([0-9]+(?:\.[0-9]+)?)\s*(us|ms|s|min|h|d)\s*")
 
@@ -72,7 +72,18 @@ class TrialFailure(str):
     @property
     def refuses(self) -> bool:
         """Whether the trial failed because of invalid input that was only detected at run time."""
-        return NOT_ACCEPTED in self and "\n" not in self
+        return isinstance(self, InvalidTrial)
+
+
+class InvalidTrial(TrialFailure):
+    """The message of an InputError that a trial raised, for example for an undeclared message."""
+
+    __slots__ = ()
+
+
+def trial_failure(text: str) -> TrialFailure:
+    """Return the failure for a result of `error_text`, which has one line only for an InputError."""
+    return TrialFailure(text) if "\n" in text else InvalidTrial(text)
 
 
 class InputWarning(UserWarning):

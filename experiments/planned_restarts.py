@@ -45,10 +45,12 @@ DATABASES = (
     Database("Redis", "redis", 36, 20, 40),
     Database("Cassandra", "cassandra", 5, 35, 100, QUORUM, has_switchover=False),
 )
+KILL = "Kill the leader"
+CLEAN_STOP = "Stop the leader cleanly"
 # The fault of each procedure, and its number of trials on real servers.
 PROCEDURES: dict[str, tuple[dict[str, Any], int]] = {
-    "Kill the leader": ({"kind": "crash-process"}, 1),
-    "Stop the leader cleanly": ({"kind": "stop"}, 5),
+    KILL: ({"kind": "crash-process"}, 1),
+    CLEAN_STOP: ({"kind": "stop"}, 5),
     "Switchover": ({"kind": "switchover"}, 5),
     "Rolling restart": ({"kind": "rolling-restart"}, 1),
     "Rolling restart with switchover": (
@@ -92,7 +94,10 @@ def trials_of(
 def procedure_trials(databases: Sequence[Database], is_real: bool) -> Iterator[tuple[Any, Any]]:
     """Yield the rows of the first figure."""
     for (row, (fault, real_trials)), database in product(PROCEDURES.items(), databases):
-        if "switchover" in row.lower() and not database.has_switchover:
+        needs_switchover = fault["kind"] == "switchover" or "switchover_first" in fault.get(
+            "settings", {}
+        )
+        if needs_switchover and not database.has_switchover:
             continue
         fault, seconds = {**fault, "at": f"{AT}s"}, database.rolling
         if fault["kind"] == "switchover":
@@ -168,15 +173,14 @@ def draw_overlap_plot(results: capray.Results) -> str:
 def answer(trials: pl.DataFrame) -> str:
     """Compare the median write outages of a clean stop and a kill, and name the lossy procedures."""
     outages = dict(trials.group_by("label").agg(pl.col("gap_write_us").median() / 1e6).rows())
-    stops = {it.name: outages.get(f"{it.name}: Stop the leader cleanly") for it in DATABASES}
+    stops = {it.name: outages.get(f"{it.name}: {CLEAN_STOP}") for it in DATABASES}
     stops = {name: seconds for name, seconds in stops.items() if seconds is not None}
     worst = max(stops, key=lambda name: stops[name])
     others = max((seconds for name, seconds in stops.items() if name != worst), default=0)
-    kill = max(seconds for label, seconds in outages.items() if label.endswith("Kill the leader"))
-    planned = trials.filter(pl.col("label").str.contains(": (Stop|Switchover|Rolling)"))
-    lossy = {
-        label.partition(":")[0] for label in planned.filter(pl.col("lost_writes") > 0)["label"]
-    }
+    kill = max(outages.get(f"{it.name}: {KILL}", 0) for it in DATABASES)
+    with_loss = set(trials.filter(pl.col("lost_writes") > 0)["label"])
+    planned = PROCEDURES.keys() - {KILL}
+    lossy = {it.name for it in DATABASES for row in planned if f"{it.name}: {row}" in with_loss}
     rest = f" and at most {others:.1f} s for the others" if len(stops) > 1 else ""
     return (
         f"A clean stop of the leader pauses writes for {stops[worst]:.1f} s for {worst}{rest}, "

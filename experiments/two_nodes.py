@@ -106,6 +106,7 @@ def record_client_view(
         "asked": "read x" if read else f"write x = {operation.value}",
         "type": operation.type,
         "answer": answers[operation.type],
+        "error": operation.error,
         "data": {NAMES[node]: value for node, value in cluster.data("x").items()},
     }
     cluster.advance(PAUSE)
@@ -116,7 +117,9 @@ def format_client_view(seen: Seen) -> str:
     """Format one request and its result as a line for the terminal."""
     took = f"{seen['took_us'] / 1000:g} ms"
     phase = "partition" if seen["step"] == "cut" else seen["step"]
-    result = seen["answer"].replace("refused", "rejected").replace("no answer in time", "timed out")
+    result = seen["answer"]
+    if seen["type"] == "fail":
+        result = "timed out" if seen["error"] == "timeout" else f"rejected ({seen['error']})"
     request = f"{phase:9s} client of {seen['client']}: {seen['asked']:12s}"
     return f"  {request} -> {result:32s} in {took:10s} {values_held(seen)}"
 

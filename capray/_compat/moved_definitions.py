@@ -78,6 +78,7 @@ GIVEN_AWAY: dict[str, tuple[str, ...]] = {
     "capray.measures.measure": ("capray.measures.service.cost",),
     "capray.measures.service.availability": ("capray.measures.inputs.phases",),
     "capray.play.animation.select_compared_policies": ("capray._compat.database_tables.profiles",),
+    "capray.play.prose.explain_response": ("capray._compat.legacy_player_functions",),
     "capray.play.prose.transaction_outcomes": ("capray._compat.database_tables.profiles",),
     "capray.play.server": ("capray.play.player_requests",),
     "capray.play.site.gallery": ("capray.play.site.incident_page",),

@@ -341,6 +341,11 @@ VALUES: dict[str, dict[str, object]] = {
             ("leader_cut", False): {"serves": 10.5},
         }
     },
+    "capray.commands.terminal.story_summary": {
+        "UNANSWERED": {"refused": "is rejected", "no answer": "gets no successful response"},
+        "OUTCOME_TERMS": {"refused": "rejected", "and lost": "later lost", "out of date": "stale"},
+    },
+    "capray.measures.story_expectations": {"UNKNOWN": "unknown, because "},
     "capray.studies.repair_ablation": {"WINDOW": "hint window "},
     "capray.sweep": {
         "MEASURED_BY": {"ladder": "capray.studies.ladder", "pacelc": "capray.studies.pacelc"}

@@ -24,9 +24,6 @@ from capray.replica.messages import Settings
 from capray.replica.replica import Replica
 from capray.replica.validation import describe_accepted_values
 
-# By convention, a policy's module docstring begins with these words. A summary leaves them out.
-MODEL_NOTE_OPENING = "This policy models "
-
 
 def settings_table(policy: type[Replica]) -> list[dict[str, Any]]:
     """Describe each setting of a policy as a dict of `setting`, `default`, `accepts` and
@@ -111,11 +108,8 @@ def show(name: str, policy: type[Replica]) -> None:
 
 
 def meaning(row: dict[str, Any]) -> str:
-    """Return a setting's description, without the mention of microseconds for a duration."""
-    text: str = row["meaning"]
-    if row["accepts"] != "duration":
-        return text
-    return re.sub(r"; (microseconds|us)(?=[,;]|$)", "", text)
+    """Return the description of a setting in a row of `settings_table`."""
+    return str(row["meaning"])
 
 
 def format_default(default: Any) -> str:
@@ -131,7 +125,7 @@ def summarize_policy(policy: type[Replica]) -> str:
     is_built_in = f"{policy.__module__}:{policy.__name__}" in POLICIES.values()
     text = _first_sentences(package) if is_built_in else policy_source_note(policy)
     sentence = re.split(r"\. (?=[A-Z`])", text or f"The class {policy.__name__} of {module}")[0]
-    return sentence.removesuffix(".").removeprefix(MODEL_NOTE_OPENING)
+    return sentence.removesuffix(".")
 
 
 def policy_source_note(policy: type[Replica]) -> str:

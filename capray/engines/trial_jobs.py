@@ -17,7 +17,7 @@ from typing import Any, Final, NamedTuple
 import msgspec
 
 from capray.engines.watchdog import watch_for_stall
-from capray.errors import TrialFailure, error_text
+from capray.errors import TrialFailure, error_text, trial_failure
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
 from capray.simulation.arrival_recorder import ArrivalRecorder
@@ -127,7 +127,7 @@ def run_trial_catching_failure(
             (recorder or ArrivalRecorder(enabled=False)).run_to_end(trial)
         return apply_postprocess(scenario, trial.build_record(), then)
     except (Exception, SystemExit) as error:  # noqa: BLE001 (A policy may raise anything.)
-        return TrialFailure(error_text(error))
+        return trial_failure(error_text(error))
 
 
 def apply_postprocess(scenario: Scenario, record: Record, then: Then | None) -> Outcome:
@@ -135,7 +135,7 @@ def apply_postprocess(scenario: Scenario, record: Record, then: Then | None) -> 
     try:
         return record if then is None else then(scenario, record)
     except Exception as error:  # noqa: BLE001 (One failed measurement must not stop the rest.)
-        return TrialFailure(error_text(error))
+        return trial_failure(error_text(error))
 
 
 def run_local(

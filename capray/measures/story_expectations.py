@@ -53,7 +53,6 @@ COMPARED = {
     ">=": operator.ge,
 }
 NOTHING = "nothing"
-UNKNOWN = "unknown, because "  # This begins the observation if the trial lacks the evidence.
 UNSENT = "timeout expired"  # no host accepted the connection, so the request had no effect
 # For each operation that returns values, a function that extracts the values from its result. The
 # result of a poll pairs each value with an offset.
@@ -87,12 +86,18 @@ class MeasuredRecord(NamedTuple):
     is_story: bool = True  # This is false for a schedule that the search drew.
 
 
-class ExpectationResult(msgspec.Struct, frozen=True, kw_only=True):
-    """An expectation, whether it holds, and a description of what was observed."""
+class ExpectationResult(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """An expectation, whether it holds, and a description of what was observed.
+
+    If the trial lacks the evidence to decide, the expectation does not hold, and `why_unknown` gives
+    the reason. `is_measured` is false if the expectation is about a metric that has no value.
+    """
 
     expect: str
     holds: bool
     found: str
+    why_unknown: str = ""
+    is_measured: bool = True
 
 
 def judge(sentence: str, seen: MeasuredRecord, at_us: int | None = None) -> ExpectationResult:
@@ -104,8 +109,19 @@ def judge(sentence: str, seen: MeasuredRecord, at_us: int | None = None) -> Expe
     for form, answer in FORMS:
         if parts := form.fullmatch(sentence.strip()):
             holds, observed = answer(parts, seen, at_us)
-            return ExpectationResult(expect=sentence, holds=holds, found=observed)
+            return _as_result(sentence, holds, observed)
     raise invalid_value("expect", sentence, SENTENCES)
+
+
+def _as_result(sentence: str, holds: bool, observed: str | Unknown | None) -> ExpectationResult:
+    if observed is None:
+        found = show_measure("", None)
+        return ExpectationResult(expect=sentence, holds=holds, found=found, is_measured=False)
+    if isinstance(observed, Unknown):
+        reason = observed.reason
+        found = f"unknown, because {reason}"
+        return ExpectationResult(expect=sentence, holds=holds, found=found, why_unknown=reason)
+    return ExpectationResult(expect=sentence, holds=holds, found=observed)
 
 
 def classify_response(operation: Operation) -> str:
@@ -160,7 +176,14 @@ def _tidy(text: str) -> str:
 
 
 # ---- the kinds of expectations -------------------------------------------------------------------
-Answer = tuple[bool, str]
+class Unknown(NamedTuple):
+    """The observation of a trial that lacks the evidence to decide an expectation."""
+
+    reason: str
+
+
+# Whether an expectation holds, and what was observed. None stands for a metric without a value.
+Answer = tuple[bool, str | Unknown | None]
 
 
 def _consistency(parts: re.Match[str], seen: MeasuredRecord, at_us: int | None) -> Answer:
@@ -173,7 +196,7 @@ def _consistency(parts: re.Match[str], seen: MeasuredRecord, at_us: int | None) 
         history = regroup_by_session(record.history) if level in OF_SESSIONS else record.history
         verdict = require_success(check(history, level), history)
     if verdict.status == "unknown":
-        return False, UNKNOWN + describe_unknown(verdict)
+        return False, Unknown(describe_unknown(verdict))
     observed = level if verdict.status == "valid" else negated_level(level)
     holds = verdict.status == ("invalid" if parts["not"] else "valid")
     if not holds and verdict.evidence is not None:
@@ -204,9 +227,9 @@ def regroup_by_session(history: Sequence[Operation]) -> Sequence[Operation]:
 def _lost(parts: re.Match[str], seen: MeasuredRecord, at_us: int | None) -> Answer:
     lost = seen.measurement.get("lost_writes")
     if lost is None:
-        return False, UNKNOWN + why_loss_is_unknown(seen.measurement)
+        return False, Unknown(why_loss_is_unknown(seen.measurement))
     if other := contradicting_column(seen.measurement, "lost_writes", seen.is_story):
-        return False, UNKNOWN + describe_contradiction(seen.measurement, other)
+        return False, Unknown(describe_contradiction(seen.measurement, other))
     return (lost > 0) == (parts["no"] is None), f"{lost} lost"
 
 
@@ -278,7 +301,7 @@ def _all_answer(parts: re.Match[str], seen: MeasuredRecord, at_us: int | None) -
         return False, f"{', '.join(silent)} did not answer"
     running = FaultTimeline(record.faults, record.nodes).up_at(record.end)
     if unread := [seen.names[node] for node in sorted(running - {op.node for op in last_reads})]:
-        return False, f"{UNKNOWN}no request was sent to {', '.join(unread)} at the end"
+        return False, Unknown(f"no request was sent to {', '.join(unread)} at the end")
     return bool(live), "every node answered" if live else "every node is down"
 
 
@@ -292,12 +315,12 @@ def _measure(parts: re.Match[str], seen: MeasuredRecord, at_us: int | None) -> A
         return holds, observed
     is_open = seen.measurement[column] is None or holds != compared.startswith(">")
     if is_open and text != "null" and is_lower_bound(seen.measurement, column):
-        return False, UNKNOWN + why_loss_is_unknown(seen.measurement)
+        return False, Unknown(why_loss_is_unknown(seen.measurement))
     if is_open and (reason := why_unsettled(seen.measurement, column)):
-        return False, UNKNOWN + reason
+        return False, Unknown(reason)
     other = contradicting_column(seen.measurement, column, seen.is_story)
     if holds and other and not _compare(other, compared, text, seen.measurement)[0]:
-        return False, UNKNOWN + describe_contradiction(seen.measurement, other)
+        return False, Unknown(describe_contradiction(seen.measurement, other))
     # A lower bound cannot refute that there were that many stale reads.
     ordered = by_write_order(column)
     if not holds and ordered != column and seen.measurement.get(ordered) is not None:
@@ -311,14 +334,14 @@ def _compare(column: str, compared: str, text: str, measurement: Mapping[str, An
     if text == "null":
         recorded = measurement[column]
         holds = {"=": recorded is None, "!=": recorded is not None}.get(compared, False)
-        return holds, show_measure(column, recorded)
+        return holds, None if recorded is None else show_measure(column, recorded)
     value = value_in_condition(measurement, column)
     if value == NEVER:
         return compared in (">", ">=", "!="), "did not happen before the trial ended"
     if value is None:
-        return False, show_measure(column, value)
+        return False, None
     if value == "unknown" != text:
-        return False, UNKNOWN + "the checker reached no verdict"
+        return False, Unknown("the checker reached no verdict")
     wanted = _wanted(text, value, column)
     return bool(COMPARED[compared](value, wanted)), show_measure(column, value)
 

@@ -8,9 +8,6 @@ from __future__ import annotations
 
 import msgspec
 
-# The end of a status that `capray play` drops once the awaited response has arrived.
-AND_WAITS = ", and waits"
-
 
 class Activity(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """A description of a replica's current activity, as `Replica.describe_activity` returns it.

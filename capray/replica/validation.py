@@ -85,15 +85,19 @@ def call_connection_handler(handler: Callable[..., None], peer: int, name: str) 
         handler(peer)
 
 
-def check(name: str, policy: Any) -> None:
-    """Raise InputError if a policy's class is invalid, and warn about likely mistakes in it."""
-    problem = (
+def find_policy_problem(policy: Any) -> str:
+    """Describe the first reason why a policy's class is invalid, or return "" if it is valid."""
+    return (
         _message_problem(policy.MESSAGES)
         or _settings_problem(policy.Settings)
         or _instance_method(policy)
         or _hidden_method(policy)
     )
-    if problem:
+
+
+def check(name: str, policy: Any) -> None:
+    """Raise InputError if a policy's class is invalid, and warn about likely mistakes in it."""
+    if problem := find_policy_problem(policy):
         raise InputError(f"policy: {name!r} {NOT_ACCEPTED}; {problem}")
     if note := _misspelt_handler(policy):
         warn_input(f"policy {name}: {note}")

@@ -561,12 +561,12 @@ def check_expectation(record: Record, sentence: str) -> str:
         judged = story_expectations.judge(sentence, seen)
     except InputError as error:
         raise MissingMeasureError(str(error).replace("expect", "claim", 1)) from None
-    if not judged.holds and judged.found == story_expectations.show_measure("", None):
+    if not judged.holds and not judged.is_measured:
         raise MissingMeasureError(
             str(invalid_value("claim", sentence, "a metric that these trials have"))
         )
-    if not judged.holds and judged.found.startswith(story_expectations.UNKNOWN):
-        return Undecided(judged.found.removeprefix(story_expectations.UNKNOWN))
+    if judged.why_unknown:
+        return Undecided(judged.why_unknown)
     return "" if judged.holds else f"{sentence} does not hold: {judged.found}"
 
 

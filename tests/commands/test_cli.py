@@ -15,7 +15,7 @@ import capray
 from capray.commands import cli
 from capray.commands.support import experiment_script_cli as experiment
 from capray.commands.terminal.stdout import MainThreadStdout
-from capray.errors import TrialFailure
+from capray.errors import TrialFailure, trial_failure
 from capray.theme import percent
 
 RUN = (
@@ -357,17 +357,15 @@ def test_invalid_arguments_give_a_one_line_error_and_exit_code_2(
 @pytest.mark.parametrize(
     ("failure", "expected"),
     [
-        ("the process that ran it died 3 times", 1),
-        ("Traceback ...\nKeyError: 'x is not accepted'", 1),
-        ("policy: Mine sends Odd, which is not accepted; add the class to MESSAGES", 2),
+        (TrialFailure("the process that ran it died 3 times"), 1),
+        (trial_failure("Traceback ...\nKeyError: 'x is not accepted'"), 1),
+        (trial_failure("policy: Mine sends Odd, which is not among its MESSAGES"), 2),
     ],
 )
 def test_failed_trial_prints_its_error_and_sets_the_exit_code(
     monkeypatch, capsys, failure, expected
 ):
-    monkeypatch.setattr(
-        "capray.commands.run.run_local", lambda *_, **__: [(0, TrialFailure(failure), 0)]
-    )
+    monkeypatch.setattr("capray.commands.run.run_local", lambda *_, **__: [(0, failure, 0)])
     status, out, err = run_cli(monkeypatch, capsys, "run", "--policy", "abd")
     assert (status, out) == (expected, "") and failure.splitlines()[-1] in err
 

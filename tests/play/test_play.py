@@ -24,10 +24,10 @@ from capray.play.animation.select_compared_policies import build_session_from_fi
 from capray.play.player_page import render_player_page
 from capray.play.player_requests import handle_page_request
 from capray.play.prose.explain_response import (
+    describe_node_status,
     explain_failure,
     explain_missing_quorum,
     explain_success,
-    to_past_tense,
 )
 from capray.play.server import Server
 from capray.policies import POLICIES, load
@@ -104,7 +104,7 @@ def test_animation_explains_a_write_rejected_for_lack_of_a_leader() -> None:
     refused = next(op for op in animation.asked if op.value == "ann")
     assert (refused.type, refused.side) == ("fail", "0")
     assert refused.why == LEADERLESS.format(", so it refuses writes and reads")
-    assert refused.then.startswith("had no leader, so it refused writes and reads: to choose one")
+    assert refused.then == "has no leader, so it refuses writes and reads"
 
 
 def test_each_policy_explains_why_the_isolated_clients_write_fails() -> None:
@@ -117,7 +117,7 @@ def test_each_policy_explains_why_the_isolated_clients_write_fails() -> None:
         "etcd": (LEADERLESS.format(""), "has asked B"),
         "dynamo": (alone, enough),
         "abd": (alone, enough),
-        "omnipaxos": ("has asked C, and waits; C cannot be reached", enough),
+        "omnipaxos": ("has asked C; C cannot be reached", enough),
         "write-all": (
             "needs 2 other machines to agree, and can reach none",
             "needs 2 other machines to agree, and can reach only B",
@@ -154,7 +154,6 @@ def test_missing_quorum_is_explained_by_the_reachable_nodes(
         (Doing("leads", reads=1, writes=2), "read", "BC", "needs no other machine to agree"),
         (Doing("leads", reads=1, writes=2), "write", "B", "needs one other machine to agree, and can reach B"),
         (Doing("waits for clients", reads=1, writes=1), "cas", "BC", "has asked others, and enough agreed"),
-        (Doing("has asked B, and waits"), "write", "B", "has asked B"),
         (Doing("answers alone, and copies later"), "write", "", "answers alone, and copies later"),
     ],
 )  # fmt: skip
@@ -392,17 +391,23 @@ def test_zookeeper_follower_serves_reads_until_detecting_the_loss_of_its_leader(
 
 
 @pytest.mark.parametrize(
-    "says, told",
+    "status, reached, brief, is_hindered",
     [
-        ("needs 2 of 3 copies to agree, and takes C and D for down", "needed 2 of 3 copies to agree, and took C and D for down"),
-        ("asks A, and waits; A cannot be reached", "asked A, and waited; A could not be reached"),
-        ("is the one server, and answers alone", "was the one server, and answered alone"),
-        ("has no leader: those who ask it wait until there is one", "had no leader: those who asked it waited until there was one"),
-        ("juggles", "juggles"),
+        (Doing("juggles; then rests: briefly"), "BC", "juggles; then rests: briefly", False),
+        (Doing("needs coffee, and has no cup"), "BC", "needs coffee, and has no cup", False),
+        (Doing("asks {1}", (1,)), "C", "B cannot be reached", False),
+        (Doing("asks {1}", (1,), (0, 2)), "C", "takes B for down", False),
+        (Doing("votes", needs=2, lacks="is leaderless"), "", "is leaderless", True),
+        (Doing("leads", needs=2), "", "needs one other machine to agree, and can reach none", True),
+        (Doing("follows {1}", (1,), reads=1), "C", "follows B, until it notices that B cannot be reached", True),
     ],
 )  # fmt: skip
-def test_explanations_are_converted_to_the_past_tense(says: str, told: str) -> None:
-    assert to_past_tense(says) == told
+def test_the_details_of_a_status_come_from_its_fields_and_not_from_its_words(
+    status, reached, brief, is_hindered
+):
+    explanation = describe_node_status(status, 0, "ABC", list(reached))
+    assert explanation.brief == brief
+    assert explanation.is_hindered == is_hindered
 
 
 def test_step_comments_are_saved_with_the_story(tmp_path: Path) -> None:

@@ -105,9 +105,9 @@ def test_lesson_walks_through_the_cap_theorem_step_by_step(
     morals = browser.js(
         "return [...document.querySelectorAll('.moral')].map((moral) => moral.textContent)"
     )
-    assert "refused: A needed one other machine to agree, and could reach none" in morals[0]
+    assert "refused: “A needs one other machine to agree, and can reach none”" in morals[0]
     assert morals[0].endswith("People were told one truth, but not everybody was served.")
-    assert "write ann at A was answered ok: A needed no other machine to agree." in morals[1]
+    assert "write ann at A was answered ok: “A needs no other machine to agree”." in morals[1]
     assert "But bob is the newer note, so it replaces ann." in morals[1]
     assert morals[1].endswith("Everybody was served, but people were not told one truth.")
     kinds = "return [...document.querySelectorAll('.moral p')].map((p) => p.className)"
@@ -425,7 +425,7 @@ def test_page_explains_that_a_timed_out_write_took_effect(browser: Browser, tmp_
         "return [...document.querySelectorAll('.moral p')].map((p) => p.textContent)"
     ) == [
         "write ann at A was answered ok; bob came after it.",
-        "write bob at C got no answer: C asked A, and waited; A could not be reached. It took effect all the same.",
+        "write bob at C got no answer: “C asks A; A cannot be reached”. It took effect all the same.",
     ]
 
 

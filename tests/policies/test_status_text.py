@@ -16,30 +16,30 @@ SAID = {
     "rdbms": ("is the one server, and answers alone",) * 3,
     "zookeeper": (
         "follows {2}, and answers reads from its own copy",
-        "has passed a request on to {2}, which asks 2 of 3 nodes",
-        "has no leader, and refuses its clients: 2 of 3 nodes must agree on one, 1 did",
+        "has passed a request on to {2}, which asks 2 of 3 machines",
+        "has no leader, and refuses its clients: 2 of 3 machines must agree on one, 1 did",
     ),
     "etcd": (
         "follows {1}",
-        "has asked {1}, and waits",
-        "wants to lead: 2 of 3 nodes must vote for it, 1 did",
+        "has asked {1}",
+        "wants to lead: 2 of 3 machines must vote for it, 1 did",
     ),
     "dynamo": (
-        "answers a write when 2 nodes have it, a read from 2",
-        "reads x: 2 nodes must answer, 1 did",  # for the context of the write
-        "answers a write when 2 nodes have it, a read from 2",
+        "answers a write when 2 machines have it, a read from 2",
+        "reads x: 2 machines must answer, 1 did",  # for the context of the write
+        "answers a write when 2 machines have it, a read from 2",
     ),
     "crdt": ("answers alone, and tells the others by and by",) * 3,
     "redis": ("is primary: answers alone, and copies later",) * 3,
     "cassandra": (
-        "answers a write when 1 of 3 nodes has it, a read from 1",
-        "answers a write when 1 of 3 nodes has it, a read from 1",
-        "answers a write when 1 of 3 nodes has it, a read from 1; keeps what {1} and {2} missed",
+        "answers a write when 1 of 3 machines has it, a read from 1",
+        "answers a write when 1 of 3 machines has it, a read from 1",
+        "answers a write when 1 of 3 machines has it, a read from 1; keeps what {1} and {2} missed",
     ),
     "write-all": (
-        "answers reads alone; a write needs all 3 nodes",
-        "writes x: all 3 nodes must agree, 1 did",
-        "answers reads alone; a write needs all 3 nodes",
+        "answers reads alone; a write needs all 3 machines",
+        "writes x: all 3 machines must agree, 1 did",
+        "answers reads alone; a write needs all 3 machines",
     ),
     "postgres": ("is the primary: answers writes and reads",) * 3,
     "patroni": (
@@ -53,9 +53,9 @@ SAID = {
         "is shutting down, but still serves its open connections",
     ),
     "abd": (
-        "answers when 2 of 3 nodes have answered it",
-        "writes x: 2 of 3 nodes must say what they hold, 1 did",
-        "writes x: 2 of 3 nodes must say what they hold, 1 did",
+        "answers when 2 of 3 machines have answered it",
+        "writes x: 2 of 3 machines must say what they hold, 1 did",
+        "writes x: 2 of 3 machines must say what they hold, 1 did",
     ),
     "kafka": ("leads x", "leads x: waits for {1} and {2}", "leads x: waits for {1} and {2}"),
     "mongodb": (
@@ -64,7 +64,7 @@ SAID = {
         "has no leader: one needs 2 votes",
     ),
     "mysql": ("is the source: answers alone, and replicates later",) * 3,
-    "omnipaxos": ("follows {2}", "has asked {2}, and waits", "has asked {2}, and waits"),
+    "omnipaxos": ("follows {2}", "has asked {2}", "has asked {2}"),
 }
 
 

@@ -64,8 +64,6 @@ RENAMED_ARGUMENTS: dict[str, dict[str, dict[str, str]]] = {
         "explain_from_prior_status": _SAYS | _DOING,
         "explain_missing_quorum": _DOING,
         "explain_success": _SAYS | _DOING,
-        "simplify_terms": _SAYS,
-        "to_past_tense": _SAYS,
     },
     "capray.play.server": {"Server.__init__": _STAGE},
     "capray.play.site.machines_svg": {

@@ -17,9 +17,10 @@ from types import ModuleType
 from capray.browser.runtime.loop_guard import AT, EndlessLoop, LoopGuard, instrument_module
 from capray.browser.runtime.module_per_node import ModuleCopies, mark_classes
 from capray.engines import watchdog
-from capray.errors import NOT_ACCEPTED, InputError, TrialsFailed, error_text, summarize_traceback
+from capray.errors import InputError, TrialsFailed, error_text, summarize_traceback
 from capray.policies import load
 from capray.replica import Replica
+from capray.replica.validation import find_policy_problem
 from capray.searching.claims import claim_named, stored_claim
 
 # docs/own-policy.md uses this name too, so a saved story runs beside a file of that name.
@@ -120,9 +121,7 @@ def _validate_policy(policy: type[Replica], line: int) -> str:
     try:
         load(name)
     except InputError as error:
-        raise UserCodeError(
-            str(error).removeprefix(f"policy: {name!r} {NOT_ACCEPTED}; "), line
-        ) from None
+        raise UserCodeError(find_policy_problem(policy) or str(error), line) from None
     return name
 
 

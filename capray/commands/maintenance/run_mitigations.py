@@ -23,9 +23,9 @@ import msgspec
 from capray.atomic_write import replace_file
 from capray.commands.support.narrate_story import narrate_story, simulate_in_process
 from capray.errors import InputError, duration_us, invalid_value
-from capray.measures.consistency.list_anomalous_operations import LOST
+from capray.measures.consistency.list_anomalous_operations import LOST, OLD
 from capray.measures.inputs.phases import is_ok
-from capray.measures.measure import measure
+from capray.measures.measure import find_column, measure
 from capray.measures.story_expectations import MeasuredRecord, judge
 from capray.play.animation.verdict import NO_REQUESTS_YET
 from capray.play.site.incidents import file_of, incidents
@@ -57,6 +57,7 @@ SOON_US = 15_000_000  # Most databases have recovered from a crash after this ti
 SLOW_US = 1_500_000  # The latency of a slower response is reported.
 # The fields that the trials under load take from the story, besides its nodes and settings.
 PLACE = ("policy", "link", "disk")
+STANDARD_TERMS = {LOST: "later lost", OLD: "stale"}  # The anomalies of a successful request.
 
 
 def run_all_mitigations(name: str) -> list[MitigationResult]:
@@ -77,9 +78,12 @@ def _run(tried: Mitigation, at_us: int, lengths: Sequence[int]) -> MitigationRes
     seen = MeasuredRecord(record, measure(record), story.node_names())
     narrated = narrate_story(story, record, seen.measurement)
     setup, leads = json.dumps(_setup(story, tried.raw), sort_keys=True), record.roles is not None
+    request = watched_request(tried.watch, narrated)
     return MitigationResult(
         name=tried.name,
         came=describe_watched_outcome(tried.watch, narrated, seen),
+        outcome=describe_in_standard_terms(tried.watch, narrated, seen),
+        anomaly=request.wrong if request else "",
         wrong=narrated.wrong
         or ("both were told yes" if NO_REQUESTS_YET in narrated.verdict else ""),
         outages=[_cut(setup, at_us, length) for length in lengths],
@@ -89,24 +93,42 @@ def _run(tried: Mitigation, at_us: int, lengths: Sequence[int]) -> MitigationRes
     )
 
 
+def watched_request(watch: str, narration: NarratedStory) -> StoryLine | None:
+    """Return the request at the time that `watch` names, or None if `watch` is not a time.
+
+    Raises InputError if the story has no request at that time.
+    """
+    if not watch[0].isdecimal():
+        return None
+    at_us = duration_us(watch, "watch")
+    lines = [line for line in narration.lines if (line.kind, line.at_us) == ("request", at_us)]
+    if not lines:
+        raise invalid_value("watch", watch, "the time of a request, a metric, or NODE holds KEY")
+    return lines[-1]
+
+
+def describe_in_standard_terms(watch: str, narration: NarratedStory, seen: MeasuredRecord) -> str:
+    """Describe the outcome that an incident watches, in the standard terms of the terminal."""
+    request = watched_request(watch, narration)
+    if request is not None and request.failure:
+        return request.failure
+    if request is not None and request.wrong in STANDARD_TERMS:
+        return f"{request.answer.partition(' (')[0]}, {STANDARD_TERMS[request.wrong]}"
+    return describe_watched_outcome(watch, narration, seen)
+
+
 def describe_watched_outcome(watch: str, narration: NarratedStory, seen: MeasuredRecord) -> str:
     """Describe the outcome that an incident watches, in the plain words of the play pages.
 
     `watch` is the time of a request (`12s`), a metric, or a node's final value (`C holds x`).
     Raises InputError for anything else.
     """
-    if watch[0].isdecimal():
-        at_us = duration_us(watch, "watch")
-        lines = [line for line in narration.lines if (line.kind, line.at_us) == ("request", at_us)]
-        if not lines:
-            raise invalid_value(
-                "watch", watch, "the time of a request, a metric, or NODE holds KEY"
-            )
-        return summarize_response(lines[-1])
+    if request := watched_request(watch, narration):
+        return summarize_response(request)
     if " holds " in watch:
         return judge(f"{watch} = 0", seen).found
-    column = watch if watch in seen.measurement else f"{watch}_us"
-    if column not in seen.measurement:
+    column = find_column(watch, seen.measurement)
+    if not column:
         raise invalid_value("watch", watch, "a metric of `capray run --all`")
     value = seen.measurement[column]
     if column.endswith("_us"):

@@ -14,6 +14,7 @@ import msgspec
 
 from capray.checkers.verdict import negated_level
 from capray.commands.terminal.story_outcome_text import (
+    classify_failure,
     describe_failure,
     describe_violation,
     summarize_verdict,
@@ -177,6 +178,7 @@ def _request(step: Step, operation: Operation, seen: MeasuredRecord, wrong: str)
         took_us=None if operation.complete is None else operation.complete - operation.invoke,
         judged=judge_answer(step.expect, operation) if step.expect else None,
         result="" if word == "ok" else describe_failure(operation),
+        failure="" if word == "ok" else classify_failure(operation),
     )
 
 

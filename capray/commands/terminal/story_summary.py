@@ -14,22 +14,20 @@ from typing import NamedTuple
 
 import msgspec
 
-from capray.commands.maintenance.run_mitigations import describe_watched_outcome, summarize_response
+from capray.commands.maintenance.run_mitigations import describe_in_standard_terms
 from capray.commands.support.narrate_story import narrate_story, simulate_in_process
-from capray.commands.terminal.story_outcome_text import REJECTED, TIMED_OUT
+from capray.commands.terminal.story_outcome_text import REJECTED, TIMED_OUT, UNKNOWN
 from capray.commands.terminal.wrap_and_progress import columns
 from capray.display_table import DisplayTable
 from capray.errors import TrialsFailed, duration_us
-from capray.measures.consistency.list_anomalous_operations import LOST, OLD
+from capray.measures.consistency.list_anomalous_operations import LOST
 from capray.measures.measure import measure
 from capray.measures.story_expectations import MeasuredRecord
 from capray.plain_data import Raw
 from capray.play.site.incidents import file_of, incidents
 from capray.play.site.mitigations import (
-    ACKNOWLEDGED_AND_LOST,
     SEEDS,
     WRITES_A_SECOND,
-    Mitigation,
     MitigationResult,
     MitigationTable,
     PartitionImpact,
@@ -42,12 +40,13 @@ from capray.report.prose.story_formatting import NarratedStory, StoryLine, print
 from capray.scenario.stories.story import apply_variant, story_from_dict, variants_of
 from capray.scenario.toml_format import read_toml
 from capray.theme import format_duration, join_names, percent
-from capray.vocabulary import NO_ANSWER
 
-# The verb phrase for a failed request, by its answer in the story language.
-UNANSWERED = {"refused": "is rejected", NO_ANSWER: "gets no successful response"}
-# The standard terms for the plain words in the stored results of mitigations.
-OUTCOME_TERMS = {"refused": REJECTED, ACKNOWLEDGED_AND_LOST: "ok, later lost", OLD: "stale"}
+# The verb phrase for each kind of failed request.
+FAILURE_VERBS = {
+    REJECTED: "is rejected",
+    TIMED_OUT: "times out",
+    UNKNOWN: "gets no successful response",
+}
 MOST_NAMED = 3  # The most newly failing requests that are named.
 
 
@@ -156,57 +155,36 @@ def _compare_with_original(
     was, helps = narrate_story(story, record, then.measurement), parse_mitigation_spec(incident.was)
     changes = f"With {join_names(incident.changes)}"
     pairs = list(zip(_requests(was), _requests(narrated)))
-    gained = [now for old, now in pairs if _unanswered(old) and not _unanswered(now)]
-    price = [now for old, now in pairs if _unanswered(now) and not _unanswered(old)]
+    gained = [now for old, now in pairs if old.failure and not now.failure]
+    price = [now for old, now in pairs if now.failure and not old.failure]
     if was.wrong or narrated.wrong:
-        cured = "no write was lost" if was.wrong.endswith(LOST) else "there was no violation"
+        lost_writes = then.measurement.get("lost_writes") or any(
+            line.wrong == LOST for line in was.lines
+        )
+        cured = "no write was lost" if lost_writes else "there was no violation"
         now, old = narrated.violation or cured, was.violation or "there was no violation"
         yield f"{changes}, {now}. In the original incident, {old}."
     elif helps is not None and _is_watched(helps.watch, was):
         now, old = (
-            _describe_watched(helps.watch, narrated, seen),
-            _describe_watched(helps.watch, was, then),
+            describe_in_standard_terms(helps.watch, narrated, seen),
+            describe_in_standard_terms(helps.watch, was, then),
         )
         yield f"{changes}, {helps.about}: {now}. In the original incident: {old}."
     else:
         counts = f"{len(gained)} failed requests now succeed, and {len(price)} others now fail"
         yield f"{changes}, {counts}."
     if price:
-        failures = [f"{_name_request(line)} {_failure_verb(line)}" for line in price[:MOST_NAMED]]
+        failures = [
+            f"{_name_request(line)} {FAILURE_VERBS[line.failure]}" for line in price[:MOST_NAMED]
+        ]
         if len(price) > MOST_NAMED:
             failures.append(f"{len(price) - MOST_NAMED} more requests fail")
         opening = "In return," if was.wrong and not narrated.wrong else "Now"
         yield f"{opening} {join_names(failures)}."
 
 
-def _failure_verb(line: StoryLine) -> str:
-    if line.result.startswith(TIMED_OUT):
-        return "times out"
-    return UNANSWERED[summarize_response(line)]
-
-
-def _describe_watched(watch: str, narrated: NarratedStory, seen: MeasuredRecord) -> str:
-    """Describe the request, metric or stored value that an incident watches, in standard terms."""
-    if watch[0].isdecimal():
-        at_us = duration_us(watch, "watch")
-        lines = [line for line in _requests(narrated) if line.at_us == at_us]
-        if lines and lines[-1].result:
-            return lines[-1].result.partition(" (")[0]
-    return _in_standard_terms(describe_watched_outcome(watch, narrated, seen))
-
-
-def _in_standard_terms(outcome: str) -> str:
-    for plain, term in OUTCOME_TERMS.items():
-        outcome = outcome.replace(plain, term)
-    return outcome
-
-
 def _requests(narrated: NarratedStory) -> list[StoryLine]:
     return [line for line in narrated.lines if line.kind == "request"]
-
-
-def _unanswered(line: StoryLine) -> bool:
-    return summarize_response(line) in UNANSWERED
 
 
 def _is_watched(watch: str, narrated: NarratedStory) -> bool:
@@ -233,8 +211,8 @@ def _describe_mitigations(incident: Incident, table: MitigationTable, width: int
     yield ""
     stored = mitigation_results_path(incident.file).read_bytes()
     results = msgspec.json.decode(stored, type=list[MitigationResult])
-    outcomes = [_outcome_cell(tried, result) for tried, result in zip(table.tried, results)]
-    if results[0].came == ACKNOWLEDGED_AND_LOST:
+    outcomes = [result.outcome for result in results]
+    if results[0].anomaly == LOST:
         outcomes = ["ok, kept" if outcome == "ok" else outcome for outcome in outcomes]
     spec = parse_mitigation_spec(incident.was)
     under_load = _columns_under_load(spec.outages if spec else (), results)
@@ -247,17 +225,6 @@ def _describe_mitigations(incident: Incident, table: MitigationTable, width: int
     if under_load:
         load = f"{WRITES_A_SECOND} writes/s and {WRITES_A_SECOND} reads/s"
         yield f"The results for isolations and crashes are means of {SEEDS} trials with {load}."
-
-
-def _outcome_cell(tried: Mitigation, result: MitigationResult) -> str:
-    """Describe what a mitigation does to the request or metric that the incident watches."""
-    if result.came != NO_ANSWER:
-        return _in_standard_terms(result.came)
-    # The stored result does not distinguish a timeout from an error, so the story is run again.
-    story = story_from_dict(tried.raw)
-    record = simulate_in_process(story.scenario(), story.seed)
-    seen = MeasuredRecord(record, measure(record), story.node_names())
-    return _describe_watched(tried.watch, narrate_story(story, record, seen.measurement), seen)
 
 
 def _columns_under_load(

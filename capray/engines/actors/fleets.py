@@ -40,7 +40,7 @@ from capray.engines.trial_jobs import (
     as_jobs,
     estimate_trial_cost,
 )
-from capray.errors import InputError, TrialFailure
+from capray.errors import InputError, trial_failure
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
 from capray.simulation.arrival_recorder import Prediction
@@ -359,7 +359,7 @@ class FleetRun:
 
     def _decode_outcome(self, scenario: Scenario, record: bytes, failure: str) -> Outcome:
         if failure:
-            return TrialFailure(failure)
+            return trial_failure(failure)
         return apply_postprocess(scenario, _record_decoder.decode(record), self.then)
 
     def _restart_fleet(self, fleet: Fleet, error: RayError) -> None:

@@ -37,11 +37,11 @@ from capray.play.animation.write_outcomes import partition_active_at
 from capray.play.prose.explain_response import (
     ALONE,
     REFUSALS,
+    Explanation,
     describe_node_status,
     explain_failure,
     explain_from_prior_status,
     explain_success,
-    to_past_tense,
 )
 from capray.play.prose.transaction_outcomes import TransactionOutcome
 from capray.record.record import FaultWindow, Operation, Record, TraceEvent
@@ -74,6 +74,7 @@ class NodeSnapshot(msgspec.Struct, frozen=True, array_like=True):
     doing: str = ""
     # The nodes that this node considers alive, or None if it has no failure detector.
     alive: tuple[int, ...] | None = None
+    is_hindered: bool = False  # See `Explanation`.
 
 
 class AnimatedMessage(msgspec.Struct, frozen=True, array_like=True):
@@ -112,7 +113,8 @@ class AnimatedOperation(msgspec.Struct, frozen=True, kw_only=True, omit_defaults
     lost: bool = False  # See the definition in capray.play.animation.write_outcomes.
     gone: int | None = None  # The time at which the write was lost.
     why: str = ""  # The explanation of the result, such as the quorum that the node needed.
-    then: str = ""  # The same explanation in the past tense.
+    then: str = ""  # The part of that explanation that matters most.
+    is_requirement: bool = False  # See `Explanation`.
     who: str = ""
     no: bool = False
     fate: TransactionOutcome | None = (
@@ -153,6 +155,7 @@ class AnimationRecorder:
         self.looks: list[list[NodeSnapshot]] = [[] for _ in range(self.scenario.nodes)]
         # The status behind each snapshot.
         self.activities: list[list[Activity]] = [[] for _ in self.looks]
+        self.status_texts: list[list[Explanation]] = [[] for _ in self.looks]
         self.people = names_of(story, self.scenario)
         # For each remote client, (time, server) pairs that say which server it uses from that time
         # on.
@@ -175,6 +178,9 @@ class AnimationRecorder:
         self.looks = [[look for look in looks if look.at <= until] for looks in like.looks]
         self.activities = [
             entries[: len(looks)] for entries, looks in zip(like.activities, self.looks)
+        ]
+        self.status_texts = [
+            texts[: len(looks)] for texts, looks in zip(like.status_texts, self.looks)
         ]
         self.ends = [[end for end in ends if end[0] <= until] for ends in like.ends]
         self.servers_used = [
@@ -215,10 +221,13 @@ class AnimationRecorder:
         holds = {key: value for key, value in zip(self.peeked, held) if value is not None}
         status = status or SILENT
         status_text = describe_node_status(status, number, self.names, self._reached(number))
-        look = NodeSnapshot(at, up, paused, role, holds, status_text, status.alive)
+        look = NodeSnapshot(
+            at, up, paused, role, holds, str(status_text), status.alive, status_text.is_hindered
+        )
         if not looks or astuple(look)[1:] != astuple(looks[-1])[1:]:
             looks.append(look)
             self.activities[number].append(status)
+            self.status_texts[number].append(status_text)
 
     def _visit(self, at: int, event: Entry) -> None:
         """Record the newly completed operations of a remote client, and the server that it uses."""
@@ -259,14 +268,14 @@ class AnimationRecorder:
             if not looks[-1].up:
                 return "is down"
             return self._reason(server, operation, newest)
-        status_text, status = looks[newest].doing, self.activities[server][newest]
+        status_text, status = self.status_texts[server][newest], self.activities[server][newest]
         return explain_from_prior_status(
             status_text, status, operation.f, self.names, self._reached(server)
         )
 
     def _reason(self, node: int, operation: Operation, look: int) -> str:
         """Explain the result of an operation from the snapshot of `node` with the index `look`."""
-        status_text, status = self.looks[node][look].doing, self.activities[node][look]
+        status_text, status = self.status_texts[node][look], self.activities[node][look]
         if known := REFUSALS.get((operation.error or "").partition(" ")[0]):
             return known
         names, reached = self.names, self._reached(node)
@@ -357,9 +366,9 @@ def make_animated_operation(
     if at_once:
         why = ALONE
     elif end:
-        why = end[1]
+        why = Explanation.of(end[1])
     else:
-        why = ""
+        why = Explanation("")
     return AnimatedOperation(
         node=operation.node,
         f=operation.f,
@@ -374,8 +383,9 @@ def make_animated_operation(
         stale=stale,
         lost=lost,
         gone=gone,
-        why=why,
-        then=to_past_tense(why),
+        why=str(why),
+        then=str(why.brief),
+        is_requirement=why.is_requirement,
         who=who,
         no=end is not None and is_negative_response(operation),
     )

@@ -10,82 +10,71 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from functools import lru_cache
+from typing import Self
 
 from capray.replica import Activity
-from capray.replica.status_text import AND_WAITS
 from capray.theme import join_names
 
-ALONE = "needs no other machine to agree"
+
+class Explanation(str):
+    """A clause about a node, without its subject and in the present tense.
+
+    Attributes:
+        brief: The part of the clause that matters most, for a cell of a table.
+        is_requirement: Whether the clause only says which quorum a request needs. The player then
+            adds the consequence, such as ", so it refuses".
+        is_hindered: Whether the node lacks a quorum or a leader, or forwards writes in vain.
+    """
+
+    brief: str
+    is_requirement: bool
+    is_hindered: bool
+
+    def __new__(
+        cls, text: str, brief: str = "", is_requirement: bool = False, is_hindered: bool = False
+    ) -> Self:
+        explanation = super().__new__(cls, text)
+        explanation.brief = brief or text
+        explanation.is_requirement = is_requirement
+        explanation.is_hindered = is_hindered
+        return explanation
+
+    @classmethod
+    def of(cls, text: str) -> Explanation:
+        """Return `text` itself if it is an explanation, and otherwise one without details."""
+        return text if isinstance(text, Explanation) else cls(text)
+
+
+ALONE = Explanation("needs no other machine to agree", is_requirement=True)
 ENOUGH = "has asked others, and enough agreed"
 # Explanations for errors that say more than the node's status, keyed by the error's first word.
 REFUSALS = {"NOREPLICAS": "is heard by too few copies"}
-_WORDS = {
-    r"\bnode": "machine",
-    r"\bnodes": "machines",
-    "its clients": "those who ask it",
-}
-# Past tenses. `_DOES` applies at the start of a clause, and `_MAY` applies anywhere.
-_DOES = {
-    "answers": "answered", "are": "were", "asks": "asked", "copies": "copied",
-    "follows": "followed", "has": "had", "is": "was", "keeps": "kept", "leads": "led",
-    "makes": "made", "needs": "needed", "reads": "read", "refuses": "refused", "takes": "took",
-    "tells": "told", "waits": "waited", "wants": "wanted", "writes": "wrote",
-}  # fmt: skip
-_MAY = {
-    "can": "could",
-    "cannot": "could not",
-    "must": "had to",
-    "notices": "noticed",
-    "who ask it wait until there is": "who asked it waited until there was",
-}
-_CLAUSE = re.compile(rf"(^|, and |[;:] |, which |\bit )({'|'.join(_DOES)})\b")
-_ANYWHERE = re.compile(rf"\b({'|'.join(_MAY)})\b")
-
-
-@lru_cache(maxsize=1000)  # Nodes repeat the same few status texts.
-def simplify_terms(status_text: str) -> str:
-    """Replace technical terms in a policy's status text with plain words, such as "machine" for
-    "node".
-    """
-    for word, plain in _WORDS.items():
-        status_text = re.sub(rf"{word}\b", plain, status_text)
-    return status_text
-
-
-def to_past_tense(status_text: str) -> str:
-    """Convert a node's status text from the present tense to the past tense.
-
-    >>> to_past_tense("needs one other machine to agree, and can reach none")
-    'needed one other machine to agree, and could reach none'
-    """
-    status_text = _CLAUSE.sub(lambda match: match[1] + _DOES[match[2]], status_text)
-    return _ANYWHERE.sub(lambda match: _MAY[match[1]], status_text)
 
 
 def describe_node_status(
     status: Activity, node: int, names: Sequence[str], reached: Sequence[str]
-) -> str:
-    """Describe what a node is doing, which unreachable nodes it waits for, and which nodes it
-    considers down. If the node cannot reach a quorum, describe only that.
+) -> Explanation:
+    """Describe what a node is doing, and which nodes it waits for in vain or considers down.
+
+    If the node cannot reach a quorum, only that is described.
     """
-    if short := explain_missing_quorum(status, reached):
-        return short
-    status_text = re.sub(
-        r"\{(\d+)\}", lambda number: names[int(number[1])], simplify_terms(status.says)
-    )
+    if missing_quorum := explain_missing_quorum(status, reached):
+        return missing_quorum
+    text = re.sub(r"\{(\d+)\}", lambda number: names[int(number[1])], status.says)
+    brief = status.lacks
+    is_hindered = bool(status.lacks)
     lost = [names[peer] for peer in status.awaits if names[peer] not in (names[node], *reached)]
-    return status_text + _out_of_reach(status, lost) + describe_suspected_nodes(status, names, "; ")
-
-
-def _out_of_reach(status: Activity, lost: Sequence[str]) -> str:
-    """Return a clause that names the unreachable nodes (`lost`) that a node waits for. A node that
-    still forwards writes is described as not having noticed yet.
-    """
-    if not lost:
-        return ""
-    cannot = f"{join_names(lost)} cannot be reached"
-    return f", until it notices that {cannot}" if _passes_writes_on(status) else f"; {cannot}"
+    unreachable = f"{join_names(lost)} cannot be reached" if lost else ""
+    if unreachable and _passes_writes_on(status):
+        text += f", until it notices that {unreachable}"
+        is_hindered = True
+    elif unreachable:
+        text += f"; {unreachable}"
+        brief = unreachable
+    if suspected := describe_suspected_nodes(status, names, ""):
+        text += f"; {suspected}"
+        brief = suspected
+    return Explanation(text, brief, is_hindered=is_hindered)
 
 
 def describe_suspected_nodes(status: Activity, names: Sequence[str], joined: str) -> str:
@@ -97,19 +86,21 @@ def describe_suspected_nodes(status: Activity, names: Sequence[str], joined: str
     return f"{joined}takes {join_names(dead)} for down" if dead else ""
 
 
-def explain_missing_quorum(status: Activity, reached: Sequence[str]) -> str:
+def explain_missing_quorum(status: Activity, reached: Sequence[str]) -> Explanation:
     """Explain why a node that can reach only the nodes in `reached` has no quorum. Return "" if it
     can reach enough nodes, or if its policy gives no quorum size.
 
-    >>> explain_missing_quorum(Activity("leads: 2 of 3 nodes must write it down, 1 did", needs=2), [])
+    >>> explain_missing_quorum(Activity("leads", needs=2), [])
     'needs one other machine to agree, and can reach none'
     """
     others = status.more or status.needs - 1
     if others <= len(reached):
-        return ""
-    if status.lacks:  # The quorum is needed for an election, not for the request.
-        return f"{status.lacks}: to choose one it {_need(others, reached, '')}"
-    return _need(others, reached)
+        return Explanation("")
+    if not status.lacks:
+        return Explanation(_need(others, reached), is_requirement=True, is_hindered=True)
+    # The quorum is needed for an election, not for the request.
+    text = f"{status.lacks}: to choose one it {_need(others, reached, '')}"
+    return Explanation(text, status.lacks, is_hindered=True)
 
 
 def explain_success(status_text: str, status: Activity, f: str, reached: Sequence[str]) -> str:
@@ -122,7 +113,7 @@ def explain_success(status_text: str, status: Activity, f: str, reached: Sequenc
     if needed > 1:
         return _need(needed - 1, reached)
     if not needed:
-        return status_text.removesuffix(AND_WAITS)
+        return status_text
     # A conditional operation, such as compare-and-set, needs a majority of the replicas.
     return ALONE if f in ("read", "write", "delete") or not reached else ENOUGH
 
@@ -150,8 +141,9 @@ def explain_failure(
     if not needed or not down:
         return status_text
     if status.copies == 1:
-        return f"needs the only copy{down}"
-    return f"needs {needed}{f' of {status.copies}' if status.copies else ''} copies to agree{down}"
+        return Explanation(f"needs the only copy{down}", is_requirement=True)
+    copies = f"{needed} of {status.copies}" if status.copies else str(needed)
+    return Explanation(f"needs {copies} copies to agree{down}", is_requirement=True)
 
 
 def _needed(status: Activity, f: str) -> int:
@@ -165,10 +157,10 @@ def _passes_writes_on(status: Activity) -> bool:
     return bool(status.reads and not status.writes and status.awaits)
 
 
-def _need(others: int, reached: Sequence[str], what: str = " to agree") -> str:
+def _need(others: int, reached: Sequence[str], what: str = " to agree") -> Explanation:
     machines = "one other machine" if others == 1 else f"{others} other machines"
-    if not reached:
-        return f"needs {machines}{what}, and can reach none"
-    whom = join_names(reached) if len(reached) <= 3 else str(len(reached))
-    only = "only " if others > len(reached) else ""
-    return f"needs {machines}{what}, and can reach {only}{whom}"
+    whom = "none"
+    if reached:
+        only = "only " if others > len(reached) else ""
+        whom = only + (join_names(reached) if len(reached) <= 3 else str(len(reached)))
+    return Explanation(f"needs {machines}{what}, and can reach {whom}", is_requirement=True)

@@ -21,6 +21,7 @@ DOES = {  # The steps that start a fault have their sentences in `FaultKind.stor
     "plug": "{on} has its network again.",
     "expect": "What must be so now: {expect}.",
 }
+NETWORK_BREAKS = "The network breaks"
 CUTS = {  # Keyed by the name of the partition topology.
     "majority": "A minority cannot reach the others",
     "leader-minority": "The leader is on the smaller side",
@@ -53,7 +54,7 @@ ASKS = {
 def describe_step(step: Step) -> str:
     """Return a sentence that describes a story's step, such as "Ann reads seat at A." """
     if step.do == "cut":
-        return _describe_partition(step.on)
+        return f"{NETWORK_BREAKS}: {describe_partition(step.on)}"
     place = {"leader": "the leader"}.get(step.on, step.on)
     _, syntax = fault_step(step.do) or ("", None)
     if syntax or step.do in DOES:
@@ -79,18 +80,18 @@ def describe_step(step: Step) -> str:
     return f"{sentence[0].upper()}{sentence[1:]}."
 
 
-def _describe_partition(words: str) -> str:
+def describe_partition(words: str) -> str:
     """Describe a network partition that is given as sides ("A|B,C"), as a link ("A-B") or as the
     name of a topology.
     """
     sides = [side.strip().replace(",", ", ") for side in words.split("|")]
     if len(sides) == 2 and not any("," in side or side == REST for side in sides):
-        return f"The network breaks: {join_names(sides)} do not reach each other."
+        return f"{join_names(sides)} do not reach each other."
     if len(sides) == 2:
         alone = min((side for side in sides if side != REST), key=lambda side: side.count(","))
-        return f"The network breaks: {join_names(alone.split(', '))} cannot reach the others."
+        return f"{join_names(alone.split(', '))} cannot reach the others."
     if len(sides) > 1:
-        return f"The network breaks: {len(sides)} parts do not reach each other."
+        return f"{len(sides)} parts do not reach each other."
     if link := re.fullmatch(r"(\w+)-(\w+)", words) if words not in SHAPES else None:
-        return f"The network breaks: {link[1]} and {link[2]} do not reach each other."
-    return f"The network breaks: {CUTS.get(words, words)}."
+        return f"{link[1]} and {link[2]} do not reach each other."
+    return f"{CUTS.get(words, words)}."

@@ -84,6 +84,8 @@ class MitigationResult(msgspec.Struct, frozen=True, omit_defaults=True):
         again_us: The time from the leader's crash to the next acknowledged write, or None if no
             write was acknowledged.
         answered: For a leaderless database, the availability of the other nodes after a crash.
+        outcome: The same as `came`, in the standard terms of the terminal.
+        anomaly: The anomaly of the watched request, such as LOST or OLD, or "".
     """
 
     name: str
@@ -93,6 +95,8 @@ class MitigationResult(msgspec.Struct, frozen=True, omit_defaults=True):
     leads: bool
     again_us: int | None = None
     answered: float | None = None
+    outcome: str = ""
+    anomaly: str = ""
 
 
 class MitigationCell(NamedTuple):
@@ -213,8 +217,8 @@ def build_mitigation_table(incident: Path, raw: dict[str, Any]) -> MitigationTab
 
 
 def _story_cell(run: MitigationResult, was: MitigationResult) -> MitigationCell:
-    names_anomaly = run.came.endswith((LOST, OLD)) or run.came in run.wrong
-    result = "ok, and kept" if (run.came, was.came) == ("ok", ACKNOWLEDGED_AND_LOST) else run.came
+    names_anomaly = run.anomaly in (LOST, OLD) or run.came in run.wrong
+    result = "ok, and kept" if run.came == "ok" and was.anomaly == LOST else run.came
     return MitigationCell(result, "" if names_anomaly else run.wrong, WRONG if run.wrong else "")
 
 

@@ -20,6 +20,7 @@ from capray.play.animation.recorder import AnimatedOperation, Animation
 from capray.play.animation.snapshot import LEADS, Instant, has_locks
 from capray.play.animation.verdict import NO, OPEN
 from capray.play.animation.write_outcomes import FEW
+from capray.play.prose.step_text import NETWORK_BREAKS, describe_partition
 from capray.record.record import FaultWindow
 from capray.scenario.fault_kinds import kind_named
 from capray.scenario.stories.steps import fault_step
@@ -157,8 +158,7 @@ def _step_caption(scene: Scene) -> tuple[str, str]:
     if scene.remark and len(scene.remark) < LETTERS:
         return "", scene.remark
     if scene.do == "cut":
-        broke, _, who = scene.says.partition(":")
-        return f"{broke.rstrip('.')}.", who.strip()
+        return f"{NETWORK_BREAKS}.", describe_partition(scene.on)
     started = fault_step(scene.do)
     kind = kind_named(started[0]) if started else None
     breaks = kind is not None and (kind.erases_disk or not kind.changes_members)
@@ -216,7 +216,7 @@ def _operation_outcome(
     if op.type != "ok":
         is_silent = op.type != "fail" or (op.error or "").startswith("timeout")
         failure = "no answer" if is_silent else "refused"
-        return EventOutcome(failure, op.then.rpartition("; ")[2].partition(":")[0], NONE, at)
+        return EventOutcome(failure, op.then, NONE, at)
     if op.f not in READS:
         if op.lost:
             return EventOutcome("ok, but lost", "nobody can read it in the end", WRONG, at)

@@ -19,9 +19,6 @@ from capray.play.site.mitigations import MitigationTable, build_mitigation_table
 from capray.scenario.stories.story import Story, variants_of
 from capray.scenario.toml_format import read_toml
 
-# The words that an author may put between the citation and the URL in a story's field `source`.
-_URL_LEAD_IN = "as told at"
-
 
 class VariantGroup(NamedTuple):
     """The animations of databases that ran the same steps, with a column heading for each."""
@@ -109,7 +106,7 @@ def split_source_url(source: str) -> tuple[str, str]:
     citation, scheme, address = source.rpartition("https://")
     if not scheme:
         return source, ""
-    citation = citation.strip().rstrip(":").removesuffix(_URL_LEAD_IN).rstrip(", ")
+    citation = citation.strip().rstrip(":, ")
     return citation or address, scheme + address
 
 

@@ -118,12 +118,15 @@ export class Figures {
   }
 }
 
-/** Return [node names, status] for each distinct node status at time `at`.
- * @param {import("./types.js").Animation} animation @param {number} at */
-export function doings(animation, at) {
+/** Return [node names, status] for each distinct node status at time `at`. With `onlyHindered`,
+ * return only those of running nodes that lack a quorum, a leader or a peer.
+ * @param {import("./types.js").Animation} animation @param {number} at
+ * @param {boolean} onlyHindered */
+export function doings(animation, at, onlyHindered) {
   const said = new Map();
   animation.looks.forEach((looks, node) => {
-    const [, up, paused, , , doing] = looks[Math.max(0, newest(looks, at))];
+    const [, up, paused, , , doing, , hindered] = looks[Math.max(0, newest(looks, at))];
+    if (onlyHindered && (!up || paused || !hindered)) return;
     const line = !up ? "is down" : paused ? "stands still" : doing;
     if (line) said.set(line, [...(said.get(line) ?? []), animation.names[node]]);
   });

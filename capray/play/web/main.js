@@ -8,7 +8,7 @@ import {Figures, doings, make, proof} from "./figures.js";
 import {banner} from "./banner.js";
 import {Hands, fresh, isForPage} from "./hands.js";
 import {Accounts} from "./money.js";
-import {LACKS, bothTold, mended, outcome, reason} from "./outcome.js";
+import {bothTold, mended, outcome, reason} from "./outcome.js";
 import {Server} from "./server.js";
 
 /** Return the element with this ID. @param {string} id @returns {any} */
@@ -431,9 +431,8 @@ class Page {
   _doing(column, animation) {
     const op = this.told ? this._asked(animation, this.shown.scenes[this.step]) : undefined;
     const waits = op?.who && answer(op, this.at)[1] !== "ok";
-    const all = waits && (op.f === "acquire" || this.at < (op.ended ?? Infinity)) ? [whyWaits(animation, op, this.at)]
-      : op ? [[decider(animation, op), reason(op, this.at)]].filter(([, why]) => why) : doings(animation, this.at);
-    const lines = this.told && !op ? all.filter(([, doing]) => LACKS.test(doing)) : all;
+    const lines = waits && (op.f === "acquire" || this.at < (op.ended ?? Infinity)) ? [whyWaits(animation, op, this.at)]
+      : op ? [[decider(animation, op), reason(op, this.at)]].filter(([, why]) => why) : doings(animation, this.at, Boolean(this.told));
     const said = JSON.stringify(lines);
     if (said === column.said) return;
     column.said = said;

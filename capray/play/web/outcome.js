@@ -9,18 +9,13 @@ import {answer, decider, newest, plain, reads, request, writes, wrote} from "./r
 /** @typedef {import("./types.js").Store} Store */
 /** @typedef {import("./types.js").Asked} Asked */
 
-// Matches an explanation that still needs its consequence, such as ", so it refuses".
-const OPEN = /^(needs |has no \w+:)/;
-// Matches the status of a node that lacks a quorum, a leader or a peer.
-export const LACKS = /^(needs |has no )|until it notices/;
-
 /** Explain the result of an operation in a clause whose subject, the node's name, is left out.
  * @param {Asked} op @param {number} at */
 export function reason(op, at) {
   const [, kind] = answer(op, at);
   const so = {no: "", refused: ", so it refuses", silent: ", so no answer comes", waits: ""}[kind]
     ?? (reads(op) ? ", so it answers" : ", so it says yes");
-  return OPEN.test(op.why ?? "") ? op.why + so : op.why ?? "";
+  return op.is_requirement ? op.why + so : op.why ?? "";
 }
 
 /** Return the distinct values of `key` on the replicas that are up at time `at`.
@@ -83,7 +78,8 @@ export function mended(store, key, healed, at, runs) {
  * write. `last` has the final values of the key, or is null if they are unknown.
  * @param {Store} store @param {Asked} op @param {string[] | null} last */
 function fate(store, op, last) {
-  const {film: animation} = store, why = `${decider(animation, op)} ${op.then}`;
+  // The explanation is quoted, because it is in the present tense although the request is over.
+  const {film: animation} = store, why = `“${decider(animation, op)} ${op.why ?? ""}”`;
   const isFinal = last === null || last.includes(plain(wrote(op))), by = winner(animation, op.key, last);
   if (op.type === "ok") {
     if (!op.lost) return [isFinal ? "was answered ok, and stands" : `was answered ok; ${last.join(" + ") || "a delete"} came after it`, "ok"];

@@ -3,12 +3,12 @@
 // Times are microseconds of virtual time. This file has no code and is not included in the page.
 
 /** @typedef {[at: number, up: boolean, paused: boolean, role: string, holds: Record<string, any>,
- *   doing: string, alive: number[] | null]} Look */
+ *   doing: string, alive: number[] | null, hindered: boolean]} Look */
 /** @typedef {[sent: number, arrived: number | null, src: number, dst: number, label: string,
  *   dropped: string | null]} Sent */
 /** @typedef {{node: number | null, f: string, key: string, value?: any, at: number, ended?: number,
  *   type?: string, result?: any, error?: string, side?: string, stale?: boolean, lost?: boolean, gone?: number, why?: string,
- *   then?: string, who?: string, no?: boolean, fate?: [told: string, kind: string, more: string]}} Asked */
+ *   then?: string, is_requirement?: boolean, who?: string, no?: boolean, fate?: [told: string, kind: string, more: string]}} Asked */
 /** @typedef {{rows: string[], on_call: boolean, primaries: [since: number, node: number][],
  *   sheets: [at: number, values: number[], holders: string[], total: string, wrong: boolean][][]}} Bank */
 /** @typedef {{name: string, servers_used: [since: number, server: number | null][],

@@ -98,7 +98,7 @@ class Abd(Replica):
 
     def describe_activity(self) -> Activity:
         most = self.majority
-        needed = f"{most} of {self.nodes} nodes"
+        needed = f"{most} of {self.nodes} machines"
         if not self.running:
             return Activity(f"answers when {needed} have answered it", reads=most, writes=most)
         newest = self.running[max(self.running)]

@@ -39,7 +39,7 @@ def describe_node(host: Cassandra) -> Activity:
     writes = sum(count for _, count in host.writes.needs)
     reads = sum(count for _, count in host.read_needs)
     have = "has" if writes == 1 else "have"
-    status = f"answers a write when {writes} of {copies} nodes {have} it, a read from {reads}"
+    status = f"answers a write when {writes} of {copies} machines {have} it, a read from {reads}"
     missed = host.hints.targets()
     if missed:
         status += f"; keeps what {' and '.join(map(node_placeholder, missed))} missed"

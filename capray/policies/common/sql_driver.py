@@ -48,7 +48,7 @@ from capray.policies.common.sql_messages import Select as Select
 from capray.policies.common.sql_messages import Startup as Startup
 from capray.policies.common.sql_messages import Update as Update
 from capray.replica import LONG_AGO_US, NEVER_US, Activity, Replica, Request
-from capray.replica.status_text import AND_WAITS, node_placeholder
+from capray.replica.status_text import node_placeholder
 from capray.replica.validation import takes_connection_name
 
 RESET = "connection reset with the request in flight"
@@ -364,7 +364,7 @@ class Driver(Pool):
     def describe_activity(self) -> Activity:
         """Return the status text of a node that only runs this driver."""
         if self.pending:
-            return Activity(f"asks {node_placeholder(self.server)}{AND_WAITS}", (self.server,))
+            return Activity(f"asks {node_placeholder(self.server)}", (self.server,))
         return Activity(f"keeps nothing: its clients are served by {node_placeholder(self.server)}")
 
     def ask(self, request: Request, server: int | None = None) -> None:

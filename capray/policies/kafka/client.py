@@ -8,8 +8,8 @@ The sources are Metadata and NetworkClient (leastLoadedNode, DefaultMetadataUpda
   may not know that it has been replaced. Without an open connection, the client waits for one that
   is being opened.
 - A connection that is lost while a refresh is due counts as a failed refresh. The refresh then backs
-  off for longer than the reconnect, so a producer dials an unreachable leader again first, and waits
-  for that attempt too. A short metadata.max.age.ms can thus make an outage longer.
+  off for longer than the reconnect, so a producer first tries again to connect to an unreachable
+  leader, and waits for that attempt too. A short metadata.max.age.ms can thus make an outage longer.
 - The first response lists the brokers. The bootstrap connection is then closed.
 - If two responses disagree, the one with the newer leader epoch wins.
 """

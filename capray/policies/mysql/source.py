@@ -97,9 +97,11 @@ class ReplicatingServer(Server):
         needs = self.settings.rpl_semi_sync_source_wait_for_replica_count + 1
         if self.deadlines:
             return Activity(
-                f"is the source: waits until {needs} nodes have a write", self.others, needs=needs
+                f"is the source: waits until {needs} machines have a write",
+                self.others,
+                needs=needs,
             )
-        return Activity(f"is the source: a write needs {needs} nodes", reads=1, writes=needs)
+        return Activity(f"is the source: a write needs {needs} machines", reads=1, writes=needs)
 
     # ---- roles -----------------------------------------------------------------------------------
     def recover(self, journal: list[Any]) -> None:

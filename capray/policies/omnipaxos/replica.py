@@ -43,7 +43,7 @@ from capray.policies.omnipaxos.paxos import ACCEPT, FOLLOWER, LEADER, PREPARE_SE
 from capray.policies.omnipaxos.sessions import Sessions
 from capray.policies.omnipaxos.settings import OmniPaxosSettings
 from capray.replica import Activity, PendingWork, Request
-from capray.replica.status_text import AND_WAITS, node_placeholder
+from capray.replica.status_text import node_placeholder
 
 ROUND, RESEND, RECONNECTED = "round", "resend", "reconnected"  # events other than messages
 ELECTIONS: dict[str, type[Election]] = {"0.2.2": Election, "paper": PaperElection}
@@ -90,7 +90,7 @@ class OmniPaxos(Sessions):
 
     def describe_activity(self) -> Activity:
         paxos, most = self.paxos, self.paxos.majority
-        needed, leaderless = f"{most} of {self.nodes} nodes", "has no leader"
+        needed, leaderless = f"{most} of {self.nodes} machines", "has no leader"
         if paxos.role == LEADER:
             behind = tuple(n for n, p in paxos.peers.items() if p.accepted < len(self.log.entries))
             if paxos.phase != ACCEPT:
@@ -107,7 +107,7 @@ class OmniPaxos(Sessions):
             status = f"{leaderless}: one must reach {needed}"
             return Activity(status, paxos.others, needs=most, lacks=leaderless)
         status = (
-            f"has asked {node_placeholder(leader)}{AND_WAITS}"
+            f"has asked {node_placeholder(leader)}"
             if self.own
             else f"follows {node_placeholder(leader)}"
         )

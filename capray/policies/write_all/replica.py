@@ -127,7 +127,7 @@ class WriteAll(Replica):
             missing = tuple(peer for peer in self.others if write.missing >> peer & 1)
             if write.phase == PREPARING:
                 agreed = self.nodes - len(missing)
-                status = f"writes {write.key}: all {self.nodes} nodes must agree, {agreed} did"
+                status = f"writes {write.key}: all {self.nodes} machines must agree, {agreed} did"
                 return Activity(status, missing, needs=self.nodes)
             if write.phase == LOGGED:
                 return Activity(f"has committed {write.key}, and tells the others", missing)
@@ -135,7 +135,7 @@ class WriteAll(Replica):
             return Activity(
                 f"agreed to write {key}, and waits for {node_placeholder(tid[0])}'s word", (tid[0],)
             )
-        status = f"answers reads alone; a write needs all {self.nodes} nodes"
+        status = f"answers reads alone; a write needs all {self.nodes} machines"
         return Activity(status, reads=1, writes=self.nodes)
 
     def pending_work(self) -> PendingWork | None:

@@ -19,7 +19,7 @@ def describe_server(peer: ZooKeeper) -> Activity:
     if peer.leader is not None:
         return peer.leader.describe_activity()
     quorum = majority(peer.voter_count)
-    needed = f"{quorum} of {peer.voter_count} nodes"
+    needed = f"{quorum} of {peer.voter_count} machines"
     if peer.learner is None:
         agreeing = peer.election.agreeing() & ~peer.observer_mask
         return Activity(
@@ -48,7 +48,7 @@ def describe_leader(leader: Leader) -> Activity:
     nodes = peer.nodes
     observer_mask = peer.observer_mask
     quorum = majority(peer.voter_count)
-    needed = f"{quorum} of {peer.voter_count} nodes"
+    needed = f"{quorum} of {peer.voter_count} machines"
     alive = tuple(sorted([peer.node, *leader.learners]))
     if not peer.serving:
         connected = sum(1 << sid for sid in alive)

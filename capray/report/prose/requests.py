@@ -39,7 +39,25 @@ _INVOCATION_TEMPLATES = {
     "generate": "generates an id",
     "transfer": "transfers {value}",
 }
-_NAMELESS = {"dequeue": "the queue", "enqueue": "the queue"}  # for histories without keys
+_TEMPLATES_WITHOUT_KEY = {  # These replace the templates above for histories without keys.
+    "write": "writes {value}",
+    "put": "writes {value}",
+    "read": "reads",
+    "get": "reads",
+    "cas": "writes {new} if {old}",
+    "delete": "deletes",
+    "append": "appends {value}",
+    "acquire": "acquires the lock",
+    "release": "releases the lock",
+    "enqueue": "enqueues {value} to the queue",
+    "dequeue": "dequeues from the queue",
+    "poll": "polls",
+    "add": "adds {value}",
+    "increment": "adds {value}",
+    "decrement": "subtracts {value}",
+    "remove": "removes {value}",
+    "contains": "looks for {value}",
+}
 
 
 class RequestLine(NamedTuple):
@@ -145,17 +163,14 @@ def describe_invocation(op: Operation) -> str:
     form = _INVOCATION_TEMPLATES.get(
         op.f, f"calls {op.f}" + ("" if op.value is None else " {value}")
     )
-    if op.key is None and op.f in _NAMELESS:
-        return form.format(key=_NAMELESS[op.f], value=describe_value(op.value))
-    phrase = form.format(
-        key="\0",
+    if op.key is None:
+        form = _TEMPLATES_WITHOUT_KEY.get(op.f, form)
+    return form.format(
+        key=describe_value(op.key),
         value=describe_value(op.value),
         old=describe_value(pair[0]),
         new=describe_value(pair[1]),
     )
-    if op.key is not None:
-        return phrase.replace("\0", describe_value(op.key))
-    return phrase.replace("\0 = ", "").replace(" to \0", "").replace(" \0", "").replace("\0", "it")
 
 
 def describe_response(op: Operation) -> str:

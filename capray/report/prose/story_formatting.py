@@ -47,6 +47,7 @@ class StoryLine(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     leaders: Sequence[str] = ()
     judged: ExpectationResult | None = None
     result: str = ""  # The terminal's wording of `answer`, if that differs.
+    failure: str = ""  # The result of `classify_failure` for an unsuccessful request.
 
 
 class NarratedStory(msgspec.Struct, frozen=True, kw_only=True):
@@ -84,7 +85,7 @@ class NarratedStory(msgspec.Struct, frozen=True, kw_only=True):
         """
         (words, expectation), *others = self.failed()
         line = f"{words}, expect {expectation.expect}".lstrip(", ")
-        if words.endswith(f"expect {expectation.expect}"):
+        if any(step.judged is expectation and step.kind == "instant" for step in self.lines):
             line = words  # The step consists only of the expectation.
         results = (step.result for step in self.lines if step.judged is expectation)
         actual = next(results, "") or expectation.found

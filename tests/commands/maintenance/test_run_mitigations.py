@@ -27,7 +27,10 @@ def test_every_incident_has_stored_results_and_its_best_mitigation_has_an_effect
         assert table.rows[table.tried.index(table.best)] != table.rows[0]
 
 
-@pytest.mark.parametrize("name", incidents() if FULL else ["etcd-added-not-started"])
+# The first of the quick cases watches a request, and the second watches a duration.
+@pytest.mark.parametrize(
+    "name", incidents() if FULL else ["etcd-added-not-started", "money-silent-till"]
+)
 def test_stored_mitigation_results_match_a_fresh_run(name: str) -> None:
     assert run_mitigations.main([name, "--check"]) == 0, f"{AGAIN} {name}"
 
