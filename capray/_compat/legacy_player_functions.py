@@ -51,3 +51,8 @@ def to_past_tense(says: str) -> str:
     """
     says = _CLAUSE.sub(lambda match: match[1] + _DOES[match[2]], says)
     return _ANYWHERE.sub(lambda match: _MAY[match[1]], says)
+
+
+# The first releases had these names.
+page_words = simplify_terms
+past = to_past_tense

@@ -199,8 +199,6 @@ RENAMED: dict[str, dict[str, str]] = {
     },
     "capray.play.prose.explain_response": {
         "before": "explain_from_prior_status",
-        "page_words": "simplify_terms",
-        "past": "to_past_tense",
         "refusal": "explain_failure",
         "shortage": "explain_missing_quorum",
         "success": "explain_success",

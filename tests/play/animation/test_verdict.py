@@ -131,7 +131,7 @@ def test_write_rejected_for_too_few_replicas_shows_the_reason() -> None:
     [cell] = list_story_events(presentation_from_dict(raw, Path("mine.toml")).sides[0].shown)[
         -1
     ].cells
-    assert cell[:2] == ("refused", "was heard by too few copies")
+    assert cell[:2] == ("refused", "is heard by too few copies")
 
 
 def test_killed_primary_server_appears_in_the_narration() -> None:
