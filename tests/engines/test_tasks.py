@@ -30,6 +30,8 @@ class FakeRay:
         monkeypatch.setattr(ray, "cluster_resources", lambda: {"CPU": 2})
         monkeypatch.setattr(ray, "wait", lambda calls, num_returns: (calls[:1], calls[1:]))
         monkeypatch.setattr(ray, "get", lambda call: call())
+        # An earlier test may have left this process connected to a real cluster.
+        monkeypatch.setattr("capray.engines.ray_cluster._joined_address", "")
         # The real function would start Ray.
         context = SimpleNamespace(get_node_id=lambda: "one machine")
         monkeypatch.setattr(ray, "get_runtime_context", lambda: context)

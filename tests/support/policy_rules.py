@@ -68,6 +68,8 @@ def writes_are_totally_ordered(trial: Trial) -> None:
             if (earlier.complete or 0) < later.invoke:
                 assert order_of[earlier.value] < order_of[later.value], "order against real time"
     for op in record.history:
-        if op.final and op.type == "ok" and (acknowledged := writes[op.key or ""]):
-            newest = max(order_of[write.value] for write in acknowledged)
+        if op.final and op.type == "ok":
+            # A slow write can still be under way when the final reads begin.
+            earlier_writes = [write for write in writes[op.key or ""] if write.complete < op.invoke]
+            newest = max((order_of[write.value] for write in earlier_writes), default=())
             assert order_of.get(op.result, ()) >= newest, "the last read lacks a write"
