@@ -122,6 +122,12 @@ CORRECTIONS = (
     ),
     ModelCorrection(
         1,
+        ("redis",),
+        "A resynchronization now also discards what a primary wrote between two restarts.",
+        _may_restart,
+    ),
+    ModelCorrection(
+        1,
         ("zookeeper",),
         "A crashed or new server now loads its data before it votes.",
         _may_restart,

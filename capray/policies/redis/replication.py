@@ -81,6 +81,7 @@ class Server:
         self.lineage: Lineage = ((1, 1),)
         self.promoted_at = 0  # This time and `branch` only order writes in the trial's record.
         self.branch = 1
+        self.is_lineage_saved = True  # False from a primary's restart until its next write.
         self.base = 0  # the offset before the log's first entry
         # The writes up to offset `base` that this server has applied. A real server forgets the
         # overwritten writes, but the trial's record must learn when their history is abandoned.
@@ -148,6 +149,8 @@ class Server:
                 self.lineage = tuple(tuple(branch) for branch in held[0])
             elif what == "aof":
                 entry = Entry(*held[0])
+                if len(held) > 1:
+                    self.lineage = tuple(tuple(branch) for branch in held[1])
                 pings = range(self.offset + 1, entry.offset)  # pings use offsets but are not saved
                 self.log += [entry._replace(offset=at, key="", value=None) for at in pings]
                 self._append(entry)
@@ -169,6 +172,7 @@ class Server:
         self.link = CONNECT
         if self.master == NOBODY:
             self._new_id()
+            self.is_lineage_saved = False
         self._begin()
         if self.master != NOBODY:
             self._connect()
@@ -252,7 +256,19 @@ class Server:
             self.rows[key] = entry
             self.dirty += 1
             if self.settings.appendonly != "no":
-                self._append_to_file(("aof", entry), self.settings.appendonly == "always")
+                self._append_to_file(self._aof_record(entry), self.settings.appendonly == "always")
+
+    def _aof_record(self, entry: Entry) -> tuple[Any, ...]:
+        """Return the record of a write for the append-only file.
+
+        The first write under a restarted primary's new ID also saves that ID. After another restart,
+        the write would otherwise seem to be shared with the replicas, and would never be recorded as
+        discarded. A real append-only file has no IDs, so saving them costs no disk write of its own.
+        """
+        if self.is_lineage_saved:
+            return ("aof", entry)
+        self.is_lineage_saved = True
+        return ("aof", entry, self.lineage)
 
     def _append_to_file(self, record: Any, sync: bool) -> None:
         """Write a record to the append-only file, or keep it in memory until the disk has room."""

@@ -63,3 +63,19 @@ def test_the_real_driver_passes_sentinels_epoch_to_each_write() -> None:
     asyncio.run(Offline().write("x", "1"))
     assert (sent[-1][0], *sent[-1][-2:]) == ("EVAL", "1", "3")
     assert asyncio.run(Offline().read_log(0)) == [("x", "1", 31_798_314_022_712)]
+
+
+def test_a_write_between_two_restarts_of_a_replaced_primary_is_recorded_as_discarded() -> None:
+    link = FakeLink(Redis, 3, RedisSettings(down_after_us=S, appendonly="always"))
+    link.run_for(11 * S)  # The primary's ping gives the replicas an offset that its file lacks.
+    link.cut([[0], [1, 2]])
+    link.crash(0)
+    link.restart(0)
+    assert link.wait(link.request(0, "write", "x", "between")).outcome == "ok"
+    link.crash(0)
+    link.restart(0)
+    link.run_for(8 * S)
+    link.heal()
+    link.run_for(30 * S)
+    assert link.replica(0).peek("x") is None
+    assert [version.value for version in link.versions if version.kind == "discard"] == ["between"]
