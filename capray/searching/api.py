@@ -90,6 +90,8 @@ def search(
             The default is every kind that the policy models. The procedures of operators then
             occur only in the schedules that check the property `recovers`.
         also: Further properties to check, in addition to those that the argument `claims` selects.
+            Like the policy's guarantees, they need not hold after a fault such as a wiped disk,
+            unless you name `claims` or `faults`.
         against: A baseline policy, such as your previous version. A violation counts only if the
             baseline passes the same schedule.
         seed: The seed of the search. The same seed tries the same schedules.
@@ -219,7 +221,7 @@ def _prepare_search(
     if not (named or also or against):  # Other properties and policies may depend on any setting.
         plan = replace(plan, variants=harmless_settings(load(name)))
     state = Search(plan, seed, None if named else promises.of)
-    return ClaimChecker(promises, named, against, also), state
+    return ClaimChecker(promises, named, against, also, has_named_faults=bool(faults)), state
 
 
 def _workload_period(

@@ -61,8 +61,9 @@ class ClaimChecker:
     """A checker of trials against the named `claims`, or else against the policy's guarantees
     and invariants.
 
-    The claims in `also` are checked in either case. A violation is ignored if the baseline policy
-    `against` violates the same claim on the same schedule.
+    The claims in `also` are checked in either case. They extend the policy's guarantees, so a fault
+    that voids those voids them too, unless the user asked for it (`has_named_faults`). A violation
+    is ignored if the baseline policy `against` violates the same claim on the same schedule.
     """
 
     def __init__(
@@ -71,10 +72,12 @@ class ClaimChecker:
         claims: Sequence[str] = (),
         against: str = "",
         also: Sequence[str] = (),
+        has_named_faults: bool = False,
     ) -> None:
         self.promises = promises
         self.named, self.also = tuple(claims), tuple(also)
         self.against = against
+        self.has_named_faults = has_named_faults
         self.done: set[str] = set()  # Claims that already have a counterexample.
 
     def __getstate__(self) -> tuple[dict[str, Any], dict[str, Any]]:
@@ -97,6 +100,8 @@ class ClaimChecker:
         chosen = self.named or self.promises.of(scenario)
         if not self.named and not self.promises.promises_only_recovery(scenario):
             chosen = (*chosen, *promised_invariants(scenario))
+        elif not self.named and not self.has_named_faults:
+            return list(chosen)
         return list(dict.fromkeys((*chosen, *self.also)))
 
     def __call__(self, scenario: Scenario, record: Record) -> Outcome:

@@ -77,7 +77,7 @@ def generate_recovery_schedule(dice: Stream, plan: SearchSpace, turn: int) -> Sc
     raw["duration_us"] = max(duration_us, raw.get("duration_us", 0))
     raw["until_settled"] = True
     if not dice.below(4):
-        raw = _with_remote_clients(raw)
+        raw = _with_remote_clients(raw, resizes)
     return Schedule(raw, dice.below(1_000))
 
 
@@ -109,9 +109,16 @@ def _with_last_node_joining(fault: Raw, nodes: int) -> Raw:
     return {**fault, "nodes": [fault["nodes"][0] % last], "by": last}
 
 
-def _with_remote_clients(raw: Raw) -> Raw:
-    """Add two remote clients to a scenario, unless it has its own or does not allow any."""
-    extended = {"clients": [{"count": 2}], **raw}
+def _with_remote_clients(raw: Raw, resizes: bool) -> Raw:
+    """Add two remote clients to a scenario, unless it has its own or does not allow any.
+
+    If the members change, the clients know the future members too. A driver with a fixed list of
+    hosts could otherwise never find a new member that has become the primary.
+    """
+    clients: Raw = {"count": 2}
+    if resizes:
+        clients["knows"] = list(range(raw["nodes"]))
+    extended = {"clients": [clients], **raw}
     try:
         parse_scenario_quietly(extended)
     except InputError:

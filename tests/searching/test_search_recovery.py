@@ -105,3 +105,15 @@ def test_every_policy_recovers_from_a_sample_of_all_its_faults(policy, settings)
     sample = [Search(states[-1].plan)._next(number) for number in range(SCHEDULES)]
     injected = {fault.kind for it in sample for fault in parse_scenario_quietly(it.raw).faults}
     assert injected == {kind for name in modelled_kinds(policy) for kind in FAULTS[name]}
+
+
+def has_no_wipe(trial):
+    assert all(fault.kind != "wipe" for fault in trial.scenario.faults), "a disk was wiped"
+
+
+def test_an_added_property_must_survive_a_wiped_disk_only_if_the_user_asks_for_that_fault():
+    up_to_first_wipe = modelled_kinds("zookeeper").index("wipe") + 1
+    options = {"also": [has_no_wipe], "until_settled": True, "nodes": 3}
+    withstands("zookeeper", schedules=up_to_first_wipe, **options)
+    with pytest.raises(AssertionError, match="a disk was wiped"):
+        withstands("zookeeper", schedules=1, faults=["wipe"], **options)

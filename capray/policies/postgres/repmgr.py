@@ -128,7 +128,7 @@ class Manager:
     def pending_work(self) -> PendingWork | None:
         """Return the failover that is under way, or its outcome if that needs an operator."""
         if self.server.is_primary:
-            return self._second_primary()
+            return self._second_primary() or self._too_few_standbys()
         if self.server.state != STANDBY:
             return None
         if self.is_degraded:
@@ -139,6 +139,19 @@ class Manager:
         if self.has_lost_primary:
             return PendingWork("had lost its primary, and repmgr had not completed a failover")
         return None
+
+    def _too_few_standbys(self) -> PendingWork | None:
+        """Describe commits that wait forever, because their synchronous standbys were removed."""
+        names = self.server.senders.names
+        if names is None or self.settings.synchronous_commit in ("local", "off"):
+            return None
+        # A replaced primary is not registered until it has rejoined.
+        standbys = (self.registered | {self.server.upstream}) - {-1, self.owner.node}
+        if sum(names.priority(node) > 0 for node in standbys) >= names.number:
+            return None
+        what = "waited for more synchronous standbys than the cluster had"
+        remedy = "add a standby, or change synchronous_standby_names"
+        return PendingWork(what, remedy, can_lose_writes=False)
 
     def _second_primary(self) -> PendingWork | None:
         """Describe another primary that nobody will rewind, if this primary knows of one."""

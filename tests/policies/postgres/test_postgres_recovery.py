@@ -134,3 +134,11 @@ def test_only_a_model_without_real_measurements_says_so(policy, settings, has_no
 def test_zones_spread_the_etcd_members_unless_the_user_has_placed_them():
     assert {node % 3 for node in PatroniSettings().in_zones(3).etcd} == {0, 1, 2}
     assert PatroniSettings(etcd=(4,)).in_zones(3).etcd == (4,)
+
+
+def test_a_primary_needs_an_operator_once_its_only_synchronous_standby_is_removed():
+    settings = {"standby": 1, "synchronous": True}
+    [unsettled] = trial("postgres", settings, fault("remove", 1), nodes=2).unsettled
+    assert "synchronous_standby_names" in unsettled.remedy
+    with_spare = {**MANUAL, "synchronous": True}
+    assert not trial("postgres", with_spare, fault("remove", 1)).unsettled

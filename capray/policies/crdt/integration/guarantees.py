@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from capray.guarantees.database_guarantees import DatabaseGuarantees
+from capray.guarantees.database_guarantees import DatabaseGuarantees, PromiseEntry
 from capray.guarantees.documented import Claim, LadderConfig
+from capray.scenario.scenario import Scenario
 
 SOURCES = {
     "CRDT": (
@@ -63,3 +64,11 @@ DOCUMENTED = (
 
 class Guarantees(DatabaseGuarantees):
     documented = DOCUMENTED
+
+    def revise_claims(
+        self, claims: tuple[str, ...], entry: PromiseEntry, scenario: Scenario
+    ) -> tuple[str, ...]:
+        """Give up causal consistency for remote clients, because they do not stay at one replica."""
+        if not scenario.clients:
+            return claims
+        return tuple(name for name in claims if name not in ("causal", "causal-consistency"))
