@@ -40,6 +40,10 @@ def _may_restart(scenario: Scenario) -> bool:
     return any(kind.guarantee_group == "crash" or kind.changes_members for kind in kinds)
 
 
+def _fills_disk(scenario: Scenario) -> bool:
+    return any(fault.kind == "disk-full" for fault in scenario.faults)
+
+
 def _rolls_over_changing_members(scenario: Scenario) -> bool:
     has_rolling_restart = any(kind_named(fault.kind).is_procedure for fault in scenario.faults)
     return has_rolling_restart and _changes_members(scenario)
@@ -125,6 +129,12 @@ CORRECTIONS = (
         ("redis",),
         "A resynchronization now also discards what a primary wrote between two restarts.",
         _may_restart,
+    ),
+    ModelCorrection(
+        1,
+        ("redis",),
+        "A server that was promoted with a full disk now stores writes as soon as it has room.",
+        _fills_disk,
     ),
     ModelCorrection(
         1,

@@ -272,6 +272,8 @@ class Server:
 
     def _append_to_file(self, record: Any, sync: bool) -> None:
         """Write a record to the append-only file, or keep it in memory until the disk has room."""
+        if self.unwritten and not self.has_disk_error:
+            self._retry_appends()  # Only replication IDs wait, and a real file does not have them.
         if self.unwritten or self.owner.is_disk_full:
             self.unwritten.append(record)
             self.has_disk_error = self.has_disk_error or record[0] == "aof"
