@@ -3,12 +3,13 @@
 import pytest
 
 import capray
-from capray.policies import POLICIES
+from capray.policies import POLICIES, load
 from capray.policies.abd.replica import Abd
 from capray.replica import PendingWork
 from capray.replica.testing import withstands
 from capray.scenario.stories.story import read_story
 from capray.searching.counterexample import judge_story_claim
+from capray.searching.default_claims import Promises
 from capray.searching.evaluate import run_and_check_claim
 from capray.searching.generate import FAULTS, parse_scenario_quietly
 from capray.searching.guided_search import Search
@@ -117,3 +118,54 @@ def test_an_added_property_must_survive_a_wiped_disk_only_if_the_user_asks_for_t
     withstands("zookeeper", schedules=up_to_first_wipe, **options)
     with pytest.raises(AssertionError, match="a disk was wiped"):
         withstands("zookeeper", schedules=1, faults=["wipe"], **options)
+
+
+def test_causal_consistency_is_promised_only_to_clients_that_stay_at_one_replica():
+    settings = {"type": "g-counter"}
+    promises = Promises(load("crdt"), settings)
+    fields = {"policy": "crdt", "nodes": 3, "settings": settings}
+    assert "causal" in promises.of(parse_scenario_quietly(fields))
+    assert "causal" not in promises.of(
+        parse_scenario_quietly({**fields, "clients": [{"count": 2}]})
+    )
+
+
+def test_one_read_may_fail_on_a_pooled_connection_to_a_former_primary():
+    settings = {"replication": "group", "group_replication_member_expel_timeout": "0s"}
+    scenario = parse_scenario_quietly(
+        {
+            "policy": "mysql",
+            "nodes": 3,
+            "settings": {**settings, "group_replication_consistency": "BEFORE"},
+            "duration": "40s",
+            "quiet": "0s",
+            "workload": {"rate": 0, "keys": 1},
+            "requests": [{"at": "40s", "node": 0, "f": "read", "key": "x"}],
+            "faults": [{"kind": "pause", "nodes": [0], "at": "1s", "for": "9s"}],
+        }
+    )
+    assert "super-read-only" in run_and_check_claim(scenario, 0, "answers")
+    assert not run_and_check_claim(scenario, 0, "answers", Promises(load("mysql"), settings))
+
+
+def test_redis_syncs_the_first_write_after_a_promotion_with_a_full_disk():
+    scenario = parse_scenario_quietly(
+        {
+            "policy": "redis",
+            "nodes": 3,
+            "settings": {"down_after": "2s", "appendonly": "always"},
+            "duration": "9s",
+            "quiet": "0s",
+            "workload": {"rate": 0, "keys": 1},
+            "requests": [
+                {"at": at, "node": 0, "f": "write", "key": "x", "value": value}
+                for value, at in enumerate(("5s", "9s"))
+            ],
+            "faults": [
+                {"kind": "crash-process", "nodes": [1], "at": "1s", "for": "3s"},
+                {"kind": "disk-full", "nodes": [0, 2], "at": "5s", "for": "4s"},
+            ],
+        }
+    )
+    assert capray.simulate(scenario, 0).history[-1].type == "ok"
+    assert not run_and_check_claim(scenario, 0, "durable-when-acknowledged")

@@ -97,6 +97,7 @@ class Manager:
         self.others = owner.others
         self.threads = owner.threads
         self.registered: set[int] = set()  # the other servers that count in an election
+        self.removed: set[int] = set()  # the servers that an operator has unregistered
         self.promotes = False  # whether this server is being promoted after an election
         self.check_id = 0  # the number of the latest check
         self.checked_node = -1  # the node of the latest check
@@ -146,7 +147,7 @@ class Manager:
         if names is None or self.settings.synchronous_commit in ("local", "off"):
             return None
         # A replaced primary is not registered until it has rejoined.
-        standbys = (self.registered | {self.server.upstream}) - {-1, self.owner.node}
+        standbys = self.registered | ({self.server.upstream} - self.removed - {-1, self.owner.node})
         if sum(names.priority(node) > 0 for node in standbys) >= names.number:
             return None
         what = "waited for more synchronous standbys than the cluster had"
@@ -307,7 +308,11 @@ class Manager:
 
     def on_register(self, src: int, message: Register) -> None:
         """Add a server to the registered servers or remove it, and persist the list."""
-        (self.registered.add if message.there else self.registered.discard)(message.node)
+        if message.there:
+            self.registered.add(message.node)
+        else:
+            self.registered.discard(message.node)
+            self.removed.add(message.node)
         self.owner.persist((REGISTERED, 0, sorted(self.registered)), sync=False)
 
     # ---- on a primary ----------------------------------------------------------------------------

@@ -140,5 +140,14 @@ def test_a_primary_needs_an_operator_once_its_only_synchronous_standby_is_remove
     settings = {"standby": 1, "synchronous": True}
     [unsettled] = trial("postgres", settings, fault("remove", 1), nodes=2).unsettled
     assert "synchronous_standby_names" in unsettled.remedy
+    failover = {
+        **settings,
+        "promotion": "automatic",
+        "failover_timeout": "4s",
+        "after_promotion": "alone",
+    }
+    faults = fault("stop", 0, 1, 11), fault("remove", 0, 18)
+    [unsettled] = trial("postgres", failover, *faults, nodes=2).unsettled
+    assert "synchronous_standby_names" in unsettled.remedy
     with_spare = {**MANUAL, "synchronous": True}
     assert not trial("postgres", with_spare, fault("remove", 1)).unsettled
