@@ -65,6 +65,7 @@ def test_table_shows_a_partition_that_heals_just_before_an_expulsion():
 
 
 @pytest.mark.skipif(not os.environ.get("CAPRAY_FULL"), reason="the long form needs CAPRAY_FULL=1")
+@pytest.mark.timeout(1800)  # Patroni's sweep alone takes minutes on a slow machine.
 @pytest.mark.parametrize("name", CLUSTERS)
 def test_dense_sweep_finds_nothing_clearly_worse_than_the_table(name):
     shown, dense = run_partitions(name, DENSE_S)
