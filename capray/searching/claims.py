@@ -49,6 +49,7 @@ from capray.measures.inputs.phases import FaultTimeline, is_unanswered, kind_of
 from capray.measures.inputs.replica_version_intervals import KeyVersions, Tombstone
 from capray.measures.inputs.trial_data import TrialData
 from capray.measures.measure import measure
+from capray.policies.common.transactions.messages import MYSQL_READ_ONLY
 from capray.record.record import Operation, Record
 from capray.replica.replica import Replica
 from capray.replica.user_modules import import_user_module, name_functions
@@ -390,18 +391,30 @@ def _answers_with_a_majority(ended: FinishedTrial) -> str:
 def _find_unresponsive_node(ended: FinishedTrial) -> str:
     """Describe a node that should respond but failed all its final reads, or return "".
 
-    A read that failed because its connection was reset counts as a response.
+    A read that failed on a stale connection counts as a response, because the next one reconnects.
     """
     excluded = excluded_nodes(ended.trial)
     if all(op.node in excluded for op in ended.last):
         return Undecided("no running node was asked for a final read")
     answered = {op.node for op in ended.last if op.type == "ok"} | excluded
     for op in ended.last:  # A single read may fail because it conflicts with another.
-        if op.error and "reset" in op.error:
-            answered.add(op.node)  # A stale connection was reset, and the next request reconnects.
+        if _used_a_stale_connection(op, ended.record):
+            answered.add(op.node)
         if op.node not in answered:
             return f"node {op.node} fails all its final reads: {op.error or 'timeout'}"
     return ""
+
+
+def _used_a_stale_connection(read: Operation, record: Record) -> bool:
+    """Return whether a read failed on a connection that was reset or led to a former primary.
+
+    A pooled connection stays open when a MySQL server becomes read-only, so one request fails on
+    it. A node that is rejected more than once, or fails afterwards, has another problem.
+    """
+    if read.error != MYSQL_READ_ONLY:
+        return "reset" in (read.error or "")
+    *earlier, last = (op for op in record.history if op.node == read.node)
+    return last == read and all(op.error != MYSQL_READ_ONLY for op in earlier)
 
 
 def _undisturbed(scenario: Scenario, record: Record) -> Iterator[Operation]:

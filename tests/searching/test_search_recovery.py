@@ -1,6 +1,7 @@
 """The search checks that clusters recover, under every kind of fault that a policy models."""
 
 import pytest
+from msgspec.structs import replace
 
 import capray
 from capray.policies import POLICIES, load
@@ -8,9 +9,10 @@ from capray.policies.abd.replica import Abd
 from capray.replica import PendingWork
 from capray.replica.testing import withstands
 from capray.scenario.stories.story import read_story
+from capray.searching.claims import CLAIMS
 from capray.searching.counterexample import judge_story_claim
 from capray.searching.default_claims import Promises
-from capray.searching.evaluate import run_and_check_claim
+from capray.searching.evaluate import run, run_and_check_claim
 from capray.searching.generate import FAULTS, parse_scenario_quietly
 from capray.searching.guided_search import Search
 from capray.searching.recovery_schedules import modelled_kinds
@@ -140,12 +142,18 @@ def test_one_read_may_fail_on_a_pooled_connection_to_a_former_primary():
             "duration": "40s",
             "quiet": "0s",
             "workload": {"rate": 0, "keys": 1},
-            "requests": [{"at": "40s", "node": 0, "f": "read", "key": "x"}],
+            "requests": [{"at": "40s", "node": node, "f": "read", "key": "x"} for node in (0, 1)],
             "faults": [{"kind": "pause", "nodes": [0], "at": "1s", "for": "9s"}],
         }
     )
-    assert "super-read-only" in run_and_check_claim(scenario, 0, "answers")
-    assert not run_and_check_claim(scenario, 0, "answers", Promises(load("mysql"), settings))
+    ended = run(scenario, 0, {})
+    stale, other = ended.last
+    assert "super-read-only" in stale.error
+    assert not CLAIMS["answers"](ended)
+    # The stale connection of one node is no excuse for another node.
+    ended.last[1] = replace(other, type="info", error="timeout")
+    assert CLAIMS["answers"](ended) == "node 1 fails all its final reads: timeout"
+    assert not Promises(load("mysql"), settings).excuses("answers", ended)
 
 
 def test_redis_syncs_the_first_write_after_a_promotion_with_a_full_disk():
