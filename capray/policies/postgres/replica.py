@@ -184,9 +184,9 @@ class Postgres(Replica):
         self.driver.lost_at_boot()
         self.server.restart([record for record in journal if record[0] != REGISTERED])
         self.on_start()
-        for what, _, nodes in journal:
+        for what, removed, registered in journal:
             if what == REGISTERED:
-                self.manager.registered = set(nodes)
+                self.manager.removed, self.manager.registered = set(removed), set(registered)
 
     def on_join(self, wiped: bool) -> None:
         self.driver.lost_at_boot()

@@ -41,7 +41,7 @@ if TYPE_CHECKING:
     from capray.policies.postgres.replica import Postgres
 
 NOTIFICATION_US = 60_000_000  # primary_notification_timeout
-REGISTERED = "registered"  # the tag of the journal record that lists the registered nodes
+REGISTERED = "registered"  # tags the journal record of the removed and the registered nodes
 
 
 class Ping(Message, frozen=True):
@@ -307,13 +307,13 @@ class Manager:
                 self._tell(node, Register(self.owner.node))
 
     def on_register(self, src: int, message: Register) -> None:
-        """Add a server to the registered servers or remove it, and persist the list."""
+        """Add a server to the registered servers or remove it, and persist both lists."""
         if message.there:
             self.registered.add(message.node)
         else:
             self.registered.discard(message.node)
             self.removed.add(message.node)
-        self.owner.persist((REGISTERED, 0, sorted(self.registered)), sync=False)
+        self.owner.persist((REGISTERED, sorted(self.removed), sorted(self.registered)), sync=False)
 
     # ---- on a primary ----------------------------------------------------------------------------
     def notify_followers(self) -> Thread[None]:

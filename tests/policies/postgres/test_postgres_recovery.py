@@ -147,7 +147,8 @@ def test_a_primary_needs_an_operator_once_its_only_synchronous_standby_is_remove
         "after_promotion": "alone",
     }
     faults = fault("stop", 0, 1, 11), fault("remove", 0, 18)
-    [unsettled] = trial("postgres", failover, *faults, nodes=2).unsettled
-    assert "synchronous_standby_names" in unsettled.remedy
+    for later in ((), (fault("crash-process", 1, 22, 1),)):
+        [unsettled] = trial("postgres", failover, *faults, *later, nodes=2).unsettled
+        assert "synchronous_standby_names" in unsettled.remedy
     with_spare = {**MANUAL, "synchronous": True}
     assert not trial("postgres", with_spare, fault("remove", 1)).unsettled
