@@ -58,10 +58,18 @@ def _compared_metrics(line: Row) -> list[ComparedMetric]:
     ]
 
 
+def _verdict(line: Row) -> str:
+    are_outside = [metric.is_outside for metric in _compared_metrics(line)]
+    if line["machine_busy"]:
+        return "machine too busy"
+    if any(are_outside):
+        return "differs"
+    return "agrees" if are_outside == [False] * len(SIDES) else "unknown"
+
+
 def agrees(line: Row) -> bool:
     """Return whether a real trial was undisturbed, and both sides are known to be as simulated."""
-    is_inside = all(metric.is_outside is False for metric in _compared_metrics(line))
-    return is_inside and not line["machine_busy"]
+    return _verdict(line) == "agrees"
 
 
 def tabulate_sides(lines: Sequence[Row]) -> list[tuple[str, ...]]:
@@ -69,12 +77,14 @@ def tabulate_sides(lines: Sequence[Row]) -> list[tuple[str, ...]]:
     headings = [f"{side.title()}, {kind}" for side in SIDES for kind in ("real", "simulated")]
     table = [("Configuration", "Nodes", *headings, "Verdict")]
     for line in lines:
-        cells = []
-        for metric in _compared_metrics(line):
-            ends = dict.fromkeys(f"{end:.0%}" for end in (metric.lowest, metric.highest))
-            cells += [f"{metric.real:.0%}", " to ".join(ends)]
-        verdict = "agrees" if agrees(line) else "differs"
-        if line["machine_busy"]:
-            verdict = "machine too busy"
-        table.append((line["label"], str(line["nodes"]), *cells, verdict))
+        metrics = {metric.column: metric for metric in _compared_metrics(line)}
+        cells = [cell for column in COLUMNS for cell in _format_side(metrics.get(column))]
+        table.append((line["label"], str(line["nodes"]), *cells, _verdict(line)))
     return table
+
+
+def _format_side(metric: ComparedMetric | None) -> tuple[str, str]:
+    """Return the real availability of one side, and the range of the simulated ones."""
+    values = (None,) * 3 if metric is None else (metric.real, metric.lowest, metric.highest)
+    real, *ends = ("unknown" if value is None else f"{value:.0%}" for value in values)
+    return real, " to ".join(dict.fromkeys(ends))
