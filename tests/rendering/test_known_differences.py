@@ -18,6 +18,8 @@ TWO_CRASHES = [
     {"kind": "crash-process", "nodes": [2], "at": "5s", "for": "1s"},
     {"kind": "crash-host", "nodes": [1], "at": "9s", "for": "1s"},
 ]
+SLOW_ELECTION = {"election_timeout": "4s", "heartbeat_timeout": "2s"}
+PRIMARY_DOWN = {"kind": "crash-host", "nodes": [0], "at": "1s", "for": "10s"}
 QUICK_TICKS = {"tick_time": "500ms"}
 LEADER_LOST = {"shape": "isolate-leader", "at": "6s", "for": "6s"}
 FOLLOWER_LOST_EARLIER = {"links": ["0-2"], "at": "2s", "for": "4s"}
@@ -41,6 +43,11 @@ def differences(scenario, record):
     [
         ("kafka", {"request_timeout": "2s"}, [isolation(3)], "overlook its request timeout"),
         ("kafka", {}, [isolation(3)], ""),
+        ("mongodb", SLOW_ELECTION, [PRIMARY_DOWN], "another 10 s"),
+        ("mongodb", SLOW_ELECTION, [{**PRIMARY_DOWN, "kind": "crash-process"}], ""),
+        ("mongodb", SLOW_ELECTION, [isolation(10)], ""),
+        ("mongodb", {**SLOW_ELECTION, "catch_up_timeout": "1s"}, [PRIMARY_DOWN], ""),
+        ("mongodb", {"election_timeout": "4s"}, [PRIMARY_DOWN], ""),
         ("mysql", BEFORE, [isolation(3)], ""),
         ("mysql", BEFORE, [isolation(11)], "BEFORE"),
         ("mysql", GROUP, [isolation(11)], ""),
