@@ -23,6 +23,7 @@ from support.docs_outputs import incidents, output
 from support.docs_reference import reference_pages
 from support.layers import MAY_IMPORT, PACKAGE
 from support.validation_tables import TABLES as VALIDATION_TABLES
+from support.validation_tables import newest_schedules
 
 import capray
 from capray.commands.maintenance.lesson_animation_svg import draw_lesson
@@ -39,6 +40,7 @@ from capray.scenario.partition_shapes import NAMED, complete_partition, resolve
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
 from capray.studies import replace_member
+from capray.studies.differential import accuracy
 from capray.studies.framework.measured_vs_published import group_by
 from capray.studies.framework.study import read_study_results
 from capray.sweep.run import build_default_row
@@ -52,7 +54,6 @@ READ_FROM = {"H": "History", "V": "Replica versions", "C": "Counters"}
 # The manual's site contains only files in docs/, so these stored figures are copied there.
 COPIED = {
     "partial-partitions.svg": ROOT / "results/ci-partial-partitions/plot.svg",
-    "accuracy.svg": ROOT / "results/accuracy/plot.svg",
     "planned-restarts.svg": ROOT / "results/planned-restarts/plot.svg",
     "planned-restarts-partition.svg": ROOT / "results/planned-restarts/partition.svg",
 }
@@ -207,9 +208,10 @@ def near(us: int) -> int:
 
 @cache
 def pictures() -> dict[str, str]:
-    """The lesson's pictures, by their names in docs/."""
+    """Draw the lesson's pictures and the plot of the models' errors, by their names in docs/."""
     lesson = msgspec.to_builtins(build_session_from_file(None, [], [], {}).show())
-    return render_svg_versions("lesson", lambda *look: draw_lesson(lesson, *look))
+    drawn = render_svg_versions("lesson", lambda *look: draw_lesson(lesson, *look))
+    return {**drawn, "accuracy.svg": accuracy.draw_plot(newest_schedules())}
 
 
 MARKS = {
@@ -260,7 +262,7 @@ def test_every_generated_table_is_used_and_every_output_block_is_generated() -> 
         assert not {"", "text"} & set(fences[::2]), f"{page.name}: an output without a mark"
 
 
-def test_lesson_images_are_up_to_date() -> None:
+def test_the_drawn_pictures_are_up_to_date() -> None:
     for name, text in pictures().items():
         assert (DOCS / name).read_text() == text, ANEW
 

@@ -2,7 +2,7 @@
 
 import numpy as np
 import pytest
-from support.validation_tables import ACCURACY
+from support.validation_tables import newest_draws, newest_schedules
 
 from capray.measures.measure import measure
 from capray.real.comparison import scenario_as_real_trial_began, with_fixed_length
@@ -12,11 +12,9 @@ from capray.simulation.trial import simulate
 from capray.studies.differential import accuracy
 from capray.studies.differential.judge import measure_trial
 from capray.studies.differential.predictions import read_judged_schedules, rules_of_thumb
-from capray.studies.differential.schedules import LOSSY_SETTINGS, SETTINGS
+from capray.studies.differential.schedules import LOSSY_SETTINGS, SETTINGS, build_sweep
 from capray.sweep.results import Results
 from capray.sweep.trial_replay import scenario_of_row
-
-ANEW = "run: capray experiment differential --stored --power --out results/accuracy"
 
 
 def schedule(name, real_s, simulated_s, lost=(0, [0, 0]), **fields):
@@ -70,7 +68,7 @@ def test_the_rules_of_thumb_follow_from_the_timeout():
 
 
 def test_the_stored_headline_matches_an_independent_computation():
-    schedules = [it for it in read_judged_schedules(ACCURACY) if not it["is_repeated"]]
+    schedules = [it for it in newest_schedules() if not it["is_repeated"]]
     changed = {it["policy"] for it in schedules if it["seal"] != it["first_digest"]}
     outages = [it["values"]["gap_write_us"] for it in schedules if it["policy"] not in changed]
     real = np.array([it["real"] for it in outages]) / 1e6
@@ -80,9 +78,22 @@ def test_the_stored_headline_matches_an_independent_computation():
     assert expected in accuracy.headline(schedules)
 
 
+def test_each_database_counts_with_all_schedules_of_its_newest_draw_and_no_others():
+    names = [it["schedule"] for it in newest_schedules() if not it["is_repeated"]]
+    first_numbers = {"accuracy": 102, "accuracy-2": 114}
+    expected = []
+    for policy in SETTINGS:
+        draw = "accuracy" if policy in ("cassandra", "etcd", "mysql") else "accuracy-2"
+        numbers = range(first_numbers[draw], first_numbers[draw] + 12)
+        expected += [it.label for it in build_sweep([policy], numbers).variants]
+    assert sorted(names) == sorted(expected)
+
+
 @pytest.mark.parametrize("policy", LOSSY_SETTINGS)
 def test_a_third_of_the_stored_schedules_lose_writes_in_the_simulation(policy):
-    own = [it for it in read_judged_schedules(ACCURACY) if it["policy"] == policy]
+    # The schedules with long timeouts are left out, because they are not drawn to lose writes.
+    ordinary = [it for it in newest_schedules() if not it["schedule"].endswith("-long")]
+    own = [it for it in ordinary if it["policy"] == policy]
     found = accuracy.predictions(own, accuracy.LOSS)
     assert 3 * sum(it.predicted > 0 for it in found) >= len(found) >= 10
 
@@ -90,19 +101,21 @@ def test_a_third_of_the_stored_schedules_lose_writes_in_the_simulation(policy):
 @pytest.mark.extended
 @pytest.mark.parametrize("policy", SETTINGS)
 def test_the_stored_figures_come_from_the_present_model_in_every_scenario(policy):
-    results = Results(ACCURACY)
-    lines = {line["record"]: line for line in read_judged_schedules(ACCURACY)}
-    rows = [*results.rows(), *read_disturbed_attempts(ACCURACY)]
+    draw = newest_draws()[policy]
+    anew = f"run: capray experiment differential --stored --power --out results/{draw.name}"
+    results = Results(draw)
+    lines = {line["record"]: line for line in read_judged_schedules(draw)}
+    rows = [*results.rows(), *read_disturbed_attempts(draw)]
     own = [row for row in rows if row["policy"] == policy]
     assert len(own) >= 12
     for row in own:
-        line, real = lines[row["record"]], load_record(ACCURACY, row["record"])
+        line, real = lines[row["record"]], load_record(draw, row["record"])
         scenario = scenario_as_real_trial_began(scenario_of_row(results.manifest(), row), real)
         scenario = with_fixed_length(scenario)
         trial = measure_trial(scenario, simulate(scenario, line["first_seed"]))
-        assert trial["digest"] == line["first_digest"], ANEW
+        assert trial["digest"] == line["first_digest"], anew
         metrics = measure(real)
         for column, values in line["values"].items():
             assert (metrics[column], trial[column]) == (values["real"], values["simulated"][0]), (
-                ANEW
+                anew
             )

@@ -35,13 +35,12 @@ from capray.report.prose.headline import format_mean_count, format_partition_dur
 from capray.report.prose.spread import format_range, format_share_range
 from capray.report.summary_by_database import GROUPS, DatabaseSummary, PartitionSummary
 from capray.studies.differential import accuracy
-from capray.studies.differential.predictions import read_judged_schedules
 from capray.sweep.ran_on import DEFAULT_ENGINE
 from capray.sweep.results import Results
 from capray.theme import format_duration, join_names, percent
 from support.doc_pages import ROOT, markdown_table
 from support.stored_real_trials import COLUMNS, REAL, SIMULATED, compare_readme_rows
-from support.validation_tables import ACCURACY
+from support.validation_tables import newest_schedules
 
 LOSSES = ROOT / "results/loss-probability"
 DURATIONS = ROOT / "results/partition-duration"
@@ -106,7 +105,7 @@ def describe_finding() -> str:
 
 
 def describe_accuracy() -> str:
-    headline = accuracy.headline(read_judged_schedules(ACCURACY))
+    headline = accuracy.headline(newest_schedules())
     return (
         f"**How accurate is this?** {headline} See [the plot of predicted against real values]"
         "(docs/accuracy.svg) and [the errors of each database](docs/validation.md)."

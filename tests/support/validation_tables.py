@@ -1,6 +1,7 @@
 """Format the manual's comparisons with real servers from the stored results."""
 
 import textwrap
+from pathlib import Path
 from statistics import median
 
 from capray.policies.profiles import all_profiles
@@ -12,7 +13,24 @@ from capray.studies.framework.measured_vs_published import group_by
 from capray.sweep.results import Results
 from support.doc_pages import ROOT, markdown_table
 
-ACCURACY = ROOT / "results/accuracy"
+# These are the draws of random schedules, with the oldest first.
+DRAWS = (ROOT / "results/accuracy", ROOT / "results/accuracy-2")
+
+
+def newest_draws() -> dict[str, Path]:
+    """Return the directory with the newest schedules of each policy."""
+    return {line["policy"]: draw for draw in DRAWS for line in read_judged_schedules(draw)}
+
+
+def newest_schedules() -> list[dict]:
+    """Return the schedules from which the manual and the README compute the models' errors."""
+    newest = newest_draws()
+    return [
+        line
+        for draw in DRAWS
+        for line in read_judged_schedules(draw)
+        if newest[line["policy"]] == draw
+    ]
 
 
 def _paragraph(text: str) -> str:
@@ -20,13 +38,32 @@ def _paragraph(text: str) -> str:
 
 
 def tabulate_errors() -> str:
-    """Return the output of `capray experiment differential` for the stored schedules."""
-    schedules = read_judged_schedules(ACCURACY)
+    """Return the output of `capray experiment differential` for the newest schedules."""
+    schedules = newest_schedules()
     parts = [
         f"**{title}**\n\n{markdown_table(heads, body)}"
         for title, (heads, *body) in accuracy.tables(schedules).items()
     ]
     return "\n".join([*parts, _paragraph(" ".join(accuracy.remarks(schedules)))])
+
+
+def tabulate_goals() -> str:
+    """Compare the errors of the write outage with those of chance, and mark the missed goals."""
+    body = [("Goal", "", "at most 1.15", "at most 1.15", "at least 84%")]
+    for name, schedules in (
+        ("All eight databases", newest_schedules()),
+        ("The second draw alone", read_judged_schedules(DRAWS[1])),
+    ):
+        own = [*filter(accuracy.OUTAGE.counts, accuracy.predictions(schedules, accuracy.OUTAGE))]
+        errors = accuracy.Errors.of([it.predicted - it.real for it in own])
+        chance = accuracy.errors_by_chance(own)
+        ratios = (errors.median / chance.median, errors.percentile_90 / chance.percentile_90)
+        share = sum(it.is_in_range for it in own) / len(own)
+        cells = [(f"{ratio:.2f}", ratio <= 1.15) for ratio in ratios]
+        cells.append((f"{share:.1%}", share >= 0.84))
+        body.append((name, str(len(own)), *(it + " (missed)" * (not met) for it, met in cells)))
+    heads = ("Schedules", "Outages", "Median error / chance", "p90 / chance", "In range")
+    return markdown_table(heads, body)
 
 
 def list_known_differences() -> str:
@@ -89,7 +126,8 @@ def tabulate_real_cluster_sizes() -> str:
 TABLES = {
     "cluster sizes on real servers": tabulate_real_cluster_sizes,
     "planned restarts on real servers": tabulate_planned_restarts,
-    "accuracy": lambda: _paragraph(accuracy.headline(read_judged_schedules(ACCURACY))),
+    "accuracy": lambda: _paragraph(accuracy.headline(newest_schedules())),
     "errors by database": tabulate_errors,
+    "errors relative to chance": tabulate_goals,
     "known differences": list_known_differences,
 }

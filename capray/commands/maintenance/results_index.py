@@ -57,6 +57,7 @@ BUILT_IN = "main-experiment"  # This result of `capray sweep` shows the partitio
 FOR_VALIDATION = (
     "main-experiment-real",
     "accuracy",
+    "accuracy-2",
     "differential",
     "planned-restarts-real",
     "cluster-size-real",
@@ -104,9 +105,9 @@ Results whose names begin with `ci-` have fewer seeds than the experiment's defa
 - `results/partition-duration` holds the trials of the README's curves by duration. To stay small, it
   has only the table of `python experiments/by_partition_duration.py --seeds 10`.
 - `results/{ALL_VOTING}` has clusters in which every node votes or holds a replica.
-- `results/accuracy` holds the random fault schedules on real servers from which
-  [the validation](../docs/validation.md) computes the models' errors. `results/differential` holds
-  earlier schedules, which were used to correct the models.
+- `results/accuracy` and `results/accuracy-2` hold the random fault schedules on real servers from
+  which [the validation](../docs/validation.md#evidence-and-training) computes the models' errors.
+  `results/differential` holds earlier schedules, which were used to correct the models.
 - `results/main-experiment-real`, `results/cluster-size-real` and `results/planned-restarts-real`
   hold the real trials of those three experiments.
 

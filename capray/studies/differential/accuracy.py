@@ -236,6 +236,17 @@ def _names(own: Sequence[Prediction]) -> str:
     return join_names([f"`{it.schedule['schedule']}`" for it in own])
 
 
+def errors_by_chance(own: Sequence[Prediction]) -> Errors:
+    """Return the errors of a perfect model, by predicting each simulated trial from the others."""
+    return Errors.of(
+        [
+            value - median(it.simulated[:index] + it.simulated[index + 1 :])
+            for it in own
+            for index, value in enumerate(it.simulated)
+        ]
+    )
+
+
 def _describe_ranges(schedules: Sequence[Row]) -> Iterator[str]:
     """Say how often the simulated range held the real value, and what chance alone would cause."""
     outages, availabilities = _counted(schedules, OUTAGE), _counted(schedules, AVAILABILITY)
@@ -248,13 +259,7 @@ def _describe_ranges(schedules: Sequence[Row]) -> Iterator[str]:
         f"{shares[1]:.0%} of the availabilities, where a perfect model would have "
         f"{(seeds - 1) / (seeds + 1):.0%}."
     )
-    chance = Errors.of(
-        [
-            value - median(it.simulated[:index] + it.simulated[index + 1 :])
-            for it in outages
-            for index, value in enumerate(it.simulated)
-        ]
-    )
+    chance = errors_by_chance(outages)
     yield (
         f"Outages also vary by chance: one simulated trial differs from the median of the others "
         f"by a median of {chance.median:.2f} s, and by at most {chance.percentile_90:.1f} s in "
