@@ -64,6 +64,8 @@ class DatabaseGuarantees:
         survives_minority_loss: Whether the database stays available while a majority is up.
         has_locks: Whether the database has locks based on leases or sessions, with increasing
             fencing tokens.
+        stale_connection_errors: The errors that one request may get on a pooled connection to a
+            former primary, before its driver reconnects.
     """
 
     documented: ClassVar[tuple[LadderConfig, ...]] = ()
@@ -72,6 +74,7 @@ class DatabaseGuarantees:
     replica_claims: ClassVar[tuple[str, ...]] = ()
     survives_minority_loss: ClassVar[bool] = False
     has_locks: ClassVar[bool] = False
+    stale_connection_errors: ClassVar[tuple[str, ...]] = ()
 
     def for_settings(self, closest: PromiseEntry, settings: Any, nodes: int) -> PromiseEntry:
         """Return the guarantees for an instance of the policy's `Settings` and a cluster size.

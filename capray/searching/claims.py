@@ -33,6 +33,7 @@ from capray.checkers.verdict import Verdict, describe_unknown, negated_level, re
 from capray.checkers.weak.eventual import check_eventual, describe_missing_final_reads
 from capray.checkers.weak.sequential import check_sequential, version_order
 from capray.errors import InputError, invalid_value, show_us, unknown_name
+from capray.guarantees.database_guarantees import guarantees_of
 from capray.guarantees.trial_levels import (
     LEVELS,
     check_no_stale_reads,
@@ -49,7 +50,7 @@ from capray.measures.inputs.phases import FaultTimeline, is_unanswered, kind_of
 from capray.measures.inputs.replica_version_intervals import KeyVersions, Tombstone
 from capray.measures.inputs.trial_data import TrialData
 from capray.measures.measure import measure
-from capray.policies.common.transactions.messages import MYSQL_READ_ONLY
+from capray.policies.profiles import profile_of
 from capray.record.record import Operation, Record
 from capray.replica.replica import Replica
 from capray.replica.user_modules import import_user_module, name_functions
@@ -398,23 +399,25 @@ def _find_unresponsive_node(ended: FinishedTrial) -> str:
         return Undecided("no running node was asked for a final read")
     answered = {op.node for op in ended.last if op.type == "ok"} | excluded
     for op in ended.last:  # A single read may fail because it conflicts with another.
-        if _used_a_stale_connection(op, ended.record):
+        if _used_a_stale_connection(op, ended):
             answered.add(op.node)
         if op.node not in answered:
             return f"node {op.node} fails all its final reads: {op.error or 'timeout'}"
     return ""
 
 
-def _used_a_stale_connection(read: Operation, record: Record) -> bool:
+def _used_a_stale_connection(read: Operation, ended: FinishedTrial) -> bool:
     """Return whether a read failed on a connection that was reset or led to a former primary.
 
-    A pooled connection stays open when a MySQL server becomes read-only, so one request fails on
-    it. A node that is rejected more than once, or fails afterwards, has another problem.
+    A node that is rejected more than once, or that fails afterwards, has another problem.
     """
-    if read.error != MYSQL_READ_ONLY:
-        return "reset" in (read.error or "")
-    *earlier, last = (op for op in record.history if op.node == read.node)
-    return last == read and all(op.error != MYSQL_READ_ONLY for op in earlier)
+    if read.error is None:
+        return False
+    if "reset" in read.error:
+        return True
+    errors = guarantees_of(profile_of(ended.trial.scenario.policy_class)).stale_connection_errors
+    *earlier, last = (op for op in ended.record.history if op.node == read.node)
+    return read.error in errors and last == read and all(op.error not in errors for op in earlier)
 
 
 def _undisturbed(scenario: Scenario, record: Record) -> Iterator[Operation]:
