@@ -154,6 +154,9 @@ def test_one_read_may_fail_on_a_pooled_connection_to_a_former_primary():
     ended.last[1] = replace(other, type="info", error="timeout")
     assert CLAIMS["answers"](ended) == "node 1 fails all its final reads: timeout"
     assert not Promises(load("mysql"), settings).excuses("answers", ended)
+    # A node that was already rejected should have reconnected.
+    ended.record = replace(ended.record, history=[stale, *ended.record.history])
+    assert CLAIMS["answers"](ended).startswith("node 0 fails all its final reads")
 
 
 def test_redis_syncs_the_first_write_after_a_promotion_with_a_full_disk():
