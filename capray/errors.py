@@ -94,6 +94,11 @@ Check = tuple[str, Any, bool, str]  # Field, value, whether the value is valid, 
 NOTED: list[str] = []  # The notes printed so far, which are also stored with the results.
 
 
+def print_note(text: str) -> None:
+    """Tell the user on standard error about something that does not stop the command."""
+    print(f"capray: note: {text}", file=sys.stderr, flush=True)
+
+
 def warn_input(text: str) -> None:
     """Issue a note about the input, as an `InputWarning` that the command line prints as a line."""
     warnings.warn(text, InputWarning, stacklevel=3)
@@ -108,7 +113,7 @@ def install_warning_printer() -> None:
             plain(message, category, *place, **more)
         elif str(message) not in NOTED:
             NOTED.append(str(message))
-            print(f"capray: note: {message}", file=sys.stderr)
+            print_note(str(message))
 
     warnings.simplefilter("always", InputWarning)
     warnings.showwarning = show

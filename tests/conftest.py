@@ -60,6 +60,8 @@ if not os.environ.get("CAPRAY_FULL"):
     # that costs each worker several seconds, and the examples then depend on the order of the tests.
     providers.is_local_module_file = lambda path: False
 
+os.environ.pop("RAY_ADDRESS", None)  # No test may join a cluster of the user.
+
 settings.register_profile("quick", max_examples=50, deadline=None, derandomize=True)
 settings.register_profile("full", max_examples=1000, deadline=None)
 settings.load_profile("full" if os.environ.get("CAPRAY_FULL") else "quick")

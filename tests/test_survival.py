@@ -88,10 +88,7 @@ class Machines:
         return [
             pid
             for pid in children(raylets)
-            if any(
-                name in command(pid)
-                for name in ("NodeActor", "NetworkActor", "_run_trial_batch_in_task")
-            )
+            if any(name in command(pid) for name in ("NodeActor", "NetworkActor", "ray::capray"))
         ]
 
 
@@ -174,7 +171,8 @@ def test_fleets_spread_over_machines_and_node_actors_follow_the_placement_option
         for i in (0, 1)
     )
     assert set(first) == set(second) == {"network", "node 0", "node 1", "node 2"}
-    assert first["network"] != second["network"]
+    if placement == "pack":  # Both fleets do not fit on the two CPUs of one machine.
+        assert first["network"] != second["network"]
     assert len(set(first.values())) == (1 if placement == "pack" else 3)
 
 

@@ -107,7 +107,21 @@ def restore_writer_methods(module: ModuleType) -> None:
     module.ResultsWriter.__dir__ = object.__dir__
 
 
+def restore_started_fleets(module: ModuleType) -> None:
+    """Give `Fleets` its attribute `fleets`, which starts a fixed list of fleets on first use."""
+
+    def fleets(self: Any) -> Any:
+        for machine in () if self.members else module.choose_machines_for_fleets(self.number):
+            title = self.title_of_next_fleet()
+            options = self.nodes_per_actor, self.placement, title, machine, self.ray_calls
+            self.members.append(module.Fleet(*options))
+        return self.members
+
+    module.Fleets.fleets = property(fleets)
+
+
 PATCHES = {
+    "capray.engines.actors.fleets": restore_started_fleets,
     "capray.sweep.results": restore_writer_methods,
     **dict.fromkeys(RENAMED_ARGUMENTS, accept_old_arguments),
     "capray.theme": restore_display_name_tables,

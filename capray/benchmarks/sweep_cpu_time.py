@@ -24,7 +24,8 @@ from capray.benchmarks.simpy_ray_baselines import (
     make_growth_results,
 )
 from capray.benchmarks.timing import local_rate, measure_interleaved
-from capray.engines.engine import MOST_NODE_ACTORS, Engine, EngineConfig
+from capray.engines.engine import Engine, EngineConfig
+from capray.engines.mixed_engine import MOST_NODE_ACTORS
 from capray.engines.trial_jobs import Job, Outcome, outcome_or_failure_if_runs_differ
 from capray.errors import TrialFailure, TrialsFailed
 from capray.scenario.scenario import from_dict

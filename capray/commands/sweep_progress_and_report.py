@@ -32,8 +32,7 @@ COORDINATES = (*PLACE, "key", "duration_us", "seed", "scenario", "record")
 
 
 class Progress:
-    """Shows a sweep's finished and failed trials, remaining time and message rate on standard
-    error.
+    """Shows a sweep's finished and failed trials, remaining time and CPUs on standard error.
 
     A terminal gets a progress bar. Other streams get a plain line at most every `PLAIN_EVERY_S`,
     and another when the last trial has finished.
@@ -46,20 +45,29 @@ class Progress:
         self.first = -1  # the trials finished before this run, or -1 before the first call
         self.shown = 0.0
         self.awaiting_actors = 0
+        self.untimed = 0  # the trials that had ended at `began`, which is this run's first result
+        self.fraction_done = 0.0
+        self.counts = ""
+        self.cluster_status = ""
+        self.message_count = ""
+        self.printed_line = ""
 
     def __call__(
         self, done: int, total: int, messages: int, newest: Row | None, failed: int = 0
     ) -> None:
         """Update the display with the current counts. `newest` is None at the start of a stage."""
         if newest is None and self.first < 0:
-            self.first, self.began = done + failed, time.monotonic()
+            self.first = self.untimed = done + failed
             if self.page is not None and done < total:
                 print(f"Live report: {self.page.path}", file=sys.stderr)
                 self.page.begin()
         if self.page is not None:
             self.page.tell(done, total, failed)
-        spent, over = time.monotonic() - self.began, done + failed - self.first
-        rate = messages / spent if spent > 0 else 0.0
+        if self.untimed <= self.first:  # The start of Ray and its actors must not count.
+            self.untimed = done + failed
+            self.began = time.monotonic()
+        spent = time.monotonic() - self.began
+        timed = done + failed - self.untimed
         self.awaiting_actors = (newest or {}).get("wall_awaiting_actors", self.awaiting_actors)
         # The first few trials are too few for an estimate of the remaining time.
         enough = min(100.0, max(total / 20, min(10.0, total / 2)))
@@ -68,14 +76,25 @@ class Progress:
             parts.append(f"{failed} FAILED")
         if self.awaiting_actors:  # These trials take longest, so no estimate would hold.
             parts.append(f"{self.awaiting_actors} waiting for node actors")
-        elif over and over >= enough:
-            parts.append(f"{format_time_left(spent * (total - done - failed) / over)} left")
-        line = ", ".join([*parts, f"{messages / 1e6:.2f} M messages", f"{rate:,.0f}/s"])
-        if show_progress_line(f"{_bar(done / max(1, total))} {line}"):
+        elif timed > 0 and done + failed - self.first >= enough:
+            parts.append(f"{format_time_left(spent * (total - done - failed) / timed)} left")
+        self.fraction_done = done / max(1, total)
+        self.counts = ", ".join(parts)
+        self.message_count = f"{messages / 1e6:.2f} M messages" if messages else ""
+        self._show(is_last=done + failed == total and not self.awaiting_actors)
+
+    def show_status(self, status: str) -> None:
+        """Show how many CPUs of the Ray cluster are in use, or what the sweep is waiting for."""
+        self.cluster_status = status
+        self._show(is_last=False)
+
+    def _show(self, is_last: bool) -> None:
+        line = ", ".join(filter(None, (self.counts, self.cluster_status, self.message_count)))
+        if show_progress_line(f"{_bar(self.fraction_done)} {line}") or line == self.printed_line:
             return
-        is_last = done + failed == total and not self.awaiting_actors
         if time.monotonic() - self.shown >= PLAIN_EVERY_S or is_last:
             self.shown = time.monotonic()
+            self.printed_line = line
             print(line, file=sys.stderr, flush=True)
 
     def close(self) -> None:
@@ -85,8 +104,6 @@ class Progress:
 
 class RealProgress(Progress):
     """The progress of a sweep on real servers, whose trials finish in batches."""
-
-    counts = ""
 
     def __call__(
         self, done: int, total: int, messages: int, newest: Row | None, failed: int = 0

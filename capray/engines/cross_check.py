@@ -1,21 +1,32 @@
 """Keep track of the trials that the engine `mixed` runs twice, and compare their two results.
 
 The first run, without actors, gives a preliminary result and a prediction of the trial's arrivals,
-with which the node actors need far fewer turns (`simulation/arrival_recorder.py`). This module must
-not import Ray, because the first runs begin before Ray starts.
+with which the node actors need far fewer turns (`simulation/arrival_recorder.py`). The second run
+computes no metrics, because equal records have equal metrics. This module must not import Ray,
+because the first runs begin before Ray starts.
 """
 
 from __future__ import annotations
 
+import hashlib
 from collections.abc import Iterable, Iterator
+from typing import Any, NamedTuple
+
+import msgspec
 
 from capray.engines.trial_jobs import (
+    Job,
     JobResult,
+    Outcome,
     Site,
+    Then,
+    apply_postprocess,
     outcome_or_failure_if_runs_differ,
     toggle_actor_copy_key,
 )
 from capray.errors import TrialFailure
+from capray.record.record import Record
+from capray.scenario.scenario import Scenario
 from capray.simulation.arrival_recorder import PredictedWindow, Prediction, prediction_size_in_bytes
 
 # Trials beyond this many bytes of predictions run in lookahead windows, to bound the driver's
@@ -50,31 +61,92 @@ class PredictionStore:
         return predictions
 
 
+class HashedOutcome(NamedTuple):
+    """The outcome of a trial, with the hash of the record from which it was computed."""
+
+    record_hash: str
+    outcome: Outcome = None
+
+
+def hash_record(scenario: Scenario, record: Record) -> HashedOutcome:
+    """Return the hash of everything in `record` but its trace, which is only displayed.
+
+    `Record.digest` would not do, because it leaves out fields that metrics read, such as the roles.
+    """
+    untraced = msgspec.structs.replace(record, trace=[])
+    encoded = msgspec.msgpack.encode(untraced, order="deterministic")
+    return HashedOutcome(hashlib.blake2b(encoded, digest_size=16).hexdigest())
+
+
+class WithRecordHash:
+    """A function like `then`, which also returns the record's hash for trials of certain seeds."""
+
+    def __init__(self, then: Then, seeds: frozenset[int]) -> None:
+        self.then = then
+        self.seeds = seeds
+
+    def __call__(self, scenario: Scenario, record: Record) -> Outcome:
+        if record.seed not in self.seeds:
+            return self.then(scenario, record)
+        hashed = hash_record(scenario, record)  # A user's metric might change the record.
+        return hashed._replace(outcome=apply_postprocess(scenario, record, self.then))
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        from capray.engines.pickle_by_value import wrap_user_function_for_pickling
+
+        return WithRecordHash, (wrap_user_function_for_pickling(self.then), self.seeds)
+
+
+def add_record_hashes(then: Then | None, repeated: list[Job]) -> Then | None:
+    """Return the function for the first runs, if the jobs `repeated` will run a second time."""
+    if then is None or hasattr(then, "whole"):  # `whole` runs its trials itself, without a record.
+        return then
+    return WithRecordHash(then, frozenset(job.seed for job in repeated))
+
+
+def _without_hash(result: JobResult) -> JobResult:
+    is_hashed = isinstance(result.outcome, HashedOutcome)
+    return result._replace(outcome=result.outcome.outcome) if is_hashed else result
+
+
+def _compare_runs(on_actors: Outcome, elsewhere: Outcome) -> Outcome:
+    """Return the outcome of a trial that ran twice, or a TrialFailure if the two runs disagree."""
+    left, right = (
+        {"record": run.record_hash} if isinstance(run, HashedOutcome) else run
+        for run in (on_actors, elsewhere)
+    )
+    agreed = outcome_or_failure_if_runs_differ(left, right)
+    if isinstance(elsewhere, HashedOutcome) and not isinstance(agreed, TrialFailure):
+        return elsewhere.outcome
+    return agreed
+
+
 def merge_results_of_repeated_jobs(
     results: Iterable[tuple[JobResult, Site]], repeated_keys: Iterable[int]
 ) -> Iterator[tuple[JobResult, Site]]:
     """Pass on `results`, and merge the two results of each job in `repeated_keys`.
 
-    A result from the actors comes under `toggle_actor_copy_key(key)`, and leaves under the job's own key. The
-    first result of a pair is passed on at once with `Site.awaits_actors`, so that a report can show
-    it. The second result replaces it, and is a TrialFailure if the two differ.
+    A result from the actors comes under `toggle_actor_copy_key(key)`, and leaves under the job's own
+    key. If the run without actors ends first, it is passed on at once with `Site.awaits_actors`, so
+    that a report can show it. The merged result replaces it, and is a TrialFailure if the two differ.
     """
     first_runs: dict[int, tuple[JobResult, Site] | None] = dict.fromkeys(repeated_keys)
     for result, site in results:
         is_from_actors = result.key < 0
         key = toggle_actor_copy_key(result.key) if is_from_actors else result.key
         if key not in first_runs:
-            yield result, site
+            yield _without_hash(result), site
         elif (first := first_runs[key]) is None:
             first_runs[key] = result._replace(key=key), site
             # A failure waits for the second run, so that the caller counts it only once.
-            if not isinstance(result.outcome, TrialFailure):
-                yield result._replace(key=key), site._replace(awaits_actors=True)
+            preliminary = _without_hash(result)
+            if not is_from_actors and not isinstance(preliminary.outcome, TrialFailure):
+                yield preliminary, site._replace(awaits_actors=True)
         else:
             del first_runs[key]
             pair = ((result, site), first) if is_from_actors else (first, (result, site))
             (on_actors, actor_site), (elsewhere, other_site) = pair
-            outcome = outcome_or_failure_if_runs_differ(on_actors.outcome, elsewhere.outcome)
+            outcome = _compare_runs(on_actors.outcome, elsewhere.outcome)
             # A trial that kept killing its actors has had its second run in a task.
             merged_site = actor_site._replace(
                 machines=actor_site.machines | other_site.machines,
@@ -83,5 +155,5 @@ def merge_results_of_repeated_jobs(
             yield JobResult(key, outcome, on_actors.windows), merged_site
     # If Ray did not start, the failures that were held back get no second run.
     for first in first_runs.values():
-        if first is not None and isinstance(first[0].outcome, TrialFailure):
-            yield first
+        if first is not None and isinstance(_without_hash(first[0]).outcome, TrialFailure):
+            yield _without_hash(first[0]), first[1]

@@ -68,18 +68,20 @@ class LocalInteractiveTrial(InteractiveTrial):
 class ActorInteractiveTrial:
     """An interactive trial on Ray actors, which forwards every call to its own network actor.
 
-    `address` names a running Ray cluster. If it is None, Ray starts on this machine.
+    `address` names a running Ray cluster. If it is None, `start_ray` decides.
     """
 
     def __init__(self, scenario: Scenario, seed: int, address: str | None = None) -> None:
         import ray
 
         from capray.engines.actors.network_actor import NetworkActor
-        from capray.engines.ray_cluster import start_ray
+        from capray.engines.ray_cluster import actor_placement_options, start_ray
+        from capray.engines.tasks import find_verified_machine
 
         start_ray(address)
         self.ray = ray
-        self.network = ray.remote(NetworkActor).options(num_cpus=0).remote()
+        options = actor_placement_options(find_verified_machine(scenario))
+        self.network = ray.remote(NetworkActor).options(num_cpus=0, **options).remote()
         ray.get(self.network.open.remote(scenario, seed))
 
     def __getattr__(self, name: str) -> Callable[..., Any]:
@@ -108,7 +110,8 @@ class Cluster:
         engine: `local` runs in this process, and `actors` runs each node as a Ray actor.
         deadline: A client's timeout, such as `"1s"` or a number of microseconds.
         cut_mode: What a network partition does to messages. By default the policy decides.
-        address: The address of a running Ray cluster for `actors`. None starts Ray on this machine.
+        address: The address of a running Ray cluster for `actors`. None joins the cluster in
+            `RAY_ADDRESS`, or else starts Ray on this machine.
         scenario: Further scenario fields: `members`, `service_us`, `clock_offset_us`,
             `clock_drift_ppm` and `trace_us`.
         **settings: The policy's settings.

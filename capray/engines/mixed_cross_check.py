@@ -1,13 +1,7 @@
-"""The `mixed` engine, which runs trials in Ray tasks and runs some of them on node actors too.
+"""Run the tasks and the actors of the `mixed` engine side by side on a Ray cluster.
 
-Every engine must give identical results, and `mixed` checks this on the trials that it runs twice.
-If the two results of a trial differ in anything but wall-clock times, the trial fails with a
-message that identifies both results.
-
-By default, a sweep chooses the first seed of every point of up to 9 nodes for the actors. Other
-callers, such as `capray choose`, get a random sample. This module runs the jobs, and
-`cross_check.py` compares the results. The actors start only after the first seed has finished in
-tasks, because the user waits for the first figure and the actors need the first run's predictions.
+The actors start when the first seed of the trials that they repeat has finished in tasks, because
+they need those runs' predictions. `mixed_engine.py` chooses the trials.
 """
 
 from __future__ import annotations
@@ -16,8 +10,14 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from typing import Any, Protocol
 
-from capray.engines.actors.fleets import FleetRun
-from capray.engines.cross_check import PredictionStore, merge_results_of_repeated_jobs
+from capray.engines.actors.fleet_run import FleetRun
+from capray.engines.actors.fleets import Fleets
+from capray.engines.cross_check import (
+    PredictionStore,
+    WithRecordHash,
+    hash_record,
+    merge_results_of_repeated_jobs,
+)
 from capray.engines.tasks import TaskRun, drive_runs_and_yield_finished_jobs
 from capray.engines.trial_jobs import (
     LOCAL,
@@ -46,14 +46,21 @@ class CrossCheckRun:
         self,
         jobs: list[Job],
         awaited: set[int],
-        actors: HasFleets,
+        actors: Fleets | HasFleets,
         *how: Any,
         predictions: PredictionStore | None = None,
+        beside: TaskRun | None = None,
     ) -> None:
-        """`how` holds the remaining arguments of `FleetRun`."""
+        """`how` and `beside` are the remaining arguments of `FleetRun`."""
         self.jobs, self.awaited, self.actors, self.run_arguments = jobs, awaited, actors, how
         self.predictions = predictions or PredictionStore()
+        self.beside = beside
         self.run: FleetRun | None = None
+
+    @property
+    def awaited_resources(self) -> str:
+        """The resources without which the actors cannot start, or ""."""
+        return self.run.awaited_resources if self.run else ""
 
     def submit_waiting_jobs(self) -> list[Any]:
         """Send trials to the actors once `awaited` is empty, and return the pending Ray calls."""
@@ -61,8 +68,9 @@ class CrossCheckRun:
             predictions = {
                 toggle_actor_copy_key(key): one for key, one in self.predictions.pop_all().items()
             }
-            start = partial(FleetRun, predictions=predictions)
-            self.run = start(self.actors.fleets, self.jobs, *self.run_arguments)
+            start = partial(FleetRun, predictions=predictions, beside=self.beside)
+            fleets = self.actors if isinstance(self.actors, Fleets) else self.actors.fleets
+            self.run = start(fleets, self.jobs, *self.run_arguments)
         return self.run.submit_waiting_jobs() if self.run else []
 
     def collect_finished_trials(self, call: Any) -> Iterator[JobResult]:
@@ -74,12 +82,13 @@ class CrossCheckRun:
 def run_in_tasks_and_on_actors(
     in_tasks: list[Job],
     on_actors: list[Job],
-    fleets: HasFleets,
+    fleets: Fleets | HasFleets,
     in_flight: int,
     then: Then | None = None,
     sites: dict[int, Site] | None = None,
     actors_finished: Callable[[], None] = lambda: None,
     predictions: PredictionStore | None = None,
+    show_status: Callable[[str], None] | None = None,
 ) -> Iterator[JobResult]:
     """Run two lists of jobs side by side, and yield each job when it finishes.
 
@@ -91,12 +100,15 @@ def run_in_tasks_and_on_actors(
     copies = [job._replace(key=toggle_actor_copy_key(job.key)) for job in on_actors]
     first_seed = min((job.seed for job in [*in_tasks, *on_actors]), default=0)
     awaited = {job.key for job in in_tasks if job.seed == first_seed}
-    actors = CrossCheckRun(copies, awaited, fleets, in_flight, then, sites, predictions=predictions)
+    awaited &= {job.key for job in on_actors}
+    tasks = TaskRun(in_tasks, 0, then, sites, predictions)
+    on_repeat = hash_record if isinstance(then, WithRecordHash) else then
+    actors = CrossCheckRun(
+        copies, awaited, fleets, in_flight, on_repeat, sites, predictions=predictions, beside=tasks
+    )
     left_on_actors = len(copies)
     # The actors come first, so that they reserve their CPUs before tasks occupy them all.
-    for result in drive_runs_and_yield_finished_jobs(
-        actors, TaskRun(in_tasks, 0, then, sites, predictions)
-    ):
+    for result in drive_runs_and_yield_finished_jobs(actors, tasks, show_status=show_status):
         awaited.discard(result.key)
         yield result
         if result.key < 0:
@@ -107,7 +119,7 @@ def run_in_tasks_and_on_actors(
 
 def run_in_tasks_with_actor_cross_check(
     jobs: Sequence[JobTuple],
-    fleets: HasFleets,
+    fleets: Fleets | HasFleets,
     in_flight: int,
     then: Then | None = None,
     known: set[str] | None = None,

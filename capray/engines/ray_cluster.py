@@ -1,9 +1,9 @@
-"""Start or join a Ray cluster, watch its machines, and place actors on them.
+"""Start or join a Ray cluster, and give actors their scheduling options.
 
 `start_ray` retries a local start that times out, and makes the workers import the same capray as
 the driver. Afterwards a thread watches the cluster's head node and ends the process with a clear
 message if the head dies, because every Ray call would hang otherwise. With a `ray://` address,
-`start_ray` neither chooses the workers' capray nor watches the head node.
+`start_ray` does not watch the head node.
 """
 
 from __future__ import annotations
@@ -29,12 +29,14 @@ from ray.util.scheduling_strategies import (
 )
 
 from capray.engines import pickle_by_value  # noqa: F401 (registers how a scenario is pickled)
+from capray.engines.ray_address import LOCAL_ADDRESS, resolve_address
 from capray.engines.ray_internals import (
     keep_own_sigterm,
     keep_token_private,
     omit_unused_ray_processes,
 )
-from capray.errors import InputError, invalid_value
+from capray.engines.worker_code import runtime_env_with_capray
+from capray.errors import InputError, invalid_value, print_note, warn_input
 
 HEAD_TIMEOUT_S = 30.0  # Half of Ray's gcs_rpc_server_reconnect_timeout_s.
 CHECK_EVERY_S = 5.0
@@ -49,58 +51,96 @@ FIRST_RETRY_PAUSE_S = 2.0  # The pause before the second attempt. Each later pau
 # A bundle of a placement group admits 1,000 actors, and replaced actors leave it late.
 MOST_IN_GROUP = 900
 PACKAGE_PARENT = str(Path(__file__).parents[2])  # The folder that contains this copy of capray.
+QUIET_OPTIONS = {"log_to_driver": False, "logging_level": "ERROR", "configure_logging": True}
 # The address of the control store (GCS) of the cluster that `start_ray` joined.
 _joined_address = ""
+_private_address = ""  # The same address, if `start_ray` has started that cluster itself.
 # This lock is held during Ray's shutdown, because a Ray call at that time would restart Ray.
 _shutdown_lock = threading.Lock()
 
 
 def start_ray(address: str | None = None, dashboard: bool = False) -> None:
-    """Connect to the Ray cluster at `address`, or start Ray on this machine if `address` is None.
+    """Connect to the Ray cluster at `address`, or start Ray on this machine.
 
-    The address `auto` finds a running cluster. `dashboard` starts Ray's dashboard with a local Ray.
-    The call does nothing if Ray is already connected, and raises InputError if it cannot connect.
+    The address `auto` finds a running cluster, and `local` starts a new Ray. None joins the cluster
+    in the variable `RAY_ADDRESS`, and starts a new Ray if there is none or it is unreachable.
+    `dashboard` starts Ray's dashboard with a new Ray. The call does nothing if Ray is already
+    connected, and raises InputError if it cannot connect.
     """
     with _shutdown_lock:
         if ray.is_initialized():
             return
-    options: dict[str, Any] = {
-        "log_to_driver": False,
-        "logging_level": "ERROR",
-        "configure_logging": True,
-    }
+    target = resolve_address(address)
+    if target == LOCAL_ADDRESS:
+        _start_local_ray(dashboard)
+        return
     try:
-        if address is None:
-            os.environ.update({**FAST_START_VARIABLES, **os.environ})
-            # The address "local" starts a new Ray even if another cluster runs on this machine.
-            options |= {"address": "local", "include_dashboard": dashboard}
-            fewer_processes = nullcontext() if dashboard else omit_unused_ray_processes()
-            with fewer_processes, keep_own_sigterm(), keep_token_private():
-                context = _start_with_retries(
-                    lambda: ray.init(job_config=SameCaprayJobConfig(), **options)
-                )
-            if dashboard:
-                _print_dashboard_address(context.dashboard_url)
-        else:
-            _check_reachable(address)
-            if not address.startswith("ray://"):
-                options["job_config"] = SameCaprayJobConfig()
-            with keep_own_sigterm():
-                ray.init(address=address, **options)
+        _join_cluster(target)
+    except Exception as error:  # noqa: BLE001 (Ray raises a bare Exception on a timeout.)
+        cause = _summarize_error(error)[:160]
+        if address is not None:
+            raise _build_ray_unavailable_error(address, cause) from None
+        print_note(
+            f"The cluster in RAY_ADDRESS, {target}, is unreachable ({cause}), so Ray starts on "
+            "this machine."
+        )
+        ray.shutdown()  # The failed attempt may have left a part of its connection behind.
+        _start_local_ray(dashboard)
+        return
+    if address is None:
+        print_note(
+            f"The trials run on the cluster in RAY_ADDRESS, {target}. To run them on this "
+            "machine, pass --address local."
+        )
+        if dashboard:
+            warn_input(
+                "--dashboard has no effect with RAY_ADDRESS, because Ray is already running."
+            )
+
+
+def _join_cluster(address: str) -> None:
+    _check_reachable(address)
+    with keep_own_sigterm(), runtime_env_with_capray(address) as runtime_env:
+        ray.init(address=address, runtime_env=runtime_env, **QUIET_OPTIONS)
+    if not address.startswith("ray://"):
+        _watch_head_node()
+
+
+def _start_local_ray(dashboard: bool) -> None:
+    os.environ.update({**FAST_START_VARIABLES, **os.environ})
+    options = {"address": LOCAL_ADDRESS, "include_dashboard": dashboard, **QUIET_OPTIONS}
+    fewer_processes = nullcontext() if dashboard else omit_unused_ray_processes()
+    try:
+        with fewer_processes, keep_own_sigterm(), keep_token_private():
+            context = _start_with_retries(
+                lambda: ray.init(job_config=SameCaprayJobConfig(), **options)
+            )
     except InputError:
         raise
     except Exception as error:  # noqa: BLE001 (Ray raises a bare Exception on a timeout.)
-        raise _build_ray_unavailable_error(address, _summarize_error(error)[:160]) from None
-    if not (address or "").startswith("ray://"):
-        global _joined_address
-        _joined_address = ray.get_runtime_context().gcs_address
-        threading.Thread(
-            target=_exit_if_head_node_goes_silent, args=(_joined_address,), daemon=True
-        ).start()
+        raise _build_ray_unavailable_error(None, _summarize_error(error)[:160]) from None
+    if dashboard:
+        _print_dashboard_address(context.dashboard_url)
+    _watch_head_node()
+    global _private_address
+    _private_address = _joined_address
+
+
+def _watch_head_node() -> None:
+    global _joined_address
+    _joined_address = ray.get_runtime_context().gcs_address
+    threading.Thread(
+        target=_exit_if_head_node_goes_silent, args=(_joined_address,), daemon=True
+    ).start()
+
+
+def cluster_can_grow() -> bool:
+    """Return whether machines may join the cluster, which they do not if capray has started it."""
+    return not (_private_address and _is_connected_to(_private_address))
 
 
 class SameCaprayJobConfig(JobConfig):  # type: ignore[misc]
-    """A Ray job whose workers import the same copy of capray as this process.
+    """A job on a local Ray whose workers import the same copy of capray as this process.
 
     Ray puts the driver's working directory first on each worker's module path. If that directory is
     a clone of capray while the driver runs an installed capray, the workers would run other code.
@@ -166,7 +206,7 @@ def _kill_half_started_ray(new_children: set[int]) -> None:
 
 def _print_dashboard_address(address: str | None) -> None:
     if not address:
-        print("capray: note: Ray could not start its dashboard.", file=sys.stderr, flush=True)
+        print_note("Ray could not start its dashboard.")
         return
     url = f"http://{address}"
     print(f"The Ray dashboard is at {url} while capray runs.", file=sys.stderr)
@@ -256,6 +296,8 @@ def _check_reachable(address: str) -> None:
     Ray itself would wait minutes. An address that is not `host:port`, such as `auto`, is not
     checked.
     """
+    if address.startswith(("http://", "https://")):
+        raise ValueError("this is the address of a dashboard, which accepts only ray job submit")
     host, _, port = address.removeprefix("ray://").rpartition(":")
     if address not in ("auto", "local") and host:
         socket.create_connection((host.strip("[]"), int(port)), timeout=10).close()
@@ -274,45 +316,30 @@ def machines() -> list[dict[str, Any]]:
     )
 
 
-class MachineMonitor:
-    """Tells the user when a machine of the Ray cluster has died."""
-
-    def __init__(self) -> None:
-        self.alive: dict[str, str] = {}  # Each machine's address, by Ray's id.
-        self.next_check = 0.0
-
-    def report_dead_machines(self) -> None:
-        """Print a note for each machine that has died, checking at most once in `CHECK_EVERY_S`."""
-        if (
-            time.monotonic() < self.next_check
-            or not _joined_address
-            or not _is_connected_to(_joined_address)
-        ):
-            return
-        self.next_check = time.monotonic() + CHECK_EVERY_S
-        alive = {node["NodeID"]: node["NodeManagerAddress"] for node in machines()}
-        for gone in self.alive.keys() - alive.keys():
-            note = f"The machine {self.alive[gone]} has died, so its trials will run again."
-            print(f"capray: note: {note}", file=sys.stderr, flush=True)
-        self.alive = alive
+def machine_of_calling_worker() -> str:
+    """Return this machine's id if this process is a Ray task or actor, and "" in a driver."""
+    is_worker = getattr(ray.get_runtime_context().worker, "mode", None) == ray.WORKER_MODE
+    return current_ray_node_id() if is_worker else ""
 
 
 def node_actor_scheduling_strategy(placement: str, number: int) -> Any:
-    """Return a scheduling strategy that names the machine for the node actor `number`.
+    """Return the scheduling strategy of the node actor `number` outside a placement group.
 
-    `pack` chooses this process's machine. `spread` takes all machines in turn, and this one last.
+    `pack` chooses this process's machine. `spread` takes the machines with CPUs in turn, and this
+    one last.
     """
     here = ray.get_runtime_context().get_node_id()
     if placement == "spread":
-        others = [machine["NodeID"] for machine in machines() if machine["NodeID"] != here]
+        with_cpus = [machine["NodeID"] for machine in machines() if machine["Resources"].get("CPU")]
+        others = [machine for machine in with_cpus if machine != here]
         here = [*others, here][number % (len(others) + 1)]
     return NodeAffinitySchedulingStrategy(here, soft=True)
 
 
-def actor_placement_options(machine: str, group: Any = None) -> dict[str, Any]:
-    """Return the options that start an actor in the placement group `group`, or on `machine`."""
+def actor_placement_options(machine: str, group: Any = None, bundle: int = 0) -> dict[str, Any]:
+    """Return the options that start an actor in a bundle of `group`, or else on `machine`."""
     if group is not None:
-        return {"scheduling_strategy": PlacementGroupSchedulingStrategy(group, 0)}
+        return {"scheduling_strategy": PlacementGroupSchedulingStrategy(group, bundle)}
     # Request one byte, because Ray ignores the affinity of an actor that requests nothing.
     return {"memory": 1, "scheduling_strategy": NodeAffinitySchedulingStrategy(machine, soft=True)}
 
@@ -320,9 +347,12 @@ def actor_placement_options(machine: str, group: Any = None) -> dict[str, Any]:
 def node_actor_options(placement: str, number: int) -> dict[str, Any]:
     """Return the Ray options with which the network actor starts its node actor `number`.
 
-    A node actor on the network actor's machine joins the fleet's placement group, if there is a
-    group and `number` is below `MOST_IN_GROUP`.
+    The node actors take the bundles of the fleet's placement group in turn, and the network actor's
+    own bundle last. A network actor that a program has started by hand has no such group.
     """
-    machine = node_actor_scheduling_strategy(placement, number).node_id
-    joins_group = machine == current_ray_node_id() and number < MOST_IN_GROUP
-    return actor_placement_options(machine, get_current_placement_group() if joins_group else None)
+    group = get_current_placement_group()
+    if group is not None:
+        bundles = group.bundle_count if placement == "spread" else 1
+        if number < MOST_IN_GROUP * bundles:
+            return actor_placement_options("", group, (number + 1) % bundles)
+    return actor_placement_options(node_actor_scheduling_strategy(placement, number).node_id)

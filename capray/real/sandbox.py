@@ -66,7 +66,7 @@ def run_clusters(plans: list[TrialPlan], caller: Connection) -> None:
                 logs = [read_node_log(directory) for directory in directories_of(index)]
                 caller.send(("failed", index, describe_root_cause(error), logs))
 
-    start_ray()
+    start_ray("local")
     node_actor, network_actor = (
         ray.remote(num_cpus=0)(cls) for cls in (NodeActor, RealNetworkActor)
     )

@@ -145,7 +145,7 @@ class HostedNode:
         return NEVER_US
 
 
-@mypyc_attr(allow_interpreted_subclasses=True)  # Ray subclasses this for its actors.
+@mypyc_attr(allow_interpreted_subclasses=True)  # Released programs may subclass this.
 class NodeHost:
     """The state of a Ray actor that runs simulated nodes (a node actor), for all running trials."""
 

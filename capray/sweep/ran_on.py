@@ -25,7 +25,7 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
-from capray.engines.engine import MOST_NODE_ACTORS
+from capray.engines.mixed_engine import MOST_NODE_ACTORS
 from capray.engines.trial_jobs import SITE_KINDS, Site
 
 if TYPE_CHECKING:

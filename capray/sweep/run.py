@@ -207,6 +207,8 @@ def run_sweep(
     with ExitStack() as engine_scope:
         runner = _create_sweep_engine(sweep, where, stage, results, progress)
         engine_scope.enter_context(runner)
+        if isinstance(runner, Engine) and (fresh or not results.trials_path.exists()):
+            runner.require_memory_for(stage.jobs)  # This refuses before anything is written.
         rerun = partial(rerun_row, sweep)
         if is_real(manifest):
             rerun = partial(_remeasure_stored_real_trial, sweep, results)
@@ -231,13 +233,13 @@ def _create_sweep_engine(
 
     The engine for real servers first checks that it can run every trial of `stage`.
     """
+    show_status = getattr(progress, "show_status", lambda _: None)
     if where.engine != REAL:
-        return Engine(where, ray_dashboard_actor_name(sweep))
+        return Engine(where, ray_dashboard_actor_name(sweep), show_status)
     from capray.real.engine import RealEngine
 
     if sweep.study:
         raise invalid_value("study", sweep.study, "a simulated engine")
-    show_status = getattr(progress, "show_status", lambda _: None)
     return RealEngine(where, results.path, stage.jobs, show_status)
 
 

@@ -17,12 +17,13 @@ ROWS = [
 ]
 
 
-def test_progress_lines_show_trial_count_rate_time_left_and_failures(monkeypatch, capsys):
+def test_progress_lines_show_trial_count_cpus_time_left_and_failures(monkeypatch, capsys):
     clock = iter(range(0, 1000, 5))
     monkeypatch.setattr(
         "capray.commands.sweep_progress_and_report.time.monotonic", lambda: float(next(clock))
     )
     progress = Progress()
+    progress.cluster_status = "3/4 CPUs in use"
     for row in ROWS:
         progress(*row)
     progress.close()
@@ -36,11 +37,27 @@ def test_progress_lines_show_trial_count_rate_time_left_and_failures(monkeypatch
     assert [" left" in line for line in lines] == [False, False, True, True], (
         "one of eight says nothing of the others"
     )
-    assert (
-        lines[-1].endswith("/s")
-        and " left, 9.50 M messages, " in lines[-1]
-        and "FAILED" not in lines[0]
-    )
+    assert lines[-1].endswith(" left, 3/4 CPUs in use, 9.50 M messages")
+    assert "FAILED" not in lines[0]
+
+
+def test_the_wait_before_the_first_result_is_shown_but_does_not_count_for_the_time_left(
+    monkeypatch, capsys
+):
+    now = 100.0
+    monkeypatch.setattr("capray.commands.sweep_progress_and_report.time.monotonic", lambda: now)
+    progress = Progress()
+    progress(0, 4, 0, None)
+    now = 500.0
+    progress.show_status("waiting for a free CPU")
+    progress.show_status("1/1 CPUs in use")
+    progress(1, 4, 0, {})
+    now = 520.0
+    progress(2, 4, 0, {})
+    assert capsys.readouterr().err.splitlines()[1:] == [
+        "0/4 trials, waiting for a free CPU",
+        "2/4 trials, 40 s left, 1/1 CPUs in use",
+    ]
 
 
 def test_progress_lines_are_rate_limited_but_the_last_is_always_printed(monkeypatch, capsys):

@@ -33,7 +33,8 @@ class FakeRay:
         monkeypatch.setattr(ray, "shutdown", self.shutdown)
         monkeypatch.setattr(ray_cluster, "_exit_if_head_node_goes_silent", lambda gcs: None)
 
-    def init(self, **_: object) -> None:
+    def init(self, **options: object) -> None:
+        self.options = options
         self.started += 1
         self.cluster = f"127.0.0.1:{self.started}"
 
@@ -52,6 +53,19 @@ def test_shutdown_does_not_block_and_a_restart_gets_a_new_ray_cluster(
     threading.Timer(0.1, fake.may_end.set).start()
     ray_cluster.start_ray()
     assert fake.cluster == "127.0.0.1:2"
+
+
+@pytest.mark.parametrize(("address", "notes"), [(None, 1), ("local", 0)])
+def test_ray_starts_locally_without_a_dashboard_if_ray_address_is_unreachable_or_overridden(
+    address, notes, unused_address, monkeypatch, capsys
+):
+    fake = FakeRay(monkeypatch)
+    fake.may_end.set()
+    monkeypatch.setenv("RAY_ADDRESS", unused_address)
+    ray_cluster.start_ray(address)
+    assert fake.options["address"] == "local"
+    assert fake.options["include_dashboard"] is False
+    assert capsys.readouterr().err.count(f"RAY_ADDRESS, {unused_address}, is unreachable") == notes
 
 
 def test_ray_cluster_started_by_the_users_program_is_not_shut_down(

@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 
+from capray.engines.cluster_state import ClusterState, Machine
 from capray.engines.trial_jobs import Job
 from capray.scenario.scenario import Scenario
 
@@ -24,21 +25,25 @@ class FakeRay:
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
         self.given: list[list[int]] = []
         self.now = 0.0
-        monkeypatch.setattr(tasks, "_whole_trials", self)
+        self.cpus = 2
+        monkeypatch.setattr(tasks, "start_verified_task", self.remote)
         monkeypatch.setattr(tasks, "run_trial_catching_failure", self.attempt)
         monkeypatch.setattr(tasks.time, "monotonic", lambda: self.now)
-        monkeypatch.setattr(ray, "cluster_resources", lambda: {"CPU": 2})
-        monkeypatch.setattr(ray, "wait", lambda calls, num_returns: (calls[:1], calls[1:]))
-        monkeypatch.setattr(ray, "get", lambda call: call())
-        # An earlier test may have left this process connected to a real cluster.
-        monkeypatch.setattr("capray.engines.ray_cluster._joined_address", "")
+        monkeypatch.setattr("capray.engines.cluster_state._ask_ray", self.state)
+        monkeypatch.setattr(ray, "wait", lambda calls, **_: (calls[:1], calls[1:]))
+        monkeypatch.setattr(ray, "get", lambda call: ("", call()))
         # The real function would start Ray.
         context = SimpleNamespace(get_node_id=lambda: "one machine")
         monkeypatch.setattr(ray, "get_runtime_context", lambda: context)
 
-    def remote(self, jobs: list[tuple[Scenario, int, bool]], then: Any) -> Callable[[], Any]:
+    def state(self, _: float) -> ClusterState:
+        return ClusterState({"one machine": Machine(self.cpus, 0)}, self.cpus, {})
+
+    def remote(
+        self, function: Any, jobs: list[tuple[Scenario, int, bool]], then: Any
+    ) -> Callable[[], Any]:
         self.given.append([seed for _, seed, _ in jobs])
-        return lambda: tasks._run_trial_batch_in_task(jobs, then)
+        return lambda: function(jobs, then)
 
     def attempt(self, scenario: Scenario, seed: int, then: Any, recorder: Any) -> str:
         if seed == 13:
@@ -75,3 +80,28 @@ def test_trial_that_kills_its_worker_is_retried_alone_and_fails_alone(
     assert ended.pop(200).startswith("the process that ran it died 3 times")
     assert set(ended.values()) == {"seed 10"}
     assert [seeds for seeds in fake.given if 13 in seeds][1:] == [[13], [13]]
+
+
+def test_the_pending_tasks_follow_the_cluster_and_spare_cpus_for_a_fleet(monkeypatch):
+    fake = FakeRay(monkeypatch)
+    queue = tasks.TaskRun([Job(number, SCENARIO, 1) for number in range(200)])
+    queue.spared_cpus = 1
+    assert len(queue.submit_waiting_jobs()) == 1
+    queue.spared_cpus = 0
+    assert len(queue.submit_waiting_jobs()) == 12
+    fake.cpus = 16
+    assert len(queue.submit_waiting_jobs()) == 96
+
+
+def test_a_later_seed_starts_with_the_trials_that_took_longest(monkeypatch):
+    fake, started = FakeRay(monkeypatch), []
+
+    def attempt(scenario, seed, then, recorder):
+        started.append((seed, scenario.nodes))
+        fake.now += {3: 2, 5: 9, 7: 1}[scenario.nodes]
+
+    monkeypatch.setattr(tasks, "run_trial_catching_failure", attempt)
+    scenarios = [Scenario(policy="abd", nodes=nodes) for nodes in (3, 5, 7)]
+    jobs = [Job(10 * seed + it.nodes, it, seed) for seed in (0, 1) for it in scenarios]
+    list(tasks.run_tasks(jobs, in_flight=1))
+    assert started == [(0, 7), (0, 5), (0, 3), (1, 5), (1, 3), (1, 7)]

@@ -10,9 +10,12 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
+import msgspec
 import pytest
 
-from capray.engines import engine
+from capray.engines import engine, ray_session
+from capray.engines.cross_check import hash_record
+from capray.engines.mixed_engine import MixedEngine
 from capray.engines.trial_jobs import (
     JobResult,
     Site,
@@ -36,7 +39,7 @@ def small(seeds: int = 3, nodes: tuple[int, ...] = (3,)) -> Sweep:
 
 
 def fake_ray(
-    monkeypatch: pytest.MonkeyPatch, alter_on_actors: Callable[[Any], Any] = lambda row: row
+    monkeypatch: pytest.MonkeyPatch, alter_on_actors: Callable[[Any], Any] = lambda record: record
 ) -> list[int]:
     """Run tasks on machine a and actors on machine b. Return the seeds that ran on actors."""
     seeds: list[int] = []
@@ -47,19 +50,25 @@ def fake_ray(
         for ending in run_local(jobs, then):
             sites[ending[0]] = Site("tasks", frozenset("a"))
             yield ending
-        for job, (key, row, __) in zip(on_actors, run_local(on_actors, then)):
+        for job, (key, record, __) in zip(on_actors, run_local(on_actors)):
             seeds.append(job[2])
             sites[toggle_actor_copy_key(key)] = Site(
                 "actors",
                 frozenset("b"),
-                opened.where.nodes_per_actor,
+                opened.nodes_per_actor,
                 predicted=job.scenario.nodes == 4,
             )
-            yield JobResult(toggle_actor_copy_key(key), alter_on_actors(row), 1)
+            yield JobResult(
+                toggle_actor_copy_key(key), hash_record(job.scenario, alter_on_actors(record)), 1
+            )
 
-    monkeypatch.setattr(engine, "_is_connected_to_ray", lambda: True)
-    monkeypatch.setattr(engine.Engine, "_start_or_join_ray", lambda _: True)
-    monkeypatch.setattr(engine.Engine, "_run_on_ray", run_on_ray)
+    monkeypatch.setattr(ray_session, "_is_connected_to_ray", lambda: True)
+    monkeypatch.setattr(ray_session.RaySession, "try_to_connect", lambda _: True)
+    monkeypatch.setattr(MixedEngine, "_run_on_ray", run_on_ray)
+    monkeypatch.setattr(
+        "capray.engines.tasks.run_tasks",
+        lambda jobs, _, then, sites, __: run_on_ray(None, jobs, [], then, sites, None),
+    )
     return seeds
 
 
@@ -152,7 +161,8 @@ def test_rows_of_an_earlier_release_count_under_the_engine_of_their_manifest(
 def test_a_trial_fails_if_its_runs_with_and_without_actors_disagree(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    fake_ray(monkeypatch, lambda row: {**row, "record": "other"})
+    # Metrics read the roles, although the record's digest leaves them out.
+    fake_ray(monkeypatch, lambda record: msgspec.structs.replace(record, roles=[(0, 0, "leader")]))
     with pytest.raises(TrialsFailed, match="2 of 6 trials failed.*different results"):
         run_sweep(small(), tmp_path)
     assert sorted(row["seed"] for row in Results(tmp_path).rows()) == [1, 1, 2, 2]
@@ -166,7 +176,7 @@ def test_a_sweep_finishes_locally_if_ray_does_not_start_in_time(
     def time_out(*_: Any) -> None:
         raise ray_cluster.RayStartTimeout("timed out")
 
-    monkeypatch.setattr(engine, "_is_connected_to_ray", lambda: False)
+    monkeypatch.setattr(ray_session, "_is_connected_to_ray", lambda: False)
     monkeypatch.setattr(ray_cluster, "start_ray", time_out)
     run_sweep(small(), tmp_path / "mixed")
     assert counts(tmp_path / "mixed") == (0, 0, 6, 1, 0)

@@ -78,7 +78,10 @@ RENAMED_MEMBERS: dict[str, dict[str, dict[str, str]]] = {
     "capray.engines.actors.node_actor": {
         "NodeActor": {
             "attend": "serve_turns_over_socket",
+            "finished": "get_operation_if_completed",
+            "leave": "encode_node_record_so_far",
             "machine": "ray_node_id",
+            "round": "run_windows",
             "serve": "serve_turn_from_ray_call",
         }
     },
@@ -98,7 +101,7 @@ RENAMED_MEMBERS: dict[str, dict[str, dict[str, str]]] = {
             "take": "collect_finished_trials",
         }
     },
-    "capray.engines.ray_cluster": {
+    "capray.engines.cluster_state": {
         "MachineMonitor": {"call": "report_dead_machines", "due": "next_check"}
     },
     "capray.engines.tasks": {

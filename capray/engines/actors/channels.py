@@ -58,6 +58,15 @@ def _convert_ray_error_to_node_actor_died() -> Iterator[None]:
         raise NodeActorDied from error
 
 
+def verify_node_actors(actors: list[Any], digest: str) -> None:
+    """Raise InputError if a node actor has other code than `digest`, or NodeActorDied if dead."""
+    with _convert_ray_error_to_node_actor_died():
+        try:
+            ray.get([actor.require_source_digest.remote(digest) for actor in actors])
+        except RayTaskError as error:
+            raise error.cause from None
+
+
 def open_channel(hosts: list[Any], ray_calls: bool = False) -> Channel:
     """Open a channel to the node actors `hosts`. Raises NodeActorDied if a node actor is dead.
 

@@ -38,12 +38,23 @@ from capray.engines.actors.channels import (
     NodeActorDied,
     open_channel,
     probe_which_actors_are_alive,
+    verify_node_actors,
 )
 from capray.engines.actors.node_actor import NodeActor
 from capray.engines.interactive_trial import InteractiveTrial
 from capray.engines.ray_cluster import current_ray_node_id, node_actor_options
 from capray.engines.shared_prefix import group_jobs_by_shared_prefix
-from capray.engines.trial_jobs import Job, JobTuple, as_jobs, reduce_gc_frequency
+from capray.engines.trial_jobs import (
+    Job,
+    JobTuple,
+    Outcome,
+    Then,
+    apply_postprocess,
+    as_jobs,
+    reduce_gc_frequency,
+)
+from capray.engines.worker_bootstrap import loaded_source_digest
+from capray.engines.worker_code import require_source_digest
 from capray.errors import InputError
 from capray.record.record import Record
 from capray.scenario.faults import Fault
@@ -62,13 +73,14 @@ class TrialResult(NamedTuple):
 
     Attributes:
         key: The key of the trial's job.
-        record: The trial's record as MessagePack, or b"" if the trial has no record.
+        record: The trial's record as MessagePack, or b"" if the trial failed or was measured.
         error: The text of the error that ended the trial, or "".
         rounds: The number of steps in which the actors advanced the trial's virtual time.
         given_back: Whether the trial was abandoned, because node actors kept dying while it ran.
         machines: Ray's ids of the machines on which the trial's actors ran.
         predicted: Whether all messages arrived as recorded in an earlier run of the same trial.
             The actors use such a recording to synchronize less often.
+        outcome: The result of the caller's function `then`, such as the trial's metrics.
     """
 
     key: int
@@ -78,6 +90,7 @@ class TrialResult(NamedTuple):
     given_back: bool = False
     machines: tuple[str, ...] = ()
     predicted: bool = False
+    outcome: Outcome = None
 
 
 class NetworkActor(InteractiveTrial):
@@ -88,7 +101,7 @@ class NetworkActor(InteractiveTrial):
 
     The network actor starts and owns the node actors, which serve trials of any cluster size. If a
     node actor dies, it is replaced and the running trials start again, with identical results. If
-    the network actor dies, the driver replaces all the actors (`fleets.py`). An exception in a
+    the network actor dies, the driver replaces all the actors (`fleet_run.py`). An exception in a
     policy fails only its own trial.
     """
 
@@ -98,6 +111,7 @@ class NetworkActor(InteractiveTrial):
         placement: str = "pack",
         title: str = "",
         ray_calls: bool = False,
+        source_digest: str = "",
     ) -> None:
         """Create a network actor, which starts its node actors when a trial needs them.
 
@@ -108,12 +122,15 @@ class NetworkActor(InteractiveTrial):
                 `network`. If the title is empty, the actors have no names.
             ray_calls: Whether to reach the node actors by Ray calls even if all are on this
                 machine, where Unix sockets are the default.
+            source_digest: The digest of the code of capray that all the actors must run. The
+                default is that of the network actor's own code.
         """
         reduce_gc_frequency()
         self.nodes_per_actor = nodes_per_actor
         self.placement = placement
         self.title = title
         self.ray_calls = ray_calls
+        self.source_digest = source_digest or loaded_source_digest()
         self.machine = current_ray_node_id()
         self.node_actors: list[Any] = []
         self.starts: Counter[int] = Counter()  # How often each node actor was started.
@@ -189,6 +206,11 @@ class NetworkActor(InteractiveTrial):
         self.process_id_calls[index] = actor.process_id.remote()
         return actor
 
+    def _verify_code(self) -> None:
+        """Raise InputError if this actor or a node actor runs other code than the driver."""
+        require_source_digest(self.source_digest)
+        verify_node_actors(self.node_actors, self.source_digest)
+
     def __repr__(self) -> str:
         return self.title.replace("{}", "network") or "network"
 
@@ -213,13 +235,14 @@ class NetworkActor(InteractiveTrial):
         jobs: Sequence[JobTuple],
         in_flight: int,
         predictions: dict[int, Prediction] | None = None,
+        then: Then | None = None,
     ) -> list[TrialResult]:
         """Queue `jobs`, run trials until at least one finishes, and return the finished trials.
 
         At most `in_flight` trials run at once. Unfinished trials continue in the next call. The
         result is empty only if no trial is left. `predictions` maps a job's key to the message
         arrivals from an earlier run of the same trial, with which the actors need to synchronize
-        less often.
+        less often. If `then` is given, the actor returns its result instead of a trial's record.
         """
         self.waiting.extend(as_jobs(jobs))
         self.predictions |= predictions or {}
@@ -227,9 +250,11 @@ class NetworkActor(InteractiveTrial):
         while not ended and (self.waiting or self.batch.trials):
             try:
                 self._begin_waiting_trials(in_flight)
-                self.channel = self.channel or open_channel(self.node_actors, self.ray_calls)
+                if self.channel is None:
+                    self._verify_code()
+                    self.channel = open_channel(self.node_actors, self.ray_calls)
                 finished = run_until_trial_ends(self.batch, self.channel)
-                ended = [self._build_finished_trial_result(*trial) for trial in finished]
+                ended = [self._build_finished_trial_result(*trial, then) for trial in finished]
             except NodeActorDied:
                 ended = self._replace_dead_actors()
         return ended
@@ -256,10 +281,17 @@ class NetworkActor(InteractiveTrial):
         for family in group_jobs_by_shared_prefix(starting, len(starting)):
             batch.begin_trials_with_shared_prefix(family)
 
-    def _build_finished_trial_result(self, trial: WindowedTrial, parts: list[bytes]) -> TrialResult:
+    def _build_finished_trial_result(
+        self, trial: WindowedTrial, parts: list[bytes], then: Then | None
+    ) -> TrialResult:
         del self.deaths[trial.slot]
         self.predictions.pop(trial.slot, None)
-        record = b"" if trial.failure else encode(trial.build_record(parts))
+        record = b""
+        outcome = None
+        if not trial.failure and then is None:
+            record = encode(trial.build_record(parts))
+        elif not trial.failure:
+            outcome = apply_postprocess(trial.scenario, trial.build_record(parts), then)
         assert self.channel is not None
         used_actors = -(-trial.scenario.hosts // self.nodes_per_actor)
         machines = tuple({self.machine, *self.channel.machines[:used_actors]})
@@ -270,6 +302,7 @@ class NetworkActor(InteractiveTrial):
             rounds=trial.window_count,
             machines=machines,
             predicted=trial.was_predicted,
+            outcome=outcome,
         )
 
     def _replace_dead_actors(self) -> list[TrialResult]:
@@ -296,6 +329,7 @@ class NetworkActor(InteractiveTrial):
         self.ensure_node_actors(scenario.hosts)
         # A node actor that serves a socket takes no Ray calls, which the methods below need.
         self._requeue_trials_and_close_channel()
+        self._verify_code()
         # A trial cannot restart after the caller has seen its answers, so its windows are fixed.
         self.trial = WindowedTrial(scenario, seed, 0, plain=True)
         nodes = range(scenario.hosts)

@@ -11,17 +11,21 @@ from __future__ import annotations
 
 import os
 from contextlib import closing, suppress
+from typing import Any
 
 import ray
 
 from capray.engines.actors.channels import connect_framed_socket
 from capray.engines.trial_jobs import reduce_gc_frequency
 from capray.engines.watchdog import Watchdog
+from capray.engines.worker_code import require_source_digest
+from capray.record.record import Operation
+from capray.scenario.scenario import Scenario
 from capray.simulation.host_turn_scheduler import run_turn_on_node_host
 from capray.simulation.windowed import NodeHost
 
 
-class NodeActor(NodeHost):
+class NodeActor:
     """A process that runs one node of the simulated cluster. `ray.remote` makes it an actor.
 
     Many trials run at once, and the actor keeps a separate instance of its node for each trial.
@@ -30,12 +34,11 @@ class NodeActor(NodeHost):
     def __init__(self, title: str = "node") -> None:
         """Create a node actor that appears as `title` in Ray's dashboard and logs."""
         reduce_gc_frequency()
-        super().__init__()
         self.title = title
-        # Turns run on a plain NodeHost that shares the nodes, because Ray wraps every method of an
-        # actor class for tracing, which costs several microseconds per call.
+        # The actor does not inherit from NodeHost, because Ray cannot call compiled methods, and
+        # wraps every other method for tracing, which costs several microseconds per call.
         self.host = NodeHost()
-        self.host.hosted = self.hosted
+        self.hosted = self.host.hosted
         self.turns = 0
         self.watchdog = Watchdog(progress=lambda: self.turns)
 
@@ -49,6 +52,10 @@ class NodeActor(NodeHost):
     def process_id(self) -> int:
         """Return the id of this actor's operating system process."""
         return os.getpid()
+
+    def require_source_digest(self, digest: str) -> None:
+        """Raise InputError unless this actor runs the code of capray that has `digest`."""
+        require_source_digest(digest)
 
     def serve_turns_over_socket(self, path: str) -> None:
         """Run batches of work from the network actor until it closes the Unix socket at `path`."""
@@ -64,6 +71,37 @@ class NodeActor(NodeHost):
         """Run one batch of work from the network actor, and return the encoded results."""
         with self.watchdog:
             return serve_turn(self, order)
+
+    # ---- The steps of an interactive trial, which `NodeHost` describes in full -------------------
+    def open(self, trials: list[tuple[int, int, Scenario, int]]) -> None:
+        """Create a simulated node for each (trial id, node, scenario, seed) in `trials`."""
+        self.host.open(trials)
+
+    def run_windows(self, orders: bytes) -> bytes:
+        """Advance the nodes in `orders` by one window of virtual time, and return what they sent."""
+        return self.host.run_windows(orders)
+
+    def call(
+        self, slot: int, node: int, at: int, f: str, key: str, value: Any
+    ) -> tuple[int, bytes]:
+        """Submit a client's request to a node, and return its id and what the node sent."""
+        return self.host.call(slot, node, at, f, key, value)
+
+    def get_operation_if_completed(self, slot: int, node: int, request: int) -> Operation | None:
+        """Return the history entry of a node's latest request, or None while it is pending."""
+        return self.host.get_operation_if_completed(slot, node, request)
+
+    def peek(self, slot: int, node: int, key: str) -> Any:
+        """Return the current value of `key` on a node."""
+        return self.host.peek(slot, node, key)
+
+    def encode_node_record_so_far(self, slot: int, node: int, end: int) -> bytes:
+        """Return a node's encoded history and counters up to the time `end`."""
+        return self.host.encode_node_record_so_far(slot, node, end)
+
+    def finish(self, slot: int, node: int) -> bytes:
+        """Remove a node whose trial has ended, and return its encoded history and counters."""
+        return self.host.finish(slot, node)
 
 
 def serve_turn(actor: NodeActor, order: bytes) -> bytes:

@@ -1,58 +1,69 @@
-"""Reserve CPUs for a fleet of actors with a Ray placement group.
+"""Compute the CPUs and memory that a fleet of actors requests from Ray as a placement group.
 
 A fleet has more actors than it keeps CPUs busy, because its node actors take turns. So the actors
-request no CPU individually, and `fleets.py` reserves the CPUs for the whole fleet instead. Ray's
-scheduler and autoscaler then see the fleet's load, and `ray status` shows it.
-
-A reservation must never block a sweep. One CPU of the cluster therefore always stays free for Ray
-tasks, and a fleet for which no CPU is left runs without a reservation.
+request nothing individually, and the group reserves the resources of the whole fleet. Ray chooses
+the machines, and an autoscaler sees the groups that are pending. Every bundle of a group has whole
+CPUs, so that no actor runs on a machine without CPUs and no fraction of a CPU is lost to tasks.
 """
 
 from __future__ import annotations
 
-import sys
-from typing import Any, Final
+from collections.abc import Collection
+from math import ceil
+from typing import NamedTuple
 
-import ray
-from ray.util import placement_group, placement_group_table, remove_placement_group
+from capray.engines.cluster_state import Machine
 
-from capray.engines.ray_cluster import machines
-
-WAIT_S: Final = 20.0  # Running tasks get this long to give up the CPUs.
-NODE_ID_LABEL: Final = "ray.io/node-id"
-
-
-def count_reservable_cpus(machine: str) -> int:
-    """Return how many CPUs of `machine` can be reserved while the cluster keeps one CPU free."""
-    free = {str(node["NodeID"]): float(node["Resources"].get("CPU", 0)) for node in machines()}
-    for group in placement_group_table().values():
-        if group["state"] == "CREATED":
-            for index, holder in group["bundles_to_node_id"].items():
-                if holder in free:
-                    free[holder] -= group["bundles"][index].get("CPU", 0)
-    whole = {node: int(cpus) for node, cpus in free.items()}
-    return max(0, min(whole.get(machine, 0), sum(whole.values()) - 1))
+# A network actor uses a little less than one CPU, and its node actors together a little more.
+CPUS_PER_FLEET = 2
+ACTOR_BYTES = 80_000_000  # A node actor's process was measured at 60 to 80 MB of private memory.
 
 
-def reserve_cpus(machine: str, wanted: int) -> Any:
-    """Reserve up to `wanted` CPUs on `machine`, which is Ray's id of a node.
+class Reservation(NamedTuple):
+    """The resources of one fleet, as a number of equal bundles that each lie on one machine."""
 
-    Returns the placement group, or None if no CPU can be spared or if other Ray tasks do not
-    release the CPUs in time.
+    bundles: int
+    bundle_cpus: int
+    bundle_bytes: int
+
+    @property
+    def cpus(self) -> int:
+        """The CPUs of all bundles."""
+        return self.bundles * self.bundle_cpus
+
+    def count_fitting(self, machines: Collection[Machine]) -> int:
+        """Return how many fleets with this reservation fit on `machines` if those are idle."""
+        bundles = sum(
+            min(machine.cpus // self.bundle_cpus, int(machine.memory_bytes // self.bundle_bytes))
+            for machine in machines
+        )
+        return bundles // self.bundles
+
+    def describe(self) -> str:
+        """Return a phrase such as `2 free CPUs and 0.48 GB of memory`."""
+        cpus = "a free CPU" if self.cpus == 1 else f"{self.cpus} free CPUs"
+        return f"{cpus} and {format_memory(self.bundles * self.bundle_bytes)} of memory"
+
+
+def format_memory(size_bytes: float) -> str:
+    """Format an amount of memory, for example as `8.08 GB`."""
+    return f"{round(size_bytes / 1e9, 2):g} GB"
+
+
+def plan_reservation(
+    node_actors: int, placement: str, machines: Collection[Machine], most_cpus: int = CPUS_PER_FLEET
+) -> Reservation | None:
+    """Return a reservation for one fleet, or None if `machines` cannot hold the fleet.
+
+    A packed fleet has one bundle of up to `most_cpus` CPUs. A spread fleet has a bundle of one CPU
+    for each machine, or the nearest number of bundles that fits. If there is no machine yet, the
+    result is the usual reservation, which an autoscaler can then provide.
     """
-    cpus = min(wanted, count_reservable_cpus(machine))
-    if not cpus:
-        return None
-    group = placement_group([{"CPU": cpus}], bundle_label_selector=[{NODE_ID_LABEL: machine}])
-    if group.wait(WAIT_S):
-        return group
-    remove_placement_group(group)
-    note = "The cluster's CPUs are in use, so the node actors run without reserved CPUs."
-    print(f"capray: note: {note}", file=sys.stderr, flush=True)
-    return None
-
-
-def release_cpus(group: Any) -> None:
-    """Remove the placement group `group`, which also stops its actors. `group` may be None."""
-    if group is not None and ray.is_initialized():
-        remove_placement_group(group)
+    actors = node_actors + 1
+    if placement == "pack":
+        choices = [Reservation(1, cpus, actors * ACTOR_BYTES) for cpus in range(most_cpus, 0, -1)]
+    else:
+        usual = max(most_cpus, len(machines))
+        counts = sorted(range(1, actors + 1), key=lambda count: abs(count - usual))
+        choices = [Reservation(count, 1, ceil(actors / count) * ACTOR_BYTES) for count in counts]
+    return next((it for it in choices if not machines or it.count_fitting(machines)), None)

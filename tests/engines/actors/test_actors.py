@@ -241,7 +241,7 @@ def test_finished_call_is_matched_if_ray_wait_returns_an_equal_reference(
             assert call is self.calls.pop()
             yield 0, "ended", 1
 
-    def wait(calls: list[Any], num_returns: int) -> tuple[list[Any], list[Any]]:
+    def wait(calls: list[Any], **_: float) -> tuple[list[Any], list[Any]]:
         return [tuple(iter(calls[0]))], []  # another object
 
     monkeypatch.setattr(ray, "wait", wait)
@@ -276,7 +276,7 @@ def test_a_fleet_reserves_cpus_and_gives_the_same_records_with_plain_ray_calls()
         assert {job: site[:2] for job, site in sites.items()} == {
             4: ("actors", {raycluster.current_ray_node_id()})
         }
-        assert reserved() == min(2, ray.cluster_resources()["CPU"] - 1)
+        assert reserved() == 1
         assert digests(tasks.run_tasks(jobs)) == expected(jobs)  # A CPU is left for tasks.
     finally:
         running.close()

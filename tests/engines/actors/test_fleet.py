@@ -3,12 +3,15 @@ arithmetic, without a cluster."""
 
 from __future__ import annotations
 
+import threading
 from itertools import count
 from types import SimpleNamespace
 from typing import Any
 
 import msgspec
 import pytest
+
+from capray.engines.cluster_state import ClusterState
 
 fleet = pytest.importorskip("capray.engines.actors.fleets")
 
@@ -41,7 +44,7 @@ def processors(monkeypatch: pytest.MonkeyPatch, **machines: int) -> None:
         {"NodeID": name * 56, "Alive": True, "Resources": {"CPU": count} if count else {}}
         for name, count in machines.items()
     ]
-    monkeypatch.setattr(fleet, "machines", lambda: found)
+    monkeypatch.setattr("capray._compat.legacy_fleet_placement.machines", lambda: found)
     monkeypatch.setattr(raycluster, "machines", lambda: found)
 
 
@@ -55,7 +58,7 @@ def processors(monkeypatch: pytest.MonkeyPatch, **machines: int) -> None:
         ({"a": 1, "b": 1}, 3, "aba"),
     ],
 )
-def test_fleets_are_placed_on_the_machines_with_the_most_free_cpus(
+def test_a_released_program_can_still_place_fleets_on_the_machines_with_the_most_free_cpus(
     machines: dict[str, int], asked: int, places: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     processors(monkeypatch, **machines)
@@ -69,7 +72,7 @@ def test_node_actors_are_packed_with_the_network_actor_or_spread_round_robin(
     stand: str,
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    processors(monkeypatch, a=2, b=2, c=2)
+    processors(monkeypatch, a=2, b=2, c=2, d=0)
     monkeypatch.setattr(
         raycluster.ray, "get_runtime_context", lambda: SimpleNamespace(get_node_id=lambda: "b" * 56)
     )
@@ -88,7 +91,7 @@ class Unstarted(fleet.Fleet):  # type: ignore[misc,name-defined]
     def _start_network_actor(self) -> Any:
         return SimpleNamespace(
             run_jobs_until_one_finishes=SimpleNamespace(
-                remote=lambda fresh, in_flight, _: ([key for key, *_ in fresh], in_flight)
+                remote=lambda fresh, in_flight, *_: ([key for key, *_ in fresh], in_flight)
             )
         )
 
@@ -168,7 +171,7 @@ def test_large_sweep_cross_checks_extra_trials_that_need_no_more_actors() -> Non
     assert {key for run in runs for key, _, _ in run} == set(range(3, 63, 3))
 
 
-def test_actors_start_after_the_first_seed_of_every_scenario_has_finished(
+def test_actors_wait_only_for_the_first_runs_of_the_trials_that_they_repeat(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     jobs = [(key, job(key)[1], seed) for key, seed in ((0, 0), (1, 0), (2, 1), (3, 1))]
@@ -195,12 +198,15 @@ def test_actors_start_after_the_first_seed_of_every_scenario_has_finished(
 
     monkeypatch.setattr(mixed_cross_check, "TaskRun", lambda jobs, *_: OneByOne(jobs))
     monkeypatch.setattr(mixed_cross_check, "FleetRun", lambda _, jobs, *__, **___: OneByOne(jobs))
-    monkeypatch.setattr("ray.wait", lambda calls, num_returns: (calls[:1], []))
+    monkeypatch.setattr("ray.wait", lambda calls, **_: (calls[:1], []))
+    monkeypatch.setattr("capray.engines.cluster_state._ask_ray", lambda _: ClusterState({}, 0, {}))
     told = [
         key
-        for key, _, _ in mixed_cross_check.run_in_tasks_with_actor_cross_check(jobs, Actors(), 1)
+        for key, _, _ in mixed_cross_check.run_in_tasks_with_actor_cross_check(
+            jobs, Actors(), 1, both=jobs[:1]
+        )
     ]
-    assert sorted(told) == [0, 1, 2, 3] and started == [[0, 1]]
+    assert sorted(told) == [0, 1, 2, 3] and started == [[0]]
     policy = jobs[0][1].policy
     assert (
         len(
@@ -243,7 +249,7 @@ def test_trial_fails_if_actors_and_tasks_give_different_results(
     monkeypatch.setattr(
         mixed_cross_check,
         "drive_runs_and_yield_finished_jobs",
-        lambda *_: map(JobResult._make, ended),
+        lambda *_, **__: map(JobResult._make, ended),
     )
     monkeypatch.setattr(mixed_cross_check, "FleetRun", lambda *_, **__: None)
     monkeypatch.setattr(mixed_cross_check, "TaskRun", lambda *_: None)
@@ -252,18 +258,16 @@ def test_trial_fails_if_actors_and_tasks_give_different_results(
     assert answers == [(0, told, 7), (1, "b", 0)] and type(answers[0][1]) is type(told)
 
 
-def test_dead_machine_is_reported_only_once(
-    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
-) -> None:
-    alive = [{"NodeID": name, "NodeManagerAddress": f"{name}.example"} for name in "ab"]
-    monkeypatch.setattr(raycluster, "machines", lambda: alive)
-    monkeypatch.setattr(raycluster, "_is_connected_to", lambda _: True)
-    monkeypatch.setattr(raycluster, "CHECK_EVERY_S", 0)
-    monkeypatch.setattr(raycluster, "_joined_address", "a head")
-    roll = raycluster.MachineMonitor()
-    roll.report_dead_machines()
-    alive.pop()
-    roll.report_dead_machines()
-    roll.report_dead_machines()
-    said = "capray: note: The machine b.example has died, so its trials will run again.\n"
-    assert capsys.readouterr().err == said
+def test_a_fleet_leaves_trials_for_the_fleets_that_wait_for_a_machine() -> None:
+    started, *pending = (Unstarted() for _ in range(3))
+    for one in pending:
+        one.network = None
+    fleet.FleetRun([started, *pending], [job(key) for key in range(30)]).submit_waiting_jobs()
+    assert len(started.unfinished) == 10
+
+
+def test_a_metric_that_cannot_be_pickled_stays_in_the_driver(capsys) -> None:
+    lock = threading.Lock()
+    run = fleet.FleetRun([Unstarted()], [job(0)], then=lambda *_: lock.locked())
+    assert run.then_on_actors is None
+    assert "the driver computes all metrics" in capsys.readouterr().err

@@ -1,70 +1,121 @@
-"""A fleet reserves CPUs without starving tasks, and starts no more actors than fit into memory."""
-
-from __future__ import annotations
+"""The fleets that a run requests follow the cluster, leave CPUs to tasks, and fit into memory."""
 
 from types import SimpleNamespace
-from typing import Any
 
 import pytest
 
-fleets = pytest.importorskip("capray.engines.actors.fleets")
+from capray.engines.actors import fleets
+from capray.engines.actors.fleet_run import Demand
+from capray.engines.actors.reservation import ACTOR_BYTES, plan_reservation
+from capray.engines.cluster_state import ClusterState, Machine
+from capray.errors import InputError
 
-from capray.engines.actors import reservation
-from capray.scenario.scenario import Scenario
+
+class FakeFleet(fleets.Fleet):
+    def _begin_start(self):
+        self.unfinished, self.machines = {}, set()
+        self.group = self.network = None
+        self.is_pending = self.reservation is not None
+
+    def grant(self, machine="0", jobs=("a job",)):
+        self.is_pending = False
+        self.network = "an actor"
+        self.machines = {machine}
+        self.unfinished = dict(enumerate(jobs))
+
+    def close(self):
+        self.is_closed = True
 
 
-def fake_cluster(
-    monkeypatch: pytest.MonkeyPatch, cpus: dict[str, int], memory: float = 0, grants: bool = True
-) -> dict[int, dict[str, Any]]:
-    """Replace Ray's cluster with the machines `cpus`, and return its table of placement groups."""
-    nodes = [
-        {"NodeID": name, "Resources": {"CPU": n, "memory": memory}} for name, n in cpus.items()
-    ]
-    table: dict[int, dict[str, Any]] = {}
+@pytest.fixture
+def cluster(monkeypatch):
+    """Return a fake cluster, whose machines have `cpus` and each the memory for `actors` actors."""
+    it = SimpleNamespace(cpus=[], actors=1000, dead={}, can_grow=False, groups={}, caller="")
 
-    def create(bundles: list[Any], bundle_label_selector: list[Any]) -> Any:
-        [machine] = bundle_label_selector[0].values()
-        entry = {"state": "CREATED", "bundles": bundles, "bundles_to_node_id": {0: machine}}
-        table[len(table)] = entry
-        return SimpleNamespace(wait=lambda _: grants, entry=entry)
+    def read():
+        machines = {str(i): Machine(n, it.actors * ACTOR_BYTES) for i, n in enumerate(it.cpus)}
+        return ClusterState(machines, 0, it.dead)
 
-    monkeypatch.setattr(reservation, "machines", lambda: nodes)
-    monkeypatch.setattr(fleets, "machines", lambda: nodes)
-    monkeypatch.setattr(reservation, "placement_group", create)
-    monkeypatch.setattr(reservation, "placement_group_table", lambda: table)
-    monkeypatch.setattr(
-        reservation, "remove_placement_group", lambda group: group.entry.update(state="REMOVED")
-    )
-    return table
+    monkeypatch.setattr(fleets, "read_cluster", read)
+    monkeypatch.setattr(fleets, "read_reserved_cpus", lambda: it.groups)
+    monkeypatch.setattr(fleets, "cluster_can_grow", lambda: it.can_grow)
+    monkeypatch.setattr(fleets, "machine_of_calling_worker", lambda: it.caller)
+    monkeypatch.setattr(fleets, "Fleet", FakeFleet)
+    return it
+
+
+def requested_cpus(pool, hosts=5, jobs=900, has_tasks=False):
+    pool.resize(Demand(hosts, jobs, jobs, has_tasks))
+    return [fleet.cpus for fleet in pool.members]
 
 
 @pytest.mark.parametrize(
-    ("cpus", "asked", "reserved"),
+    ("cpus", "number", "alone", "beside_tasks"),
     [
-        ({"a": 1}, 0, [0]),
-        ({"a": 2}, 0, [1]),
-        ({"a": 2}, 3, [1, 0, 0]),
-        ({"a": 6}, 0, [2, 2, 1]),
-        ({"a": 1, "b": 1}, 2, [1, 0]),
-        ({"a": 0, "b": 2, "c": 3}, 0, [2, 2]),
+        ([1], 0, [1], []),
+        ([2], 0, [1], [1]),
+        ([2], 3, [1, 1], [1]),
+        ([6], 0, [1, 2, 2], [1, 2]),
+        ([6], 3, [1, 2, 2], [1, 2, 2]),
+        ([1, 1], 0, [1, 1], [1]),
+        ([8, 4, 1], 0, [1, 2, 2, 2, 2, 2], [1, 2, 2]),
     ],
 )
-def test_reservations_leave_one_cpu_for_tasks(
-    cpus: dict[str, int], asked: int, reserved: list[int], monkeypatch: pytest.MonkeyPatch
-) -> None:
-    fake_cluster(monkeypatch, cpus)
-    groups = [
-        reservation.reserve_cpus(machine, 2) for machine in fleets.choose_machines_for_fleets(asked)
-    ]
-    assert [group.entry["bundles"][0]["CPU"] if group else 0 for group in groups] == reserved
+def test_fleets_fill_the_cluster_but_leave_cpus_for_tasks(
+    cluster, cpus, number, alone, beside_tasks
+):
+    cluster.cpus = cpus
+    assert requested_cpus(fleets.Fleets(number)) == alone
+    assert requested_cpus(fleets.Fleets(number), has_tasks=True) == beside_tasks
 
 
-def test_a_reservation_that_is_not_granted_is_withdrawn(
-    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
-) -> None:
-    table = fake_cluster(monkeypatch, {"a": 4}, grants=False)
-    assert reservation.reserve_cpus("a", 2) is None and table[0]["state"] == "REMOVED"
-    assert "without reserved CPUs" in capsys.readouterr().err
+def test_a_fleet_does_not_take_the_last_cpu_that_other_sweeps_have_left(cluster):
+    cluster.cpus, cluster.groups = [2], {"another sweep": 1}
+    assert requested_cpus(fleets.Fleets(), has_tasks=True) == []
+
+
+def test_a_fleet_gives_way_to_tasks_when_the_cluster_shrinks_to_its_cpu(cluster):
+    cluster.cpus, pool = [1, 1], fleets.Fleets()
+    requested_cpus(pool, has_tasks=True)
+    pool.members[0].grant()
+    cluster.cpus = [1]
+    assert pool.resize(Demand(5, 900, 899, has_tasks=True)) == ["a job"]
+    assert pool.members == []
+
+
+def test_requests_stay_ahead_of_a_growing_cluster_and_keep_their_place_in_rays_queue(cluster):
+    cluster.can_grow, pool = True, fleets.Fleets()
+    assert requested_cpus(pool) == [1, 2, 2, 2]
+    earlier = list(pool.members)
+    cluster.cpus = [8]
+    assert len(requested_cpus(pool)) == 8
+    assert pool.members[:4] == earlier
+
+
+def test_pending_and_long_idle_fleets_are_released_when_no_trial_waits(cluster):
+    cluster.cpus, pool = [6], fleets.Fleets()
+    requested_cpus(pool)
+    busy, idle, pending = pool.members
+    busy.grant()
+    idle.grant(jobs=())
+    idle.last_busy = float("-inf")
+    pool.resize(Demand(5, 900, 0, has_tasks=False))
+    assert pool.members == [busy]
+    assert pending.is_closed
+
+
+def test_a_fleet_on_a_dead_machine_returns_its_trials_and_is_requested_again(cluster):
+    cluster.cpus, pool = [2], fleets.Fleets()
+    requested_cpus(pool)
+    pool.members[0].grant("gone")
+    cluster.dead = {"gone": "an address"}
+    assert pool.resize(Demand(5, 900, 899, has_tasks=False)) == ["a job"]
+    assert [fleet.is_pending for fleet in pool.members] == [True]
+
+
+def test_only_the_first_fleet_of_a_sweep_inside_a_ray_task_has_no_reservation(cluster):
+    cluster.cpus, cluster.caller = [4], "0"
+    assert requested_cpus(fleets.Fleets()) == [0, 2]
 
 
 @pytest.mark.parametrize(
@@ -72,9 +123,30 @@ def test_a_reservation_that_is_not_granted_is_withdrawn(
     [(5, 9, 2, 1), (5, 900, 8, 1), (20, 900, 2, 1), (120, 900, 1, 3)],
 )
 def test_mixed_engine_starts_only_the_actors_that_are_needed_and_fit_in_memory(
-    nodes: int, trials: int, number: int, nodes_per_actor: int, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    fake_cluster(monkeypatch, {"a": 16}, memory=100 * fleets.ACTOR_BYTES)
-    planned = fleets.Fleets()
-    planned.limit_actors_to_jobs_and_memory([(0, Scenario(policy="abd", nodes=nodes), 0)] * trials)
-    assert (planned.number, planned.nodes_per_actor) == (number, nodes_per_actor)
+    cluster, nodes, trials, number, nodes_per_actor
+):
+    cluster.cpus, cluster.actors, pool = [16], 100, fleets.Fleets()
+    pool.memory_fraction, pool.may_share_actors = 0.5, True
+    assert len(requested_cpus(pool, nodes, trials)) == number
+    assert pool.nodes_per_actor == nodes_per_actor
+
+
+def test_a_packed_fleet_must_fit_on_one_machine(cluster):
+    cluster.cpus, cluster.actors = [16] * 20, 100
+    assert len(requested_cpus(fleets.Fleets(), hosts=99)) == 20
+    with pytest.raises(InputError, match="--nodes-per-actor.*--placement spread.*--engine tasks"):
+        requested_cpus(fleets.Fleets(), hosts=100)
+    assert requested_cpus(fleets.Fleets(placement="spread"), hosts=100)
+
+
+def test_a_spread_fleet_uses_more_bundles_than_machines_if_these_differ_in_memory():
+    machines = [Machine(4, 9 * ACTOR_BYTES), Machine(4, 3 * ACTOR_BYTES)]
+    assert plan_reservation(11, "spread", machines) == (4, 1, 3 * ACTOR_BYTES)
+    assert plan_reservation(12, "spread", machines) is None
+
+
+def test_a_number_of_fleets_that_does_not_fit_is_reported_once(cluster, capsys):
+    cluster.cpus, pool = [2], fleets.Fleets(3)
+    requested_cpus(pool)
+    requested_cpus(pool)
+    assert capsys.readouterr().err.count("only 2 of 3 fleets") == 1

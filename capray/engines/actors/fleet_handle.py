@@ -1,0 +1,162 @@
+"""Start, feed and stop one fleet, which is a network actor with its node actors.
+
+A fleet starts in three steps, none of which blocks the driver:
+
+1. The fleet requests a placement group, and is pending until Ray has found room for the group.
+2. A task in each bundle of the group verifies the code on its machine (`worker_code.py`).
+3. The network actor starts in the group, and starts the node actors when its first trial begins.
+"""
+
+from __future__ import annotations
+
+import time
+from collections import deque
+from typing import Any
+
+import ray
+from ray.util import placement_group, placement_group_table, remove_placement_group
+
+from capray.engines.actors.network_actor import NetworkActor
+from capray.engines.actors.reservation import Reservation
+from capray.engines.ray_cluster import actor_placement_options
+from capray.engines.trial_jobs import Job, JobTuple, Then, estimate_trial_cost
+from capray.engines.worker_bootstrap import loaded_source_digest
+from capray.engines.worker_code import get_verified_result, verify_machine
+from capray.simulation.arrival_recorder import Prediction
+
+PENDING_CALLS = 2  # With this many calls pending, a fleet does not have to wait for the driver.
+
+
+class FleetHandle:
+    """The Ray driver's handle on a group of actors that run trials together."""
+
+    def __init__(
+        self,
+        nodes_per_actor: int = 1,
+        placement: str = "pack",
+        title: str = "",
+        machine: str = "",
+        ray_calls: bool = False,
+        reservation: Reservation | None = None,
+    ) -> None:
+        """Request the resources `reservation` from Ray.
+
+        Without a reservation, the network actor starts at once on the Ray node whose id is
+        `machine`, or on any node if that is empty. The other arguments are those of `NetworkActor`.
+        """
+        self.nodes_per_actor = nodes_per_actor
+        self.placement = placement
+        self.title = title
+        self.machine = machine
+        self.ray_calls = ray_calls
+        self.reservation = reservation
+        self.cpus = reservation.cpus if reservation else 0
+        self.restarts = 0
+        self._begin_start()
+
+    def _begin_start(self) -> None:
+        self.unfinished: dict[int, Job] = {}
+        self.unsent: list[Job] = []  # The jobs that are assigned but not sent yet.
+        self.predictions: dict[int, Prediction] = {}  # The predicted arrivals by job key.
+        self.calls: deque[Any] = deque()  # The pending Ray calls, which complete in this order.
+        self.machines: set[str] = set()  # Ray's ids of the machines that hold the group.
+        self.last_busy = time.monotonic()
+        self.group: Any = None
+        self.network: Any = None
+        self.is_pending = self.reservation is not None
+        if self.reservation is None:
+            self.network = self._start_network_actor()
+            return
+        bundle = {"CPU": self.reservation.bundle_cpus, "memory": self.reservation.bundle_bytes}
+        name = self._name_pattern().replace("{}", "resources")
+        self.group = placement_group(
+            [bundle] * self.reservation.bundles,
+            "SPREAD" if self.reservation.bundles > 1 else "PACK",
+            name,
+        )
+        self.calls.append(self.group.ready())
+
+    def continue_start(self, needed_code: object) -> None:
+        """Take the next step of the start, after the oldest pending call has completed.
+
+        Raises InputError if a machine has other code than the driver or cannot unpickle
+        `needed_code`, and RayError if the machine or its worker has died.
+        """
+        call = self.calls.popleft()
+        if self.is_pending:
+            ray.get(call)
+            self.is_pending = False
+            self.machines = set(placement_group_table(self.group)["bundles_to_node_id"].values())
+            for bundle in range(self.group.bundle_count):
+                options = actor_placement_options("", self.group, bundle)
+                self.calls.append(verify_machine(needed_code, num_cpus=0, **options))
+            return
+        self.machines.add(get_verified_result(call))
+        if not self.calls:
+            self.network = self._start_network_actor()
+
+    def _name_pattern(self) -> str:
+        """Return the title for this start, because Ray releases a dead actor's name only late."""
+        is_restart = self.title and self.restarts
+        return f"{self.title} start {self.restarts + 1}" if is_restart else self.title
+
+    def _start_network_actor(self) -> Any:
+        title = self._name_pattern()
+        options: dict[str, Any] = {"name": title.replace("{}", "network")} if title else {}
+        if self.machine or self.group is not None:
+            options |= actor_placement_options(self.machine, self.group)
+        return (
+            ray.remote(NetworkActor)
+            .options(num_cpus=0, **options)
+            .remote(
+                self.nodes_per_actor, self.placement, title, self.ray_calls, loaded_source_digest()
+            )
+        )
+
+    def estimated_load(self) -> float:
+        """Return the estimated CPU cost of the unfinished trials on this group of actors."""
+        return sum(estimate_trial_cost(scenario) for _, scenario, _ in self.unfinished.values())
+
+    def assign(self, job: JobTuple, prediction: Prediction | None = None) -> None:
+        """Add `job` to the jobs that `submit_waiting_jobs` will send to this fleet's actors."""
+        named = Job(*job)
+        self.unfinished[named.key] = named
+        self.unsent.append(named)
+        if prediction:
+            self.predictions[named.key] = prediction
+
+    def submit_waiting_jobs(self, in_flight: int, then: Then | None = None) -> None:
+        """Send the newly assigned jobs to the network actor, and request more results.
+
+        While jobs are unfinished, more than one Ray call is kept pending, so that the actor never
+        waits for the Ray driver. The actor applies `then` to the record of each finished trial.
+        """
+        if self.unfinished:
+            self.last_busy = time.monotonic()
+        while self.unfinished and len(self.calls) < PENDING_CALLS:
+            known = self.predictions
+            predictions = {job.key: known[job.key] for job in self.unsent if job.key in known}
+            self.calls.append(
+                self.network.run_jobs_until_one_finishes.remote(
+                    self.unsent, in_flight, predictions, then
+                )
+            )
+            self.unsent = []
+
+    def restart(self) -> list[Job]:
+        """Replace the dead or unreachable actors, and return their unfinished jobs."""
+        lost = list(self.unfinished.values())
+        self.close()
+        self.restarts += 1
+        self._begin_start()
+        return lost
+
+    def close(self) -> None:
+        """Stop the network actor and its node actors, and release or withdraw their resources."""
+        self.calls.clear()  # A pending call would fail, which a run would take for a death.
+        if ray.is_initialized():
+            if self.network is not None:
+                ray.kill(self.network)
+            if self.group is not None:
+                remove_placement_group(self.group)
+        self.group = None

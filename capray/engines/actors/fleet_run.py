@@ -1,0 +1,255 @@
+"""Distribute a list of trials over fleets of actors.
+
+Trials wait in one queue, ordered by cluster size and then by estimated cost. The next trial goes to
+the fleet with the least work (longest-first list scheduling, Graham 1969). A fleet takes only its
+fraction of the trials, so that work is left for the fleets that are still waiting for a machine.
+
+The trials of a dead fleet return to the queue. If actors die repeatedly during one trial while
+their machines live on, that trial runs alone in a Ray task, and fails if that task also keeps dying.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterable, Iterator
+from math import ceil
+from pickle import PicklingError
+from typing import Any, NamedTuple, Protocol
+
+import msgspec
+import ray
+from ray import cloudpickle
+from ray.exceptions import RayError, RayTaskError
+
+from capray.engines.actors.fleet_handle import FleetHandle
+from capray.engines.actors.network_actor import SUSPECT_AFTER_DEATHS, TrialResult
+from capray.engines.cluster_state import read_cluster
+from capray.engines.pickle_by_value import wrap_user_function_for_pickling
+from capray.engines.tasks import MACHINE_DEATHS, TaskRun, first_line_of_error
+from capray.engines.trial_jobs import (
+    DEFAULT_IN_FLIGHT,
+    Job,
+    JobResult,
+    JobTuple,
+    Site,
+    Then,
+    apply_postprocess,
+    as_jobs,
+    estimate_trial_cost,
+)
+from capray.errors import InputError, print_note, trial_failure
+from capray.record.record import Record
+from capray.simulation.arrival_recorder import Prediction
+
+MOST_STARTS = 5  # The run fails if its fleets start this often each without finishing a trial.
+# A fleet holds at most this many trials with a prediction. Each of their turns has so much work
+# that a few trials keep the fleet busy, and more trials would only take more memory.
+MOST_PREDICTED = 8
+_record_decoder = msgspec.msgpack.Decoder(Record)
+
+
+class Demand(NamedTuple):
+    """What a run needs from its fleets.
+
+    Attributes:
+        hosts: The number of simulated machines in the largest trial.
+        jobs: The number of all trials of the run.
+        waiting: The number of trials that no fleet has yet.
+        has_tasks: Whether the same sweep has unfinished Ray tasks, which need CPUs too.
+    """
+
+    hosts: int
+    jobs: int
+    waiting: int
+    has_tasks: bool
+
+
+class FleetPool(Protocol):
+    """A list of fleets that follows the demand and the cluster, which `Fleets` implements."""
+
+    members: list[FleetHandle]
+
+    def resize(self, demand: Demand) -> list[Job]:
+        """Add and remove members, and return the unfinished jobs of the removed fleets."""
+
+
+class FleetRun:
+    """A queue of trials that are distributed over groups of actors (fleets).
+
+    `drive_runs_and_yield_finished_jobs` alternately submits waiting jobs and collects results.
+    """
+
+    def __init__(
+        self,
+        fleets: list[FleetHandle] | FleetPool,
+        jobs: Iterable[JobTuple],
+        in_flight: int = DEFAULT_IN_FLIGHT,
+        then: Then | None = None,
+        sites: dict[int, Site] | None = None,
+        predictions: dict[int, Prediction] | None = None,
+        beside: TaskRun | None = None,
+    ) -> None:
+        """Queue the trials `jobs` for `fleets`, which is a fixed list or a pool.
+
+        Args:
+            in_flight: The most trials that run at once on all fleets. Each may run at least one.
+            then: A function that the network actor applies to each trial's record.
+            sites: A dictionary that receives the place where each trial ran.
+            predictions: The message arrivals from an earlier run of each trial, by its job's key,
+                with which the actors need to synchronize less often.
+            beside: The Ray tasks of the same sweep, which share the cluster with the fleets.
+        """
+        self.pool = None if isinstance(fleets, list) else fleets
+        self.fleets = fleets if isinstance(fleets, list) else fleets.members
+        self.predictions = predictions or {}
+        # Trials without a prediction go first, because they need by far the most turns. Larger
+        # clusters go next, because a fleet can add node actors only while it runs no trial.
+        self.waiting = deque(
+            sorted(
+                as_jobs(jobs),
+                key=lambda job: (
+                    job.key in self.predictions,
+                    -job.scenario.hosts,
+                    -estimate_trial_cost(job.scenario),
+                    job.key,
+                ),
+            )
+        )
+        self.job_count = len(self.waiting)
+        self.hosts = max((job.scenario.hosts for job in self.waiting), default=0)
+        self.in_flight = in_flight
+        self.then = then
+        self.then_on_actors = _if_picklable(wrap_user_function_for_pickling(then))
+        # A machine must be able to unpickle the metrics and every policy before it gets actors.
+        scenarios = {job.scenario.policy: job.scenario for job in self.waiting}
+        self.needed_code = self.then_on_actors, list(scenarios.values())
+        self.sites = sites
+        self.beside = beside
+        # Each death is stored as the fleet's machines, because Ray notices a dead machine late.
+        self.job_deaths: dict[int, list[frozenset[str]]] = {}
+        self.fleet_deaths: list[frozenset[str]] = []  # The deaths since a trial last finished.
+        self.suspect_tasks = TaskRun([], 1, then, sites)
+
+    @property
+    def in_flight_per_fleet(self) -> int:
+        """The most trials that one fleet runs at once."""
+        return max(1, self.in_flight // max(1, len(self.fleets)))
+
+    @property
+    def awaited_resources(self) -> str:
+        """The resources of the smallest fleet if Ray has granted none yet, and otherwise ""."""
+        pending = [it.reservation for it in self.fleets if it.reservation and it.is_pending]
+        return min(pending).describe() if pending and len(pending) == len(self.fleets) else ""
+
+    def submit_waiting_jobs(self) -> list[Any]:
+        """Assign waiting jobs to the least loaded fleets, and return the pending Ray calls."""
+        self._resize_pool()
+        self._assign_waiting_jobs()
+        for fleet in self.fleets:
+            fleet.submit_waiting_jobs(self.in_flight_per_fleet, self.then_on_actors)
+        oldest_calls = [fleet.calls[0] for fleet in self.fleets if fleet.calls]
+        return oldest_calls + self.suspect_tasks.submit_waiting_jobs()
+
+    def _resize_pool(self) -> None:
+        if (pool := self.pool) is None:
+            return
+        has_tasks = any(run and run.has_work for run in (self.beside, self.suspect_tasks))
+        while lost := pool.resize(Demand(self.hosts, self.job_count, len(self.waiting), has_tasks)):
+            self.waiting.extendleft(reversed(lost))
+        if self.beside is not None:
+            is_pending = any(fleet.is_pending for fleet in self.fleets)
+            self.beside.spared_cpus = sum(fleet.cpus for fleet in self.fleets) if is_pending else 0
+
+    def _assign_waiting_jobs(self) -> None:
+        # A fleet gets a few spare jobs, so that it can continue without waiting for the driver.
+        most_jobs = self.in_flight_per_fleet + self.in_flight_per_fleet // 8 + 1
+        started = [fleet for fleet in self.fleets if fleet.network is not None]
+        if len(started) < len(self.fleets):
+            most_jobs = min(most_jobs, ceil(self.job_count / len(self.fleets)))
+        while self.waiting:
+            with_room = [
+                fleet
+                for fleet in started
+                if len(fleet.unfinished) < most_jobs and len(fleet.predictions) < MOST_PREDICTED
+            ]
+            if not with_room:
+                break
+            job = self.waiting.popleft()
+            min(with_room, key=FleetHandle.estimated_load).assign(
+                job, self.predictions.get(job.key)
+            )
+
+    def collect_finished_trials(self, call: Any) -> Iterator[JobResult]:
+        """Yield the trials that the completed Ray call `call` has finished.
+
+        Raises InputError if the actors keep dying, or if their machine has other code.
+        """
+        if call in self.suspect_tasks.running:
+            yield from self.suspect_tasks.collect_finished_trials(call)
+            return
+        fleet = next((it for it in self.fleets if it.calls and it.calls[0] == call), None)
+        if fleet is None:
+            return  # The fleet was closed after the call had completed.
+        try:
+            if fleet.network is None:
+                fleet.continue_start(self.needed_code)
+                return
+            results = ray.get(fleet.calls.popleft())
+        except RayTaskError as error:  # The actor's code has failed, so a restart would not help.
+            if isinstance(error.cause, InputError):
+                raise InputError(error.cause.args[0]) from None
+            raise
+        except RayError as error:
+            self._restart_fleet(fleet, error)
+            return
+        for result in results:
+            job = fleet.unfinished.pop(result.key, None)
+            fleet.predictions.pop(result.key, None)
+            self.predictions.pop(result.key, None)
+            if job is not None and result.given_back:
+                self.suspect_tasks.waiting.append(job)
+            elif job is not None:
+                self.fleet_deaths.clear()
+                yield self._finish_job(job, result, fleet)
+
+    def _finish_job(self, job: Job, result: TrialResult, fleet: FleetHandle) -> JobResult:
+        if self.sites is not None:
+            nodes_per_actor = min(fleet.nodes_per_actor, job.scenario.hosts)
+            machines = frozenset(result.machines)
+            self.sites[job.key] = Site("actors", machines, nodes_per_actor, result.predicted)
+        outcome = trial_failure(result.error) if result.error else result.outcome
+        if result.record:
+            record = _record_decoder.decode(result.record)
+            outcome = apply_postprocess(job.scenario, record, self.then)
+        return JobResult(job.key, outcome, result.rounds)
+
+    def _restart_fleet(self, fleet: FleetHandle, error: RayError) -> None:
+        """Replace a group of actors that has died, and queue its unfinished jobs again."""
+        death = [] if isinstance(error, MACHINE_DEATHS) else [frozenset(fleet.machines)]
+        self.fleet_deaths += death
+        if _count_process_deaths(self.fleet_deaths) >= MOST_STARTS * len(self.fleets):
+            raise InputError(
+                f"engine: The Ray actors keep dying ({first_line_of_error(error)}). "
+                "The finished trials are kept, and the same command resumes the sweep."
+            )
+        for job in reversed(fleet.restart()):
+            deaths = self.job_deaths[job.key] = self.job_deaths.get(job.key, []) + death
+            if _count_process_deaths(deaths) >= SUSPECT_AFTER_DEATHS:
+                self.suspect_tasks.waiting.append(job)
+            else:
+                self.waiting.appendleft(job)
+
+
+def _count_process_deaths(deaths: list[frozenset[str]]) -> int:
+    """Count the deaths of fleets that the death of one of their machines does not explain."""
+    return sum(machines.isdisjoint(read_cluster().dead) for machines in deaths)
+
+
+def _if_picklable(then: Then | None) -> Then | None:
+    """Return `then`, or None if it cannot go to an actor and must therefore run in the driver."""
+    try:
+        cloudpickle.dumps(then)
+    except (InputError, PicklingError, TypeError):
+        print_note("A metric cannot be pickled, so the driver computes all metrics by itself.")
+        return None
+    return then

@@ -1,0 +1,121 @@
+"""The rules of the `mixed` engine, which runs trials in Ray tasks and repeats some on node actors.
+
+Every engine must give identical results, and `mixed` checks this on the trials that it runs twice.
+By default, a sweep repeats the first seed of every point of up to 9 nodes. Other callers, such as
+`capray choose`, get a random sample. `mixed_cross_check.py` runs the tasks and the actors side by
+side, and `cross_check.py` compares their results.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import closing
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+from capray.engines.cross_check import (
+    PredictionStore,
+    add_record_hashes,
+    merge_results_of_repeated_jobs,
+)
+from capray.engines.ray_session import RaySession, pair_with_sites
+from capray.engines.trial_jobs import Job, JobResult, Site, Then, pick_cross_checked_jobs
+
+if TYPE_CHECKING:
+    from capray.engines.actors.fleets import Fleets
+
+# A cluster runs without actors if its nodes need more actors than this. The cost of a trial on
+# actors grows faster than its cluster, and each actor takes a second to start.
+MOST_NODE_ACTORS = 9
+MOST_LARGE_ACTORS = 100  # The limit with `--on-actors large`. That many actors need 7 GB of memory.
+# The fractions of each machine's memory that the actors may use, by default and with `large`.
+MEMORY_FRACTION = 0.5
+LARGE_MEMORY_FRACTION = 0.9
+
+
+@dataclass
+class MixedEngine:
+    """The part of an `Engine` that chooses the trials to repeat on actors and runs them twice.
+
+    `on_actors`, `nodes_per_actor` and `in_flight` are the options of `EngineConfig`.
+    """
+
+    session: RaySession
+    get_fleets: Callable[[], Fleets]
+    on_actors: str
+    nodes_per_actor: int
+    in_flight: int
+    compared_policies: set[str] = field(default_factory=set)  # A later sample skips these.
+
+    def choose_jobs_to_repeat(self, jobs: list[Job], first_seed: int) -> list[Job]:
+        """Return the jobs of a sweep that are repeated on node actors."""
+        if self.on_actors == "sample":
+            return self._sample(jobs)
+        most_actors = MOST_LARGE_ACTORS if self.on_actors == "large" else MOST_NODE_ACTORS
+        largest = most_actors * self.nodes_per_actor
+        return [job for job in jobs if job.seed == first_seed and job.scenario.nodes <= largest]
+
+    def _sample(self, jobs: list[Job]) -> list[Job]:
+        sample = pick_cross_checked_jobs(jobs, self.compared_policies)
+        self.compared_policies |= {job.scenario.policy for job in jobs}
+        return sample
+
+    def run_with_sample(self, jobs: list[Job], then: Then | None) -> Iterator[JobResult]:
+        """Run `jobs`, repeat a random sample on actors, and yield each job's final result."""
+        sample = self._sample(jobs)
+        both_runs = self._run_twice(jobs, jobs, then, sample)
+        preliminary = {}
+        for result, site in merge_results_of_repeated_jobs(both_runs, (job.key for job in sample)):
+            preliminary[result.key] = result
+            if not site.awaits_actors:
+                yield preliminary.pop(result.key)
+        yield from preliminary.values()  # These have had no second run, because Ray did not start.
+
+    def run_sweep(
+        self, jobs: list[Job], then: Then | None, repeated: list[Job]
+    ) -> Iterator[tuple[JobResult, Site]]:
+        """Run `jobs`, and yield a preliminary and a final result for those that are `repeated`."""
+        # The first figure needs only the first seed, and tasks run the other seeds.
+        early = [job for job in jobs if self.on_actors == "sample" or job.seed == jobs[0].seed]
+        both_runs = self._run_twice(jobs, early, then, repeated)
+        return merge_results_of_repeated_jobs(both_runs, (job.key for job in repeated))
+
+    def _run_twice(
+        self, jobs: list[Job], early: list[Job], then: Then | None, repeated: list[Job]
+    ) -> Iterator[tuple[JobResult, Site]]:
+        """Yield the first run of each job, and each repetition under `toggle_actor_copy_key`."""
+        # The actors wait only for the first seed, so other predictions could come too late.
+        first_seed = min((job.seed for job in jobs), default=0)
+        predictions = PredictionStore(job.key for job in repeated if job.seed == first_seed)
+        then = add_record_hashes(then, repeated)
+        left = yield from self.session.run_until_connected(jobs, early, then, predictions)
+        if (left or repeated) and self.session.try_to_connect():
+            sites: dict[int, Site] = {}
+            results = self._run_on_ray(left, repeated, then, sites, predictions)
+            yield from pair_with_sites(results, sites)
+
+    def _run_on_ray(
+        self,
+        jobs: list[Job],
+        repeated: list[Job],
+        then: Then | None,
+        sites: dict[int, Site],
+        predictions: PredictionStore,
+    ) -> Iterator[JobResult]:
+        from capray.engines.mixed_cross_check import run_in_tasks_and_on_actors
+
+        with closing(self.get_fleets()) as fleets:
+            is_large = self.on_actors == "large"
+            fleets.memory_fraction = LARGE_MEMORY_FRACTION if is_large else MEMORY_FRACTION
+            fleets.may_share_actors = True
+            yield from run_in_tasks_and_on_actors(
+                jobs,
+                repeated,
+                fleets,
+                self.in_flight,
+                then,
+                sites,
+                actors_finished=fleets.close,
+                predictions=predictions,
+                show_status=self.session.show_status,
+            )

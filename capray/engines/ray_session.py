@@ -1,0 +1,98 @@
+"""Start or join Ray when an engine first needs it, and run trials without Ray until then.
+
+This module imports Ray only when it connects, because the import takes about a second.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable, Generator, Iterable, Iterator
+
+from capray.engines.cross_check import PredictionStore
+from capray.engines.ray_address import LOCAL_ADDRESS, resolve_address
+from capray.engines.trial_jobs import LOCAL, Job, JobResult, Site, Then, run_local
+from capray.errors import print_note, warn_input
+
+
+def _is_connected_to_ray() -> bool:
+    """Return whether this process is connected to Ray, without importing Ray."""
+    ray = sys.modules.get("ray")
+    return ray is not None and bool(ray.is_initialized())
+
+
+class RaySession:
+    """An engine's connection to Ray."""
+
+    def __init__(
+        self, address: str | None, dashboard: bool, show_status: Callable[[str], None] | None
+    ) -> None:
+        """`show_status` receives the state of the cluster, as a text for the progress line."""
+        self.address = address
+        self.dashboard = dashboard
+        self.show_status = show_status
+        self.timed_out = False  # Whether Ray's start timed out, so that trials run locally.
+
+    def join_running_cluster(self) -> None:
+        """Connect now if there is an address, so that a wrong one fails before a file is written."""
+        if _is_connected_to_ray():
+            if self.dashboard and self.address in (None, LOCAL_ADDRESS):
+                warn_input(
+                    "--dashboard has no effect, because this program has already started Ray."
+                )
+        elif resolve_address(self.address) != LOCAL_ADDRESS:
+            self.connect()
+
+    def connect(self) -> None:
+        """Start or join Ray, unless it is connected. Raises InputError if that is impossible."""
+        from capray.engines.ray_cluster import start_ray
+
+        start_ray(self.address, self.dashboard)
+
+    def try_to_connect(self) -> bool:
+        """Connect like `connect`, but print a note and return False if Ray's start times out."""
+        from capray.engines.ray_cluster import RayStartTimeout
+
+        try:
+            if not self.timed_out:
+                self.connect()
+        except RayStartTimeout:
+            self.timed_out = True
+            print_note(
+                "Ray did not start in time, so the remaining trials run locally without Ray."
+            )
+        return not self.timed_out
+
+    def run_until_connected(
+        self,
+        jobs: list[Job],
+        early: list[Job],
+        then: Then | None,
+        predictions: PredictionStore | None = None,
+    ) -> Generator[tuple[JobResult, Site], None, list[Job]]:
+        """Yield the results that are ready before Ray, and return the jobs that are left for Ray.
+
+        The jobs `early`, which are among `jobs`, may run in child processes while a local Ray
+        starts. If Ray does not start in time, all other jobs run in this process.
+        """
+        done = set()
+        is_local = resolve_address(self.address) == LOCAL_ADDRESS
+        if early and is_local and not self.timed_out and not _is_connected_to_ray():
+            from capray.engines.early_trials import run_while_ray_starts
+
+            for result in run_while_ray_starts(early, then, self.try_to_connect, predictions):
+                done.add(result.key)
+                yield result, LOCAL
+        left = [job for job in jobs if job.key not in done]
+        if left and self.try_to_connect():
+            return left
+        yield from ((result, LOCAL) for result in run_local(left, then))
+        return []
+
+
+def pair_with_sites(
+    results: Iterable[JobResult], sites: dict[int, Site]
+) -> Iterator[tuple[JobResult, Site]]:
+    """Yield each result of a run on Ray with the place that the run has stored in `sites`."""
+    for result in results:
+        # A job has no site if every process that tried to run it died.
+        yield result, sites.pop(result.key, Site("tasks"))

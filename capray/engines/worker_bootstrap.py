@@ -1,0 +1,127 @@
+"""The functions with which a Ray worker finds and verifies the driver's copy of capray.
+
+A worker may have another version of capray, or none. `worker_code.py` therefore sends these
+functions by value, and this module must import only the standard library when it loads.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import pickle
+import socket
+import sys
+from importlib.util import find_spec
+from typing import Any
+
+# The modules of capray's dependencies in pyproject.toml, with the names under which pip knows them.
+DEPENDENCIES = {
+    "numpy": "numpy",
+    "plotly": "plotly",
+    "msgspec": "msgspec",
+    "polars": "polars",
+    "typer": "typer",
+    "rich": "rich",
+    "mpmath": "mpmath",
+    "mypy_extensions": "mypy-extensions",
+    "tomli_w": "tomli-w",
+    "yaml": "pyyaml",
+    "dotenv": "python-dotenv",
+    "javaproperties": "javaproperties",
+    "psutil": "psutil",
+}
+# Only an installed package contains the experiment scripts, and workers never import them.
+SKIPPED_FOLDERS = ("__pycache__", "experiments")
+DIGEST_ATTRIBUTE = "_source_digest"  # The module `capray` keeps its digest for the whole process.
+CODE_REMEDY = (
+    "Install the driver's capray there, or pass --address instead of calling ray.init(), so that "
+    "capray sends its code. If you have edited capray since this program started, start it again."
+)
+PACKAGE_REMEDY = "Run pip install on every machine, or use `pip` in Ray's runtime environment."
+
+
+def digest_of_package(package: str) -> str:
+    """Return a digest of the Python files in `package`, which is the folder of a copy of capray."""
+    state = hashlib.sha256()
+    for folder, subfolders, files in os.walk(package):
+        subfolders[:] = sorted(
+            name for name in subfolders if name not in SKIPPED_FOLDERS and name[0] != "."
+        )
+        prefix = folder.removeprefix(package).replace(os.sep, "/")
+        for name in sorted(files):
+            if name.endswith(".py") and name[0] != ".":  # Editors leave hidden files behind.
+                with open(os.path.join(folder, name), "rb") as file:
+                    state.update(f"{prefix}/{name}\0".encode() + file.read())
+    return state.hexdigest()[:16]
+
+
+def loaded_source_digest() -> str:
+    """Return the digest of the copy of capray that this process runs, computing it only once."""
+    import capray.errors
+
+    if DIGEST_ATTRIBUTE not in vars(capray):
+        vars(capray)[DIGEST_ATTRIBUTE] = digest_of_package(capray.__path__[0])
+    return str(vars(capray)[DIGEST_ATTRIBUTE])
+
+
+def import_matching_copy(digest: str) -> None:
+    """Import a copy of capray from the module path whose sources have `digest`, if there is one.
+
+    The search goes backwards, so that a machine's own installation, which may be compiled, comes
+    before the plain sources that the driver has sent. A copy that does not load is skipped.
+    """
+    for parent in reversed(list(sys.path)):
+        if "capray" in sys.modules or digest_of_package(os.path.join(parent, "capray")) != digest:
+            continue
+        sys.path.insert(0, parent)
+        finders = list(sys.meta_path)
+        try:
+            import capray.simulation.trial  # This loads the compiled modules, if there are any.
+
+            vars(capray)[DIGEST_ATTRIBUTE] = digest
+        except Exception:  # noqa: BLE001 (Ray would restart a worker without end if its hook fails.)
+            sys.meta_path[:] = finders
+            for name in [name for name in sys.modules if name.partition(".")[0] == "capray"]:
+                del sys.modules[name]
+        finally:
+            sys.path.remove(parent)
+
+
+def find_problem(digest: str) -> str:
+    """Return one line that says why this process cannot run the code with `digest`, or ""."""
+    if getattr(sys.modules.get("capray"), "_verified_digest", "") == digest:
+        return ""
+    if missing := [package for module, package in DEPENDENCIES.items() if not find_spec(module)]:
+        return _blame_this_machine(f"lacks {', '.join(missing)}. {PACKAGE_REMEDY}")
+    try:
+        found = loaded_source_digest()
+    except ImportError as error:
+        return _blame_this_machine(f"cannot import capray ({error}). {CODE_REMEDY}")
+    if found != digest:
+        difference = f"has other code of capray than the driver ({found} instead of {digest})"
+        return _blame_this_machine(f"{difference}. {CODE_REMEDY}")
+    vars(sys.modules["capray"])["_verified_digest"] = digest
+    return ""
+
+
+def call_if_code_matches(digest: str, pickled_call: bytes) -> tuple[str, Any]:
+    """Call a pickled function with its arguments, if this process runs the code with `digest`.
+
+    Returns "" and the function's result, or a line that describes the problem and None.
+    """
+    if problem := find_problem(digest):
+        return problem, None
+    try:
+        function, arguments = pickle.loads(pickled_call)
+    except ImportError as error:
+        is_compiled_part = "__mypyc" in str(error) or "capray" in str(error)
+        remedy = CODE_REMEDY if is_compiled_part else PACKAGE_REMEDY
+        return _blame_this_machine(f"cannot import what the trials need ({error}). {remedy}"), None
+    return "", function(*arguments)
+
+
+def _blame_this_machine(problem: str) -> str:
+    import ray
+
+    machine = f"{socket.gethostname()} ({ray.util.get_node_ip_address()})"
+    return " ".join(f"engine: The machine {machine} {problem}".split())

@@ -1,0 +1,81 @@
+"""A worker finds the driver's copy of capray, and says in one line if it cannot run that code."""
+
+import importlib.machinery
+import json
+import pickle
+import re
+import shutil
+import subprocess
+import sys
+import tomllib
+from pathlib import Path
+
+import pytest
+from ray import cloudpickle
+from support.doc_pages import ROOT
+
+from capray.engines import worker_bootstrap as bootstrap
+from capray.engines import worker_code
+
+
+@pytest.fixture(autouse=True)
+def machine_address(monkeypatch):
+    monkeypatch.setattr("ray.util.get_node_ip_address", lambda: "127.0.0.9")
+
+
+def test_the_checked_dependencies_are_those_of_the_package():
+    required = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["dependencies"]
+    assert {"ray", *bootstrap.DEPENDENCIES.values()} == {it.partition(">")[0] for it in required}
+
+
+def test_a_call_runs_only_with_the_drivers_digest():
+    call = pickle.dumps((max, (3, 4)))
+    assert bootstrap.call_if_code_matches(bootstrap.loaded_source_digest(), call) == ("", 4)
+    problem, result = bootstrap.call_if_code_matches("another", call)
+    assert "(127.0.0.9) has other code of capray" in problem
+    assert result is None
+
+
+def test_a_missing_dependency_is_named_with_the_machine_and_the_remedy(monkeypatch):
+    monkeypatch.setitem(bootstrap.DEPENDENCIES, "not_installed", "some-package")
+    assert re.search(r"127.0.0.9\) lacks some-package. Run pip", bootstrap.find_problem("any"))
+
+
+def test_a_missing_package_of_the_users_code_is_named():
+    digest = bootstrap.loaded_source_digest()
+    problem, _ = bootstrap.call_if_code_matches(digest, b"cnot_installed\nfunction\n.")
+    assert "No module named 'not_installed'). Run pip" in problem
+
+
+def test_the_sent_sources_have_the_drivers_digest_and_spare_the_fields_of_a_job(monkeypatch):
+    job = {"runtime_env": {"worker_process_setup_hook": "mine.hook"}}
+    monkeypatch.setenv(worker_code.JOB_CONFIG_VARIABLE, json.dumps(job))
+    with worker_code.runtime_env_with_capray("auto") as runtime_env:
+        assert list(runtime_env) == ["py_modules"]
+        [sent] = runtime_env["py_modules"]
+        assert bootstrap.digest_of_package(sent) == bootstrap.loaded_source_digest()
+        assert not list(Path(sent).rglob("*.pyc"))
+
+
+@pytest.mark.parametrize(
+    ("file", "used"),
+    [
+        ("notes.txt", "installed"),
+        ("trial.py", "sent"),
+        (f"trial{importlib.machinery.EXTENSION_SUFFIXES[0]}", "sent"),
+    ],
+)
+def test_a_worker_uses_its_own_installation_only_if_that_is_equal_and_loads(tmp_path, file, used):
+    (tmp_path / "sent/capray/simulation").mkdir(parents=True)
+    for name in ("__init__.py", "simulation/__init__.py", "simulation/trial.py"):
+        (tmp_path / "sent/capray" / name).write_text("")
+    shutil.copytree(tmp_path / "sent", tmp_path / "installed")
+    (tmp_path / "installed/capray/simulation" / file).write_text("# This is no library.")
+    digest = bootstrap.digest_of_package(str(tmp_path / "sent/capray"))
+    worker = (
+        "import pickle, sys; hook = pickle.load(sys.stdin.buffer); "
+        f"sys.path += ['sent', 'installed']; hook({digest!r}); print(sys.modules['capray'].__file__)"
+    )
+    hook = cloudpickle.dumps(bootstrap.import_matching_copy)
+    printed = subprocess.check_output([sys.executable, "-c", worker], input=hook, cwd=tmp_path)
+    assert Path(printed.decode()).parts[-3] == used
