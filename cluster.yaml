@@ -11,8 +11,9 @@ provider:
   worker_ips: [192.0.2.2, 192.0.2.3]
 auth:
   ssh_user: ubuntu
-  ssh_private_key: ~/.ssh/id_ed25519
-# Keep all workers running, because capray plans its actors for the machines that are up.
+  # `ray up` copies this key to the head, where every job can read it. Use it for this cluster alone.
+  ssh_private_key: ~/.ssh/capray_cluster
+# With a smaller minimum, the autoscaler starts the other workers when a sweep needs them.
 min_workers: 2
 max_workers: 2
 file_mounts:
@@ -20,13 +21,13 @@ file_mounts:
   # The machines authenticate to each other with this token. Create it with
   # `ray get-auth-token --generate`.
   ~/.ray/auth_token: ~/.ray/auth_token
-rsync_exclude: [.venv, results]
+rsync_exclude: [".venv*", results]
 setup_commands:
   - cd ~/capray && python3 -m venv .venv && .venv/bin/pip install -q -c constraints.txt -e '.[cluster]'
 head_start_ray_commands:
   - ~/capray/.venv/bin/ray stop
   # With `type: local`, Ray's newer autoscaler counts the head as a worker and never starts the last one.
-  - RAY_enable_autoscaler_v2=0 RAY_AUTH_MODE=token ~/capray/.venv/bin/ray start --head --port=6379 --dashboard-host=127.0.0.1 --autoscaling-config=~/ray_bootstrap_config.yaml
+  - RAY_enable_autoscaler_v2=0 RAY_AUTH_MODE=token ~/capray/.venv/bin/ray start --head --disable-usage-stats --port=6379 --dashboard-host=127.0.0.1 --autoscaling-config=~/ray_bootstrap_config.yaml
 worker_start_ray_commands:
   - ~/capray/.venv/bin/ray stop
   - RAY_AUTH_MODE=token ~/capray/.venv/bin/ray start --address=$RAY_HEAD_IP:6379

@@ -39,6 +39,7 @@ NOT_RUN_HERE = r"pip install (?!\./tests)|python3 -m venv|python -m pytest|ray (
 SMALL_SWEEP = "capray sweep --policy etcd --durations 2s --nodes 3"
 SHORTENED = {
     r"^capray sweep( --scale \w+)?(?=$| --(seeds|until|engine|address))": SMALL_SWEEP,
+    r"^python my_experiment\.py": r"\g<0> --scale ci",
     r"real_vs_simulated\.toml": r"\g<0> --durations 5s",
     r"--for (60s|20s)(?=.* --engine real)": "--for 5s",
     r"--config \S+(?= --engine real)": r"\g<0> --fault isolate-leader=5s",

@@ -47,9 +47,9 @@ def create_homes(folder: Path, wheels: Path) -> None:
     """Create the reader's home and those of the three machines, which all trust one SSH key."""
     keys = folder / "0/.ssh"
     keys.mkdir(parents=True)
-    key = ["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", keys / "id_ed25519"]
+    key = ["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", keys / "capray_cluster"]
     subprocess.run(key, check=True)
-    shutil.copy(keys / "id_ed25519.pub", keys / "authorized_keys")
+    shutil.copy(keys / "capray_cluster.pub", keys / "authorized_keys")
     settings = (
         f"export PATH={sys.base_prefix}/bin:{Path(shutil.which('rsync')).parent}:$PATH\n"
         f"export PIP_NO_INDEX=1 PIP_FIND_LINKS={wheels} PIP_COMPILE=0 RAY_USAGE_STATS_ENABLED=0\n"
@@ -67,7 +67,7 @@ def test_a_sweep_runs_on_the_cluster_that_the_manual_starts(tmp_path):
     subprocess.run(["git", "checkout-index", "--all", f"--prefix={clone}/"], cwd=ROOT, check=True)
     [steps] = (b.text for b in code_blocks(ROOT / "docs/ray-cluster.md") if "ray up" in b.text)
     steps = steps.replace("pip install -e '.[cluster]'", "")  # `.ci/run full` has done that.
-    steps = steps.replace("ray up -y cluster.yaml", f"ray up -y cluster.yaml{AFTER_RAY_UP}")
+    steps = steps.replace("usage-stats cluster.yaml", f"usage-stats cluster.yaml{AFTER_RAY_UP}")
     steps = steps.replace("capray sweep", f"capray sweep {SMALL_SWEEP}")
     path = f"{Path(sys.executable).parent}{os.pathsep}{PATH}"
     subprocess.run(

@@ -34,7 +34,7 @@ for n in 1 2 3; do
     ip netns exec "machine$n" unshare --mount --pid --fork --mount-proc bash -ec '
         mount --bind "$1" /mnt
         mount -t tmpfs tmpfs /tmp/ray
-        "$2" -D -f /dev/null -h /mnt/.ssh/id_ed25519 -E /mnt/sshd.log -o StrictModes=no &
+        "$2" -D -f /dev/null -h /mnt/.ssh/capray_cluster -E /mnt/sshd.log -o StrictModes=no &
         wait' bash "$folder/$n" "$(PATH=$PATH:/usr/sbin command -v sshd)" &
 done
 
