@@ -5,7 +5,8 @@ Each function draws the same metrics as in the release, but with today's plottin
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from functools import cache, partial
 from pathlib import Path
 from typing import Any
 
@@ -28,7 +29,14 @@ from capray.report.figures.interactive.style import (
 from capray.report.figures.interactive.sweep_figures import length_axis
 from capray.report.figures.interactive.timeline import timeline
 from capray.report.pages.labels_and_captions import MeasureColumn
-from capray.report.plot_series import Estimate, Point, SymlogScale, estimate, main_size
+from capray.report.plot_series import (
+    Estimate,
+    Point,
+    SymlogScale,
+    estimate,
+    expand_columns,
+    main_size,
+)
 from capray.report.prose.story_formatting import NarratedStory
 
 __all__ = ["SCALE", "to_static_dict", "triangle"]
@@ -232,3 +240,11 @@ def spread_marks(
 
 
 side_by_side, some_of = spread_marks, format_coverage_note
+
+
+def project_columns(rows: Iterable[Row], columns: Iterable[str]) -> list[Row]:
+    """Reduce result rows to their values in `columns` and in those that `expand_columns` adds."""
+    kept = cache(partial(expand_columns, tuple(columns)))
+    return [
+        {name: row[name] for name in kept(tuple(row)) if row.get(name) is not None} for row in rows
+    ]

@@ -122,6 +122,8 @@ GROUPS = {
     "large": "large_clusters:large_cluster_figures",
     "memory": "bench:memory_figures",
     "ray": "bench:ray_figures",
+    "driver": "driver_scaling:cost_figures",
+    "utilization": "driver_scaling:utilization_figures",
     "check": "checkers:bench",
 }
 
@@ -136,13 +138,24 @@ def run_bench(
     """Run the benchmarks, or only the group `only`, and print their results.
 
     With `drawn`, measure only the scaling curves and plot them into that file. With `nodes` or
-    `trials`, which are lists such as `3,5,9`, measure only how the partition sweep scales. Raise
-    InputError for an invalid argument.
+    `trials`, which are lists such as `3,5,9`, measure only how the partition sweep scales. For the
+    group `driver`, `trials` gives the sizes of its sweeps. Raise InputError for an invalid argument.
     """
     if only is not None and only not in GROUPS:
         raise invalid_value("only", only, "one of " + ", ".join(GROUPS))
+    if only in ("driver", "utilization"):
+        unused = {"figure": drawn, "nodes": nodes, "trials": None if only == "driver" else trials}
+        for option, value in unused.items():
+            if value is not None:
+                raise invalid_value(option, value, f"no value together with --only {only}")
     if drawn is not None:
         draw_curves(drawn, as_json)
+        return
+    if only == "driver" and trials is not None:
+        from capray.benchmarks.driver_scaling import cost_figures
+
+        for result in cost_figures(parse_sizes("trials", trials, 10_000_000)):
+            print_bench_result(result, as_json)
         return
     if nodes is not None or trials is not None:
         from capray.benchmarks.sweep_cpu_time import node_figures, trial_figures

@@ -10,7 +10,8 @@ from __future__ import annotations
 import json
 import sys
 from collections.abc import Callable, Collection, Iterator
-from functools import cache
+from contextlib import suppress
+from functools import cache, partial
 from pathlib import Path
 from typing import Any
 
@@ -22,11 +23,12 @@ from capray.plain_data import Row
 from capray.real.stored_records import is_real, load_record
 from capray.record.record import Record
 from capray.rendering.fault_caveats import extract_fault_details, fault_notes
+from capray.rendering.parallel_replays import replay_in_parallel
 from capray.rendering.placements import placement_notes
 from capray.report.curve_axes import arrange_trials
 from capray.report.pages.html import LESSON
 from capray.report.pages.run_page import StorySection, write_run
-from capray.report.plot_series import normalize_rows, project_columns
+from capray.report.plot_series import normalize_rows
 from capray.report.summary_by_database import default_size_and_duration
 from capray.studies.framework.measured_vs_published import as_csv
 from capray.studies.framework.study import StudyResults, read_study_results, write_study_report
@@ -85,6 +87,8 @@ def _chosen(
     for row in rows:
         if row["label"] not in chosen or far(row) < far(chosen[row["label"]]):
             chosen[row["label"]] = row
+    if not is_real(manifest):
+        known |= _replay_ahead(manifest, [r for r in chosen.values() if r["record"] not in known])
     for label, row in sorted(chosen.items()):
         try:
             if directory is not None and is_real(manifest):
@@ -95,7 +99,7 @@ def _chosen(
             print(f"note: the report omits a timeline: {error}", file=sys.stderr)
             continue
         known[row["record"]] = record
-        yield row, variant_display_names(manifest, row["nodes"]).get(label, label), record
+        yield dict(row), variant_display_names(manifest, row["nodes"]).get(label, label), record
 
 
 def distance_from_featured(
@@ -108,6 +112,16 @@ def distance_from_featured(
     """
     is_default = (nodes, length) == opened
     return not is_default, -duration_us, abs(nodes - 5)
+
+
+def _replay_ahead(manifest: Manifest, rows: list[Row]) -> dict[str, Record]:
+    """Replay the rows' trials in parallel, and return the records that succeeded, by digest."""
+    replays = {}
+    for row in rows:
+        with suppress(InputError):  # The caller replays such a trial again and reports the error.
+            scenario_of_row(manifest, row)  # This imports the policy once, and not in every child.
+            replays[row["record"]] = partial(_traced, manifest, row)
+    return replay_in_parallel(replays)
 
 
 def _traced(manifest: Manifest, row: Row) -> Record:
@@ -223,11 +237,13 @@ def _require_roles(results: Results, x: str, by: str) -> None:
     """Raise InputError if the directory's report has no curves to which `x` and `by` apply."""
     if not x and not by:
         return
+    from capray.report.pages.sweep_page import load_report_rows
+
     manifest = results.manifest()
     if manifest["spec"].get("study") or manifest["kind"] not in ("sweep", "recorded"):
         accepts = "a value only for the results of a sweep that is not a study"
         raise invalid_value("x" if x else "by", x or by, accepts)
-    rows = normalize_rows(project_columns(results.ordered(), ("shape", "duration_us", *PLACE)))
+    rows = normalize_rows(load_report_rows(results.ordered()))
     if rows:
         arrange_trials(rows, default_size_and_duration(manifest, rows), x, by)
 
@@ -361,12 +377,14 @@ def write_report(
 
     directory = results_directory(directory, "directory")
     results = Results(directory)
-    manifest, rows = results.manifest(), require_coordinate_columns(results.ordered(), directory)
+    manifest = results.manifest()
+    rows = require_coordinate_columns(sweep_page.load_report_rows(results.ordered()), directory)
     if not len(rows):
         accepts = "a results directory with at least one finished trial"
         raise invalid_value("directory", str(directory), accepts)
     _require_roles(results, x, by)
     if manifest["spec"].get("study"):
+        del rows  # A study reads the rows itself, as dictionaries.
         return draw_study(read_study_results(directory), directory)
     if manifest["kind"] == "pbs":
         return pbs.draw(directory)
@@ -385,7 +403,7 @@ def write_report(
     ]
     page = directory / "report.html"
     if manifest["kind"] == "run" and shown:
-        [row], [(_, _, record)] = rows, shown
+        [(row, _, record)] = shown
         name = database_name(row["policy"], asdict(scenarios[0].policy_settings), record.nodes)
         story = _story_section(manifest)
         why = _why_section(directory, row, record)

@@ -13,12 +13,19 @@ import re
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from functools import cache
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from capray.errors import duration_us, show_us
 from capray.measures.measure import definition_of
 from capray.plain_data import Row
-from capray.sweep.stats import MetricSummary, is_censored, mean_interval, wilson_interval
+from capray.sweep.stats import (
+    MetricSummary,
+    is_censored,
+    mean_interval,
+    mean_of,
+    round_significant,
+    wilson_interval,
+)
 from capray.sweep.user_measures import AXIS_PREFIX, is_user_measure_column
 
 if TYPE_CHECKING:
@@ -110,7 +117,7 @@ def normalize_rows(rows: Iterable[Row]) -> list[Row]:
             out.append(row)
             continue
         out += [
-            {**row, "label": f"{row['label']}, {shape}", "name": f"{_name(row)}, {shape}"}
+            row | {"label": f"{row['label']}, {shape}", "name": f"{_name(row)}, {shape}"}
             for shape in several
             if row["shape"] in (shape, "none")
         ]
@@ -132,7 +139,7 @@ def _filled(row: Row) -> Row:
         "seed": row.get("seed", 0),
     }
     whole = all(name in row and row[name] == value for name, value in filled.items())
-    return row if whole else {**row, **filled}  # A complete row is not copied.
+    return row if whole else row | filled  # A complete row is not copied.
 
 
 def labels(rows: Iterable[Row]) -> list[str]:
@@ -226,42 +233,18 @@ def measure_value(row: Row, column: str) -> float | None:
     return None if value is None or isinstance(value, str) else float(value)
 
 
-def project_columns(rows: Iterable[Row], columns: Iterable[str]) -> list[Row]:
-    """Reduce result rows to `columns` to save memory, because a full row takes about 30 kB.
+def expand_columns(columns: Iterable[str], row_columns: Iterable[str]) -> list[str]:
+    """Return `columns` and the further columns among `row_columns` that figures usually read.
 
-    The rows also keep the availability and anomaly columns of every side, custom metrics, swept
-    settings, the flags of censored trials, and the whole-trial columns that `measure_value` falls back to.
+    These are the availability and anomaly columns of every side, custom metrics, swept settings,
+    the flags of censored trials, and the whole-trial columns that `measure_value` falls back to.
     """
-    kept = list(
-        dict.fromkeys(
-            variant for column in columns for variant in (column, _NARROWED.sub("", column))
-        )
+    more = (
+        name
+        for name in row_columns
+        if _ALWAYS_KEPT.search(name) or is_user_measure_column(name) or name.startswith(AXIS_PREFIX)
     )
-    kept_by_layout: dict[
-        tuple[str, ...], list[str]
-    ] = {}  # the columns to keep, cached by a row's columns
-    seen: dict[Any, Any] = {}  # Equal values share one object, because most are 0 or 1.
-    out = []
-    for row in rows:
-        row_columns = tuple(row)
-        if row_columns not in kept_by_layout:
-            more = [
-                name
-                for name in row_columns
-                if _ALWAYS_KEPT.search(name)
-                or is_user_measure_column(name)
-                or name.startswith(AXIS_PREFIX)
-            ]
-            whole = [_NARROWED.sub("", name) for name in more]
-            kept_by_layout[row_columns] = [*kept, *more, *whole]
-        out.append(
-            {
-                name: seen.setdefault((type(row[name]), row[name]), row[name])
-                for name in kept_by_layout[row_columns]
-                if row.get(name) is not None
-            }
-        )
-    return out
+    return [variant for name in (*columns, *more) for variant in (name, _NARROWED.sub("", name))]
 
 
 def by_seed(rows: Iterable[Row], of: Callable[[Row], float | None]) -> dict[int, list[float]]:
@@ -281,6 +264,13 @@ def estimate(rows: Iterable[Row], column: str) -> Estimate | None:
     """
     estimated = estimate_over_seeds(by_seed(rows, lambda row: measure_value(row, column)))
     return estimated if estimated is None else clamp_interval(estimated, *measure_bounds(column))
+
+
+def mean_over_seeds(rows: Iterable[Row], column: str) -> float | None:
+    """Return the mean that `estimate` gives, without the cost of its confidence interval."""
+    seeds = by_seed(rows, lambda row: measure_value(row, column))
+    means = [sum(values) / len(values) for values in seeds.values()]
+    return round_significant(mean_of(means)) if means else None
 
 
 @cache

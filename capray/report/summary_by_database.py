@@ -28,6 +28,7 @@ from capray.report.plot_series import (
     ZONES,
     Estimate,
     estimate,
+    mean_over_seeds,
     measure_value,
     names_by_label,
     pick_size_and_duration,
@@ -35,6 +36,7 @@ from capray.report.plot_series import (
 from capray.report.prose.policy_explanations import PartitionFacts, explain_behaviour
 from capray.report.prose.unsettled_trials import describe_unsettled_trials
 from capray.sweep.partition_side_sizes import puts_leader_in_minority, side_sizes
+from capray.sweep.storage.compact_rows import column_names
 from capray.sweep.user_measures import AXIS_PREFIX
 
 if TYPE_CHECKING:
@@ -449,8 +451,8 @@ def _values(rows: Sequence[Row], *columns: str) -> tuple[float, ...]:
 
 
 def _mean(rows: Sequence[Row], *columns: str) -> float | None:
-    known = _first_estimate(rows, *columns)
-    return None if known is None else known.mean
+    means = (mean_over_seeds(rows, column) for column in columns)
+    return next((mean for mean in means if mean is not None), None)
 
 
 def _sides(rows: Sequence[Row]) -> list[tuple[str, int]]:
@@ -466,7 +468,7 @@ def _sides(rows: Sequence[Row]) -> list[tuple[str, int]]:
     if _mean(rows, "availability_during_minority") is not None:
         few = nodes - sizes[-1] if len(sizes) > 1 else _minority_size(rows, nodes)
         return [("minority", few), ("majority", nodes - few)]
-    members = {match[1] for row in rows for name in row if (match := MEMBERS.match(name))}
+    members = {match[1] for name in column_names(rows) if (match := MEMBERS.match(name))}
     named = [
         (side, side.count("n"))
         for side in members

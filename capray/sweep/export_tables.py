@@ -1,6 +1,6 @@
 """Export the rows of a results directory as table.csv and table.parquet.
 
-A sweep calls `write_tables` when it is complete. The rows are converted in batches, so that memory
+A sweep writes the tables when it is complete. The rows are converted in batches, so that memory
 does not grow with the number of trials. The tables and `Results.frame` have the same layout. Their
 first columns identify a trial, and the most common metrics follow.
 """
@@ -9,8 +9,9 @@ from __future__ import annotations
 
 import errno
 import os
-from collections.abc import Callable, Iterable, Sequence
-from itertools import groupby
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import lru_cache
+from itertools import chain, groupby, islice
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -18,6 +19,7 @@ from capray.atomic_write import temporary_folder
 from capray.plain_data import Row
 from capray.replica import majority
 from capray.sweep.stats import summarize_metric
+from capray.sweep.storage.compact_rows import Names
 from capray.sweep.storage.manifest import NO_MANIFEST, Manifest
 from capray.sweep.user_measures import AXIS_PREFIX
 from capray.text_files import FORMULA_START, escape_formula
@@ -27,6 +29,7 @@ if TYPE_CHECKING:
     import polars
 
 BATCH = 500  # the number of rows held in memory at a time
+ROW_GROUP = 2_000  # the number of rows that are compressed together in table.parquet
 TABLES = ("table.csv", "table.parquet")
 # The first columns of a table are a trial's coordinates, followed by the most common metrics.
 COORDINATE_COLUMNS = ("label", "nodes", "duration", "duration_us", "seed")
@@ -93,14 +96,18 @@ def row_positions_in_table_order(rows: Iterable[Row]) -> list[int]:
         label = str(row.get("label"))
         nodes = row.get("nodes") or 0
         duration = str(row.get("duration"))
-        axes = [
-            v for k, v in row.items() if k.startswith(AXIS_PREFIX) and isinstance(v, int | float)
-        ]
+        values = (row[name] for name in _axis_columns(tuple(row)))
+        axes = [value for value in values if isinstance(value, int | float)]
         point = (str(row.get(f"{AXIS_PREFIX}label") or label), nodes, tuple(axes), label)
         us = row.get("duration_us") or 0
         shortest[point, duration] = min(us, shortest.get((point, duration), us))
         keys.append((point, duration, row.get("seed") or 0))
     return sorted(range(len(keys)), key=lambda i: (keys[i][0], shortest[keys[i][:2]], *keys[i][1:]))
+
+
+@lru_cache(maxsize=256)
+def _axis_columns(names: tuple[str, ...]) -> list[str]:
+    return [name for name in names if name.startswith(AXIS_PREFIX)]
 
 
 def write_tables(
@@ -115,35 +122,48 @@ def write_tables(
 
     `manifest` supplies the display names of the configurations.
     """
+    stream_tables(iter(rows), infer_table_schema(rows, has_names=True), directory, wanted, manifest)
+
+
+def stream_tables(
+    rows: Iterator[Row],
+    schema: dict[str, Any],
+    directory: Path,
+    wanted: Sequence[str],
+    manifest: Manifest,
+) -> None:
+    """Do what `write_tables` does in a single pass over rows whose `schema` is already known."""
     import polars
 
     try:
         with temporary_folder(directory) as parts:
-            _write_csv_and_parquet(rows, parts, make_display_name_lookup(manifest))
+            _write_csv_and_parquet(rows, schema, parts, make_display_name_lookup(manifest))
             for name in wanted:
                 os.replace(parts / name, directory / name)
     except polars.exceptions.PolarsError as error:  # This is how polars reports a full disk.
         raise OSError(errno.EIO, str(error).splitlines()[0]) from None
 
 
-def _write_csv_and_parquet(rows: Sequence[Row], folder: Path, name_of: DisplayNameOf) -> None:
+def _write_csv_and_parquet(
+    rows: Iterator[Row], schema: dict[str, Any], folder: Path, name_of: DisplayNameOf
+) -> None:
     import polars
 
-    schema = infer_table_schema(rows, has_names=True)
-    for number, start in enumerate(range(0, len(rows), BATCH)):
-        frame = polars.DataFrame(
-            [select_row_cells(row, schema, name_of) for row in rows[start : start + BATCH]],
-            schema=schema,
-            strict=False,
-        )
-        frame.write_parquet(folder / f"{number:06d}.parquet")
-    if not len(rows):
-        polars.DataFrame(schema=schema).write_parquet(folder / "000000.parquet")
-    # Without glob=False, a `[` in the directory's name would start a pattern.
-    table = polars.scan_parquet(sorted(folder.glob("*.parquet")), glob=False)
+    added = [name for name in (DISPLAY_NAME, *STORED_NAMES) if name in schema]
+    cells = (row | select_row_cells(row, added, name_of) for row in rows)
     escaped = polars.col(polars.String).str.replace(f"^({FORMULA_START})", "'$1")
-    table.with_columns(escaped).rename(escape_formula).sink_csv(folder / "table.csv")
-    table.sink_parquet(folder / "table.parquet")
+    parts: list[Path] = []
+    with (folder / "table.csv").open("wb") as csv:
+        while (batch := list(islice(cells, BATCH))) or not parts:
+            frame = polars.DataFrame(batch, schema=schema, strict=False)
+            batch.clear()
+            for_spreadsheets = frame.with_columns(escaped).rename(escape_formula)
+            csv.write(for_spreadsheets.write_csv(include_header=not parts).encode())
+            parts.append(folder / f"{len(parts)}.parquet")
+            frame.write_parquet(parts[-1], compression="uncompressed", statistics=False)
+    # Without glob=False, a `[` in the directory's name would start a pattern.
+    table = polars.scan_parquet(parts, glob=False)
+    table.sink_parquet(folder / "table.parquet", row_group_size=ROW_GROUP)
 
 
 def select_row_cells(row: Row, columns: Iterable[str], name_of: DisplayNameOf) -> Row:
@@ -186,11 +206,43 @@ def infer_table_schema(rows: Sequence[Row], has_names: bool = False) -> dict[str
     adds columns for human readers: `display_name` if the rows have a label, and a copy of each
     common metric under the name that the manual uses for it.
     """
-    types_by_column: dict[str, set[type]] = {}
+    types = ColumnTypes()
     for row in rows:
-        for name, value in row.items():
-            if not isinstance(value, (dict, list)):
-                types_by_column.setdefault(name, set()).add(type(value))
+        types.add(row)
+    return types.schema(range(len(rows)), has_names)
+
+
+class ColumnTypes:
+    """Collects the types of the values in each column, from rows in any order."""
+
+    def __init__(self) -> None:
+        self.types: dict[str, set[type]] = {}
+        self.layouts: dict[Names, int] = {}  # A number for each distinct list of columns.
+        self.layout_of_row: list[int] = []
+        # Most rows have the same names and types as an earlier row, and need no further work.
+        self._add_types_once = lru_cache(maxsize=64)(self._add_types)
+
+    def add(self, row: Row) -> None:
+        """Record the columns and types of the next row."""
+        self.layout_of_row.append(self._add_types_once(tuple(row), tuple(map(type, row.values()))))
+
+    def _add_types(self, names: Names, types: tuple[type, ...]) -> int:
+        plain = {
+            name: kind for name, kind in zip(names, types) if not issubclass(kind, (dict, list))
+        }
+        for name, kind in plain.items():
+            self.types.setdefault(name, set()).add(kind)
+        return self.layouts.setdefault(tuple(plain), len(self.layouts))
+
+    def schema(self, order: Iterable[int], has_names: bool) -> dict[str, Any]:
+        """Return what `infer_table_schema` gives for the rows at the positions `order`."""
+        layouts = list(self.layouts)
+        numbers = dict.fromkeys(self.layout_of_row[at] for at in order)
+        names = chain.from_iterable(layouts[number] for number in numbers)
+        return _arrange_schema({name: self.types[name] for name in names}, has_names)
+
+
+def _arrange_schema(types_by_column: dict[str, set[type]], has_names: bool) -> dict[str, Any]:
     if has_names and "label" in types_by_column:
         types_by_column[DISPLAY_NAME] = {str}
     for name, stored_name in STORED_NAMES.items():

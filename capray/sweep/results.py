@@ -48,7 +48,9 @@ from capray.real.stored_records import holds_only_server_logs
 from capray.sweep.comparable_spec import describe_first_difference
 from capray.sweep.export_tables import (
     TABLES,
+    ColumnTypes,
     row_positions_in_table_order,
+    stream_tables,
     summarize_points,
     write_tables,
 )
@@ -67,6 +69,7 @@ from capray.sweep.storage.resume_checks import (
 )
 from capray.sweep.storage.rows import (
     LazyRows,
+    RowDigest,
     digest,
     require_coordinate_columns,
     resolve_metric_column,
@@ -468,13 +471,23 @@ class ResultsWriter(Results):
         ordered: Sequence[Row] = self.ordered() if rows is None else sort_rows_by_key(list(rows))
         if self.file is not None:
             os.fsync(self.file)
-        if isinstance(ordered, LazyRows):
-            table: Sequence[Row] = ordered.in_table_order()
-        else:
-            table = [ordered[at] for at in row_positions_in_table_order(ordered)]
-        write_tables(table, self.path, TABLES, manifest)
+        hashed = RowDigest()
+        types = ColumnTypes()
+
+        def scan() -> Iterator[Row]:
+            """Read each row once for the digest, the columns' types and the order of the table."""
+            for row in ordered.stream() if isinstance(ordered, LazyRows) else ordered:
+                hashed.add(row)
+                types.add(row)
+                yield row
+
+        order = row_positions_in_table_order(scan())
+        table = (
+            ordered.stream(order) if isinstance(ordered, LazyRows) else (ordered[i] for i in order)
+        )
+        stream_tables(table, types.schema(order, has_names=True), self.path, TABLES, manifest)
         # The digest marks the sweep as complete, so it is written after the tables.
-        manifest = {**manifest, "digest": digest(ordered), "trials": len(ordered)}
+        manifest = {**manifest, "digest": hashed.hexdigest(), "trials": len(ordered)}
         self.write_manifest(manifest)
         return str(manifest["digest"])
 

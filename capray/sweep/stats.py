@@ -35,7 +35,7 @@ BOOTSTRAP_FROM = 20
 # sample size.
 BOOTSTRAP_TO = 1_000
 RESAMPLES = 9_999
-AT_ONCE = 500  # the number of resamples held in memory at a time
+AT_ONCE = 50_000  # the number of values that are resampled at a time, which fit in the CPU's cache
 BOOTSTRAP_SEED = 1987  # any fixed number
 DIGITS = 9
 STEPS = 60  # the maximum number of Newton iterations
@@ -210,7 +210,7 @@ def mean_interval(values: Sequence[float]) -> Interval:
     if min(values) == max(values):
         return Interval(round_significant(mean), round_significant(mean), round_significant(mean))
     if BOOTSTRAP_FROM <= len(values) <= BOOTSTRAP_TO:
-        low, high = _bca_bootstrap_interval(np.array(values, np.float64))
+        low, high = _bca_bootstrap_interval(tuple(values))
     else:
         low, high = _student_t_interval(values, mean)
     return Interval(round_significant(mean), round_significant(low), round_significant(high))
@@ -224,21 +224,28 @@ def _student_t_interval(values: Sequence[float], mean: float) -> tuple[float, fl
     return mean - half, mean + half
 
 
-@lru_cache(maxsize=2)
-def _bootstrap_resample_indices(n: int) -> npt.NDArray[np.int16]:
-    return np.random.default_rng(BOOTSTRAP_SEED).integers(0, n, (RESAMPLES, n)).astype(np.int16)
+@lru_cache(maxsize=1)
+def _bootstrap_resample_indices(n: int) -> list[npt.NDArray[np.int16]]:
+    """Return the resamples of `n` values in batches. The size of a batch does not affect them."""
+    random = np.random.default_rng(BOOTSTRAP_SEED)
+    size = max(1, AT_ONCE // n)
+    return [
+        random.integers(0, n, (min(size, RESAMPLES - start), n)).astype(np.int16)
+        for start in range(0, RESAMPLES, size)
+    ]
 
 
-def _bca_bootstrap_interval(values: Floats) -> tuple[float, float]:
+@lru_cache(maxsize=256)  # Several figures and tables show the interval of the same sample.
+def _bca_bootstrap_interval(sample: tuple[float, ...]) -> tuple[float, float]:
     """Return the bias-corrected and accelerated bootstrap interval of the mean (Efron 1987).
 
     Every metric uses the same resamples, so the intervals of one set of trials are consistent.
     """
+    values: Floats = np.array(sample, np.float64)
     n = len(values)
     mean = float(values.mean())
-    resamples = _bootstrap_resample_indices(n)
-    batches = (resamples[start : start + AT_ONCE] for start in range(0, RESAMPLES, AT_ONCE))
-    means = np.sort(np.concatenate([values[batch].mean(axis=1) for batch in batches]))
+    batches = _bootstrap_resample_indices(n)
+    means = np.sort(np.concatenate([values.take(batch).mean(axis=1) for batch in batches]))
     below = (np.count_nonzero(means < mean) + np.count_nonzero(means <= mean)) / 2 / RESAMPLES
     bias = NORMAL.inv_cdf(min(max(below, 1 / RESAMPLES), 1 - 1 / RESAMPLES))
     # The mean minus a leave-one-out mean is (x - mean) / (n - 1), so the jackknife acceleration can
@@ -302,9 +309,12 @@ def is_censored(row: Mapping[str, Any], column: str) -> bool:
     holds the outage's length up to the end of the trial. A custom metric `NAME_us` can report this
     in a column `NAME_censored`, as standard metrics do.
     """
-    return never_ended(row, column) and (
-        row.get(column) is None or censoring_of(column) is not None
-    )
+    return (row.get(column) is None or _times_an_event(column)) and never_ended(row, column)
+
+
+@lru_cache(maxsize=4096)
+def _times_an_event(column: str) -> bool:
+    return censoring_of(column) is not None
 
 
 def uncensored_value(row: Mapping[str, Any], column: str) -> Any:

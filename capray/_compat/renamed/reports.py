@@ -180,7 +180,6 @@ RENAMED: dict[str, dict[str, str]] = {
         "healthy": "healthy_rows",
         "line": "build_series",
         "name_for_all": "merge_names_across_sizes",
-        "narrow": "project_columns",
         "opened_at": "pick_size_and_duration",
         "ordered": "sort_rows",
         "partitioned": "partitioned_rows",

@@ -44,14 +44,14 @@ from capray.rendering.results_directory import (
     write_report,
 )
 from capray.report.pages.html import Status
-from capray.report.pages.sweep_page import DRAWN_FROM, write_early_report
+from capray.report.pages.sweep_page import write_early_report
 from capray.report.pages.trial_section import trial_section
-from capray.report.plot_series import project_columns
 from capray.report.summary_by_database import default_size_and_duration
 from capray.scenario.faults import FIELD_DURATIONS
 from capray.sweep.grid import Point, points, sweep_from_manifest, trial_key
 from capray.sweep.results import Results, parse_json_line
 from capray.sweep.run import run_one_trial
+from capray.sweep.storage.compact_rows import compact_row
 from capray.sweep.storage.manifest import Manifest
 
 ALONE_S = 10.0  # a trial that takes longer is left to the sweep's engine
@@ -121,8 +121,8 @@ class LivePageRenderer:
                 signal.setitimer(signal.ITIMER_REAL, 0)
 
     def keep(self, row: dict[str, Any]) -> None:
-        """Store the columns of a row that the report needs."""
-        [self.rows[row["key"]]] = project_columns([row], DRAWN_FROM)
+        """Keep a row in memory for the next update of the report."""
+        self.rows[row["key"]] = compact_row(row)
         self.missing.discard((row["label"], row["nodes"], row["duration"]))
 
     def look(self) -> None:
@@ -132,9 +132,10 @@ class LivePageRenderer:
         with self.results.trials_path.open("rb") as file:
             file.seek(self.read_to)
             for line in file:
-                if line.endswith(b"\n") and len(self.rows) < MOST_ROWS:
-                    self.read_to += len(line)
-                    self.keep(upgrade_column_names(parse_json_line(line)))
+                if not line.endswith(b"\n") or len(self.rows) >= MOST_ROWS:
+                    break
+                self.read_to += len(line)
+                self.keep(upgrade_column_names(parse_json_line(line, share_floats=True)))
 
     def draw(self, where: dict[str, Any], running: bool) -> None:
         """Write the live report, if a trial has finished. `where` holds the sweep's trial counts."""

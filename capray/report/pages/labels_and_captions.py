@@ -12,6 +12,7 @@ from capray.measures.definition import Definition
 from capray.measures.measure import DEFINITIONS, definition_of
 from capray.report.plot_series import BROKE, LINE_NAME, OF_RESULT, TOTAL_WORKLOAD, WORKLOAD, ZONES
 from capray.sweep.stats import is_censored
+from capray.sweep.storage.compact_rows import column_names
 from capray.sweep.user_measures import is_user_measure_column
 from capray.vocabulary import metric_column
 
@@ -61,7 +62,7 @@ def select_measure_columns(rows: Sequence[Mapping[str, Any]]) -> list[MeasureCol
     A lower bound, such as the stale reads that the history alone proves, is omitted if the exact
     metric has values.
     """
-    columns = dict.fromkeys(name for row in rows for name in row)
+    columns = column_names(rows)
     custom = [
         MeasureColumn(
             name.removesuffix("_us").replace("_", " "),

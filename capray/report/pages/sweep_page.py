@@ -64,9 +64,9 @@ from capray.report.plot_series import (
     WORKLOAD,
     ZONES,
     deadline_of,
+    expand_columns,
     labels,
     normalize_rows,
-    project_columns,
     sort_rows,
 )
 from capray.report.prose.sweep_faults import describe_sweep_faults
@@ -85,9 +85,10 @@ from capray.sweep.grid import (
     variant_display_names,
 )
 from capray.sweep.storage.manifest import Manifest
+from capray.sweep.storage.rows import LazyRows
 from capray.theme import database_name
 
-DRAWN_FROM = (  # the columns that the report needs, besides the per-side columns
+DRAWN_FROM = (  # the columns that are kept in memory, besides those of `expand_columns`
     *("key", "policy", "record", "duration_us", "fault_touched_nothing", "linearizable"),
     *("real_server", "machine_busy", "lost_writes_provable"),
     *UNSETTLED_COLUMNS,
@@ -101,6 +102,15 @@ NEW = (
     f"<p>New to the CAP theorem? <a href={LESSON}>Play the lesson</a>, which takes two minutes.</p>"
 )
 BY = f"{{drawn}}<p class=caption>{MENU_CAPTION}</p>"
+
+
+def _choose_drawn_columns(names: Iterable[str]) -> list[str]:
+    return expand_columns(DRAWN_FROM, names)
+
+
+def load_report_rows(rows: LazyRows) -> list[Row]:
+    """Load the columns that the report needs, which are all columns if it lists every trial."""
+    return rows.load(_choose_drawn_columns if len(rows) > MOST_ROWS else None)
 
 
 def write_report(
@@ -118,8 +128,6 @@ def write_report(
 ) -> None:
     """Write the HTML report of a finished sweep.
 
-    If there are very many rows, they are streamed twice and only the necessary columns are kept.
-
     Args:
         rows: The result rows, one for each trial.
         manifest: The manifest of the results directory.
@@ -135,10 +143,12 @@ def write_report(
         trial_notes: The warnings about each of `trials`.
     """
     deadline_us, names = deadline_of(manifest), variants_of(manifest)
+    if isinstance(rows, LazyRows):
+        rows = load_report_rows(rows)
     if len(rows) > MOST_ROWS:
         means = sort_rows(average_rows_by_point(rows, manifest), names)
         table = trials_table(means, manifest, deadline_us, len(rows))
-        rows = sort_rows(project_columns(rows, DRAWN_FROM), names)
+        rows = sort_rows(rows, names)
     else:
         rows = sort_rows(rows, names)
         table = trials_table(rows, manifest, deadline_us)
@@ -315,11 +325,9 @@ def summarize_default_and_sizes(
     """Summarize a sweep at its default partition duration: for the default size and for each
     size.
     """
-    tidied = normalize_rows(
-        add_display_names(
-            sort_rows(project_columns(rows, DRAWN_FROM), variants_of(manifest)), manifest
-        )
-    )
+    if isinstance(rows, LazyRows):
+        rows = rows.load(_choose_drawn_columns)
+    tidied = normalize_rows(add_display_names(sort_rows(rows, variants_of(manifest)), manifest))
     nodes, length = default_size_and_duration(manifest, tidied)
     sizes = summarize_each_size(tidied, length, deadline_of(manifest))
     return next(cut for cut in sizes if cut.nodes == nodes), sizes

@@ -7,13 +7,14 @@ with more than `MOST_ROWS` trials is shown as one row of means for each grid poi
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain, groupby
 from typing import Any
 
 from capray.plain_data import Row
 from capray.report.pages.html import collapsible_section, embed_json
 from capray.report.pages.labels_and_captions import CAPTIONS, DEFINITIONS, SUMMARY, definition_of
+from capray.sweep.storage.compact_rows import column_names
 from capray.sweep.storage.manifest import Manifest
 from capray.sweep.trial_replay import replay_command
 
@@ -68,15 +69,11 @@ def trials_table(
     If the rows are means of grid points, `stand_for` is the total number of trials behind them.
     """
     unit = f"points (each the mean over its trials, {stand_for} in all)" if stand_for else "trials"
-    shown: list[Row] = [
-        {
-            **row,
-            "label": row.get("label") or row.get("policy"),
-            "replay": row.get("replay") or _template(manifest, row),
-        }
-        for row in rows
-    ]
-    packed, left = packed_columns(shown)
+    replaced = {
+        "label": [row.get("label") or row.get("policy") for row in rows],
+        "replay": list(_replay_templates(manifest, rows)),
+    }
+    packed, left = packed_columns(rows, **replaced)
     coordinates = [name for name in COORDINATES if name in packed]
     meta = {
         "deadline_us": deadline_us,
@@ -88,10 +85,23 @@ def trials_table(
         "titles": {name: definition.text for name in packed if (definition := definition_of(name))},
     }
     note = f" Another {left} columns do not fit here, and are in table.csv and table.parquet."
-    data = embed_json("rows", {"count": len(shown), "columns": packed}) + embed_json("meta", meta)
+    data = embed_json("rows", {"count": len(rows), "columns": packed}) + embed_json("meta", meta)
     return collapsible_section(
         "trials", "All trials", SECTION.format(note=note if left else "", data=data)
     )
+
+
+def _replay_templates(manifest: Manifest, rows: Iterable[Row]) -> Iterator[str]:
+    """Yield each row's replay command, which is built once for all seeds of the same scenario."""
+    shared: dict[tuple[Any, ...], str] = {}
+    for row in rows:
+        place = tuple(map(row.get, ("scenario", "duration_us", *PICKERS)))
+        template = row.get("replay") or shared.get(place)
+        if not template:
+            template = _template(manifest, row)
+            if row.get("scenario") and "--seed {seed} <<" in template:
+                shared[place] = template
+        yield template
 
 
 def _template(manifest: Manifest, row: Row) -> str:
@@ -112,8 +122,8 @@ def average_rows_by_point(rows: Iterable[Row], manifest: Manifest) -> list[Row]:
         sums = {name: [0.0, 0] for name in FIRST if name not in place}  # [sum, count]
         for trials, row in enumerate(chain([first], group), 1):
             for name, total in sums.items():
-                if isinstance(row.get(name), (int, float)):
-                    total[0] += row[name]
+                if isinstance(value := row.get(name), (int, float)):
+                    total[0] += value
                     total[1] += 1
         means: Row = {name: total / known for name, (total, known) in sums.items() if known}
         omitted = (f"{name}: {trials - n}" for name, (_, n) in sums.items() if 0 < n < trials)
@@ -122,14 +132,14 @@ def average_rows_by_point(rows: Iterable[Row], manifest: Manifest) -> list[Row]:
     return out
 
 
-def packed_columns(rows: Sequence[Row]) -> tuple[dict[str, Any], int]:
+def packed_columns(rows: Sequence[Row], **replaced: list[Any]) -> tuple[dict[str, Any], int]:
     """Encode rows as JSON columns within `TABLE_BYTES`, and count the columns that did not fit.
 
     The important columns come first. A text column is stored as indices into a list of its distinct
     values. A column that equals an earlier column refers to that column. `key`, `wall_rounds` and
-    the columns without any value are omitted.
+    the columns without any value are omitted. `replaced` gives further columns or other values.
     """
-    names = list(dict.fromkeys(name for row in rows for name in row))
+    names = dict.fromkeys([*column_names(rows), *replaced])
     first = dict.fromkeys(
         (*COORDINATES, "policy", "duration_us", "replay", "trials", OMITTED, *FIRST)
     )
@@ -140,7 +150,7 @@ def packed_columns(rows: Sequence[Row]) -> tuple[dict[str, Any], int]:
         *(name for name in first if name in names),
         *(name for name in names if name not in first and name not in ("key", "wall_rounds")),
     ]:
-        column = [row.get(name) for row in rows]
+        column = replaced.get(name) or [row.get(name) for row in rows]
         if column.count(None) == len(column):
             continue
         entry = _packed(_rounded(column))
@@ -157,7 +167,7 @@ def packed_columns(rows: Sequence[Row]) -> tuple[dict[str, Any], int]:
 
 
 def _packed(column: list[Any]) -> dict[str, Any]:
-    if any(isinstance(value, str) for value in column):
+    if any(issubclass(kind, str) for kind in set(map(type, column))):
         words = list(dict.fromkeys(str(value) for value in column if value is not None))
         place = {word: i for i, word in enumerate(words)}
         return {

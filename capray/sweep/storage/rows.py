@@ -6,9 +6,10 @@ import hashlib
 import json
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from copy import copy
+from functools import lru_cache
 from os import PathLike
 from pathlib import Path
-from typing import TYPE_CHECKING, overload
+from typing import TYPE_CHECKING, TypeVar, overload
 
 from capray.errors import invalid_value
 from capray.measures.measure import current_name, downgrade_row, find_column, unknown_metric
@@ -21,13 +22,16 @@ from capray.sweep.export_tables import (
     row_positions_in_table_order,
     select_row_cells,
 )
+from capray.sweep.storage.compact_rows import ColumnChoice, read_compact_rows
 from capray.sweep.storage.manifest import NO_MANIFEST, read_manifest
-from capray.sweep.storage.trial_lines import read_rows_at_offsets
+from capray.sweep.storage.trial_lines import read_rows_at_offsets, stream_rows
 from capray.sweep.user_measures import AXIS_PREFIX
 from capray.vocabulary import metric_column
 
 if TYPE_CHECKING:
     import polars
+
+Rows = TypeVar("Rows", bound=Sequence[Row])
 
 
 class LazyRows(Sequence[Row]):
@@ -58,10 +62,22 @@ class LazyRows(Sequence[Row]):
     def __repr__(self) -> str:
         return f"<{len(self):,} result rows of {str(self.path.parent)!r}>"
 
+    def stream(self, positions: Iterable[int] | None = None) -> Iterator[Row]:
+        """Yield all rows, or those at `positions`, for a caller that does not keep them."""
+        offsets = self.offsets if positions is None else [self.offsets[at] for at in positions]
+        return stream_rows(self.path, offsets)
+
+    def load(self, choose: ColumnChoice | None = None) -> list[Row]:
+        """Return read-only rows that take little memory, as compact_rows.py describes.
+
+        `choose` selects the columns to keep in memory. Any other column is read when it is used.
+        """
+        return read_compact_rows(self.path, self.offsets, choose)
+
     def in_table_order(self) -> LazyRows:
         """Return the same rows sorted by configuration, cluster size, duration and seed."""
         rows = copy(self)
-        rows.offsets = [self.offsets[at] for at in row_positions_in_table_order(self)]
+        rows.offsets = [self.offsets[at] for at in row_positions_in_table_order(self.stream())]
         return rows
 
     def frame(self, *measures: str) -> polars.DataFrame:
@@ -122,7 +138,7 @@ def resolve_metric_column(name: str, columns: Collection[str]) -> str:
     raise unknown_metric("measure", name, name, columns)
 
 
-def require_coordinate_columns(rows: LazyRows, directory: Path) -> LazyRows:
+def require_coordinate_columns(rows: Rows, directory: Path) -> Rows:
     """Return `rows` after checking that each has `label`, `nodes`, `duration` and `seed`.
 
     Raises InputError otherwise.
@@ -141,6 +157,29 @@ def sort_rows_by_key(rows: Iterable[Row]) -> list[Row]:
     return sorted(rows, key=lambda row: str(row["key"]))
 
 
+@lru_cache(maxsize=256)
+def _wall_clock_columns(names: tuple[str, ...]) -> list[str]:
+    return [name for name in names if name.startswith("wall_")]
+
+
+class RowDigest:
+    """Computes `digest` one row at a time."""
+
+    def __init__(self) -> None:
+        self.state = hashlib.blake2b(digest_size=16)
+
+    def add(self, row: Row) -> None:
+        """Hash the next row in key order."""
+        hashed = downgrade_row((), row)
+        for name in _wall_clock_columns(tuple(hashed)):
+            del hashed[name]
+        self.state.update(json.dumps(hashed, sort_keys=True).encode() + b"\n")
+
+    def hexdigest(self) -> str:
+        """Return the digest of the rows so far."""
+        return self.state.hexdigest()
+
+
 def digest(rows: Sequence[Row]) -> str:
     """Return the hexadecimal BLAKE2b-128 digest of result rows in key order.
 
@@ -148,8 +187,7 @@ def digest(rows: Sequence[Row]) -> str:
     are excluded. So are metrics that capray's first release lacked, so that adding a metric changes
     no digest.
     """
-    state = hashlib.blake2b(digest_size=16)
-    for row in rows if isinstance(rows, LazyRows) else sort_rows_by_key(rows):
-        hashed = {k: v for k, v in downgrade_row((), row).items() if not k.startswith("wall_")}
-        state.update(json.dumps(hashed, sort_keys=True).encode() + b"\n")
+    state = RowDigest()
+    for row in rows.stream() if isinstance(rows, LazyRows) else sort_rows_by_key(rows):
+        state.add(row)
     return state.hexdigest()

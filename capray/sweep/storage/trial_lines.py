@@ -10,6 +10,7 @@ import json
 import os
 from collections.abc import Iterator
 from contextlib import suppress
+from functools import lru_cache
 from pathlib import Path
 from typing import Any
 
@@ -18,6 +19,8 @@ import msgspec
 from capray.errors import InputError, invalid_value
 from capray.measures.measure import upgrade_column_names
 from capray.plain_data import Row
+
+BUFFER_BYTES = 32_768  # A usual line fits, so that reading it takes one system call.
 
 
 class _KeyOnlyRow(msgspec.Struct):
@@ -28,12 +31,16 @@ class _KeyOnlyRow(msgspec.Struct):
 
 _decode_key = msgspec.json.Decoder(_KeyOnlyRow).decode
 _decode_row = msgspec.json.Decoder().decode
+_decode_with_shared_floats = msgspec.json.Decoder(float_hook=lru_cache(1024)(float)).decode
 
 
-def parse_json_line(line: bytes) -> Any:
-    """Parse one JSON line with the fast msgspec decoder, falling back to the `json` module."""
+def parse_json_line(line: bytes, share_floats: bool = False) -> Any:
+    """Parse one JSON line with the fast msgspec decoder, falling back to the `json` module.
+
+    With `share_floats`, frequent numbers such as 0.0 and 1.0 are one object, which saves memory.
+    """
     try:
-        return _decode_row(line)
+        return _decode_with_shared_floats(line) if share_floats else _decode_row(line)
     except msgspec.DecodeError:  # the line may contain NaN, which msgspec rejects
         return json.loads(line)
 
@@ -49,21 +56,32 @@ def is_complete_row(line: bytes) -> bool:
         return False
 
 
-def read_rows_at_offsets(path: Path, offsets: list[int]) -> Iterator[Row]:
+def _parse_lines(path: Path, offsets: list[int], share_floats: bool = False) -> Iterator[Row]:
+    if not offsets:
+        return
+    with path.open("rb", BUFFER_BYTES) as file:
+        for offset in offsets:
+            file.seek(offset)
+            yield parse_json_line(file.readline(), share_floats)
+
+
+def stream_rows(path: Path, offsets: list[int], share_floats: bool = False) -> Iterator[Row]:
     """Yield the result rows that begin at these byte offsets of a JSON Lines file.
 
     Columns that an earlier release stored under another name get their current name.
     """
-    if not offsets:
-        return
-    # To save memory, rows with the same columns share the strings of their column names.
+    return map(upgrade_column_names, _parse_lines(path, offsets, share_floats))
+
+
+def read_rows_at_offsets(path: Path, offsets: list[int]) -> Iterator[Row]:
+    """Yield the same rows as `stream_rows`, for a caller that keeps them.
+
+    To save memory, rows with the same columns share the strings of their column names.
+    """
     names: dict[tuple[str, ...], tuple[str, ...]] = {}
-    with path.open("rb") as file:
-        for offset in offsets:
-            file.seek(offset)
-            row = parse_json_line(file.readline())
-            columns = tuple(row)
-            yield upgrade_column_names(dict(zip(names.setdefault(columns, columns), row.values())))
+    for row in _parse_lines(path, offsets):
+        columns = tuple(row)
+        yield upgrade_column_names(dict(zip(names.setdefault(columns, columns), row.values())))
 
 
 def index_row_offsets_by_key(path: Path) -> dict[str, int]:
@@ -76,7 +94,7 @@ def index_row_offsets_by_key(path: Path) -> dict[str, int]:
     offsets: dict[str, int] = {}
     offset = 0
     try:
-        with path.open("rb") as file:
+        with path.open("rb", BUFFER_BYTES) as file:
             for number, line in enumerate(file, 1):
                 if line.endswith(b"\n") or is_complete_row(line):
                     offsets[_parse_key(path, line, number)] = offset

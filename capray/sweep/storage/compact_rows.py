@@ -1,0 +1,129 @@
+"""Hold many result rows in little memory.
+
+A row has about 400 columns, so its dictionary takes 13 kB even without the values. A `CompactRow`
+has only a tuple of values, and shares the column names with all rows of the same layout.
+
+A row can also leave the values that are probably not needed in trials.jsonl. It still lists every
+column, and reads its line again if such a value is requested. Choosing too few columns therefore
+costs time and memory, but never makes a value look missing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import suppress
+from functools import lru_cache
+from itertools import chain
+from pathlib import Path
+from typing import Any, cast
+
+from capray.errors import InputError
+from capray.plain_data import Row
+from capray.sweep.storage.trial_lines import stream_rows
+
+Names = tuple[str, ...]
+ColumnChoice = Callable[[Names], Iterable[str]]  # chooses the columns to load among those of a row
+NOT_LOADED = -1
+
+
+class _Layout:
+    """The column names of a row, and the position of each column among the loaded values."""
+
+    def __init__(self, names: Names, loaded: Names) -> None:
+        self.names = names
+        self.loaded = loaded
+        self.positions = dict.fromkeys(names, NOT_LOADED)
+        self.positions.update((name, at) for at, name in enumerate(loaded))
+
+
+@lru_cache(maxsize=1024)
+def _shared_layout(names: Names, choose: ColumnChoice | None) -> _Layout:
+    chosen = {"key", *(choose(names) if choose else names)}
+    return _Layout(names, tuple(name for name in names if name in chosen))
+
+
+@lru_cache(maxsize=1024)
+def _extend_layout(layout: _Layout, added: Names) -> _Layout:
+    return _Layout(tuple(dict.fromkeys(layout.names + added)), layout.loaded + added)
+
+
+class CompactRow(Mapping[str, Any]):
+    """A read-only result row. `row | {...}` returns a compact copy with further or other values.
+
+    The class does not inherit from `dict`, because code written in C reads a dictionary's entries
+    directly, and would silently skip the columns that are not loaded.
+    """
+
+    __slots__ = ("_layout", "_line", "_values")
+
+    def __init__(
+        self, layout: _Layout, values: tuple[Any, ...], line: tuple[Path, int] | None = None
+    ) -> None:
+        """Create a row. If some columns are not loaded, `line` gives its file and byte offset."""
+        self._layout = layout
+        self._values = values
+        self._line = line
+
+    def __getitem__(self, name: str) -> Any:
+        at = self._layout.positions[name]
+        if at == NOT_LOADED:
+            self._load_all_columns()
+            at = self._layout.positions[name]
+        return self._values[at]
+
+    def get(self, name: str, default: Any = None) -> Any:
+        """Return the value of a column, or `default` if the trial has no such column."""
+        at = self._layout.positions.get(name)
+        if at is None:
+            return default
+        return self[name] if at == NOT_LOADED else self._values[at]
+
+    def __contains__(self, name: object) -> bool:
+        return name in self._layout.positions
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self._layout.names)
+
+    def __len__(self) -> int:
+        return len(self._layout.names)
+
+    def __or__(self, more: Row) -> CompactRow:
+        layout = _extend_layout(self._layout, tuple(more))
+        return CompactRow(layout, (*self._values, *more.values()), self._line)
+
+    def _load_all_columns(self) -> None:
+        """Read the row's line again. Raises InputError if the line is no longer in its place."""
+        assert self._line is not None
+        path, offset = self._line
+        stored: Row = {}
+        with suppress(OSError, ValueError, TypeError):
+            [stored] = stream_rows(path, [offset])
+        if stored.get("key") != self["key"]:
+            raise InputError(f"{path} changed while it was being read, so run the command again")
+        stored.update(zip(self._layout.loaded, self._values))
+        self._values = tuple(stored[name] for name in self._layout.names)
+        self._layout = _shared_layout(self._layout.names, None)
+
+
+def compact_row(row: Row) -> Row:
+    """Return a read-only copy of a row, with all its columns in memory."""
+    return cast(Row, CompactRow(_shared_layout(tuple(row), None), tuple(row.values())))
+
+
+def read_compact_rows(path: Path, offsets: list[int], choose: ColumnChoice | None) -> list[Row]:
+    """Read the rows at these byte offsets, and keep the chosen columns (or all) in memory."""
+    rows = []
+    for offset, row in zip(offsets, stream_rows(path, offsets, share_floats=True)):
+        layout = _shared_layout(tuple(row), choose)
+        values = map(row.__getitem__, layout.loaded) if choose else row.values()
+        rows.append(cast(Row, CompactRow(layout, tuple(values), (path, offset))))
+    return rows
+
+
+def _names_of(row: Mapping[str, Any]) -> Names:
+    return row._layout.names if type(row) is CompactRow else tuple(row)
+
+
+def column_names(rows: Iterable[Mapping[str, Any]]) -> list[str]:
+    """Return the names of the columns that any row has, in order of first appearance."""
+    return list(dict.fromkeys(chain.from_iterable(dict.fromkeys(map(_names_of, rows)))))
