@@ -264,3 +264,11 @@ def test_a_mean_counts_the_censored_and_the_omitted_trials_separately() -> None:
     said = "3 of 5 trials never converged and 1 of 5 trials had no value"
     assert found.note("convergence_us") == said
     assert stats.summarize_metric(rows[:1], "convergence_us").note("convergence_us") == ""
+
+
+@pytest.mark.parametrize("size", [20, 21, 333])
+def test_resampling_in_batches_gives_the_resamples_of_a_single_draw(size: int) -> None:
+    import numpy as np
+
+    whole = np.random.default_rng(stats.BOOTSTRAP_SEED).integers(0, size, (stats.RESAMPLES, size))
+    assert np.array_equal(np.concatenate(stats._bootstrap_resample_indices(size)), whole)

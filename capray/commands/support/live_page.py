@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import json
 import os
+import select
 import subprocess
 import sys
 import threading
@@ -63,9 +64,16 @@ class LivePage:
                 self._say(self.where)
 
     def tell(self, done: int, total: int, failed: int) -> None:
-        """Send the sweep's current trial counts to the rendering process."""
+        """Send the sweep's current trial counts to the rendering process, unless its pipe is full.
+
+        The process reads nothing while it renders, and the sweep must not wait for it.
+        """
         self.where = {"done": done, "total": total, "failed": failed}
-        self._say(self.where)
+        if self.drawer is not None and self.drawer.stdin is not None:
+            pipe = select.poll()
+            pipe.register(self.drawer.stdin, select.POLLOUT)
+            if pipe.poll(0) or done + failed >= total:
+                self._say(self.where)
 
     def _say(self, what: dict[str, Any]) -> None:
         if self.drawer is not None and self.drawer.stdin is not None:

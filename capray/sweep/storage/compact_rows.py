@@ -23,7 +23,7 @@ from capray.sweep.storage.trial_lines import stream_rows
 
 Names = tuple[str, ...]
 ColumnChoice = Callable[[Names], Iterable[str]]  # chooses the columns to load among those of a row
-NOT_LOADED = -1
+ELSEWHERE = -1  # the position of a value that was added to a row, or is still in the file
 
 
 class _Layout:
@@ -32,7 +32,7 @@ class _Layout:
     def __init__(self, names: Names, loaded: Names) -> None:
         self.names = names
         self.loaded = loaded
-        self.positions = dict.fromkeys(names, NOT_LOADED)
+        self.positions = dict.fromkeys(names, ELSEWHERE)
         self.positions.update((name, at) for at, name in enumerate(loaded))
 
 
@@ -44,7 +44,9 @@ def _shared_layout(names: Names, choose: ColumnChoice | None) -> _Layout:
 
 @lru_cache(maxsize=1024)
 def _extend_layout(layout: _Layout, added: Names) -> _Layout:
-    return _Layout(tuple(dict.fromkeys(layout.names + added)), layout.loaded + added)
+    extended = _Layout(tuple(dict.fromkeys(layout.names + added)), layout.loaded)
+    extended.positions.update(dict.fromkeys(added, ELSEWHERE))
+    return extended
 
 
 class CompactRow(Mapping[str, Any]):
@@ -54,7 +56,7 @@ class CompactRow(Mapping[str, Any]):
     directly, and would silently skip the columns that are not loaded.
     """
 
-    __slots__ = ("_layout", "_line", "_values")
+    __slots__ = ("_added", "_layout", "_line", "_values")
 
     def __init__(
         self, layout: _Layout, values: tuple[Any, ...], line: tuple[Path, int] | None = None
@@ -63,10 +65,13 @@ class CompactRow(Mapping[str, Any]):
         self._layout = layout
         self._values = values
         self._line = line
+        self._added: Row = {}
 
     def __getitem__(self, name: str) -> Any:
         at = self._layout.positions[name]
-        if at == NOT_LOADED:
+        if at == ELSEWHERE:
+            if name in self._added:
+                return self._added[name]
             self._load_all_columns()
             at = self._layout.positions[name]
         return self._values[at]
@@ -76,7 +81,7 @@ class CompactRow(Mapping[str, Any]):
         at = self._layout.positions.get(name)
         if at is None:
             return default
-        return self[name] if at == NOT_LOADED else self._values[at]
+        return self[name] if at == ELSEWHERE else self._values[at]
 
     def __contains__(self, name: object) -> bool:
         return name in self._layout.positions
@@ -88,8 +93,10 @@ class CompactRow(Mapping[str, Any]):
         return len(self._layout.names)
 
     def __or__(self, more: Row) -> CompactRow:
-        layout = _extend_layout(self._layout, tuple(more))
-        return CompactRow(layout, (*self._values, *more.values()), self._line)
+        added = self._added | more
+        row = CompactRow(_extend_layout(self._layout, tuple(added)), self._values, self._line)
+        row._added = added
+        return row
 
     def _load_all_columns(self) -> None:
         """Read the row's line again. Raises InputError if the line is no longer in its place."""
@@ -98,9 +105,9 @@ class CompactRow(Mapping[str, Any]):
         stored: Row = {}
         with suppress(OSError, ValueError, TypeError):
             [stored] = stream_rows(path, [offset])
-        if stored.get("key") != self["key"]:
+        if stored.get("key") != self._values[self._layout.loaded.index("key")]:
             raise InputError(f"{path} changed while it was being read, so run the command again")
-        stored.update(zip(self._layout.loaded, self._values))
+        stored |= self._added
         self._values = tuple(stored[name] for name in self._layout.names)
         self._layout = _shared_layout(self._layout.names, None)
 

@@ -302,3 +302,13 @@ def test_a_running_page_can_be_marked_as_stopped_without_rendering_it(half: Path
         "4 of 8 trials, 1 failed: the sweep was stopped. To resume it, run capray sweep tiny.toml"
     )
     assert "data-renew=" not in drawer.page.read_text()
+
+
+def test_a_sweep_does_not_wait_for_a_renderer_that_reads_nothing(tmp_path: Path) -> None:
+    page = LivePage(tmp_path)
+    with subprocess.Popen(["sleep", "60"], stdin=subprocess.PIPE) as busy:
+        page.drawer = busy
+        for done in range(10_000):  # These messages are several times the size of a pipe.
+            page.tell(done, 20_000, 0)
+        assert busy.poll() is None
+        busy.kill()

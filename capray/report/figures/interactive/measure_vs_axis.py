@@ -85,7 +85,7 @@ def plot_measures_vs_dimension(
         label = line_label(row) + suffix
         trials.setdefault(label, {}).setdefault(tick, []).append(row)
         if label not in examples:
-            examples[label] = {**row, "label": label, "name": names[line_label(row)] + suffix}
+            examples[label] = row | {"label": label, "name": names[line_label(row)] + suffix}
     is_log = across.needs_log_scale({tick for _, tick in placed})
     axis = CurveAxis(name, across.title, fixed, is_log, trials, bool(across.log_from))
     return _plot_with_menu(axis, _styled_lines(list(examples.values())), measures)

@@ -1,0 +1,78 @@
+"""Compact rows have the content of the stored rows, whichever columns are loaded."""
+
+import json
+from pathlib import Path
+
+import pytest
+
+from capray.errors import InputError
+from capray.report.pages import sweep_page
+from capray.sweep.results import Results
+from capray.sweep.storage.compact_rows import CompactRow, column_names, compact_row
+
+ROWS = [
+    {"key": "a", "lost_writes": 3, "seed": 0, "stale_share": None},
+    {"key": "b", "lost_writes": 0, "mine": 0.5, "seed": 1},
+]
+STORED = Results(Path(__file__).parents[2] / "results" / "ci-partition-sweep")
+
+
+def store_and_load_seeds(directory, rows):
+    (directory / "trials.jsonl").write_text("".join(json.dumps(row) + "\n" for row in rows))
+    return Results(directory).ordered().load(lambda _: ["seed"])
+
+
+@pytest.mark.parametrize(
+    "read",
+    [
+        lambda row: row["lost_writes"],
+        lambda row: row.get("mine"),
+        lambda row: row.get("stale_share", "absent"),
+        lambda row: "mine" in row,
+        lambda row: list(row.items()),
+        lambda row: {**row},
+        lambda row: list((row | {"seed": 7, "name": "x"} | {"mine": 2}).items()),
+        lambda row: (row | {"seed": 7} | {"name": "x"}).get("seed"),
+        len,
+    ],
+)
+def test_a_column_that_was_not_loaded_does_not_look_missing(tmp_path, read):
+    expected = [read(row) for row in ROWS]
+    assert [read(row) for row in store_and_load_seeds(tmp_path, ROWS)] == expected
+    assert [read(compact_row(row)) for row in ROWS] == expected
+
+
+def test_a_row_never_takes_the_values_of_another_trial(tmp_path):
+    rows = store_and_load_seeds(tmp_path, ROWS)
+    store_and_load_seeds(tmp_path, ROWS[::-1])
+    assert column_names(rows) == ["key", "lost_writes", "seed", "stale_share", "mine"]
+    assert [row["seed"] for row in rows] == [0, 1]
+    for row in rows:
+        with pytest.raises(InputError, match="changed while it was being read"):
+            row.get("lost_writes")
+
+
+def test_a_large_report_and_the_summary_load_every_column_that_they_read(tmp_path, monkeypatch):
+    """If this test fails, the report is right but slow. Add the columns to `DRAWN_FROM`."""
+    late = set()
+    read = CompactRow.__getitem__
+
+    def note_late_columns(row, name):
+        copy = row | {}
+        value = read(copy, name)
+        if copy._values is not row._values:
+            late.add(name)
+        return value
+
+    monkeypatch.setattr(CompactRow, "__getitem__", note_late_columns)
+    monkeypatch.setattr(sweep_page, "MOST_ROWS", 1)
+    manifest = STORED.manifest()
+    outputs = []
+    for rows in (STORED.ordered(), list(STORED.ordered())):
+        page = tmp_path / "report.html"
+        sweep_page.write_report(rows, manifest, [], page)
+        outputs.append(
+            (hash(page.read_text()), sweep_page.summarize_default_and_sizes(rows, manifest))
+        )
+    assert outputs[0] == outputs[1]
+    assert not late
