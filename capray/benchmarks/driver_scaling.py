@@ -15,6 +15,7 @@ import os
 import shutil
 import subprocess
 import sys
+import tempfile
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any, Final
@@ -37,8 +38,9 @@ def _run_probe(*arguments: object) -> Any:
     if not shutil.which(python):
         raise invalid_value(PYTHON_VARIABLE, python, "a Python interpreter that has capray")
     probe = Path(__file__).parents[1] / "commands" / "support" / "driver_probe.py"
-    command = [python, "-P", str(probe), *map(str, arguments)]
-    ended = subprocess.run(command, capture_output=True, text=True, check=False)
+    with tempfile.TemporaryDirectory() as folder:
+        command = [python, "-P", str(probe), folder, *map(str, arguments)]
+        ended = subprocess.run(command, capture_output=True, text=True, check=False)
     if ended.returncode:
         reason = ended.stderr.strip().rpartition("\n")[2]
         raise TrialsFailed(f"the benchmark's sweep exited with code {ended.returncode}: {reason}")

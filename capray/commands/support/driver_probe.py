@@ -1,7 +1,7 @@
 """Run one sweep in Ray tasks, and print what the driver needed as a line of JSON.
 
-    python -P driver_probe.py cost TRIALS
-    python -P driver_probe.py utilization CPUS TRIALS_PER_CPU SLEEP_S
+    python -P driver_probe.py DIRECTORY cost TRIALS
+    python -P driver_probe.py DIRECTORY utilization CPUS TRIALS_PER_CPU SLEEP_S
 
 `capray bench` runs this file as a script, because peak memory can be measured only once in a
 process. The script uses only what version 0.5.0 had, so it can measure another installation too.
@@ -14,7 +14,6 @@ import json
 import os
 import resource
 import sys
-import tempfile
 import time
 from contextlib import redirect_stdout
 from pathlib import Path
@@ -89,7 +88,6 @@ def record_sleeps(
 
 if __name__ == "__main__":
     os.environ.pop("RAY_ADDRESS", None)  # The benchmark always starts its own Ray.
-    numbers = map(json.loads, sys.argv[2:])
-    with tempfile.TemporaryDirectory() as folder:
-        measure = measure_cost if sys.argv[1] == "cost" else record_sleeps
-        print(json.dumps(measure(Path(folder) / "sweep", *numbers)))
+    _, folder, kind, *numbers = sys.argv
+    measure = measure_cost if kind == "cost" else record_sleeps
+    print(json.dumps(measure(Path(folder), *map(json.loads, numbers))))

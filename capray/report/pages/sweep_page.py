@@ -90,7 +90,7 @@ from capray.theme import database_name
 
 DRAWN_FROM = (  # the columns that are kept in memory, besides those of `expand_columns`
     *("key", "policy", "record", "duration_us", "fault_touched_nothing", "linearizable"),
-    *("real_server", "machine_busy", "lost_writes_provable"),
+    *("real_server", "machine_busy", "lost_writes_provable", "stale_reads_final"),
     *UNSETTLED_COLUMNS,
     *COORDINATES,
     *FIRST,
