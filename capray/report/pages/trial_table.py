@@ -69,7 +69,7 @@ def trials_table(
     If the rows are means of grid points, `stand_for` is the total number of trials behind them.
     """
     unit = f"points (each the mean over its trials, {stand_for} in all)" if stand_for else "trials"
-    replaced = {
+    replaced: dict[str, list[Any]] = {
         "label": [row.get("label") or row.get("policy") for row in rows],
         "replay": list(_replay_templates(manifest, rows)),
     }
