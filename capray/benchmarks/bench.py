@@ -88,7 +88,7 @@ def ray_figures() -> Iterator[Figure]:
     from capray.engines.ray_cluster import start_ray
     from capray.engines.tasks import run_tasks
 
-    start_ray()
+    start_ray("local")
     fleet = Fleet()
     scenario = quorum_scenario(load="500ms")
     list(fleet.run([(0, quorum_scenario(load="20ms"), 0)]))

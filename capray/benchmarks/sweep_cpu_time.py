@@ -116,7 +116,7 @@ def compare_actors_with_tasks(name: str, jobs: list[Job]) -> Iterator[Figure]:
     """
     from capray.engines.ray_cluster import start_ray
 
-    start_ray()
+    start_ray("local")
     tasks = _time_engine("tasks", jobs)
     for engine in ("mixed", "actors"):
         timed = _time_engine(engine, jobs)

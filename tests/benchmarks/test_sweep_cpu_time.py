@@ -23,7 +23,7 @@ def fake_engines(monkeypatch: pytest.MonkeyPatch, **outcome_of_first_job: Any) -
         rows[jobs[0][0]] = outcome_of_first_job.get(engine, {"record": "aa"})
         return TimedRun(rows, {"tasks": 2.0, "mixed": 3.0, "actors": 5.0}[engine], 1.0)
 
-    monkeypatch.setattr("capray.engines.ray_cluster.start_ray", lambda: None)
+    monkeypatch.setattr("capray.engines.ray_cluster.start_ray", lambda _: None)
     monkeypatch.setattr(sweep_cpu_time, "_time_engine", time_engine)
     return sizes
 
