@@ -31,6 +31,7 @@ class Operator:
     def __init__(self, owner: Replica, settings: MySqlSettings) -> None:
         self.owner, self.promote_after_us = owner, settings.promote_after_us
         self.node = settings.operator_node(owner.nodes)
+        self.settings = settings
         self.choice = Poll(0, 0)
         self.responses: dict[int, GtidSet] = {}  # the responses to the latest check
         self.silent_us = 0  # how long the source has not responded
@@ -100,7 +101,9 @@ class Operator:
         self.silent_us = 0 if self.choice.source in responses else self.silent_us + POLL_US
         is_due = 0 < self.promote_after_us <= self.silent_us and self.switchover is None
         if is_due and 2 * len(responses) >= self.owner.nodes:
-            best = max(sorted(responses), key=lambda node: max(responses[node].items(), default=()))
+            order = self.settings.promotion_order(self.owner.nodes)
+            candidates = [node for node in order if node in responses]
+            best = max(candidates, key=lambda node: max(responses[node].items(), default=()))
             self.choice, self.silent_us = Poll(self.choice.epoch + 1, best), 0
             self.owner.persist((OPERATOR, (self.choice.epoch, best)))
         self._poll()

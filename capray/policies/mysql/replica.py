@@ -52,7 +52,8 @@ Simplifications:
   configured read-only mode after a failed join, so a real server outside its group may accept
   writes unless `super_read_only` is set.
 - Servers cannot be added, removed or wiped.
-- Clients find the primary by trying all hosts, as libpq does. MySQL Router is not modelled.
+- Clients find the primary by trying each of `client_hosts` in turn, as PostgreSQL's libpq does.
+  Connector/J and MySQL Router are not modelled.
 """
 
 from __future__ import annotations
@@ -124,7 +125,7 @@ class MySql(Replica):
         self.has_server = node in hosts
         self.server = self.SERVERS[settings.replication](self, settings)
         timeout_us = settings.client_timeout_us
-        self.driver = MySqlDriver(self, hosts, timeout_us, timeout_us)
+        self.driver = MySqlDriver(self, settings.client_hosts or hosts, timeout_us, timeout_us)
         self.handlers: dict[type[Message], Callable[[int, Any], None]] = {
             **self.server.handlers,
             Select: self._on_query,

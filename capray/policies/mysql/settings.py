@@ -91,6 +91,10 @@ class MySqlSettings(SessionSettings, frozen=True, kw_only=True):
     routing: Where the client on each node sends its requests. With `primary`, it looks for a
         writable server. With `local-reads`, it does so only for writes. With `local`, it uses only
         the server on its own node. The default, `primary`, was chosen for capray.
+    client_hosts: The nodes among which the client on each node looks for a writable server, such
+        as one node in each zone. If several replicas are the most advanced, the operator promotes
+        a listed one. The clients never find a primary that they do not list. The default, chosen
+        for capray, lists all servers.
     client_timeout: How long the client on a node waits for a connection or a response before it
         closes the connection. The default, 1 s, was chosen for capray.
     """
@@ -130,6 +134,7 @@ class MySqlSettings(SessionSettings, frozen=True, kw_only=True):
     group_replication_paxos_single_leader: bool = False
     routing: Literal["primary", "local-reads", "local"] = "primary"
     client_timeout_us: Time = 1_000_000
+    client_hosts: tuple[int, ...] = ()
 
     usual: ClassVar = {
         "promote_after replication": ("15s async", "15s semisync", "0s group"),
@@ -167,6 +172,11 @@ class MySqlSettings(SessionSettings, frozen=True, kw_only=True):
         """Return the node that runs the failover tool."""
         return nodes - 1 if self.failover_tool_node < 0 else self.failover_tool_node
 
+    def promotion_order(self, nodes: int) -> list[int]:
+        """Return the nodes in the order in which the operator prefers equally advanced replicas."""
+        listed = () if self.routing == "local" else self.client_hosts
+        return sorted(range(nodes), key=lambda node: node not in listed)
+
     def guaranteed_isolation(self, level: str) -> str:
         """Return read committed for REPEATABLE READ, because InnoDB allows lost updates there."""
         return "read-committed" if level == "repeatable-read" else level
@@ -186,3 +196,7 @@ class MySqlSettings(SessionSettings, frozen=True, kw_only=True):
         yield "failover_tool_node", tool, -1 <= tool < nodes, accepts
         fits = mode != "none" or self.routing == "primary"
         yield "routing", self.routing, fits, "primary, because only node 0 runs a server"
+        hosts = self.client_hosts
+        servers = range(1 if mode == "none" else nodes)
+        accepts = f"different nodes that run a server, from 0 to {servers[-1]}"
+        yield "client_hosts", hosts, len(set(hosts).intersection(servers)) == len(hosts), accepts

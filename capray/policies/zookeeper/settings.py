@@ -38,6 +38,9 @@ class ZooKeeperSettings(Settings, frozen=True):
         does, like a real server, except in stories and `Cluster`, which script their own timing.
     init_limit: The number of ticks within which a follower must connect to its leader and catch up.
         ZooKeeper calls it initLimit. The default is 10, as in zoo_sample.cfg of version 3.8.
+    connect_to_learner_master_limit: The number of ticks within which a follower or an observer must
+        open its TCP connection to the leader. ZooKeeper calls it connectToLearnerMasterLimit. The
+        default is 0, which means init_limit, as in Learner.connectToLeader.
     sync_limit: The number of ticks without a message after which a leader and a follower
         disconnect. ZooKeeper calls it syncLimit. The default is 5, as in zoo_sample.cfg of version
         3.8.
@@ -108,6 +111,7 @@ class ZooKeeperSettings(Settings, frozen=True):
     restart_pause_us: Pause = 10_000_000
     load_after_crash: bool | None = None
     voters: Annotated[int, Meta(ge=0)] = 0
+    connect_to_learner_master_limit: Annotated[int, Meta(ge=0)] = 0
 
     def voting_nodes(self, nodes: int) -> range:
         """Return the nodes that are not observers.

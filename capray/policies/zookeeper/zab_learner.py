@@ -93,6 +93,7 @@ class Learner:
         self.stage = REGISTERING
         self.epoch = 0
         self.tries = 0
+        self.started_at = peer.elapsed
         self.socket = Socket(peer, self.on_timer)
         self.buffered: list[Proposal | Commit] = []
         self.covered = 0  # how many transactions of the log NEWLEADER covers
@@ -135,8 +136,24 @@ class Learner:
     # ---- phase 1: discovery ----------------------------------------------------------------------
     def register(self) -> None:
         """Introduce this follower to the leader (FOLLOWERINFO), and count the attempt."""
+        peer = self.peer
         self.tries += 1
-        self.peer.send(self.leader, FollowerInfo(self.peer.accepted))
+        if ticks := peer.settings.connect_to_learner_master_limit:
+            # All attempts share this limit (Learner.connectToLeader).
+            remaining_us = self.started_at + ticks * peer.settings.tick_time_us - peer.elapsed
+            if remaining_us <= 0:
+                peer.look()
+                return
+            self.socket.arm(remaining_us)
+            # A connection that has been open since the start of the trial has no handshake to time.
+            peer.close(self.leader)
+        peer.send(self.leader, FollowerInfo(peer.accepted))
+
+    def on_connected(self) -> None:
+        """Replace the connect timeout with the read timeout of initLimit (Learner.createSocket)."""
+        settings = self.peer.settings
+        if settings.connect_to_learner_master_limit and self.stage == REGISTERING:
+            self.socket.arm(settings.init_limit * settings.tick_time_us)
 
     def on_not_leading(self, message: NotLeading) -> None:
         """Retry a connection that the leader refused, or start an election after five attempts."""

@@ -107,7 +107,8 @@ class Operator:
             silent_us = 0 if self.source in responses else silent_us + POLL_US
             has_quorum = 2 * len(responses) >= len(self.hosts)
             if 0 < promote_after_us <= silent_us and has_quorum and not self.is_switching:
-                candidates = [host for host in self.hosts if host in responses]
+                order = self.settings.promotion_order(len(self.hosts))
+                candidates = [self.hosts[node] for node in order if self.hosts[node] in responses]
                 self.source = max(candidates, key=responses.__getitem__)
                 self.epoch, silent_us = self.epoch + 1, 0
                 self._save()

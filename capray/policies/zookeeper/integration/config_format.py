@@ -21,7 +21,7 @@ from capray.configs.topology import count_servers
 
 _TIMES = {"tickTime": "tick_time", "initLimit": "init_limit", "syncLimit": "sync_limit"}
 _VARIABLES = "ZOO_(?:TICK_TIME|INIT_LIMIT|SYNC_LIMIT)|(?:SERVER_)?JVMFLAGS"
-_FILE_ONLY_KEYS = "tickTime|initLimit|syncLimit|reconfigEnabled"
+_FILE_ONLY_KEYS = "tickTime|initLimit|syncLimit|connectToLearnerMasterLimit|reconfigEnabled"
 _OBSERVER = re.compile(r":observer\b", re.IGNORECASE)
 _OFFICIAL_IMAGE = r"^(?:(?:[\w.]+/)*library/|docker\.io/)?zookeeper(?:[:@]|$)"
 
@@ -150,8 +150,9 @@ FORMAT = ConfigFormat(
     not_modelled={
         "forceSync": "yes",
         **dict.fromkeys(("minSessionTimeout", "maxSessionTimeout", "oraclePath")),
+        "observerMasterPort": None,
     },
-    harmless="minSessionTimeout maxSessionTimeout",
+    harmless="minSessionTimeout maxSessionTimeout observerMasterPort",
     known_keys="""dataDir dataLogDir clientPort secureClientPort maxClientCnxns standaloneEnabled
         autopurge.snapRetainCount autopurge.purgeInterval 4lw.commands.whitelist snapCount
         admin.enableServer admin.serverPort quorumListenOnAllIPs dynamicConfigFile preAllocSize""",

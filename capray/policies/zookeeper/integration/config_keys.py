@@ -9,6 +9,7 @@ FILES: Files = {
         "tick_time": "tickTime={ms}",
         "init_limit": "initLimit={}",
         "sync_limit": "syncLimit={}",
+        "connect_to_learner_master_limit": "connectToLearnerMasterLimit={}",
         "reconfig_enabled": "reconfigEnabled={}",
         "connection_timeout": "cnxTimeout={ms}",
     },
