@@ -46,6 +46,7 @@ nav:
       - ray-cluster.md
       - adding-a-database.md
   - Results:
+      - cap-tradeoff.md
       - main-experiment.md
       - cluster-size.md
       - validation.md

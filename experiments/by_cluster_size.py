@@ -187,6 +187,7 @@ def build_real_sweep(scale: str = "default") -> capray.Sweep:
             build_real_grid(policy, nodes)
             for policy, sizes in sizes_by_policy.items()
             for nodes in sizes
+            if any(variant.policy == policy for variant in CONFIGURATIONS)
         ),
         seeds=1,
         at="3s",
@@ -298,6 +299,14 @@ def with_real_markers(panel: Panel, real: list[dict]) -> Panel:
     return panel._replace(real_points=markers)
 
 
+def describe_durations(seconds: dict[str, int]) -> str:
+    """Say how long the partition lasts, given its seconds for each policy."""
+    phrases = sorted({f"{seconds[policy]} s" for policy in seconds if policy != "cassandra"})
+    if "cassandra" in seconds:
+        phrases.append(f"{seconds['cassandra']} s for Cassandra, which has no failover")
+    return ", or ".join(phrases)
+
+
 def size_curves(results: capray.Results) -> Curves:
     """Return the figure, which has a panel for each database and side."""
     writes = with_writes_by_side(results.frame())
@@ -305,8 +314,8 @@ def size_curves(results: capray.Results) -> Curves:
     seeds = format_count(writes["seed"].n_unique(), "seed")
     caption = (
         f"Simulated clusters in three zones. The lines join means of {seeds} "
-        f"with 95% confidence intervals. The partition lasts {seconds['kafka']} s, or "
-        f"{seconds['cassandra']} s for Cassandra, which has no failover. MySQL, Patroni and Kafka "
+        f"with 95% confidence intervals. The partition lasts {describe_durations(seconds)}. "
+        "MySQL, Patroni and Kafka "
         "have one client on each side, whose driver lists every node unless noted. ZooKeeper and "
         f"Cassandra get writes on every node. Kafka and Cassandra have {KEYS} keys. A failover "
         "loses the writes that MySQL and Patroni acknowledge on the minority side."

@@ -12,14 +12,14 @@ all messages pass through a network actor, which applies the partition. Every en
 results, and `--engine local` needs no Ray.
 """
 
-import polars as pl
+import sys
 
 import capray
 
 METRICS = [
     "availability_during_minority",
     "availability_during_majority",
-    "stale_share_ordered_during",
+    "stale_read_fraction_during",
     "lost_writes",
 ]
 
@@ -69,27 +69,7 @@ def build_sweep(small: bool) -> capray.Sweep:
     )
 
 
-def answer(trials: pl.DataFrame) -> str:
-    """Say what the databases give up in the longest partition of the largest cluster."""
-    nodes = trials["nodes"].max()
-    trials = trials.filter(nodes=nodes)
-    longest_us = trials["duration_us"].max()
-    sentences = []
-    for label in trials["label"].unique(maintain_order=True):
-        own = trials.filter(label=label)
-        available = own.filter(duration_us=longest_us)["availability_during_minority"].mean()
-        sentence = f"{label} serves a mean of {available:.0%} of the minority's requests"
-        if first_us := own.filter(pl.col("lost_writes") > 0)["duration_us"].min():
-            sentence += f", and first loses writes at {first_us / 1e6:g} s"
-        sentences.append(f"{sentence}.")
-    lossy = trials.filter(pl.col("lost_writes") > 0)["label"].n_unique()
-    return (
-        f"On {nodes} nodes, {lossy} of {len(sentences)} configurations lose acknowledged writes in "
-        f"partitions of up to {longest_us / 1e6:g} s. In the longest one, {' '.join(sentences)}"
-    )
-
-
 if __name__ == "__main__":
     results = capray.run_sweep_script(build_sweep, __doc__)
-    print(answer(results.frame()))
-    print("Plot:", capray.plot_curves(results, results.path / "plot.html", metrics=METRICS))
+    plot = capray.plot_curves(results, results.path / "plot.html", metrics=METRICS)
+    print("Plot:", plot, file=sys.stderr)  # With --json, standard output has only JSON.

@@ -14,13 +14,15 @@ all messages pass through a network actor, which applies the partition. Every en
 results, and `--engine local` needs no Ray.
 """
 
+import sys
+
 import polars as pl
 
 import capray
 
 NODES, KEYS, START_US = 5, 40, 2_000_000
 TITLE = f"Repair of {KEYS} keys that were written during a network partition"
-METRICS = ["convergence_us", "stale_share_ordered_after"]
+METRICS = ["convergence", "stale_read_fraction_after"]
 # For each configuration, whether it has hinted handoff and whether it has read repair.
 MECHANISMS = {
     "Hints and read repair": (True, True),
@@ -82,10 +84,10 @@ def answer(trials: pl.DataFrame) -> str:
     counts, details = [], []
     for label in MECHANISMS:
         own = trials.filter(label=label)
-        times = own["convergence_us"] / 1e6  # The time is null if a trial did not converge.
+        times = own["convergence"] / 1e6  # The time is null if a trial did not converge.
         took = f" within {times.max():.0f} s" if times.count() else ""
         counts.append(f"{times.count()} of {len(own)} trials")
-        stale = f"{own['stale_share_ordered_after'].mean():.1%} of the later reads were stale"
+        stale = f"{own['stale_read_fraction_after'].mean():.1%} of the later reads were stale"
         details.append(f"With {label.lower()}, {counts[-1]} converged{took}, and {stale}.")
     first, *_, last = (f"{count} with {label.lower()}" for count, label in zip(counts, MECHANISMS))
     return " ".join([f"Replicas converged in {first}, and in {last}.", *details])
@@ -93,6 +95,6 @@ def answer(trials: pl.DataFrame) -> str:
 
 if __name__ == "__main__":
     results = capray.run_sweep_script(build_sweep, __doc__)
-    print(answer(results.frame()))
+    print(answer(results.frame(*METRICS)), file=sys.stderr)
     plot = results.path / "plot.html"
-    print("Plot:", capray.plot_curves(results, plot, metrics=METRICS, title=TITLE))
+    print("Plot:", capray.plot_curves(results, plot, metrics=METRICS, title=TITLE), file=sys.stderr)

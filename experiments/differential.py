@@ -8,8 +8,9 @@ the write outage, the lost writes and the availability beside those of a rule of
 predicted against real values. Each schedule that differs is written as a scenario file, and the exit
 code is 0 only if every schedule agrees.
 
-A real trial takes one to two minutes, and up to three run at once on two cores. To resume after an
-interruption, run the same command again. docs/real-servers.md says how to install the servers.
+A real trial takes one to two minutes, and up to three run at once on two cores. `--fleets` sets that
+number. To resume after an interruption, run the same command again.
+docs/real-servers.md says how to install the servers.
 """
 
 from capray.commands.differential import run_differential

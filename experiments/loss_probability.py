@@ -11,6 +11,8 @@ Every engine gives identical results. `--engine local` takes about 7 minutes of 
 default engine, which makes every node a Ray actor, takes several times as long.
 """
 
+import sys
+
 import polars as pl
 
 import capray
@@ -85,6 +87,6 @@ def draw_plot(results: capray.Results) -> str:
 
 if __name__ == "__main__":
     results = capray.run_sweep_script(build_sweep, __doc__)
-    print(answer(results.frame()))
+    print(answer(results.frame()), file=sys.stderr)
     (results.path / "plot.svg").write_text(draw_plot(results), encoding="utf-8")
-    print("Plot:", results.path / "plot.svg")
+    print("Plot:", results.path / "plot.svg", file=sys.stderr)

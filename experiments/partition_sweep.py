@@ -256,11 +256,17 @@ SEEDS = {"ci": 3, "default": 10, "real": 1, "wide": 3, "full": 20}
 
 def build_sweep(scale: str, seeds: int | None = None) -> capray.Sweep:
     """Return the sweep at a scale of `GRIDS`. With `seeds`, every point gets that many seeds."""
-    grids = GRIDS[scale]
+    variants = VARIANTS if scale == "full" else CONFIGURATIONS
+    # A grid may select a configuration that you have deleted from CONFIGURATIONS.
+    grids = []
+    for each in GRIDS[scale]:
+        kept = tuple(label for label in each.labels if label in labels(*variants))
+        if kept or not each.labels:
+            grids.append(replace(each, labels=kept))
     names = {"default": "partition-sweep", "ci": "ci-partition-sweep"}
     return capray.Sweep(
         name=names.get(scale, f"partition-sweep-{scale}"),
-        variants=VARIANTS if scale == "full" else CONFIGURATIONS,
+        variants=variants,
         grids=grids if seeds is None else tuple(replace(each, max_seeds=0) for each in grids),
         seeds=SEEDS[scale] if seeds is None else seeds,
         after="20s",  # Without this line, each trial continues until the cluster has settled.

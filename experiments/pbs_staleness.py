@@ -3,21 +3,21 @@
 This script reproduces Table 4 and the curves of "Probabilistically Bounded Staleness" (Bailis et al.,
 VLDB 2012) with the `cassandra` policy.
 
-How likely does a read, asked t after a write's commit, return that write, when R + W <= N? Replicas
-hold a key each, coordinators none; read repair, hints and anti-entropy are off, reads go to all
-replicas; each message class has the latency that the paper fitted to production. Without --fit,
-every setup with published values; with it, one setup, which may be one that nobody published, from
-more samples.
+It estimates the probability that a read returns a write that was committed a time t earlier, if
+R + W <= N. The coordinators store no data and send each read to all replicas. Read repair, hinted
+handoff and anti-entropy are off, and the latencies are those that the paper fitted to production.
+By default, the script runs every setup with published values. `--fit` selects a single setup, which
+gets more samples. The batches of samples run in Ray tasks, or without Ray with `--engine local`.
 
     python experiments/pbs_staleness.py --scale ci
     python experiments/pbs_staleness.py --fit wan --n 3 --r 1 --w 1 --t 50 --t 113
 
-`within`: the accepted range (99.9th percentiles within 3 % of the published one; P(fresh) at 0
-within 0.5 points; P(fresh) at the published t in [.9985, .9992], since that t is where an estimate
-first crossed .999 and so is biased low) and the 99.9 % interval of the simulated value have some
-value in common. At full scale (2 million samples) the interval hardly widens the range; at ci scale
-(3,000) it does: by 3 points at most at t = 0, by .005 at the published t, and a 99.9th percentile,
-which hangs on 3 samples there, is told only from one of about half the size or twice.
+A result agrees with the paper (`within`) if its 99.9% confidence interval overlaps the accepted
+range. That range is 3% around a published p99.9 latency, and 0.5 percentage points around the
+probability of a fresh read at t = 0. At the published t, it is 0.9985 to 0.9992, because the paper
+reports where its estimate first crossed 0.999. With the 2 million samples of the full scale, the
+interval adds almost nothing. With the 3,000 samples of `--scale ci`, it adds up to 3 percentage
+points at t = 0, and a p99.9 latency must be off by a factor of about 2 to disagree.
 """
 
 import sys
@@ -25,24 +25,46 @@ from pathlib import Path
 
 import msgspec
 
-from capray.commands.support.experiment_script_cli import main, parser
+from capray.commands.reproduce import check_stored_batches
+from capray.commands.support.experiment_script_cli import (
+    add_result_options,
+    engine_config_from_args,
+    main,
+    parser,
+)
 from capray.commands.support.options import command_line
 from capray.commands.support.sweep_options import name_for
 from capray.commands.sweep_progress_and_report import Progress
 from capray.studies.framework.measured_vs_published import print_answers
 from capray.studies.pbs.page import draw
-from capray.studies.pbs.study import all_answers, options, published_values, run_study, study_of
+from capray.studies.pbs.study import (
+    all_answers,
+    engine_for_batches,
+    options,
+    published_values,
+    run_study,
+    study_of,
+)
 
 
 def script() -> None:
     asked = parser(__doc__ or "", engine="tasks")
     options(asked)
+    add_result_options(asked)
+    asked.ignore(("until_interval", "max_seeds"), "--samples sets the precision of this study")
+    asked.ignore(["all_details"], "this study always prints all of its results")
+    asked.ignore(["dashboard"], "this study starts no actors")
     given = asked.parse_args()
+    given.engine = engine_for_batches(given.engine)
+    config = engine_config_from_args(given)
+    config.validate()
     anchors = published_values()
     study, plain = study_of(given, anchors)
     name = name_for(study.name, msgspec.structs.replace(study, name=""), plain)
     study = msgspec.structs.replace(study, name=name)
     directory = given.out or Path("results") / name
+    if given.check_stored:
+        sys.exit(check_stored_batches(study, directory, config, given.json, given.fresh))
     progress = Progress()
     where = (given.engine, given.address)
     try:
@@ -53,7 +75,7 @@ def script() -> None:
         progress.close()
     page = draw(directory)
     print_answers(all_answers(study, rows, anchors), (), given.json)
-    last = f"{len(rows)} batches, digest {digest}\nreport: {page}"
+    last = f"{len(rows)} batches, digest {digest}\nReport: {page}"
     print(last, file=sys.stderr if given.json else sys.stdout)
 
 

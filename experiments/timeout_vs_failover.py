@@ -11,6 +11,7 @@ all messages pass through a network actor, which applies the partition. Every en
 results, and `--engine local` needs no Ray.
 """
 
+import sys
 from pathlib import Path
 
 import plotly.express as px
@@ -53,11 +54,11 @@ def build_sweep(small: bool) -> capray.Sweep:
 
 def plot_failover_time(results: capray.Results, path: Path) -> None:
     """Plot the mean failover time against the timeout, with the range over the seeds."""
-    sweep, trials = results.manifest()["spec"], results.frame("failover_write_us")
+    sweep, trials = results.manifest()["spec"], results.frame("failover_write")
     timeouts = pl.DataFrame([{"label": it["label"], **it["about"]} for it in sweep["variants"]])
-    seconds = pl.col("failover_write_us") / 1e6
+    seconds = pl.col("failover_write") / 1e6
     # The time is null if no failover happened. A mean skips such trials, so the title counts them.
-    never = trials["failover_write_us"].null_count()
+    never = trials["failover_write"].null_count()
     title = f"Failover time after the leader is isolated (mean and range, n = {sweep['seeds']})"
     title += f"<br>{never} of {len(trials)} trials never failed over" if never else ""
     means = (
@@ -93,4 +94,4 @@ if __name__ == "__main__":
     results = capray.run_sweep_script(build_sweep, __doc__)
     plot = results.path / "plot.html"
     plot_failover_time(results, plot)
-    print("Plot:", plot)
+    print("Plot:", plot, file=sys.stderr)  # With --json, standard output has only JSON.

@@ -37,7 +37,7 @@ CHOICES = (
 )  # fmt: skip
 NAMES_OF = {"C": "Read-one/write-all (2PC)", "A": "Cassandra ONE, RF=2"}
 TITLE = "Two nodes, with and without a partition"
-METRICS = ["availability_during_write", "availability_during_read", "stale_share_ordered_during"]
+METRICS = ["availability_during_write", "availability_during_read", "stale_read_fraction_during"]
 
 
 def sweep_of(given: Namespace) -> capray.Sweep:

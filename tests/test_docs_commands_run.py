@@ -44,6 +44,7 @@ SHORTENED = {
     r"--config \S+(?= --engine real)": r"\g<0> --fault isolate-leader=5s",
     r"experiment (loss_probability|planned_restarts)": r"\g<0> --scale ci",
     r"(by_partition_duration|by_cluster_size)\.py[\s\\]+--(seeds 10|scale full)": r"\1.py --scale ci",
+    r"^python (experiments/cap_tradeoff|my_tradeoff)\.py": r"\g<0> --scale ci",
     r"by_cluster_size\.py --engine real": r"\g<0> --scale ci",
     r"--schedules 12 --power$": "--schedules 1 --policy etcd redis",
     r"--for 10min": "--for 5s",

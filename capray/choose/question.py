@@ -157,7 +157,7 @@ def _at_rate(question: TuningQuestion, rate: float) -> TuningQuestion:
     The question is unchanged if the user has set a rate, or if `rate` is not below the default.
     """
     load = question.raw.get("workload", {})
-    if "rate" in load or rate >= MOST_A_SECOND:
+    if "rate" in load or "total_rate" in load or rate >= MOST_A_SECOND:
         return question
     rate = float(f"{rate:.1g}")
     raw = {**question.raw, "workload": {**load, "rate": rate}}

@@ -227,7 +227,11 @@ def _question(
         ),
     ]
     if "rate" in overrides:
-        raw["workload"] = {**raw.get("workload", {}), "rate": overrides.pop("rate")}
+        from capray.scenario.workload import override_workload
+
+        raw["workload"] = override_workload(
+            raw.get("workload", {}), {"rate": overrides.pop("rate")}
+        )
     config, moves = None, parse_settings_to_vary(choices["vary"])
     if config_files:
         raw |= overrides

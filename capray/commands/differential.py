@@ -9,12 +9,12 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from capray.atomic_write import replace_file
-from capray.commands.support.experiment_script_cli import Help, Parser
+from capray.commands.support.experiment_script_cli import parser as script_parser
 from capray.commands.support.options import command_line
 from capray.commands.sweep_progress_and_report import RealProgress
 from capray.commands.terminal.stdout import print_table
 from capray.commands.terminal.wrap_and_progress import print_wrapped
-from capray.engines.engine import REAL, Engine, EngineConfig, parse_fleet_count
+from capray.engines.engine import IGNORED_OPTIONS, REAL, Engine, EngineConfig, parse_fleet_count
 from capray.errors import TrialsFailed, invalid_value
 from capray.plain_data import Row
 from capray.real.stored_records import is_real
@@ -38,19 +38,24 @@ PLOT, DISAGREEMENTS = "plot.svg", "disagreements"
 
 def parse_options(description: str) -> Namespace:
     """Parse the script's command line. Raises InputError for an invalid option."""
-    parser = Parser(description=description, formatter_class=Help)
+    parser = script_parser(description, REAL, offers_real=True, scales=["default"])
+    parser.set_defaults(out=Path("results/my-differential"))
+    parser.ignore(("address", *IGNORED_OPTIONS[REAL]), "the trials run on local real servers")
+    parser.ignore(
+        ("scale", "seeds", "until_interval", "max_seeds"), "--schedules counts the trials"
+    )
     add = parser.add_argument
     add("--policy", nargs="+", choices=list(SETTINGS), help="The databases. The default is all.")
     add("--schedules", type=int, default=10, help="The number of schedules for each database.")
     add("--first", type=int, default=0, help="The number of the first schedule.")
-    add("--out", type=Path, default=Path("results/my-differential"), help="The results directory.")
-    add("--fresh", action="store_true", help="Delete the directory's existing results first.")
     add("--stored", action="store_true", help="Start no server, and judge the stored real trials.")
     add("--power", action="store_true", help="Also judge models with a doubled or halved timeout.")
     add("--server-path", action="append", default=[], metavar="DIR", help="A server's directory.")
-    add("--fleets", default="auto", help="The number of real clusters that run at once.")
-    add("--json", action="store_true", help="Print one line of JSON for each schedule.")
     given = parser.parse_args()
+    if given.engine != REAL:
+        raise invalid_value(
+            "engine", given.engine, "only real, because the script tests the models"
+        )
     if not 1 <= given.schedules <= MOST_SCHEDULES:
         raise invalid_value("schedules", given.schedules, f"a number from 1 to {MOST_SCHEDULES}")
     if given.first < 0:

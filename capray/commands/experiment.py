@@ -27,14 +27,14 @@ from capray.studies.framework.measured_vs_published import print_answers
 from capray.studies.framework.scripts import PACKAGE, scripts
 from capray.studies.framework.study import Study, read_study_results, study_named
 from capray.sweep.grid import Sweep
-from capray.sweep.ran_on import describe_where_trials_ran
+from capray.sweep.ran_on import summarize_where_trials_ran
 from capray.sweep.study_registry import (
     STUDIES,
     import_study_module,
 )
 
 # The experiments that answer capray's basic questions. Lists of experiments begin with them.
-MAIN = ("by_partition_duration", "by_cluster_size", "two_nodes", "cassandra_repair")
+MAIN = ("cap_tradeoff", "by_partition_duration", "by_cluster_size", "two_nodes", "cassandra_repair")
 
 
 def questions() -> dict[str, str]:
@@ -130,6 +130,6 @@ def run_study(name: str) -> None:
     store_custom_figures(directory, **results.page.figures)
     page = draw_study(results, directory)
     print_answers(results.answers, study.columns, arguments.json)
-    lines = [describe_where_trials_ran(results.manifest), f"{len(rows)} trials, digest {digest}"]
+    lines = [summarize_where_trials_ran(results.manifest), f"{len(rows)} trials, digest {digest}"]
     footer = "\n".join([*filter(None, lines), f"Report: {page}"])
     print(footer, file=sys.stderr if arguments.json else sys.stdout)

@@ -16,12 +16,14 @@ import textwrap
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import closing, contextmanager
 from heapq import merge
-from itertools import groupby
+from itertools import chain, groupby
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
+
+import msgspec
 
 from capray._compat.model_corrections import describe_model_corrections
-from capray.commands.terminal.stdout import print_table
+from capray.commands.terminal.rerun_differences import print_differences
 from capray.engines.engine import EngineConfig
 from capray.errors import InputError, invalid_value
 from capray.measures.corrections import describe_corrections
@@ -44,7 +46,10 @@ from capray.sweep.storage.manifest import Manifest
 from capray.sweep.storage.resume_checks import describe_spec_change
 from capray.sweep.trial_replay import scenario_of_row
 
-MOST_SHOWN = 100  # the most differences that are printed
+if TYPE_CHECKING:
+    from capray.studies.pbs.study import Study as PbsStudy
+
+MOST_SHOWN = 100  # the most differences that --json lists
 SETTLING_CORRECTION = (
     'A sweep without `after` now runs each trial until the cluster has settled. Set after = "20s" '
     "for the former length."
@@ -71,24 +76,47 @@ def check_stored_sweep(
     The code is 1 if the specification or a trial differs. Raises InputError if the results are
     missing or incomplete.
     """
-    if fresh:
-        raise InputError("fresh: --check writes nothing, so it cannot be combined with --fresh")
-    manifest = _read_reproducible_manifest(directory, where.engine)
-    stored = Results(directory).ordered()
-    if not stored:
-        accepts = "stored results with both manifest.json and trials.jsonl"
-        raise invalid_value("directory", str(directory), accepts)
+    manifest, stored = _read_results_to_check(directory, where.engine, fresh)
     sweep = inline_sweep_sample_files(keep_stored_fixed_seed_count(sweep, directory))
     if change := describe_spec_change(manifest, build_sweep_manifest(sweep, where.engine, "")):
-        if as_json:
-            print(json.dumps({"directory": str(directory), "equal": False, "spec_change": change}))
-        else:
-            print(f"{directory}: DIFFERS: the sweep no longer describes these results: {change}")
-        return 1
+        return _report_spec_change(directory, change, as_json)
     _warn_if_custom_code_changed(manifest, directory)
     may_be_longer = sweep.until_settled and not manifest["spec"].get("until_settled")
     with _run_in_temporary_directory(sweep, where) as rows:
         return _report_rerun(directory, manifest, stored, rows, as_json, may_be_longer)
+
+
+def check_stored_batches(
+    study: PbsStudy, directory: Path, where: EngineConfig, as_json: bool, fresh: bool
+) -> int:
+    """Check the results of a PBS study as `check_stored_sweep` checks those of a sweep."""
+    manifest, stored = _read_results_to_check(directory, where.engine, fresh)
+    spec = json.loads(msgspec.json.encode(study))
+    if changed := [name for name in spec if spec[name] != manifest["spec"].get(name)]:
+        return _report_spec_change(directory, f"they differ in {', '.join(changed)}", as_json)
+    with rerun(manifest, directory, where.engine, where.address) as rows:
+        return _report_rerun(directory, manifest, stored, rows, as_json)
+
+
+def _read_results_to_check(directory: Path, engine: str, fresh: bool) -> tuple[Manifest, LazyRows]:
+    """Return the manifest and the rows for `--check`. Raises InputError if they are incomplete."""
+    if fresh:
+        raise InputError("fresh: --check writes nothing, so it cannot be combined with --fresh")
+    manifest = _read_reproducible_manifest(directory, engine)
+    stored = Results(directory).ordered()
+    if not stored:
+        accepts = "stored results with both manifest.json and trials.jsonl"
+        raise invalid_value("directory", str(directory), accepts)
+    return manifest, stored
+
+
+def _report_spec_change(directory: Path, change: str, as_json: bool) -> int:
+    """Print how the specification differs from the stored one, and return the exit code."""
+    if as_json:
+        print(json.dumps({"directory": str(directory), "equal": False, "spec_change": change}))
+    else:
+        print(f"{directory}: DIFFERS: the sweep no longer describes these results: {change}")
+    return 1
 
 
 def _read_reproducible_manifest(directory: Path, engine: str) -> Manifest:
@@ -144,7 +172,7 @@ def _report_rerun(
     else:
         reason = _describe_mismatch(manifest["digest"], digest(stored), new_digest)
         print(f"{directory}: DIFFERS: {reason}")
-        _print_differences(differences, len(stored))
+        print_differences(differences, chain(stored, rows))
         _print_corrections(corrections, manifest)
     return 0 if is_equal else 1
 
@@ -206,18 +234,6 @@ def _warn_if_custom_code_changed(manifest: Manifest, directory: Path) -> None:
             f"{', '.join(changed)}: this code has changed since the results were made; {remedy}",
             file=sys.stderr,
         )
-
-
-def _print_differences(differences: Sequence[dict[str, Any]], total: int) -> None:
-    """Print a table of the differing values, and count how many of `total` trials have one."""
-    shown = [
-        [str(line[name]) for name in ("key", "column", "there", "now")]
-        for line in differences[:MOST_SHOWN]
-    ]
-    print_table([["trial", "column", "stored", "rerun"], *shown] if shown else [])
-    trials = len({line["key"] for line in differences})
-    more = f"; the first {MOST_SHOWN} are shown" if len(differences) > MOST_SHOWN else ""
-    print(f"{len(differences)} values differ, in {trials} of {total} trials{more}")
 
 
 @contextmanager

@@ -59,6 +59,8 @@ def sweep(
     set_: options.Set = [],
     zones: options.Zones = None,
     check: Annotated[bool, typer.Option("--check", help=CHECK_HELP)] = False,
+    total_rate: options.TotalRate = None,
+    keys: options.Keys = None,
 ) -> None:
     """Run a sweep, and write its results and an HTML report with plots.
 
@@ -66,7 +68,7 @@ def sweep(
     for example `capray sweep --policy etcd,zookeeper --durations 5s,10s --nodes 3,5`. An interrupted
     sweep resumes when you run the same command again.
     """
-    from capray.commands.support.sweep_axes import parse_sweep_axes, with_zones
+    from capray.commands.support.sweep_axes import parse_sweep_axes, with_workload, with_zones
     from capray.commands.support.sweep_options import (
         engine_config_from_options,
         resolve_name_and_directory,
@@ -83,8 +85,9 @@ def sweep(
     )
     wanted = add_metrics_and_axes_to_sweep(wanted, measure, parse_grid_options(wanted, grid))
     wanted = with_zones(apply_set_options(wanted, set_), zones)
-    is_changed = measure or grid or set_ or config or any(axes) or zones is not None
-    plain = seeds is None and until_interval is None and not is_changed
+    wanted = with_workload(wanted, total_rate, keys)
+    is_changed = measure or grid or set_ or config or any(axes)
+    plain = {seeds, until_interval, zones, total_rate, keys} == {None} and not is_changed
     wanted, directory = resolve_name_and_directory(
         apply_seed_stopping_options(wanted, until_interval, max_seeds), plain, out
     )
@@ -92,7 +95,7 @@ def sweep(
         directory = directory.with_name(f"{directory.name}-real")
     if check:
         _check_and_exit(wanted, directory, where, json_, fresh, open_)
-    sweep_and_report(wanted, directory, where, json_, command_line(), open_, fresh, all_)
+    sweep_and_report(wanted, directory, where, json_, command_line(), open_, fresh, all_, all_)
 
 
 def _check_and_exit(

@@ -20,7 +20,7 @@ from capray.engines.engine import EngineConfig
 from capray.plain_data import Row
 from capray.sweep.extend_seeds import keep_stored_fixed_seed_count, reuse_trials_of_fewer_seeds
 from capray.sweep.grid import Sweep, inline_sweep_sample_files
-from capray.sweep.ran_on import describe_where_trials_ran
+from capray.sweep.ran_on import summarize_where_trials_ran
 from capray.sweep.results import LazyRows, Results
 from capray.sweep.run import build_sweep_manifest, run_sweep
 from capray.sweep.study_registry import load_study
@@ -224,10 +224,12 @@ def sweep_and_report(
     show: bool = False,
     fresh: bool = False,
     every: bool = False,
+    in_detail: bool = False,
 ) -> None:
     """Run a sweep, render its report and print its summary.
 
-    `show` opens the report in a browser, and `every` also prints the digest.
+    `show` opens the report in a browser, and `every` also prints the digest. `in_detail` adds the
+    ranges over the seeds and the placement of roles.
     """
     live = LivePage(directory, show)
     digest, rows, reused = _run_with_page(sweep, live, where, command, fresh, whole=True)
@@ -251,13 +253,13 @@ def sweep_and_report(
         from capray.report.pages.sweep_page import summarize_default_and_sizes
 
         summary, sizes = summarize_default_and_sizes(rows, Results(directory).manifest())
-        print_answer(summary, sizes)
-        for line in describe_sweep_placements(sweep, summary.nodes):
+        print_answer(summary, sizes, in_detail)
+        for line in describe_sweep_placements(sweep, summary.nodes if in_detail else None):
             print_wrapped(line)
         print()
     if reused:
         print(_describe_reuse(reused, len(rows)))
-    if sentence := describe_where_trials_ran(Results(directory).manifest()):
+    if sentence := summarize_where_trials_ran(Results(directory).manifest()):
         print(f"Over all runs, {sentence}" if reused else sentence)
     if every or not _has_usual_rows(sweep):
         print(f"{len(rows)} trials, digest {digest}")

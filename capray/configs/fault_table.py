@@ -42,6 +42,7 @@ from capray.engines.engine import Engine, EngineConfig
 from capray.plain_data import Raw
 from capray.replica import SECOND
 from capray.scenario.scenario import Scenario
+from capray.scenario.workload import override_workload
 from capray.theme import format_duration
 
 DAY_US = 24 * 3600 * SECOND
@@ -206,7 +207,8 @@ def plan_fault_rows(
     """Return the runner for the cluster `raw`, and the rows of its table without any trials."""
     advice, rate = advice_of(raw["policy"]), max(2, REQUESTS_PER_SECOND // raw["nodes"])
     workload = {"rate": min(rate, 10), "arrivals": "even", "keys": advice.keys}
-    runner = FaultRunner({**raw, "workload": workload | raw.get("workload", {})}, engine, progress)
+    workload = override_workload(workload, raw.get("workload", {}))
+    runner = FaultRunner({**raw, "workload": workload}, engine, progress)
     scenario = runner.scenario({})
     levels = advice.levels(scenario.policy_settings)
     if not any(name in raw["settings"] for settings in levels.values() for name in settings):

@@ -16,6 +16,7 @@ from capray.report.curves import (
     AVAILABILITY,
     TITLE,
     Curves,
+    Metric,
     add_real_trials,
     build_curves,
     curves_as_csv,
@@ -49,6 +50,7 @@ if TYPE_CHECKING:
     import plotly.graph_objects as go
 
 REAL_TITLE = "A network partition in the simulation (lines) and on real servers (markers)"
+LONGEST_TITLE = 70  # characters
 ResultsSource = str | Path | Results | Iterable[Row] | tuple[str, LazyRows]
 
 
@@ -298,14 +300,24 @@ def load_curves(
         if statistic != "mean" and any(isinstance(row.get(metric.column), bool) for row in rows):
             accepts = f"only mean for {metric.column}, which is true or false"
             raise invalid_value("statistic", statistic, accepts)
-    default_title = join_titles([metric.title for metric in chosen]) if chosen else TITLE
     curves = build_curves(
-        rows, manifest, chosen, title or default_title, labels, overlay, x, by, statistic
+        rows, manifest, chosen, title or _default_title(chosen), labels, overlay, x, by, statistic
     )
     if not curves.panels:
         columns = ", ".join(metrics) or AVAILABILITY.column
         raise invalid_value("metrics", columns, "metrics that the plotted trials have values for")
     return curves
+
+
+def _default_title(metrics: Sequence[Metric]) -> str:
+    """Return a title that lists the metrics, or a general title if that list would be hard to read."""
+    titles = [metric.title for metric in metrics]
+    if len(titles) == 1 or (titles and len(join_titles(titles)) <= LONGEST_TITLE):
+        return join_titles(titles)
+    others = [it for it in metrics if not it.column.startswith(AVAILABILITY.column)]
+    if not metrics or (0 < len(others) < len(metrics) and all(it.is_anomaly for it in others)):
+        return TITLE
+    return join_titles(list(dict.fromkeys(title.partition(", ")[0] for title in titles)))
 
 
 def _read(results: ResultsSource) -> tuple[list[Row], Manifest]:

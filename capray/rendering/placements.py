@@ -114,11 +114,11 @@ def describe_sampling(scenario: Scenario) -> str:
     )
 
 
-def describe_sweep_placements(sweep: Sweep, nodes: int) -> list[str]:
+def describe_sweep_placements(sweep: Sweep, nodes: int | None) -> list[str]:
     """Return the placements of a sweep's configurations on `nodes` nodes, and their warnings.
 
     A configuration gets the sampling warning of its largest cluster that has one. Configurations
-    with the same text share a line.
+    with the same text share a line. If `nodes` is None, the result has only the warnings.
     """
     placed: dict[str, str] = {}
     warned: dict[str, str] = {}

@@ -24,6 +24,7 @@ NOUNS = {
     "loss": ("packet loss", "%"),
     "duplication": ("duplicated packets", "%"),
     "rate": ("request rate", "requests/s per node"),
+    "total_rate": ("total request rate", "requests/s"),
     "read_share": ("reads", "% of requests"),
     "delete_share": ("deletes", "% of writes"),
     "update_share": ("updates", "% of writes"),

@@ -33,7 +33,10 @@ from capray.report.plot_series import (
     pick_size_and_duration,
 )
 from capray.report.prose.policy_explanations import PartitionFacts, explain_behaviour
-from capray.report.prose.unsettled_trials import describe_unsettled_trials
+from capray.report.prose.unsettled_trials import (
+    describe_unsettled_trials,
+    summarize_unsettled_trials,
+)
 from capray.sweep.partition_side_sizes import puts_leader_in_minority, side_sizes
 from capray.sweep.user_measures import AXIS_PREFIX
 
@@ -170,6 +173,7 @@ class PartitionSummary(NamedTuple):
     # The names of the configurations that lost writes in the sweep, although `stores` shows none.
     other_losses: tuple[str, ...] = ()
     unsettled: str = ""  # A warning about the trials of the whole sweep that ended unsettled.
+    unsettled_note: str = ""  # A footnote that replaces the warning if no first loss is pending.
 
     @property
     def workload(self) -> str:
@@ -246,6 +250,8 @@ def summarize_partition(
     other_losses = (
         row for row in filter(has_lost_writes, rows) if row["label"] not in shown_losses
     )
+    at_risk = {row["label"] for row in rows if row.get("unsettled_loss")}
+    may_hide_loss = bool(at_risk - {row["label"] for row in filter(has_lost_writes, rows)})
     return PartitionSummary(
         nodes,
         length if lasted else "",
@@ -255,7 +261,8 @@ def summarize_partition(
         any(row.get("real_server") for row in point_rows),
         any(row["duration"] != length for row in partitioned),
         tuple(names_by_label(other_losses).values()),
-        describe_unsettled_trials(rows),
+        describe_unsettled_trials(rows) if may_hide_loss else "",
+        "" if may_hide_loss else summarize_unsettled_trials(rows),
     )
 
 

@@ -52,7 +52,7 @@ from capray.scenario.transaction_clients import (
     resolve_client_groups,
 )
 from capray.scenario.validation import MAX_COPIES, MAX_OPERATIONS, MAX_US, scenario_problems
-from capray.scenario.workload import OF_LOGS, ScheduledRequest, Workload
+from capray.scenario.workload import OF_LOGS, ScheduledRequest, Workload, require_single_rate
 from capray.scenario.zones import zone_names, zone_problems
 
 DEFAULT_AFTER_US = 20_000_000
@@ -176,12 +176,26 @@ class Scenario(
         scenario = msgspec.structs.replace(self, link=link, disk=disk, settings=settings)
         faults = [fault.numbered(self.nodes, scenario.regions) for fault in self.faults]
         scenario = msgspec.structs.replace(scenario, faults=tuple(faults))
+        if self.workload.total_rate is not msgspec.UNSET:
+            scenario = scenario._with_rate_per_client()
         for message in scenario_problems(scenario, scenario._uncapped_settings):
             raise InputError(message)
         for message in find_contradictions(scenario):
             warn_input(message)
         vars(scenario)[VALIDATED] = True
         return scenario
+
+    def _with_rate_per_client(self) -> Scenario:
+        """Return the scenario with the workload's total rate divided among its clients."""
+        # The clients can be counted only if the cluster and the client groups are valid.
+        idle = msgspec.structs.replace(
+            self, workload=msgspec.structs.replace(self.workload, rate=0)
+        )
+        for message in scenario_problems(idle, idle._uncapped_settings):
+            raise InputError(message)
+        remote_rates = [client.rate for client in idle.remote_clients]
+        workload = self.workload.with_rate_per_client(self.nodes, remote_rates)
+        return msgspec.structs.replace(self, workload=workload)
 
     def _settings_to_keep(self) -> dict[str, Any]:
         """Return the settings that differ from a default, by field name.
@@ -496,6 +510,7 @@ def from_dict(raw: dict[str, Any]) -> Scenario:
             raise invalid_value(
                 f"[{name}]", "one table", f"[[{name}]], with two brackets, above each entry"
             )
+    require_single_rate(raw.get("workload"))
     plain = convert_units({**raw, "transactions": {}})  # These are parsed later, as settings.
     return _convert({**plain, "transactions": raw.get("transactions", {})})
 

@@ -17,14 +17,16 @@ requests as follows:
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from functools import lru_cache
-from typing import Literal
+from typing import Any, Literal
 
 import msgspec
 
-from capray.errors import describe_failed_checks
+from capray.errors import describe_failed_checks, invalid_value, refused_because
 
 RATES = "0.001 to 100000 operations per second per node, or 0 for no load"
+RATE_FIELDS = frozenset(("rate", "total_rate"))  # A workload states its rate in one of these.
 LEVELS = "fractions that add up to at most 1 (other requests use the policy's default level)"
 ALONE = "only false if the workload also has deletes, updates or writes with a TTL"
 ABOVE_0 = "a number above 0 and at most 100"
@@ -64,6 +66,28 @@ class Workload(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=
     deadline_us: int = 1_000_000  # The client's timeout, counted from the intended start.
     # Whether a node's client runs on the node's host or outside all network partitions.
     client_placement: Literal["beside", "outside"] = "beside"
+    # Operations per second of all clients together. A resolved scenario has only `rate`.
+    total_rate: float | msgspec.UnsetType = msgspec.UNSET
+
+    def with_rate_per_client(self, nodes: int, remote_rates: Sequence[float | None]) -> Workload:
+        """Return the workload with its `total_rate` divided evenly among the clients.
+
+        `remote_rates` has each remote client's own rate, or None if it uses the workload's rate.
+        Raises InputError if the total is out of range or contradicts another rate.
+        """
+        total = self.total_rate
+        if total is msgspec.UNSET:
+            return self
+        if self.rate != Workload().rate:
+            require_single_rate({"rate": self.rate, "total_rate": total})
+        if any(remote_rates):
+            raise refused_because("workload.total_rate", total, "a client group has its own rate")
+        clients = remote_rates.count(None) or max(1, nodes)
+        if total and not 0.001 <= total / clients <= 100_000:
+            bounds = f"{0.001 * clients:g} to {100_000 * clients}"
+            accepts = f"{bounds} operations per second for this cluster, or 0 for no load"
+            raise invalid_value("workload.total_rate", total, accepts)
+        return msgspec.structs.replace(self, rate=total / clients, total_rate=msgspec.UNSET)
 
     def problems(self) -> list[str]:
         """Return an error message for each invalid field of the workload."""
@@ -87,6 +111,23 @@ class Workload(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=
             ("deadline", self.deadline_us, self.deadline_us > 0, "a duration above 0"),
         ]
         return describe_failed_checks(checks, "workload.")
+
+
+def require_single_rate(fields: object) -> None:
+    """Raise InputError if the fields of a workload include both `rate` and `total_rate`."""
+    if isinstance(fields, Mapping) and fields.keys() >= RATE_FIELDS:
+        accepts = "no value if the rate per node is also given"
+        raise invalid_value("workload.total_rate", fields["total_rate"], accepts)
+
+
+def override_workload(fields: Mapping[str, Any], changes: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a workload's fields with `changes`, in which either kind of rate replaces the other.
+
+    >>> override_workload({"rate": 5, "keys": 3}, {"total_rate": 60})
+    {'keys': 3, 'total_rate': 60}
+    """
+    replaced = RATE_FIELDS.difference(changes) if RATE_FIELDS.intersection(changes) else ()
+    return {name: value for name, value in {**fields, **changes}.items() if name not in replaced}
 
 
 class ScheduledRequest(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):

@@ -18,7 +18,7 @@ from msgspec.structs import replace
 from capray.engines.engine import Engine, EngineConfig
 from capray.errors import InputError, TrialFailure, duration_us, invalid_value
 from capray.plain_data import Raw
-from capray.policies import load
+from capray.policies import load, name_of_policy
 from capray.replica.replica import Replica
 from capray.replica.user_modules import name_functions
 from capray.searching.claims import OWN, claim_named, stored_claim
@@ -113,11 +113,11 @@ def search(
     """
     named = _as_list(claims)
     given = name_functions("claim", [*named, *_as_list(also)], OWN)
-    every_name = [stored_claim(name, load(_policy_name(policy))) for name in given]
+    every_name = [stored_claim(name, load(name_of_policy(policy))) for name in given]
     as_given = dict(zip(every_name, given))
     names, extra = every_name[: len(named)], every_name[len(named) :]
     judge, state = _prepare_search(
-        policy, (names, extra), _as_list(faults), _policy_name(against), seed, scenario
+        policy, (names, extra), _as_list(faults), name_of_policy(against), seed, scenario
     )
     if schedules < 0:
         raise invalid_value(
@@ -150,10 +150,6 @@ def search(
 def _as_list(items: Any) -> list[Any]:
     """Treat a single name or function as a list with one item."""
     return [items] if isinstance(items, str) or callable(items) else list(items)
-
-
-def _policy_name(policy: str | type[Replica]) -> str:
-    return policy if isinstance(policy, str) else f"{policy.__module__}:{policy.__qualname__}"
 
 
 def _minimize_and_save(
@@ -192,7 +188,7 @@ def _prepare_search(
     scenario: Raw,
 ) -> tuple[ClaimChecker, Search]:
     """Validate a search's arguments, and return its claim checker and its initial state."""
-    name = _policy_name(policy)
+    name = name_of_policy(policy)
     base = {"settings": {}, **scenario, "policy": name}
     for field in {"duration", "quiet"}.intersection(base):
         base[f"{field}_us"] = duration_us(base.pop(field), field)

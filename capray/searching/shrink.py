@@ -131,7 +131,7 @@ def _fewer_requests(schedule: Schedule) -> Iterator[Schedule]:
     load = schedule.raw["workload"]
     if "requests" in schedule.raw:
         return
-    for name in ("rate", "keys"):
+    for name in ("total_rate" if "total_rate" in load else "rate", "keys"):
         current = load.get(name, getattr(Workload(), name))
         for reduced in sorted({1, current // 2}):
             if 1 <= reduced < current:

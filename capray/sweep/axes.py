@@ -26,7 +26,7 @@ from capray.errors import duration_us, invalid_value
 from capray.scenario.links import Link, link_preset
 from capray.scenario.scenario import Scenario
 from capray.scenario.toml_format import convert_units
-from capray.scenario.workload import Workload
+from capray.scenario.workload import Workload, override_workload, require_single_rate
 from capray.sweep.user_measures import AXIS_PREFIX
 
 AxisValues = Mapping[str, Any]  # the value of each axis, by the name that the user gave
@@ -158,6 +158,7 @@ def apply_axis_values(raw: dict[str, Any], values: AxisValues) -> None:
 
     For example, `{"rate": 10}` sets `raw["workload"]["rate"]`.
     """
+    require_single_rate({name.removeprefix("workload."): value for name, value in values.items()})
     for name, value in values.items():
         target = find_field_varied_by_axis(name, raw["policy"])
         assert target is not None, name
@@ -169,6 +170,8 @@ def apply_axis_values(raw: dict[str, Any], values: AxisValues) -> None:
         plain = convert_units({target.field: value})
         if target.part == "scenario":
             raw.update(plain)
+        elif target.part == "workload":
+            raw["workload"] = override_workload(raw.get("workload", {}), plain)
         else:
             table = raw.get(target.part, {})
             if isinstance(table, str):  # expand a link preset to override one field

@@ -24,6 +24,7 @@ from capray.errors import (
     warn_unitless_duration,
 )
 from capray.plain_data import Row
+from capray.policies import name_of_policy
 from capray.scenario.faults import FIELD_DURATIONS, draw_duration
 from capray.scenario.links import inline_sample_files
 from capray.scenario.scenario import Scenario, from_dict
@@ -46,6 +47,7 @@ from capray.sweep.user_measures import load_user_measure
 from capray.version import VERSION
 
 if TYPE_CHECKING:
+    from capray.replica import Replica
     from capray.sweep.storage.manifest import Manifest
 
 
@@ -68,7 +70,8 @@ class Variant(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=T
     Attributes:
         label: The unique name of the configuration, which becomes the `label` column of its
             results.
-        policy: The name of a built-in policy, or `module:Class` for a custom policy.
+        policy: The name of a built-in policy, or a custom policy as its class or as `module:Class`.
+            The constructor replaces a class with that name.
         settings: The policy's settings. The value `"nodes"` stands for the cluster size.
         shape: The partition topology, or `"none"` for no partition.
         base: Scenario fields for this configuration only. The configuration's scenario fields
@@ -96,6 +99,25 @@ class Variant(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=T
     name: str = ""
     about: dict[str, Any] = {}
     seed_offset: int = 0
+
+    if TYPE_CHECKING:  # msgspec cannot decode a field that may be a class.
+
+        def __init__(
+            self,
+            *,
+            label: str,
+            policy: str | type[Replica],
+            settings: dict[str, Any] = ...,
+            shape: str = ...,
+            base: dict[str, Any] = ...,
+            note: str = ...,
+            name: str = ...,
+            about: dict[str, Any] = ...,
+            seed_offset: int = ...,
+        ) -> None: ...
+
+    def __post_init__(self) -> None:
+        msgspec.structs.force_setattr(self, "policy", name_of_policy(self.policy))
 
     def name_at(self, nodes: int) -> str:
         """Return the configuration's display name for a cluster size.

@@ -208,6 +208,22 @@ def describe_where_trials_ran(manifest: Manifest) -> str:
     return f"{sentence}.{_describe_actor_use_by_cluster_size(manifest.get('nodes_per_actor'))}"
 
 
+def summarize_where_trials_ran(manifest: Manifest) -> str:
+    """Say in one short sentence where the trials ran. The report has the details.
+
+    >>> ran_on = {"actors": 6, "tasks": 24}
+    >>> summarize_where_trials_ran({"ran_on": ran_on, "machines": 3, "cross_checked": 6})
+    '30 trials ran on 3 machines, 6 of them also on Ray node actors.'
+    """
+    ran_on = manifest.get("ran_on") or {}
+    checked = manifest.get("cross_checked")
+    if not checked or checked != ran_on.get("actors"):
+        return describe_where_trials_ran({**manifest, "predicted": 0, "nodes_per_actor": {}})
+    trials = _count_with_noun(sum(ran_on.values()), "trial")
+    machines = _count_with_noun(manifest.get("machines", 1), "machine")
+    return f"{trials} ran on {machines}, {checked} of them also on Ray node actors."
+
+
 def describe_default_engine(manifest: Manifest) -> str:
     """Return a note that explains how the default engine cross-checks trials on Ray actors.
 

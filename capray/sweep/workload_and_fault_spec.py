@@ -14,6 +14,7 @@ from capray.errors import InputError
 from capray.record.record import FaultWindow
 from capray.scenario.remote_clients import ClientGroup
 from capray.scenario.scenario import from_dict
+from capray.scenario.toml_format import convert_units
 from capray.scenario.workload import LEADER, Workload
 from capray.scenario.workload import LEADER_ZONE as LEADER_ZONE  # noqa: PLC0414
 from capray.sweep.grid import Point, Sweep, build_scenario_dict
@@ -31,6 +32,7 @@ class OfferedLoad(NamedTuple):
     timeout_us: int
     has_remote_clients: bool
     has_transactions: bool
+    is_total: bool = False  # Whether `rates` holds the rate of all clients together.
 
 
 def build_offered_load(
@@ -43,9 +45,12 @@ def build_offered_load(
     groups = clients or [ClientGroup()]
     rates = {workload.rate if each.rate is None else each.rate for each in groups}
     reads = {workload.read_share if each.read_share is None else each.read_share for each in groups}
-    return OfferedLoad(
+    load = OfferedLoad(
         rates, reads, workload.keys, workload.deadline_us, bool(clients), transactions
     )
+    if workload.total_rate is msgspec.UNSET:
+        return load
+    return load._replace(rates={workload.total_rate}, is_total=True)
 
 
 def offered_load_of_point(sweep: Sweep, point: Point) -> OfferedLoad | None:
@@ -55,7 +60,7 @@ def offered_load_of_point(sweep: Sweep, point: Point) -> OfferedLoad | None:
     """
     raw = build_scenario_dict(sweep, point, 0)
     try:
-        workload = msgspec.convert(raw.get("workload", {}), Workload)
+        workload = msgspec.convert(convert_units(raw.get("workload", {})), Workload)
         clients = msgspec.convert(raw.get("clients", ()), tuple[ClientGroup, ...])
     except msgspec.ValidationError:
         return None

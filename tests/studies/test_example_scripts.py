@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import ast
 import json
+import re
 import runpy
+import subprocess
 import sys
 from pathlib import Path
 from typing import Any
@@ -21,6 +23,18 @@ pytestmark = pytest.mark.extended
 
 EXPERIMENTS = Path(__file__).parents[2] / "experiments"
 EXAMPLES = ("by_partition_duration", "cassandra_repair", "timeout_vs_failover")
+INDEX = (EXPERIMENTS / "README.md").read_text()
+TO_COPY = re.findall(r"\((\w+)\.py\)", INDEX.split("## Scripts to copy")[1].split("\n## ")[0])
+# For each script, the start of a line that defines a configuration, and a part of its label.
+DELETED = {
+    "cap_tradeoff": ('"MySQL with failover":', "with failover"),
+    "partition_sweep": ("REDIS,", "redis"),
+    "two_nodes": ('("C", "write-all"', "write-all"),
+    "by_partition_duration": ('database("Redis', "Redis"),
+    "cassandra_repair": ('"Neither":', "Neither"),
+    "timeout_vs_failover": ('"MongoDB":', "MongoDB"),
+    "by_cluster_size": ('"Kafka acks=all', "Kafka"),
+}
 
 
 def run_script(monkeypatch: pytest.MonkeyPatch, name: str, *options: str) -> None:
@@ -64,7 +78,12 @@ def test_two_nodes_keeps_its_stored_digest_and_prints_only_json(monkeypatch, tmp
 
 @pytest.mark.parametrize(
     ("options", "scale", "seeds"),
-    [("", "default", None), ("--scale ci", "ci", None), ("--scale full --seeds 2", "full", 2)],
+    [
+        ("", "default", None),
+        ("--scale ci", "ci", None),
+        ("--scale wide", "wide", None),
+        ("--scale full --seeds 2", "full", 2),
+    ],
 )
 def test_the_main_script_runs_the_sweep_of_the_sweep_command(options, scale, seeds, monkeypatch):
     def compare(sweep: capray.Sweep, out: Path, where: Any, *_: Any, **__: Any) -> None:
@@ -86,7 +105,7 @@ def test_every_built_in_study_has_a_script():
     assert set(STUDIES) <= {path.stem for path in EXPERIMENTS.glob("*.py")}
 
 
-@pytest.mark.parametrize("name", [*EXAMPLES, "partition_sweep", "two_nodes"])
+@pytest.mark.parametrize("name", TO_COPY)
 def test_an_example_uses_only_the_public_api(name):
     nodes = list(ast.walk(ast.parse((EXPERIMENTS / f"{name}.py").read_text())))
     used = {
@@ -96,6 +115,52 @@ def test_an_example_uses_only_the_public_api(name):
     }
     assert used and used <= set(capray.__all__)
     assert not any(isinstance(node, ast.ImportFrom) and "capray" in node.module for node in nodes)
+    imports = [it for node in nodes if isinstance(node, ast.Import) for it in node.names]
+    assert [ast.unparse(it) for it in imports if "capray" in it.name] == ["capray"]
+
+
+@pytest.mark.timeout(600)
+@pytest.mark.parametrize("name", [*TO_COPY, "by_cluster_size"])
+def test_a_copy_without_one_configuration_runs_outside_the_checkout(name, tmp_path):
+    line, label = DELETED[name]
+    source = (EXPERIMENTS / f"{name}.py").read_text()
+    source, deletions = re.subn(rf"(?m)^    {re.escape(line)}.*\n", "", source)
+    assert deletions == 1
+    (tmp_path / "mine.py").write_text(source)
+    options = ["--scale=ci", "--seeds=1", "--engine=local", "--json", "--out=out"]
+    command = [sys.executable, "mine.py", *options]
+    ended = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
+    assert ended.returncode == 0, ended.stderr
+    *_, last = map(json.loads, ended.stdout.splitlines())
+    labels = capray.Results(tmp_path / "out").frame()["label"]
+    assert last["trials"] == len(labels)
+    assert not labels.str.contains(label).any()
+    assert (tmp_path / "out/plot.html").exists()
+
+
+def test_a_plain_script_has_the_engine_options_and_keeps_its_directory(monkeypatch):
+    def describe(sweep: capray.Sweep, out: Path, where: Any, *_: Any, **__: Any) -> None:
+        sys.exit(f"{out} {sweep.seeds} {where.fleets} {where.placement}")
+
+    monkeypatch.setattr(experiment_script_cli, "sweep_and_report", describe)
+    with pytest.raises(SystemExit, match="results/cassandra-repair 7 2 spread"):
+        run_script(monkeypatch, "cassandra_repair", "--seeds=7", "--fleets=2", "--placement=spread")
+    with pytest.raises(SystemExit, match="^2$"):
+        run_script(monkeypatch, "cassandra_repair", "--scale=full")
+
+
+def test_the_pbs_script_checks_its_results_and_warns_of_idle_options(monkeypatch, tmp_path, capsys):
+    def exit_code(*options: str) -> object:
+        usual = ("--fit=wan", "--samples=20", "--engine=local", f"--out={tmp_path}")
+        with pytest.raises(SystemExit) as ended:
+            run_script(monkeypatch, "pbs_staleness", *usual, *options)
+        return ended.value.code or 0
+
+    assert exit_code("--check") == 2
+    assert exit_code("--fleets=3", "--max-seeds=4") == 0
+    assert capsys.readouterr().err.count("has no effect") == 2
+    assert exit_code("--check") == 0
+    assert exit_code("--check", "--samples=30") == 1
 
 
 def test_cassandra_replicas_converge_with_hinted_handoff_but_not_without_any_repair():

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import argparse
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from contextvars import ContextVar
 from inspect import signature
@@ -19,7 +19,7 @@ from typing import Any, NoReturn, get_args, get_type_hints
 import msgspec
 
 from capray.commands.reproduce import check_stored_sweep
-from capray.commands.support.options import command_line
+from capray.commands.support.options import ALL_HELP, command_line
 from capray.commands.support.sweep_options import (
     engine_config_from_options,
     resolve_name_and_directory,
@@ -28,8 +28,8 @@ from capray.commands.sweep_command import CHECK_HELP
 from capray.commands.sweep_command import sweep as sweep_command
 from capray.commands.sweep_progress_and_report import run_sweep_with_progress, sweep_and_report
 from capray.commands.terminal.exit_status import run_to_end
-from capray.engines.engine import ENGINES, EngineConfig
-from capray.errors import InputError
+from capray.engines.engine import ENGINES, REAL, EngineConfig
+from capray.errors import InputError, warn_input
 from capray.studies.framework.study import Study
 from capray.sweep.grid import Sweep, apply_seed_stopping_options
 from capray.sweep.results import LazyRows, Results
@@ -41,11 +41,15 @@ CHOICES = {"engine": ENGINES, "scale": SCALES}
 # These options of `capray sweep` are not offered by `parser`.
 OF_A_FILE = (
     *("spec", "grid", "measure", "open_", "all_", "config", "database", "server_path"),
-    *("policy", "durations", "nodes", "set_", "zones", "check"),
+    *("policy", "durations", "nodes", "set_", "zones", "check", "total_rate", "keys"),
 )
+SCRIPT_HELP = {
+    "scale": "The size of the experiment. The scale ci runs only a few trials.",
+    "seeds": "The number of seeds for each grid point. The script sets the default.",
+}
 PLACE = EngineConfig.__struct_fields__
 # These options control the engine, scale and output. Any other option changes the experiment.
-MEANS = {*PLACE, "scale", "out", "fresh", "json", "check_stored"}
+MEANS = {*PLACE, "scale", "out", "fresh", "json", "check_stored", "all_details"}
 # The command through which a built-in script runs, such as `capray experiment locks`, or "".
 TYPED_COMMAND: ContextVar[str] = ContextVar("TYPED_COMMAND", default="")
 
@@ -57,6 +61,9 @@ class Parser(argparse.ArgumentParser):
     default values.
     """
 
+    # The options that have no effect on the script, each with the reason for its warning.
+    ignored: Mapping[str, str] = {}
+
     def format_help(self) -> str:
         """Return the help, with the command that the user typed in place of the script's name."""
         if typed := TYPED_COMMAND.get():
@@ -64,11 +71,23 @@ class Parser(argparse.ArgumentParser):
             self.prog, self.description = typed, (self.description or "").replace(script, typed)
         return super().format_help()
 
+    def ignore(self, names: Iterable[str], reason: str) -> None:
+        """Leave these options out of the help, and warn with `reason` if the user gives one."""
+        self.ignored = {**self.ignored, **dict.fromkeys(names, reason)}
+        for action in self._actions:
+            if action.dest in self.ignored:
+                action.help = argparse.SUPPRESS
+
     def error(self, message: str) -> NoReturn:
         raise InputError(message)
 
     def parse_known_args(self, args: Any = None, namespace: Any = None) -> Any:
         parsed, rest = super().parse_known_args(args, namespace)
+        for action in (action for action in self._actions if action.dest in self.ignored):
+            if getattr(parsed, action.dest) != action.default:
+                reason = self.ignored[action.dest]
+                warn_input(f"{action.option_strings[0]} has no effect, because {reason}")
+                setattr(parsed, action.dest, action.default)
         parsed.own_question = all(
             getattr(parsed, action.dest, action.default) == action.default
             for action in self._actions
@@ -88,12 +107,17 @@ class Help(argparse.ArgumentDefaultsHelpFormatter, argparse.RawDescriptionHelpFo
         )
 
 
-def parser(text: str, engine: str = "mixed", offers_real: bool = False) -> argparse.ArgumentParser:
+def parser(
+    text: str, engine: str = "mixed", offers_real: bool = False, scales: Iterable[str] = SCALES
+) -> Parser:
     """Return an argument parser with the options of `capray sweep` that apply to scripts.
 
     `text` is the description, and `engine` the default engine. A script can add its own options.
-    With `offers_real`, `--engine real` is accepted too.
+    With `offers_real`, `--engine real` is accepted too. `scales` are the values of `--scale`.
     """
+    choices = {**CHOICES, "scale": tuple(scales)}
+    if offers_real:
+        choices["engine"] = (*ENGINES, REAL)
     added = Parser(description=text, formatter_class=Help)
     declared = get_type_hints(sweep_command, include_extras=True)
     for name, parameter in signature(sweep_command).parameters.items():
@@ -105,11 +129,11 @@ def parser(text: str, engine: str = "mixed", offers_real: bool = False) -> argpa
             kinds = [member for member in get_args(kind) or (kind,) if member is not type(None)]
             default = engine if name == "engine" else parameter.default
             taken = {"type": kinds[0], "default": default, "metavar": option.metavar}
-            is_extended = offers_real and name == "engine"
-            taken["choices"] = (*ENGINES, "real") if is_extended else CHOICES.get(name)
+            taken["choices"] = choices.get(name)
         flag = str(option.default)  # Typer stores an Option's first argument in `default`
         typed = flag if flag.startswith("--") else f"--{name.replace('_', '-')}"
-        added.add_argument(typed, help=option.help.replace("%", "%%"), **taken)
+        help_text = SCRIPT_HELP.get(name, option.help)
+        added.add_argument(typed, help=help_text.replace("%", "%%"), **taken)
     return added
 
 
@@ -140,11 +164,13 @@ def parse_study_options(
 
     `words` defaults to the process's arguments. Raises InputError for invalid input.
     """
-    options = parser(description or "", study.engine, offers_real=study.is_any_sweep)
+    options = parser(description or "", study.engine, study.is_any_sweep, study.seeds)
     study.options(options)
-    _add_check_option(options)
+    add_result_options(options)
     if options.parse_args(words).engine == "mixed":
         options.set_defaults(on_actors=study.on_actors)
+    if not study.is_any_sweep:
+        options.ignore(["all_details"], "this study always prints all of its results")
     arguments = options.parse_args(words)
     requested_seeds = arguments.seeds
     arguments.seeds = study.seeds[arguments.scale] if requested_seeds is None else requested_seeds
@@ -163,9 +189,14 @@ def parse_study_options(
     return sweep, arguments
 
 
-def _add_check_option(options: argparse.ArgumentParser) -> None:
-    with suppress(argparse.ArgumentError):  # A study's own --check keeps its meaning.
-        options.add_argument("--check", dest="check_stored", action="store_true", help=CHECK_HELP)
+def add_result_options(options: argparse.ArgumentParser) -> None:
+    """Add `--check` and `--all`, unless the script has its own options with those names."""
+    for flag, name, text in (
+        ("--check", "check_stored", CHECK_HELP),
+        ("--all", "all_details", ALL_HELP),
+    ):
+        with suppress(argparse.ArgumentError):
+            options.add_argument(flag, dest=name, action="store_true", help=text)
 
 
 def _check_and_exit_if_requested(
@@ -196,8 +227,16 @@ def run(sweep: Sweep, given: argparse.Namespace) -> Path:
     wanted, directory = apply_script_options(sweep, given)
     where = engine_config_from_args(given)
     _check_and_exit_if_requested(wanted, directory, where, given)
+    in_detail = getattr(given, "all_details", False)
     sweep_and_report(
-        wanted, directory, where, given.json, command_line(), fresh=given.fresh, every=True
+        wanted,
+        directory,
+        where,
+        given.json,
+        command_line(),
+        fresh=given.fresh,
+        every=True,
+        in_detail=in_detail,
     )
     return directory
 
@@ -214,17 +253,16 @@ def run_sweep_script(
 ) -> Results:
     """Parse the command line of an experiment script, run its sweep, and return the results.
 
-    Like `capray sweep`, the function prints a summary and writes report.html. The script gets the
-    options `--engine`, `--address`, `--scale`, `--seeds`, `--out` and `--fresh`. By default, every
-    trial runs with one Ray actor for each node. Invalid input, a failed trial, Ctrl-C and SIGTERM
-    end the process with one line of text and the exit code of `capray sweep`. With `--check`, the
-    function only checks the stored results, writes nothing, and then ends the process.
+    Like `capray sweep`, the function prints a summary and writes report.html. The script gets that
+    command's options for the engine, the seeds and the output. Invalid input, a failed trial, Ctrl-C
+    and SIGTERM end the process with one line of text and the exit code of `capray sweep`. With
+    `--check`, the function only checks the stored results, writes nothing, and then ends the process.
 
     Args:
         build_sweep: A function that returns the sweep. Its argument is true for `--scale ci`, which
-            asks for a few short trials. A script with options of its own passes a `Study` instead.
-            That script also gets the other engine options, `--until-interval` and `--json`, and its
-            default engine is that of the study.
+            asks for a few short trials. By default, every trial then runs with one Ray actor for
+            each node. A script passes a `Study` instead to define its own scales, options or
+            default engine.
         description: The text that `--help` prints, usually the script's `__doc__`.
 
     Returns:
@@ -263,25 +301,12 @@ def _run_study_script(study: Study, description: str | None) -> Path:
 
 
 def _run_plain_script(build_sweep: Callable[[bool], Sweep], description: str | None) -> Path:
-    options = argparse.ArgumentParser(description=description, formatter_class=Help)
-    engines, scales = ["actors", "mixed", "tasks", "local"], ["default", "ci"]
-    add = options.add_argument
-    add("--engine", default="actors", choices=engines, help="Where the trials run.")
-    add("--address", help="The Ray cluster to use. By default, a local cluster is started.")
-    add("--scale", default="default", choices=scales, help="ci runs only a few short trials.")
-    add(
-        "--seeds", type=int, help="The number of trials at each point. The script sets the default."
-    )
-    add("--out", help="The results directory, by default results/ plus the sweep's name.")
-    add("--fresh", action="store_true", help="Delete the directory's existing results first.")
-    _add_check_option(options)
+    options = parser(description or "", "actors", scales=("ci", "default"))
+    add_result_options(options)
     given = options.parse_args()
     sweep = build_sweep(given.scale == "ci")
     if given.seeds is not None:
         sweep = msgspec.structs.replace(sweep, seeds=given.seeds)
     sweep.validate()
-    directory = Path(given.out or f"results/{sweep.name}")
-    where = EngineConfig(engine=given.engine, address=given.address)
-    _check_and_exit_if_requested(sweep, directory, where, given)
-    sweep_and_report(sweep, directory, where, False, command_line(), fresh=given.fresh, every=True)
-    return directory
+    given.out = given.out or Path("results", sweep.name)  # Further seeds extend the same results.
+    return run(sweep, given)

@@ -177,6 +177,11 @@ Disk = Annotated[
     str | None, Option(help="The disk latency preset: memory, ssd, disk or fsync-2ms.")
 ]
 Rate = Annotated[float | None, Option(help="The number of requests per second per node.")]
+TotalRate = Annotated[
+    float | None,
+    Option(help="The number of requests per second of all clients together.", metavar="N"),
+]
+Keys = Annotated[int | None, Option(help="The number of keys that the clients use.", metavar="N")]
 Set = Annotated[
     list[str],
     Option(
@@ -275,9 +280,8 @@ Seeds = Annotated[
 Scale = Annotated[
     str,
     Option(
-        help="The size of the built-in sweep or of an experiment: ci, default or full. `capray sweep` "
-        "also accepts wide, which runs every configuration at every partition duration, and "
-        "real, which has the trials that the README compares with real servers."
+        help="The size of the built-in sweep: ci, default, full, wide (every configuration at every "
+        "partition duration) or real (the trials that the README compares with real servers)."
     ),
 ]
 UntilInterval = Annotated[
@@ -335,7 +339,8 @@ Dashboard = Annotated[
         "extra `cluster`.",
     ),
 ]
-Digest = Annotated[bool, Option("--all", help="Print the number of trials and their digest too.")]
+ALL_HELP = "Also print the ranges over the seeds, the placement of roles and the digest."
+Digest = Annotated[bool, Option("--all", help=ALL_HELP)]
 Open = Annotated[
     bool, Option("--open", help="Open the HTML report in the browser as soon as it exists.")
 ]

@@ -9,13 +9,16 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 
+import msgspec
 from msgspec.structs import replace
 
 from capray.commands.support.policy_file import resolve_policy_file
+from capray.commands.support.trial_options import drop_unset_options
 from capray.errors import duration_us, invalid_value
 from capray.policies import load
 from capray.scenario.faults import FIELD_DURATIONS
 from capray.scenario.validation import MAX_NODES
+from capray.scenario.workload import RATE_FIELDS, override_workload
 from capray.sweep.grid import Grid, Sweep, Variant, points
 from capray.theme import policy_name
 
@@ -116,6 +119,32 @@ def with_zones(sweep: Sweep, zones: int | None) -> Sweep:
     # A configuration's fields override those of its grid and of the sweep.
     variants = tuple(replace(it, base={**it.base, "zones": zones}) for it in sweep.variants)
     return replace(sweep, variants=variants)
+
+
+def with_workload(sweep: Sweep, total_rate: float | None, keys: int | None) -> Sweep:
+    """Return the sweep with the values of `--total-rate` and `--keys` in every trial, if given."""
+    changes = drop_unset_options(total_rate=total_rate, keys=keys)
+    if not changes:
+        return sweep
+    axes = {name.removeprefix("workload.") for grid in sweep.grids for name in grid.over}
+    if total_rate is not None and axes & RATE_FIELDS:
+        raise invalid_value("total-rate", total_rate, "no value if an axis varies the rate")
+    if keys is not None and "keys" in axes:
+        raise invalid_value("keys", keys, "no value if an axis varies the keys")
+
+    def changed(base: dict[str, Any]) -> dict[str, Any]:
+        workload = msgspec.to_builtins(base.get("workload"))
+        if not isinstance(workload, dict):
+            return base
+        return {**base, "workload": override_workload(workload, changes)}
+
+    # The workload of a configuration or a grid replaces the sweep's workload as a whole.
+    return replace(
+        sweep,
+        base=changed({"workload": {}, **sweep.base}),
+        variants=tuple(replace(it, base=changed(it.base)) for it in sweep.variants),
+        grids=tuple(replace(it, base=changed(it.base)) for it in sweep.grids),
+    )
 
 
 def keep_policies(sweep: Sweep, policies: Sequence[str]) -> Sweep:

@@ -39,6 +39,7 @@ from capray.scenario.stories.story import Story, apply_variant, is_story, story_
 from capray.scenario.toml_format import read_toml
 from capray.scenario.transaction_clients import apply_setting_overrides
 from capray.scenario.unused_settings import describe_hidden_settings
+from capray.scenario.workload import override_workload
 from capray.vocabulary import nearest_names
 
 _CONFIG_NAME = re.compile(r"(?i)\.(?:ya?ml|conf|cfg|cnf|properties|service|env|cql)$")
@@ -100,6 +101,8 @@ def trial_from_options(
     rate: float | None,
     settings: list[str],
     config_files: Sequence[Path] = (),
+    total_rate: float | None = None,
+    keys: int | None = None,
     **fields: object,
 ) -> NamedTrial:
     """Build a trial from a scenario or story file, and apply the command-line options to it.
@@ -123,8 +126,8 @@ def trial_from_options(
 
         config = read_config_under(config_files, raw, settings)
         raw = config.scenario(**{name: raw[name] for name in raw if name != "settings"})
-    if rate is not None:
-        raw["workload"] = {**_table(raw, "workload"), "rate": rate}
+    if load := drop_unset_options(rate=rate, total_rate=total_rate, keys=keys):
+        raw["workload"] = override_workload(_table(raw, "workload"), load)
     overrides = parse_settings(
         translate_set_options(raw.get("policy", Scenario().policy), settings)
     )

@@ -43,15 +43,21 @@ class SweepColumn(NamedTuple):
     ranges: Mapping[str, str] = {}  # The range of the single trials, if they differ.
 
 
-def print_answer(cut: PartitionSummary, sizes: Sequence[PartitionSummary] = ()) -> None:
+def print_answer(
+    cut: PartitionSummary, sizes: Sequence[PartitionSummary] = (), with_ranges: bool = True
+) -> None:
     """Print the summary of a sweep. `sizes` holds the same partition at each cluster size."""
     console = Console(file=sys.stdout, highlight=False, soft_wrap=True, markup=False)
-    for line in format_sweep_table(cut, sizes, columns(), " |"):
+    for line in format_sweep_table(cut, sizes, columns(), " |", with_ranges):
         console.print(line)
 
 
 def format_sweep_table(
-    cut: PartitionSummary, sizes: Sequence[PartitionSummary], width: int, between: str
+    cut: PartitionSummary,
+    sizes: Sequence[PartitionSummary],
+    width: int,
+    between: str,
+    with_ranges: bool = True,
 ) -> Iterator[Text]:
     """Yield the lines of the summary. `between` separates the sides of a partition within one cell,
     which is needed if the configurations were partitioned differently."""
@@ -65,16 +71,20 @@ def format_sweep_table(
     yield from paragraph(proof)
     yield Text()
     yield from paragraph(describe_cluster_and_workload(cut, separator="\n"))
-    hidden = "\n".join([*describe_hidden_results(_listed(cut)), *_describe_shortest_losses(cut)])
+    notes = [*describe_hidden_results(_listed(cut)), *_describe_shortest_losses(cut)]
+    hidden = "\n".join(filter(None, [*notes, cut.unsettled_note]))
     if len(cut.stores) > 1 or cut.stores[0].trials > 1:
         table = build_sweep_columns(cut, between)
+        hides_ranges = not with_ranges and _has_ranges(table)
+        if hides_ranges:
+            table = [column._replace(ranges={}) for column in table]
         yield Text()
         yield from _format_rows(cut, table, width)
         yield Text()
         if hidden:
             yield from paragraph(hidden)
             yield Text()
-        yield from paragraph("\n".join(_footnotes(cut, table)), TERMINAL["faint"])
+        yield from paragraph("\n".join(_footnotes(cut, table, hides_ranges)), TERMINAL["faint"])
     else:
         yield from paragraph(hidden)
     if len(cut.stores) > 1 or len(sizes) <= len(cut.other_sizes):
@@ -224,11 +234,19 @@ def _describe_shortest_losses(cut: PartitionSummary) -> Iterator[str]:
         yield f"The shortest of this sweep's partitions that lost a write: {'; '.join(firsts)}."
 
 
-def _footnotes(cut: PartitionSummary, table: Sequence[SweepColumn]) -> Iterator[str]:
+def _has_ranges(table: Sequence[SweepColumn]) -> bool:
+    return any(text for column in table for text in column.ranges.values())
+
+
+def _footnotes(
+    cut: PartitionSummary, table: Sequence[SweepColumn], hides_ranges: bool
+) -> Iterator[str]:
     fewest, most = (pick(store.trials for store in cut.stores) for pick in (min, max))
     trials = format_count(most, "trial") if fewest == most else f"{fewest} to {most} trials"
     sentences = [f"{'Means' if most > 1 else 'Results'} of {trials}"]
-    if any(text for column in table for text in column.ranges.values()):
+    if hides_ranges:
+        sentences[0] += " (--all adds their ranges)"
+    elif _has_ranges(table):
         sentences[0] += ", with their range below"
     if cut.length:
         sentences.append("Availability and stale reads are measured during the partition")

@@ -25,6 +25,7 @@ from capray.scenario.stories.steps import (
     show_time,
 )
 from capray.scenario.stories.story import AFTER_US, Story, step_request, story_toml
+from capray.scenario.workload import override_workload
 from capray.simulation.trial import simulate
 
 AHEAD_US = 20_000_000  # An animation is recorded for at least this long after its last step.
@@ -261,7 +262,7 @@ def with_steps(story: Story, scenes: Sequence[Scene], overrides: Mapping[str, An
         steps = tuple(map(_for_a_log, steps))
     changed = msgspec.structs.replace(story, steps=steps, setup={**story.setup, **overrides})
     if changed.asks_load() and not story.asks_load():
-        no_workload = {**changed.setup.get("workload", {}), "rate": 0}
+        no_workload = override_workload(changed.setup.get("workload", {}), {"rate": 0})
         return msgspec.structs.replace(changed, setup={**changed.setup, "workload": no_workload})
     return changed
 

@@ -12,12 +12,13 @@ from capray.theme import make_units_nonbreaking
 
 HINT = " Click a point to list its trials."
 DESKTOP = 1040  # pixels
+OWN_PAGE = 830  # With this width, the text stays legible in a window of half a screen.
 
 
-def curves_as_html(curves: Curves, hint: str = HINT) -> str:
+def curves_as_html(curves: Curves, hint: str = HINT, width: int = DESKTOP) -> str:
     """Return the figure and its caption. `hint` follows the caption."""
     drawn = render_responsive(
-        lambda is_wide: draw_curves_svg(curves, DESKTOP if is_wide else NARROW, PAGE, titled=False)
+        lambda is_wide: draw_curves_svg(curves, width if is_wide else NARROW, PAGE, titled=False)
     )
     caption = f"<figcaption class=hint>{escape(make_units_nonbreaking(curves.caption) + hint)}</figcaption>"
     return f"<figure class=curves id=curves>{drawn}{caption}</figure>"
@@ -25,7 +26,7 @@ def curves_as_html(curves: Curves, hint: str = HINT) -> str:
 
 def curves_as_page(curves: Curves) -> str:
     """Return a page that contains only the figure and opens offline."""
-    return page_text(curves.title, "", (), [curves_as_html(curves, "")])
+    return page_text(curves.title, "", (), [curves_as_html(curves, "", OWN_PAGE)])
 
 
 def line_sample_svg(line: CurveLine) -> str:

@@ -164,10 +164,11 @@ def build_sweep_overview(rows: Sequence[Row], manifest: Manifest) -> SweepOvervi
 def _pieces_of(cut: PartitionSummary, sizes: Sequence[PartitionSummary]) -> dict[str, str]:
     """Return the HTML of the headline, the bar figure and their notes, keyed by element id."""
     bold, proof = headline(cut, sizes)
+    notes = [*describe_hidden_results(cut.stores), cut.unsettled_note, DOTS_HINT]
     return {
         "heading": escape(bold),
         "proof": "".join(f"<span>{escape(line)}</span>" for line in proof.splitlines()),
-        "dots-notes": escape(" ".join([*describe_hidden_results(cut.stores), DOTS_HINT])),
+        "dots-notes": escape(" ".join(filter(None, notes))),
         "dots": draw_headline_bars(cut, True, PAGE),
         "dots-narrow": draw_headline_bars(cut, False, PAGE),
     }

@@ -43,6 +43,8 @@ HERE = Path(__file__).parent
 CSS, JS, FRAME = (
     (HERE / name).read_text(encoding="utf-8") for name in ("page.css", "page.js", "page.html")
 )
+# plotly.js takes 2 MB, so a page has it only for a figure's box or for a study's own script.
+PLOTLY_USE = re.compile(r"""class=['"]?plot\b|\bPlotly\.""")
 # This Content-Security-Policy blocks everything that is not embedded in the page.
 POLICY = (
     "default-src 'none'; script-src 'unsafe-inline'; style-src 'unsafe-inline'; "
@@ -99,8 +101,7 @@ def page_text(
     text = "\n".join(sections)
     lines = "\n".join(f"{name}\t{value}" for name, value in EMBEDDED.findall(text))
     renewed = status is not None and status.renew_s > 0
-    # A page that reloads every few seconds would spend most of its time on an unused plotly.js.
-    has_library = not renewed or "<div class='plot" in text
+    has_library = PLOTLY_USE.search(text) is not None
     return Template(FRAME).substitute(
         attributes=f"data-renew={status.renew_s:.0f} data-written={time.time():.0f}"
         if status is not None and renewed

@@ -40,7 +40,7 @@ def headline(cut: PartitionSummary, sizes: Sequence[PartitionSummary] = ()) -> t
 
     `sizes` holds the same partition at each cluster size. If the sweep has only one configuration,
     the further lines give its result at the other sizes. They also name every loss of writes that
-    the sentence does not cover, and say if trials ended unsettled.
+    the sentence does not cover, and say if unsettled trials may hide a configuration's first loss.
     """
     bold, proof = _headline(cut)
     if len(cut.stores) == 1:
@@ -162,6 +162,8 @@ def _contrast_groups(groups: Sequence[Sequence[DatabaseSummary]]) -> list[str]:
             subject = join_names([store.name for store in members])
         elif not clauses:
             subject += f" of {total} configurations"
+        else:  # An earlier group may have done the same, in addition to something worse.
+            subject += " other" if len(members) == 1 else " others"
         is_named = total <= MOST_NAMED and len(members) == 1
         clauses.append(f"{subject} {_what_it_gave_up(*members) if is_named else _shared(members)}")
     return clauses

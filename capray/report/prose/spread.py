@@ -24,17 +24,17 @@ def format_range(values: Sequence[float], show: Callable[[float], str], dash: st
 
 
 def format_share_range(shares: Sequence[float], dash: str = "-") -> str:
-    """Return the range of fractions, with a decimal where a whole percentage would be 0 or 100.
+    """Return the range of fractions. Both ends get a decimal if one is close to 0% or 100%.
 
     >>> format_share_range([0.97, 0.9934]), format_share_range([0.0004, 0.03])
-    ('97-99.3%', '0.1-3%')
+    ('97.0-99.3%', '0.1-3.0%')
     """
 
-    def show(share: float) -> str:
-        text = percent(share)
-        return f"{min(99.9, max(0.1, 100 * share)):.1f}%" if text[0] in "<>" else text
+    def with_decimal(share: float) -> str:
+        return f"{min(99.9, max(0.1, 100 * share)) if 0 < share < 1 else 100 * share:.1f}%"
 
-    return format_range(shares, show, dash) if format_range(shares, percent) else ""
+    whole = format_range(shares, percent, dash)
+    return format_range(shares, with_decimal, dash) if "<" in whole or ">" in whole else whole
 
 
 def describe_hidden_results(stores: Sequence[DatabaseSummary]) -> Iterator[str]:

@@ -9,6 +9,7 @@ from capray.report.plot_series import names_by_label
 from capray.theme import bracket_qualifier, format_count, join_names
 
 UNSETTLED_COLUMNS = ("unsettled", "unsettled_loss", "unsettled_remedy")
+LONGER_TRIALS = "raise the sweep's `after`"
 MOST_NAMED = 3  # More configurations than this are only counted.
 
 
@@ -31,7 +32,25 @@ def describe_unsettled_trials(rows: Sequence[Row], with_example: bool = True) ->
     text += f". In one trial of {_name_configurations([example])}, {example['unsettled']}."
     if remedy := example.get("unsettled_remedy"):
         text += f" An operator must {remedy}."
+    if _can_settle(unsettled):
+        text += f" To let trials settle, {LONGER_TRIALS}."
     return text
+
+
+def summarize_unsettled_trials(rows: Sequence[Row]) -> str:
+    """Count the trials that ended unsettled and name the remedy in one sentence, or return ""."""
+    unsettled = [row for row in rows if row.get("unsettled")]
+    if not unsettled:
+        return ""
+    remedy = f"for longer trials, {LONGER_TRIALS}"
+    if stuck := [row for row in unsettled if row.get("unsettled_remedy")]:
+        operator = f"{len(stuck):,} needed an operator"
+        remedy = f"{operator}; {remedy}" if _can_settle(unsettled) else operator
+    return f"{describe_unsettled_trials(rows, with_example=False).removesuffix('.')} ({remedy})."
+
+
+def _can_settle(unsettled: Sequence[Row]) -> bool:
+    return not all(row.get("unsettled_remedy") for row in unsettled)
 
 
 def _name_configurations(rows: Sequence[Row]) -> str:

@@ -31,12 +31,13 @@ def describe_workload(load: OfferedLoad, key_noun: str = "key", total_of: int = 
         f"{float(f'{each:.4g}'):g}" for each in sorted({min(load.rates), max(load.rates)})
     )
     sender = "client" if load.has_remote_clients else "node"
+    scope = "in total" if load.is_total else f"per {sender}"
     if load.has_transactions:
-        return f"{rate} transactions/s per {sender}, {timeout}"
+        return f"{rate} transactions/s {scope}, {timeout}"
     reads = " to ".join(map(percent, sorted({min(load.read_shares), max(load.read_shares)})))
     keys = format_count(load.keys, key_noun)
-    requests = f"{rate} requests/s per {sender}"
-    if total_of and len(load.rates) == 1 and not load.has_remote_clients:
+    requests = f"{rate} requests/s {scope}"
+    if total_of and len(load.rates) == 1 and not (load.has_remote_clients or load.is_total):
         requests = f"{float(f'{min(load.rates) * total_of:.3g}'):g} requests/s in total"
     return f"{requests}, {reads} reads, {keys}, {timeout}"
 

@@ -32,7 +32,7 @@ from capray.scenario.stories.steps import (
 )
 from capray.scenario.toml_format import read_toml
 from capray.scenario.validation import MAX_NODES
-from capray.scenario.workload import LEADER
+from capray.scenario.workload import LEADER, override_workload
 from capray.vocabulary import NO_ANSWER, NOT_OK, nearest_names
 
 OWN = ("story", "source", "names", "seed", "steps", "expect", "claim", "variants", "helps")
@@ -87,7 +87,9 @@ class Story(msgspec.Struct, frozen=True, kw_only=True):
         """Return whether a background workload runs in addition to the story's own requests."""
         load = self.setup.get("workload", {})
         asks = any(step.do in ASKS for step in self.steps)
-        return not isinstance(load, dict) or bool(load.get("rate", 0 if asks else 1))
+        if not isinstance(load, dict):
+            return True
+        return bool(load.get("total_rate", load.get("rate", 0 if asks else 1)))
 
     def _groups(self) -> list[Any]:
         """Return the scenario's client groups, plus one for each client that only the steps name.
@@ -124,7 +126,9 @@ class Story(msgspec.Struct, frozen=True, kw_only=True):
         requests, faults = self._requests(), self._faults()
         alone = not self.asks_load()
         if alone:
-            plain["workload"] = {"keys": 1, **plain.get("workload", {}), "rate": 0}
+            plain["workload"] = {"keys": 1} | override_workload(
+                plain.get("workload", {}), {"rate": 0}
+            )
             if "quiet_us" not in plain:
                 plain.setdefault("quiet", 0)
         for name, more in (("requests", requests), ("faults", faults)):

@@ -72,7 +72,7 @@ class Study(NamedTuple):
         before: A function that is called with the parsed options before the sweep runs.
         row_of: A function that computes a trial's row from its scenario and its record.
         seeds: The number of seeds at each point of the sweep's grid, for each value of the option
-            `--scale`.
+            `--scale`. The study offers exactly these scales.
         beside: The result columns that the study's function `row_of` adds to capray's standard
             metrics. If stored results lack these additional columns, their trials are rerun.
         columns: The fields of each `Answer` that the option `--json` prints. By default `--json`

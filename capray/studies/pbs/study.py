@@ -28,7 +28,7 @@ import msgspec
 from msgspec.structs import replace
 
 from capray.engines.engine import ENGINES
-from capray.errors import duration_us, invalid_value
+from capray.errors import duration_us, invalid_value, warn_input
 from capray.plain_data import Row
 from capray.studies.framework.measured_vs_published import Answer, group_by, intervals_overlap
 from capray.studies.pbs.batch import batch_row
@@ -121,6 +121,14 @@ class PublishedValue(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw
 
 
 # ---- Running -------------------------------------------------------------------------------------
+def engine_for_batches(requested: str) -> str:
+    """Return the engine that really runs the batches, and warn if it is not the requested one."""
+    if requested not in ("actors", "mixed"):
+        return requested
+    warn_input(f"--engine {requested} has no effect, because each batch runs in one Ray task")
+    return "tasks"
+
+
 def run_jobs(jobs: Iterable[Job], engine: str, address: str | None = None) -> Iterator[Row]:
     """Run the batches and yield each row as its batch finishes.
 
@@ -155,6 +163,7 @@ def run_study(
     and the sorted rows.
     """
     study.validate()
+    engine = engine_for_batches(engine)
     spec, published = msgspec.to_builtins(study), {"published": msgspec.to_builtins(anchors)}
     manifest = new_manifest(
         KIND, study.name, engine, command, spec, **published, **build_provenance(())

@@ -23,8 +23,8 @@ def test_the_index_and_its_plots_are_up_to_date() -> None:
     assert (folder / "README.md").read_text() == render_index(folder), advice
     assert (ROOT / "experiments/README.md").read_text() == render_experiments_index(folder), advice
     results = find_stored_results(folder)
-    assert [result.rank for result in results[:4]] == [0, 1, 2, 3]
-    for result in results[:4]:
+    assert [result.rank for result in results[:5]] == [0, 1, 2, 3, 4]
+    for result in results[:5]:
         assert (result.path / "answer.txt").read_text() == compute_answer(result) + "\n", advice
     assert results and [one.path.name for one in results if not one.has_current_plot] == [], advice
 

@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 from support.steady_writes import S, run
 
+from capray import read_config
 from capray.policies.profiles import profile_of
 from capray.policies.zookeeper.integration.real_server import ZooKeeper as RealServer
 from capray.policies.zookeeper.settings import ZooKeeperSettings
@@ -72,6 +73,33 @@ def test_observers_that_ask_during_an_election_first_try_the_former_leader() -> 
     assert gave_up - chose_former == 5 * S
     assert 0 < chose_new - gave_up < 0.21 * S
     assert serving_nodes(record, 11) == {0, 1, *OBSERVERS}
+
+
+def test_the_connect_limit_replaces_init_limit_for_an_unreachable_leader() -> None:
+    crash = {"kind": "crash-host", "nodes": [2], "at": "2s"}
+    settings = {**SETTINGS, "connect_to_learner_master_limit": 2}
+    record = run("zookeeper", "8s", crash, nodes=7, settings=settings, workload={"rate": 2})
+    changes = [[at for at, node, _ in record.roles or () if node == it] for it in OBSERVERS]
+    *_, chose_former, gave_up, _ = max(changes, key=len)
+    assert gave_up - chose_former == 1 * S
+    assert serving_nodes(record, 7) == {0, 1, *OBSERVERS}
+
+
+def test_the_connect_limit_does_not_apply_once_the_connection_is_open() -> None:
+    """The kernel of a paused leader accepts the connection, so the observer waits for initLimit."""
+    pause = {"kind": "pause", "nodes": [2], "at": "2s", "for": "20s"}
+    settings = {**SETTINGS, "connect_to_learner_master_limit": 2}
+    record = run("zookeeper", "12s", pause, nodes=7, settings=settings, workload={"rate": 2})
+    changes = [[at for at, node, _ in record.roles or () if node == it] for it in OBSERVERS]
+    *_, chose_former, gave_up, _ = max(changes, key=len)
+    assert gave_up - chose_former == pytest.approx(5 * S, rel=0.01)
+
+
+def test_the_connect_limit_is_written_for_real_servers_and_read_from_zoo_cfg(tmp_path) -> None:
+    server = RealServer(0, 3, ZooKeeperSettings(connect_to_learner_master_limit=2), {})
+    (tmp_path / "zoo.cfg").write_text(server.files()["zoo.cfg"])
+    scenario = from_dict(read_config(tmp_path / "zoo.cfg").scenario())
+    assert scenario.policy_settings.connect_to_learner_master_limit == 2
 
 
 def test_observers_of_a_minority_rejoin_without_a_flood_of_votes() -> None:

@@ -1,0 +1,63 @@
+"""What do CA, CP and AP databases give up as a partition gets longer and a cluster gets larger?
+
+    python experiments/cap_tradeoff.py
+
+Each cluster spans three zones, and a network partition isolates the leader's zone. The script plots
+the availability of each side, the stale reads and the lost writes (RPO) against the duration of the
+partition, with a line for each cluster size. `--scale full` adds clusters of 99 nodes and more seeds.
+
+To adapt a copy, edit the constants at its top. `capray policies` lists the databases.
+"""
+
+import sys
+from argparse import Namespace
+
+import capray
+
+# Nodes 0, 1 and 2 are in different zones, and node 0 is MySQL's first primary.
+MYSQL = {"replication": "semisync", "client_hosts": [0, 1, 2]}
+FAILOVER = {"promote_after": "15s", "failover_tool_node": 1, "errant_transactions": "discard"}
+# Each zone has one replica of every key. Speculative retry needs the latencies of earlier reads.
+RING = {"strategy": "network_topology", "num_tokens": 16, "past_reads": 1000}
+QUORUM = {"read_consistency": "QUORUM", "write_consistency": "QUORUM"}
+CONFIGURATIONS = {
+    "MySQL without failover (CA)": ("mysql", MYSQL),
+    "MySQL with failover": ("mysql", MYSQL | FAILOVER),
+    "ZooKeeper (CP)": ("zookeeper", {"voters": 3}),
+    "Cassandra ONE RF=3 (AP)": ("cassandra", RING),
+    "Cassandra QUORUM RF=3": ("cassandra", RING | QUORUM),
+}
+DURATIONS = ["5s", "10s", "20s", "40s", "60s"]
+SIZES = {"ci": [3, 9], "default": [3, 9, 30], "full": [3, 9, 30, 99]}
+SEEDS = {"ci": 1, "default": 3, "full": 10}
+# With a longer timeout, a request could wait until the partition has healed, and then succeed.
+WORKLOAD = {"total_rate": 24, "read_share": 0.5, "keys": 250, "deadline": "200ms"}
+METRICS = [
+    "availability_during_minority",
+    "availability_during_majority",
+    "stale_read_fraction_during",
+    "lost_write_time",
+]
+
+
+def build_sweep(options: Namespace) -> capray.Sweep:
+    """Return the trials to run: configurations x cluster sizes x partition durations."""
+    durations = ["5s", "20s"] if options.scale == "ci" else DURATIONS
+    return capray.Sweep(
+        name="cap-tradeoff",
+        variants=[
+            capray.Variant(label=label, policy=policy, settings=settings, shape="leader-zone")
+            for label, (policy, settings) in CONFIGURATIONS.items()
+        ],
+        grids=[capray.Grid(nodes=SIZES[options.scale], durations=durations)],
+        # A final read of every key on every node would cost more than the rest of the trial.
+        base={"zones": 3, "workload": WORKLOAD, "final_reads": False},
+    )
+
+
+STUDY = capray.Study(question="What does each database give up?", sweep=build_sweep, seeds=SEEDS)
+
+if __name__ == "__main__":
+    results = capray.run_sweep_script(STUDY, __doc__)  # This also writes report.html.
+    figure = capray.plot_curves(results, metrics=METRICS, x="duration", by="nodes")
+    print("Plot:", figure.save(results.path / "plot.html"), file=sys.stderr)

@@ -1,0 +1,58 @@
+"""The experiment cap_tradeoff.py: the causes of its slopes, which docs/cap-tradeoff.md names."""
+
+import pytest
+
+import capray
+from capray.studies.framework.scripts import load_script
+
+pytestmark = pytest.mark.extended
+
+SCRIPT = load_script("cap_tradeoff")
+
+
+def availability(label, nodes, seconds, side, deadline="200ms", **changes):
+    [(policy, settings)] = [it for name, it in SCRIPT.CONFIGURATIONS.items() if label in name]
+    scenario = {
+        "policy": policy,
+        "settings": settings | changes,
+        "nodes": nodes,
+        "zones": 3,
+        "workload": SCRIPT.WORKLOAD | {"deadline": deadline},
+        "faults": [{"shape": "leader-zone", "at": "5s", "for": f"{seconds}s"}],
+        "duration": f"{seconds + 6}s",
+        "final_reads": False,
+    }
+    return capray.measure(capray.simulate(scenario))[f"availability_during_{side}"]
+
+
+@pytest.mark.parametrize("hosts", [[0, 1, 2], [0, 28, 29]])
+def test_mysqls_clients_reach_a_listed_host_as_soon_as_it_is_promoted(hosts):
+    served = availability("with failover", 30, 20, "majority", client_hosts=hosts)
+    assert served == pytest.approx(5 / 20, abs=0.06)
+
+
+def test_mysqls_clients_are_late_if_they_list_every_host():
+    assert availability("with failover", 30, 20, "majority", client_hosts=[]) < 0.1
+
+
+@pytest.mark.parametrize("hosts", [[0, 0], [3], [-1]])
+def test_mysqls_clients_list_only_distinct_servers(hosts):
+    with pytest.raises(capray.InputError, match="client_hosts"):
+        availability("with failover", 3, 1, "majority", client_hosts=hosts)
+
+
+def test_the_connect_limit_removes_most_of_zookeepers_slope():
+    small = availability("ZooKeeper", 3, 40, "majority")
+    assert availability("ZooKeeper", 9, 40, "majority") < small - 0.2
+    limited = availability("ZooKeeper", 9, 40, "majority", connect_to_learner_master_limit=1)
+    assert limited > small - 0.07
+
+
+def test_the_dynamic_snitch_fails_the_minoritys_reads_at_one():
+    assert availability("ONE", 9, 10, "minority") < 1
+    assert availability("ONE", 9, 10, "minority", dynamic_snitch=False) == 1
+
+
+def test_the_minority_reaches_a_quorum_only_if_its_requests_outlast_the_partition():
+    assert availability("QUORUM", 99, 5, "minority") == 0
+    assert availability("QUORUM", 99, 5, "minority", deadline="1s") > 0.05
