@@ -211,6 +211,7 @@ def _question(
     from capray.scenario.named_faults import parse_fault_profile
     from capray.scenario.toml_format import read_toml
     from capray.scenario.transaction_clients import apply_setting_overrides
+    from capray.scenario.workload import override_workload
 
     raw = read_toml(file) if file else {}
     choices = _merge_choose_table(raw.pop("choose", {}), own)
@@ -218,20 +219,11 @@ def _question(
         accepts = "a policy's name (see `capray policies`), or a file that sets `policy`"
         raise invalid_value("policy", "nothing", accepts)
     overrides = {name: value for name, value in cluster.items() if value is not None}
-    typed = [
-        *filter(None, [file]),
-        *(
-            word
-            for name, field_value in overrides.items()
-            for word in (f"--{name}", f"{field_value}")
-        ),
-    ]
+    typed = [file] if file else []
+    typed += [word for name, value in overrides.items() for word in (f"--{name}", str(value))]
     if "rate" in overrides:
-        from capray.scenario.workload import override_workload
-
-        raw["workload"] = override_workload(
-            raw.get("workload", {}), {"rate": overrides.pop("rate")}
-        )
+        rate = {"rate": overrides.pop("rate")}
+        raw["workload"] = override_workload(raw.get("workload", {}), rate)
     config, moves = None, parse_settings_to_vary(choices["vary"])
     if config_files:
         raw |= overrides

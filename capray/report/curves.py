@@ -45,6 +45,7 @@ from capray.sweep.stats import is_censored
 from capray.sweep.storage.manifest import Manifest
 from capray.text_files import format_csv
 from capray.theme import bracket_qualifier, join_names
+from capray.vocabulary import metric_column
 
 TITLE = "Availability and inconsistency during a network partition"
 CSV_HEADER = (
@@ -228,7 +229,12 @@ def metric_for(column: str) -> Metric:
 
 def require_metric(name: str, rows: Sequence[Row]) -> Metric:
     """Return the metric that a user named. Raise InputError if the rows have no numbers for it."""
-    column = resolve_metric_column(name, {column for row in rows for column in row})
+    columns = {column for row in rows for column in row}
+    column = resolve_metric_column(name, columns)
+    # An exported table has a metric under both of its names, but only the stored name has a title.
+    stored = metric_column(column)
+    if stored != column and all(row.get(stored) == row.get(column) for row in rows):
+        column = stored
     if not any(
         isinstance(row.get(column), int | float) or is_censored(row, column) for row in rows
     ):

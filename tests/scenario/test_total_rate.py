@@ -1,13 +1,11 @@
 """A workload's total rate, and the options `--total-rate` and `--keys`."""
 
-import json
-
 import pytest
 from msgspec.structs import replace
 from support.command_line import run_cli
 from support.tiny_sweep import TINY_SWEEP
 
-from capray import Grid, InputError
+from capray import Grid, InputError, simulate
 from capray.commands.support.sweep_axes import with_workload
 from capray.scenario.scenario import from_dict
 from capray.scenario.stories.story import story_from_dict
@@ -26,7 +24,7 @@ def test_the_remote_clients_that_send_requests_share_the_total_rate():
 
 
 def test_a_story_with_requests_keeps_its_total_rate():
-    raw = {"story": "A write", "steps": ["1s write x 1 at A"], "workload": {"total_rate": 6}}
+    raw = {"story": "A write", "steps": ["1s write x = 1 at A"], "workload": {"total_rate": 6}}
     assert story_from_dict({**raw, "nodes": 3}).scenario().rates == (2, 2, 2)
 
 
@@ -63,4 +61,4 @@ def test_an_axis_replaces_the_rate_per_node_and_excludes_the_option():
 def test_run_takes_the_total_rate_and_the_keys(monkeypatch, capsys):
     _, out, _ = run_cli(monkeypatch, capsys, "run", "abd", "--total-rate=5", "--keys=7", "--json")
     expected = from_dict({"policy": "abd", "workload": {"rate": 1, "keys": 7}})
-    assert json.loads(out)["scenario"] == expected.digest()
+    assert simulate(expected, 0).digest() in out

@@ -162,7 +162,7 @@ def _contrast_groups(groups: Sequence[Sequence[DatabaseSummary]]) -> list[str]:
             subject = join_names([store.name for store in members])
         elif not clauses:
             subject += f" of {total} configurations"
-        else:  # An earlier group may have done the same, in addition to something worse.
+        elif members[0].group == TWO:  # Those that lost writes may have served stale reads too.
             subject += " other" if len(members) == 1 else " others"
         is_named = total <= MOST_NAMED and len(members) == 1
         clauses.append(f"{subject} {_what_it_gave_up(*members) if is_named else _shared(members)}")

@@ -87,7 +87,7 @@ def test_the_connect_limit_replaces_init_limit_for_an_unreachable_leader() -> No
 
 def test_the_connect_limit_does_not_apply_once_the_connection_is_open() -> None:
     """The kernel of a paused leader accepts the connection, so the observer waits for initLimit."""
-    pause = {"kind": "pause", "nodes": [2], "at": "2s", "for": "20s"}
+    pause = {"kind": "pause", "nodes": [2], "at": "2s", "for": "10s"}
     settings = {**SETTINGS, "connect_to_learner_master_limit": 2}
     record = run("zookeeper", "12s", pause, nodes=7, settings=settings, workload={"rate": 2})
     changes = [[at for at, node, _ in record.roles or () if node == it] for it in OBSERVERS]

@@ -412,7 +412,7 @@ def test_configurations_are_ranked_by_the_number_of_writes_that_they_lost() -> N
     assert [(one.label, one.group) for one in cut.stores] == [
         *(("loser", LOST), ("guarded", LOST), ("eager", TWO), ("log", TWO), ("server", ONE))
     ]
-    assert "2 of 5 configurations lost acknowledged writes, 2 served" in headline(cut)[0]
+    assert "2 of 5 configurations lost acknowledged writes, 2 others served" in headline(cut)[0]
     assert "39% of reads were stale" in headline(cut_of(LOG))[0]
 
 
@@ -572,7 +572,8 @@ def test_a_summary_counts_the_unsettled_trials_of_the_whole_sweep() -> None:
     cut, _ = summarize_default_and_sizes([SLOW, SERVER, SLOW | unsettled], {})
     assert headline(cut)[1] == (
         "The cluster had not settled at the end of 1 of 3 trials, and slow could still have lost "
-        "further writes. In one trial of slow, node 0 was still starting."
+        "further writes. In one trial of slow, node 0 was still starting. To let trials settle, "
+        "raise the sweep's `after`."
     )
 
 
