@@ -84,13 +84,11 @@ def sweep(
         engine, address, in_flight, *of_actors, dashboard, database, server_path
     )
     wanted = add_metrics_and_axes_to_sweep(wanted, measure, parse_grid_options(wanted, grid))
-    wanted = with_zones(apply_set_options(wanted, set_), zones)
-    wanted = with_workload(wanted, total_rate, keys)
+    wanted = with_workload(with_zones(apply_set_options(wanted, set_), zones), total_rate, keys)
     is_changed = measure or grid or set_ or config or any(axes)
     plain = {seeds, until_interval, zones, total_rate, keys} == {None} and not is_changed
-    wanted, directory = resolve_name_and_directory(
-        apply_seed_stopping_options(wanted, until_interval, max_seeds), plain, out
-    )
+    wanted = apply_seed_stopping_options(wanted, until_interval, max_seeds)
+    wanted, directory = resolve_name_and_directory(wanted, plain, out)
     if engine == "real" and out is None:  # Keep the simulated results of the same sweep.
         directory = directory.with_name(f"{directory.name}-real")
     if check:

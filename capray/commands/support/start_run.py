@@ -33,15 +33,11 @@ class TrialSource(NamedTuple):
     config_files: list[Path]
     fields: dict[str, Any]
     after: str | None
-    total_rate: float | None = None
-    keys: int | None = None
 
     def trial(self, seed: int | None) -> NamedTrial:
         """Build the trial with a seed, or with its file's seed. Raises InputError."""
         options = self.cut, self.rate, self.settings, self.config_files
-        trial = trial_from_options(
-            self.file, self.variant, seed, *options, self.total_rate, self.keys, **self.fields
-        )
+        trial = trial_from_options(self.file, self.variant, seed, *options, **self.fields)
         return trial if self.after is None else continue_after_faults(trial, self.after)
 
 

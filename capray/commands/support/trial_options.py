@@ -101,15 +101,15 @@ def trial_from_options(
     rate: float | None,
     settings: list[str],
     config_files: Sequence[Path] = (),
-    total_rate: float | None = None,
-    keys: int | None = None,
     **fields: object,
 ) -> NamedTrial:
     """Build a trial from a scenario or story file, and apply the command-line options to it.
 
-    `fields` are top-level scenario fields, of which None values are ignored. A note is printed if a
-    `--set` or `--rate` option has no effect. Raises InputError for invalid input.
+    `fields` are top-level scenario fields, or the workload's `total_rate` and `keys`. None values
+    are ignored. A note is printed if a `--set` or `--rate` option has no effect. Raises InputError
+    for invalid input.
     """
+    of_workload = {name: fields.pop(name, None) for name in ("total_rate", "keys")}
     require_parent_option("--partition SHAPE", cut.shape, on=cut.on)
     either = cut.fears or cut.shape
     require_parent_option("--partition SHAPE or --fault NAME", either, at=cut.at, for_=cut.lasts)
@@ -126,7 +126,7 @@ def trial_from_options(
 
         config = read_config_under(config_files, raw, settings)
         raw = config.scenario(**{name: raw[name] for name in raw if name != "settings"})
-    if load := drop_unset_options(rate=rate, total_rate=total_rate, keys=keys):
+    if load := drop_unset_options(rate=rate, **of_workload):
         raw["workload"] = override_workload(_table(raw, "workload"), load)
     overrides = parse_settings(
         translate_set_options(raw.get("policy", Scenario().policy), settings)
