@@ -39,6 +39,7 @@ from capray.scenario.stories.story import Story, apply_variant, is_story, story_
 from capray.scenario.toml_format import read_toml
 from capray.scenario.transaction_clients import apply_setting_overrides
 from capray.scenario.unused_settings import describe_hidden_settings
+from capray.scenario.workload import override_workload
 from capray.vocabulary import nearest_names
 
 _CONFIG_NAME = re.compile(r"(?i)\.(?:ya?ml|conf|cfg|cnf|properties|service|env|cql)$")
@@ -104,9 +105,11 @@ def trial_from_options(
 ) -> NamedTrial:
     """Build a trial from a scenario or story file, and apply the command-line options to it.
 
-    `fields` are top-level scenario fields, of which None values are ignored. A note is printed if a
-    `--set` or `--rate` option has no effect. Raises InputError for invalid input.
+    `fields` are top-level scenario fields, or the workload's `total_rate` and `keys`. None values
+    are ignored. A note is printed if a `--set` or `--rate` option has no effect. Raises InputError
+    for invalid input.
     """
+    of_workload = {name: fields.pop(name, None) for name in ("total_rate", "keys")}
     require_parent_option("--partition SHAPE", cut.shape, on=cut.on)
     either = cut.fears or cut.shape
     require_parent_option("--partition SHAPE or --fault NAME", either, at=cut.at, for_=cut.lasts)
@@ -123,8 +126,8 @@ def trial_from_options(
 
         config = read_config_under(config_files, raw, settings)
         raw = config.scenario(**{name: raw[name] for name in raw if name != "settings"})
-    if rate is not None:
-        raw["workload"] = {**_table(raw, "workload"), "rate": rate}
+    if load := drop_unset_options(rate=rate, **of_workload):
+        raw["workload"] = override_workload(_table(raw, "workload"), load)
     overrides = parse_settings(
         translate_set_options(raw.get("policy", Scenario().policy), settings)
     )
