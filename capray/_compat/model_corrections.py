@@ -148,6 +148,14 @@ CORRECTIONS = (
         "A membership change now survives crashes, and is synced to disk.",
         _changes_members,
     ),
+    ModelCorrection(
+        2,
+        tuple(POLICIES),
+        "Pending work now prolongs a trial even if a fault never ends.",
+        lambda scenario: (
+            scenario.runs_until_settled and not all(it.for_us for it in scenario.faults)
+        ),
+    ),
 )
 REVISION = max(correction.revision for correction in CORRECTIONS)
 

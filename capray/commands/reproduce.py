@@ -24,7 +24,7 @@ from capray._compat.model_corrections import describe_model_corrections
 from capray.commands.terminal.stdout import print_table
 from capray.engines.engine import EngineConfig
 from capray.errors import InputError, invalid_value
-from capray.measures.corrections import describe_corrections
+from capray.measures.corrections import describe_corrections, is_known_at_revision
 from capray.measures.measure import downgrade_row
 from capray.plain_data import Row
 from capray.real.stored_records import is_real
@@ -121,7 +121,7 @@ def _report_rerun(
 
     `may_be_longer` says that the new trials ran until they had settled, unlike the stored trials.
     """
-    differences = list(row_differences(stored, rows))
+    differences = list(row_differences(stored, rows, manifest.get(METRICS_REVISION, 0)))
     new_digest = digest(rows)
     is_equal = new_digest == manifest["digest"] and not differences
     corrections = _find_corrections(manifest, stored, differences, may_be_longer)
@@ -262,10 +262,13 @@ def _rerun_single_trial(manifest: Manifest, engine: str, address: str | None) ->
     return row_of(scenario, seed, record, manifest["spec"].get("measures", ()))
 
 
-def row_differences(there: Iterable[Row], now: Iterable[Row]) -> Iterator[dict[str, Any]]:
+def row_differences(
+    there: Iterable[Row], now: Iterable[Row], revision: int = 0
+) -> Iterator[dict[str, Any]]:
     """Yield the values that differ between stored and recomputed rows, except wall-clock times.
 
     Both sequences must be sorted by key. A row that only one of them has is a single difference.
+    A new column is ignored only if its metric is newer than the stored rows' `revision`.
     """
     both = merge(
         ((str(row["key"]), 0, row) for row in there),
@@ -281,7 +284,8 @@ def row_differences(there: Iterable[Row], now: Iterable[Row]) -> Iterator[dict[s
             words = ("present" if entry else "absent" for entry in (old, new))
             yield {"key": key, "column": "(row)", **dict(zip(("there", "now"), words))}
             continue
-        new = downgrade_row(old.keys(), new)
+        added = {it for it in new.keys() - old.keys() if is_known_at_revision(it, revision)}
+        new = downgrade_row(old.keys() | added, new)
         for column in sorted({*old, *new}):
             was = old.get(column)
             now_is = new.get(column)

@@ -84,8 +84,47 @@ CORRECTIONS = (
         "A write that only stopped servers have is now unavailable, and its loss is unknown. "
         "A final poll at a deposed leader no longer proves the loss of a record.",
     ),
+    Correction(
+        4,
+        (
+            "availability",
+            "unanswered_share",
+            "latency",
+            "operations",
+            "lost_writes_during",
+            "stale_reads",
+            "stale_share",
+            "staleness_max",
+            "versions_behind_max",
+            "stale_share_ordered",
+            "stale_reads_ordered",
+            "staleness_max_ordered",
+        ),
+        "A remote client's request now counts for the client's own side of a partition.",
+    ),
+    Correction(
+        4,
+        ("gap",),
+        "The worst of several equal sides or local data centres now decides the outage, a remote "
+        "client on another side does not count, and an idle shard recovers with the cluster.",
+    ),
+    Correction(4, ("lost_write_time",), "A lost write without latency no longer has an RPO of 0."),
+    Correction(
+        4,
+        ("unsettled",),
+        "A fault that never ends no longer hides pending work, and more remedies are reported.",
+    ),
 )
 REVISION = max(correction.revision for correction in CORRECTIONS)
+# For a revision, the latest `since` date of the metrics that all its results could have.
+NEWEST_METRICS = {3: "2026-12-29"}
+
+
+def is_known_at_revision(column: str, revision: int) -> bool:
+    """Return whether results of `revision` lack `column` only if it did not apply to their trial."""
+    dates = [date for first, date in NEWEST_METRICS.items() if first <= revision]
+    definition = definition_of(column)
+    return bool(dates and definition and definition.since <= max(dates))
 
 
 def describe_corrections(since_revision: int, columns: Iterable[str]) -> list[str]:

@@ -8,9 +8,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from typing import NamedTuple
+from typing import Literal, NamedTuple
 
 from capray.measures.inputs.phases import metric_column_name
+
+Direction = Literal["higher", "lower", "neither", ""]
 
 
 class Definition(NamedTuple):
@@ -39,6 +41,12 @@ class Definition(NamedTuple):
     # The metric's former names, oldest first. They still work in results, scripts, stories and
     # options, and digests use the oldest name.
     was: tuple[str, ...] = ()
+    # Which values are worse. Every built-in metric must say so, and `neither` declares that no
+    # change of the metric is a regression.
+    worse: Direction = ""
+    # Whether the metric reports wrong results, of which a flawless trial has none. A comparison
+    # covers all such metrics by default, and needs no test for an anomaly that the baseline lacks.
+    is_anomaly: bool = False
 
 
 class Censoring(NamedTuple):

@@ -182,7 +182,8 @@ class TraceEvent(msgspec.Struct, frozen=True, array_like=True):
 class ClientPlacement(msgspec.Struct, frozen=True, array_like=True):
     """A remote client's group, and the node whose side of any partition the client shares.
 
-    `beside` is -1 if no partition affects the client.
+    `beside` is -1 if no partition affects the client, -2 if the client is on the smallest side of
+    each partition, and -3 if it is on the largest.
     """
 
     group: str
@@ -216,6 +217,7 @@ class Unsettled(msgspec.Struct, frozen=True):
     """Something that was still under way when a trial's workload ended.
 
     `what` continues a sentence that begins with the node, or is a whole clause if `node` is None.
+    `may_be_blocked` says that a fault that never ends may keep this work from finishing.
     `capray.replica.PendingWork` describes the other fields.
     """
 
@@ -224,6 +226,7 @@ class Unsettled(msgspec.Struct, frozen=True):
     remedy: str = ""
     can_lose_writes: bool = True
     can_cause_outage: bool = True
+    may_be_blocked: bool = False
 
 
 class NodeRecord(msgspec.Struct, kw_only=True):
@@ -300,6 +303,8 @@ class Record(msgspec.Struct, kw_only=True):
         extension_us: How much longer than planned the trial ran, to let the cluster settle.
         unsettled: What was still under way when the workload ended, beginning with the nodes that
             need an operator. Stories and trials on real servers do not record this.
+        local_datacenters: The nodes of each data centre, for each kind of request (`read` or
+            `write`) whose consistency level confines it to the client's data centre.
 
     >>> trial = {"policy": "abd", "nodes": 3, "duration": "2s"}
     >>> record = simulate(trial, seed=1)
@@ -327,6 +332,7 @@ class Record(msgspec.Struct, kw_only=True):
     shard_roles: dict[int, list[tuple[int, int, str]]] = {}
     extension_us: int = 0
     unsettled: list[Unsettled] = []
+    local_datacenters: dict[str, tuple[tuple[int, ...], ...]] = {}
 
     @property
     def scheduled_faults(self) -> list[FaultWindow]:

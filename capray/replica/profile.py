@@ -220,6 +220,19 @@ class DatabaseProfile:
         """
         return ()
 
+    def local_datacenters(
+        self, settings: Any, nodes: int
+    ) -> dict[str, tuple[tuple[int, ...], ...]]:
+        """Return the nodes of each data centre, if requests stay in their client's data centre.
+
+        The keys are `read` and `write`. The worst data centre decides the outage of such requests.
+
+        Args:
+            settings: An instance of the policy's `Settings`.
+            nodes: The number of nodes in the cluster.
+        """
+        return {}
+
     def sampling_warning(self, settings: Any, nodes: int, keys: int) -> str:
         """Return a warning if the keys or ring tokens are too few to be representative, or "".
 

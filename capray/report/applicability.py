@@ -23,9 +23,9 @@ def stale_reads_apply(rows: Sequence[Row]) -> bool:
 
 
 def has_remote_clients(row: Row) -> bool:
-    """Return whether a trial had remote clients, to which the availability by side does not apply.
+    """Return whether a trial had remote clients, for which figures do not separate the sides.
 
-    A side counts the requests that reached its servers, so it misses every failed connection.
+    Such clients can be outside the partition, or all on one of its sides.
     """
     return any(name.startswith("client_availability") and row[name] is not None for name in row)
 

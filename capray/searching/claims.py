@@ -208,7 +208,11 @@ def _converges(ended: FinishedTrial) -> str:
         return Undecided(NO_VERSIONS)
     compared = False
     for key, held in ended.seen.keys.items():
-        up = [node for node in held.replicas if ended.trial.nodes[node].up]
+        up = [
+            node
+            for node in held.replicas
+            if ended.trial.nodes[node].up and node not in ended.ignored_nodes
+        ]
         shown = {node: _join_values(_live_values(held, node)) for node in up}
         compared = compared or len(up) > 1
         if len(set(shown.values())) > 1:

@@ -26,7 +26,7 @@ from capray.scenario.transaction_clients import weakest_isolation
 from capray.searching.claims import CLAIMS
 from capray.searching.finished_trial import FinishedTrial
 from capray.searching.generate import FAULTS, WHERE_NAMED
-from capray.searching.recovery_claim import RECOVERS, work_for_an_operator
+from capray.searching.recovery_claim import RECOVERS, excused_nodes, work_for_an_operator
 
 BY_TIME = ("linearizable", "regular")  # A violation of these levels is a single stale read.
 ALWAYS = ("answers", "clocks-end-nothing", "tells-the-record")
@@ -108,7 +108,9 @@ class Promises:
     def excuses(self, claim: str, ended: FinishedTrial) -> bool:
         """Return whether the real database would also violate the claim in this trial."""
         if claim in LIVENESS and work_for_an_operator(ended.trial):
-            return True
+            others = ended.without(excused_nodes(ended.trial))
+            if not CLAIMS[claim](others):
+                return True
         return self.guarantees.is_known_violation(claim, ended.trial)
 
     def _locks(self, scenario: Scenario) -> tuple[str, ...]:

@@ -7,7 +7,7 @@ replicas merge values or report no versions.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from functools import cached_property
 from typing import Self
 
@@ -47,6 +47,15 @@ class FinishedTrial:
         self.trial = trial
         self.record = mark_final_reads(trial.build_record(end_us))
         self.noticed = noticed
+        self.ignored_nodes: Collection[int] = ()
+
+    def without(self, nodes: Collection[int]) -> FinishedTrial:
+        """Return a view of the trial in which the final state of `nodes` does not count."""
+        view = FinishedTrial(self.trial, self.record.end, self.noticed)
+        history = [op for op in self.record.history if not (op.final and op.node in nodes)]
+        view.record = replace(self.record, history=history)
+        view.ignored_nodes = nodes
+        return view
 
     @cached_property
     def seen(self) -> TrialData:

@@ -3,7 +3,7 @@
 The claim needs a trial whose clients keep writing until the cluster has settled. The simulator ends
 such a trial after ten minutes at the latest, and `Record.unsettled` then lists the nodes that do not
 write or replicate, and the procedures that have not finished. The only general excuse is that the
-policy itself reports a state that needs an operator.
+policy itself reports a state that needs an operator (see `excused_nodes`).
 """
 
 from __future__ import annotations
@@ -29,10 +29,15 @@ def check_recovery(ended: FinishedTrial) -> str:
         return Undecided("the clients do not keep writing until the cluster has settled")
     if not ended.record.faults:
         return Undecided("no fault occurred", is_vacuous=True)
+    unsettled = [it for it in ended.record.unsettled if not it.may_be_blocked]
+    if excused := excused_nodes(trial):
+        # A procedure or a remote client, which has no node, may be waiting for an excused node.
+        unsettled = [it for it in unsettled if it.node is not None and it.node not in excused]
+    if unsettled:
+        return f"the cluster does not recover: {_describe(unsettled[0])}"
     for node, work in work_for_an_operator(trial).items():
-        return Undecided(f"node {node} {work.what}, which needs an operator", is_vacuous=True)
-    if ended.record.unsettled:
-        return f"the cluster does not recover: {_describe(ended.record.unsettled[0])}"
+        subject = min(work.peers, default=node)
+        return Undecided(f"node {subject} {work.what}, which needs an operator", is_vacuous=True)
     if any(fault.until is None for fault in ended.record.faults):
         return _check_majority_writes(ended)
     return ""
@@ -48,6 +53,22 @@ def work_for_an_operator(trial: Trial) -> dict[int, PendingWork]:
         if work is not None and work.remedy:
             states[node.id] = work
     return states
+
+
+def excused_nodes(trial: Trial) -> set[int]:
+    """Return the nodes that need not recover, because they wait for an operator.
+
+    A remedy excuses the nodes that it names. It excuses the whole cluster only if the policy says
+    that it can cause an outage, or if the remaining members are no majority.
+    """
+    states = work_for_an_operator(trial)
+    named = {subject for node, work in states.items() for subject in work.peers or (node,)}
+    if not named:
+        return named
+    everyone = set(range(trial.scenario.nodes))
+    remaining = everyone - named - excluded_nodes(trial)
+    can_stop_others = any(work.can_cause_outage for work in states.values())
+    return everyone if can_stop_others or len(remaining) < majority(len(everyone)) else named
 
 
 def _describe(unsettled: Unsettled) -> str:

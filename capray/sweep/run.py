@@ -303,7 +303,7 @@ class Stage:
         self.seeds = seeds
         self.jobs: list[Job] = []
         self.places: list[list[Point]] = []
-        numbers: dict[tuple[str, int], int] = {}
+        numbers: dict[tuple[str, bool, bool, int], int] = {}
         scenarios = [build_trial_scenario(sweep, point, first) for point in chosen]
         for shared_seed in range(first, first + seeds):
             for point, scenario in zip(chosen, scenarios):
@@ -312,7 +312,9 @@ class Stage:
                 seed = shared_seed + point.variant.seed_offset
                 if point.duration in FIELD_DURATIONS:
                     scenario = build_trial_scenario(sweep, point, seed)
-                number = numbers.setdefault((scenario.digest(), seed), len(self.jobs))
+                # The scenario's hash leaves out these two fields, although they change the trial.
+                key = scenario.digest(), scenario.scripted, scenario.runs_until_settled, seed
+                number = numbers.setdefault(key, len(self.jobs))
                 if number == len(self.jobs):
                     self.jobs.append(Job(number, scenario, seed))
                     self.places.append([])

@@ -47,27 +47,59 @@ from capray.record.record import Operation, Record
 
 DEFINITIONS = definitions_from_docstring(
     __doc__,
-    Definition("money_created", "V", how="count", line="money created"),
-    Definition("money_lost", "V", how="count", line="money lost"),
-    Definition("overdrawn", "V", how="count", line="overdrawn accounts"),
-    Definition("transfers_lost", "V", how="count", line="acknowledged transactions lost"),
-    Definition("paid_twice", "V", how="count", line="transfers applied twice"),
-    Definition("nobody_on_call", "V", how="count", line="write skew left nobody on call"),
-    Definition("harmful", "V", how="count"),
-    Definition("aborted", "H", line="aborted with a retryable error"),
-    Definition("deadlocks", "H", how="count", line="deadlocks"),
-    Definition("unknown_outcomes", "H", how="count", line="COMMITs with an unknown outcome"),
+    Definition(
+        "money_created", "V", worse="higher", is_anomaly=True, how="count", line="money created"
+    ),
+    Definition("money_lost", "V", worse="higher", is_anomaly=True, how="count", line="money lost"),
+    Definition(
+        "overdrawn", "V", worse="higher", is_anomaly=True, how="count", line="overdrawn accounts"
+    ),
+    Definition(
+        "transfers_lost",
+        "V",
+        worse="higher",
+        is_anomaly=True,
+        how="count",
+        line="acknowledged transactions lost",
+    ),
+    Definition(
+        "paid_twice",
+        "V",
+        worse="higher",
+        is_anomaly=True,
+        how="count",
+        line="transfers applied twice",
+    ),
+    Definition(
+        "nobody_on_call",
+        "V",
+        worse="higher",
+        is_anomaly=True,
+        how="count",
+        line="write skew left nobody on call",
+    ),
+    Definition("harmful", "V", worse="higher", is_anomaly=True, how="count"),
+    Definition("aborted", "H", worse="higher", line="aborted with a retryable error"),
+    Definition("deadlocks", "H", worse="higher", how="count", line="deadlocks"),
+    Definition(
+        "unknown_outcomes", "H", worse="higher", how="count", line="COMMITs with an unknown outcome"
+    ),
     Definition(
         "waited_for_locks",
         "H",
+        worse="higher",
         how="us",
         lines={
             "total wait for row locks": "waited_for_locks_us",
             "  longest wait of one transaction": "waited_for_locks_max_us",
         },
     ),
-    Definition("isolation", "H", how="word", line="strongest isolation level satisfied"),
-    Definition("anomalies", "H", how="count", line="isolation anomalies"),
+    Definition(
+        "isolation", "H", worse="neither", how="word", line="strongest isolation level satisfied"
+    ),
+    Definition(
+        "anomalies", "H", worse="higher", is_anomaly=True, how="count", line="isolation anomalies"
+    ),
     since="2026-12-25",
 )
 # Each column maps to its anomaly and to the transaction type that can cause it ("" for any type).

@@ -31,10 +31,28 @@ from capray.record.record import Operation
 
 DEFINITIONS = definitions_from_docstring(
     __doc__,
-    Definition("lock_two_holders", "H", how="us", line="time with two holders of one lock"),
-    Definition("lock_unfenced", "H", how="count", line="overlaps that fencing would not stop"),
-    Definition("lock_next", "H", how="us", line="lock handover time after the fault"),
-    Definition("lock_nobody", "H", how="us", line="time waiting for a lock that was free"),
+    Definition(
+        "lock_two_holders",
+        "H",
+        worse="higher",
+        is_anomaly=True,
+        how="us",
+        line="time with two holders of one lock",
+    ),
+    Definition(
+        "lock_unfenced",
+        "H",
+        worse="higher",
+        is_anomaly=True,
+        how="count",
+        line="overlaps that fencing would not stop",
+    ),
+    Definition(
+        "lock_next", "H", worse="higher", how="us", line="lock handover time after the fault"
+    ),
+    Definition(
+        "lock_nobody", "H", worse="higher", how="us", line="time waiting for a lock that was free"
+    ),
     since="2026-12-20",
 )
 

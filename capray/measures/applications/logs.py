@@ -43,10 +43,26 @@ from capray.record.record import Operation
 
 DEFINITIONS = definitions_from_docstring(
     __doc__,
-    Definition("lost_writes_seen", "H", how="count", line="lost records that a consumer had read"),
-    Definition("written_twice", "H", how="count", line="duplicated records"),
-    Definition("lasting_gap", "H", how="us", line="longest time without a durable write"),
-    Definition("reader_lag", "H", how="us", line="maximum consumer lag"),
+    Definition(
+        "lost_writes_seen",
+        "H",
+        worse="higher",
+        is_anomaly=True,
+        how="count",
+        line="lost records that a consumer had read",
+    ),
+    Definition(
+        "written_twice",
+        "H",
+        worse="higher",
+        is_anomaly=True,
+        how="count",
+        line="duplicated records",
+    ),
+    Definition(
+        "lasting_gap", "H", worse="higher", how="us", line="longest time without a durable write"
+    ),
+    Definition("reader_lag", "H", worse="higher", how="us", line="maximum consumer lag"),
     since="2026-12-21",
 )
 

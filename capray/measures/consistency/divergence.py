@@ -49,9 +49,11 @@ from capray.plain_data import Row
 
 DEFINITIONS = definitions_from_docstring(
     __doc__,
-    Definition("divergence_area", "V", how="count", line="divergence (fraction x seconds)"),
-    Definition("divergence_final", "V"),
-    Definition("convergence", "V", how="us", line="convergence after healing"),
+    Definition(
+        "divergence_area", "V", worse="higher", how="count", line="divergence (fraction x seconds)"
+    ),
+    Definition("divergence_final", "V", worse="higher"),
+    Definition("convergence", "V", worse="higher", how="us", line="convergence after healing"),
 )
 # Replication that finishes within this time does not count as divergence. The value is above the
 # round-trip times of the network presets and equals TCP's minimum retransmission timeout.

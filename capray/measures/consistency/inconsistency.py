@@ -12,6 +12,7 @@ linearizable: The verdict of the linearizability checker, which is `valid`, `inv
     those of a register, counter or set. [Herlihy & Wing 1990; Gibbons & Korach 1997]
 stale_reads: The number of successful reads that returned a value that an acknowledged write had
     overwritten before the read began. An empty read is attributed to the latest possible delete.
+    A read that returns several siblings counts only in `stale_reads_ordered`.
     The final reads are left out, and `stale_reads_final` counts those. It is null without reads or
     if written values are not unique.
 stale_share: The fraction of successful reads that the client history alone proves stale, which is a
@@ -64,11 +65,12 @@ from capray.record.record import Operation
 
 DEFINITIONS = definitions_from_docstring(
     __doc__,
-    Definition("linearizable", "H", line="linearizable"),
-    Definition("stale_reads", "H", how="count"),
+    Definition("linearizable", "H", worse="lower", is_anomaly=True, line="linearizable"),
+    Definition("stale_reads", "H", worse="higher", is_anomaly=True, how="count"),
     Definition(
         "stale_share",
         "H",
+        worse="higher",
         unless="stale_by",
         lines={
             "stale reads, lower bound": "stale_share*",
@@ -80,19 +82,48 @@ DEFINITIONS = definitions_from_docstring(
     Definition(
         "staleness_max",
         "H",
+        worse="higher",
         how="us",
         unless="stale_by",
         lines={"  maximum staleness": "staleness_max*_us"},
     ),
-    Definition("versions_behind_max", "H", how="count", line="maximum versions behind"),
-    Definition("gamma", "H", how="us", line="distance from linearizable (Gamma)"),
-    Definition("read_your_writes_violations", "H", how="count", line="read-your-writes violations"),
-    Definition("monotonic_reads_violations", "H", how="count", line="monotonic-reads violations"),
-    Definition("monotonic_writes_violations", "H", how="count", line="monotonic-writes violations"),
     Definition(
-        "writes_follow_reads_violations", "H", how="count", line="writes-follow-reads violations"
+        "versions_behind_max", "H", worse="higher", how="count", line="maximum versions behind"
     ),
-    Definition("lost_writes_provable", "H", how="count"),
+    Definition("gamma", "H", worse="higher", how="us", line="distance from linearizable (Gamma)"),
+    Definition(
+        "read_your_writes_violations",
+        "H",
+        worse="higher",
+        is_anomaly=True,
+        how="count",
+        line="read-your-writes violations",
+    ),
+    Definition(
+        "monotonic_reads_violations",
+        "H",
+        worse="higher",
+        is_anomaly=True,
+        how="count",
+        line="monotonic-reads violations",
+    ),
+    Definition(
+        "monotonic_writes_violations",
+        "H",
+        worse="higher",
+        is_anomaly=True,
+        how="count",
+        line="monotonic-writes violations",
+    ),
+    Definition(
+        "writes_follow_reads_violations",
+        "H",
+        worse="higher",
+        is_anomaly=True,
+        how="count",
+        line="writes-follow-reads violations",
+    ),
+    Definition("lost_writes_provable", "H", worse="higher", is_anomaly=True, how="count"),
 )
 
 

@@ -75,7 +75,7 @@ def lost_write_time_us(seen: TrialData, lost: Sequence[int]) -> int:
     ]
     periods = [(write.invoked_us, write.acknowledged_us) for write in writes]
     periods += [(a.invoked_us, b.invoked_us) for a, b in pairs if not paused(a, b)]
-    return _covered_us(periods)
+    return max(_covered_us(periods), 1)  # Even a write without latency must violate an RPO of 0.
 
 
 def _route_of(op: Operation, seen: TrialData) -> Route:

@@ -34,12 +34,25 @@ from capray.record.record import Operation
 
 DEFINITIONS = definitions_from_docstring(
     __doc__,
-    Definition("lost_updates", "V", how="count", line="lost updates"),
-    Definition("increments_twice", "H", how="count", line="increments applied twice"),
     Definition(
-        "conditions_unknown", "H", how="count", line="compare-and-sets with an unknown outcome"
+        "lost_updates", "V", worse="higher", is_anomaly=True, how="count", line="lost updates"
     ),
-    Definition("conditions_applied", "V", how="count", line="  of which applied"),
+    Definition(
+        "increments_twice",
+        "H",
+        worse="higher",
+        is_anomaly=True,
+        how="count",
+        line="increments applied twice",
+    ),
+    Definition(
+        "conditions_unknown",
+        "H",
+        worse="higher",
+        how="count",
+        line="compare-and-sets with an unknown outcome",
+    ),
+    Definition("conditions_applied", "V", worse="neither", how="count", line="  of which applied"),
     since="2026-12-20",
 )
 

@@ -32,7 +32,7 @@ lost_write_time: The length of time in which the writes of some client were ackn
     acknowledgement of the last. A client's loss pauses if one of its own writes fails or survives,
     but the writes of other clients never interrupt it. The value can exceed the length of a
     partition, because an old leader may keep acknowledging writes after the partition heals. It is
-    null if `lost_writes` is null.
+    0 only if no write was lost, and null if `lost_writes` is null.
 never_visible_writes: The number of acknowledged writes that were stored but could never be read,
     because they were ordered before an existing value, for example by a slow clock. It is null if
     replica versions are unknown.
@@ -65,21 +65,54 @@ from capray.record.record import Record
 
 DEFINITIONS = definitions_from_docstring(
     __doc__,
-    Definition("lost_writes", "V", how="count", line="acknowledged writes lost"),
-    Definition("unavailable_writes", "V", how="count", since="2026-12-29"),
-    Definition("lost_writes_during", "V", how="count", since="2026-12-20"),
     Definition(
-        "lost_write_time", "V", how="us", since="2026-12-26", line="RPO (seconds of lost writes)"
+        "lost_writes",
+        "V",
+        worse="higher",
+        is_anomaly=True,
+        how="count",
+        line="acknowledged writes lost",
     ),
-    Definition("never_visible_writes", "V", how="count", line="acknowledged writes never visible"),
+    Definition(
+        "unavailable_writes", "V", worse="higher", is_anomaly=True, how="count", since="2026-12-29"
+    ),
+    Definition(
+        "lost_writes_during", "V", worse="higher", is_anomaly=True, how="count", since="2026-12-20"
+    ),
+    Definition(
+        "lost_write_time",
+        "V",
+        worse="higher",
+        is_anomaly=True,
+        how="us",
+        since="2026-12-26",
+        line="RPO (seconds of lost writes)",
+    ),
+    Definition(
+        "never_visible_writes",
+        "V",
+        worse="higher",
+        is_anomaly=True,
+        how="count",
+        line="acknowledged writes never visible",
+    ),
     Definition(
         "discarded_writes",
         "V",
+        worse="higher",
+        is_anomaly=True,
         how="count",
         since="2026-12-28",
         line="acknowledged writes discarded by last-write-wins",
     ),
-    Definition("conflicts", "V", how="count", line="conflicting pairs of writes"),
+    Definition(
+        "conflicts",
+        "V",
+        worse="higher",
+        is_anomaly=True,
+        how="count",
+        line="conflicting pairs of writes",
+    ),
 )
 BLOCK = 512  # writes are compared in blocks of this size to limit memory use
 

@@ -64,6 +64,7 @@ DEFINITIONS = definitions_from_docstring(
     Definition(
         "stale_share_ordered",
         "V",
+        worse="higher",
         since="2026-12-20",
         always=tuple(metric_column_name("stale_share_ordered", phase) for phase in PHASES),
         lines={
@@ -73,14 +74,15 @@ DEFINITIONS = definitions_from_docstring(
             "  largest side": "stale_share_ordered*_largest",
         },
     ),
-    Definition("stale_reads_ordered", "V", how="count"),
+    Definition("stale_reads_ordered", "V", worse="higher", is_anomaly=True, how="count"),
     Definition(
         "staleness_max_ordered",
         "V",
+        worse="higher",
         how="us",
         lines={"  maximum staleness": "staleness_max_ordered*_us"},
     ),
-    Definition("stale_by", "V", how="word", since="2026-12-20"),
+    Definition("stale_by", "V", worse="neither", how="word", since="2026-12-20"),
 )
 # In results from before 2026-12-20, these columns are null if `stale_by` would be `replacement`.
 ONLY_BY_ORDER = tuple(

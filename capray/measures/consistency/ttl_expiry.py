@@ -26,8 +26,22 @@ from capray.record.record import Operation
 
 DEFINITIONS = definitions_from_docstring(
     __doc__,
-    Definition("gone_early", "H", how="us", line="maximum early expiry of a TTL"),
-    Definition("there_late", "H", how="us", line="maximum late expiry of a TTL"),
+    Definition(
+        "gone_early",
+        "H",
+        worse="higher",
+        is_anomaly=True,
+        how="us",
+        line="maximum early expiry of a TTL",
+    ),
+    Definition(
+        "there_late",
+        "H",
+        worse="higher",
+        is_anomaly=True,
+        how="us",
+        line="maximum late expiry of a TTL",
+    ),
     since="2026-12-20",
 )
 

@@ -16,7 +16,8 @@ import numpy.typing as npt
 from capray.checkers.linearizability.zones import ValueClusters, build_value_clusters
 from capray.checkers.verdict import NEVER_US
 from capray.measures.inputs.phases import READS, FaultTimeline, is_ok, is_unanswered, kind_of
-from capray.record.record import Operation
+from capray.record.record import ClientPlacement, Operation
+from capray.scenario.remote_clients import OUTSIDE, SIDES
 
 Flags = npt.NDArray[np.bool_]
 Times = npt.NDArray[np.int64]
@@ -34,6 +35,7 @@ class HistoryColumns(list[Operation]):
         unanswered: Whether the operation timed out or its outcome is unknown.
         final, is_read: Whether the operation is a final read, and whether it is a read or a poll.
         node: The node that received the operation, or -1 if the node is unknown.
+        origin: The node whose side of a partition the client is on, or -1 if it is on no side.
         of: Masks that select the reads (`"read"`), writes (`"write"`) or both (`""`), without the
             final reads.
     """
@@ -46,6 +48,7 @@ class HistoryColumns(list[Operation]):
         self.complete = _times([NEVER_US if op.complete is None else op.complete for op in self])
         self.due = _times([op.invoke if op.intended is None else op.intended for op in self])
         self.node = _times([-1 if op.node is None else op.node for op in self])
+        self.origin = self.node
         self.final = _flags([op.final for op in self])
         functions = [op.f for op in self]
         self.functions = set(functions)
@@ -64,15 +67,41 @@ class HistoryColumns(list[Operation]):
         self.unanswered[others] = [is_unanswered(self[i]) for i in others.tolist()]
         self.of = {"": ~self.final, "read": reads & ~self.final, "write": ~(reads | self.final)}
 
-    def places(self, calendar: FaultTimeline) -> tuple[list[Place], Times]:
-        """Return all (time segment, node) pairs, and the index of the pair of each operation."""
+    def locate_clients(self, calendar: FaultTimeline, clients: Sequence[ClientPlacement]) -> None:
+        """Set `origin` for the requests of remote clients, which may reach any server."""
+        origins = []
+        for op, node, due in zip(self, self.node.tolist(), self.due.tolist()):
+            beside = node if op.session is None else clients[op.session].beside
+            if beside < OUTSIDE and (cut := calendar.partition_at(due)):
+                by_size = sorted(cut.groups, key=len)
+                beside = by_size[0 if beside == SIDES["minority"] else -1][0]
+            origins.append(max(beside, OUTSIDE))
+        self.origin = _times(origins)
+        self._places = None
+
+    def places(self, calendar: FaultTimeline, by_server: bool = False) -> tuple[list[Place], Times]:
+        """Return all (time segment, node) pairs, and the index of the pair of each operation.
+
+        The node is the operation's `origin`, or with `by_server` the node that received it.
+        """
+        if by_server and self.has_remote_requests:
+            return self._pair_with_segments(calendar, self.node)
         if self._places is None or self._places[0] is not calendar:
-            nodes = sorted(set(self.node.tolist()))
-            cell = np.searchsorted(_times(calendar.edges), self.due, side="right")
-            pairs = [(at, node) for at in range(len(calendar.cells)) for node in nodes]
-            node = np.searchsorted(_times(nodes), self.node)
-            self._places = calendar, pairs, cell * len(nodes) + node
+            self._places = calendar, *self._pair_with_segments(calendar, self.origin)
         return self._places[1:]
+
+    @property
+    def has_remote_requests(self) -> bool:
+        """Whether any request went to another node than its `origin`."""
+        return bool((self.origin != self.node).any())
+
+    def _pair_with_segments(
+        self, calendar: FaultTimeline, column: Times
+    ) -> tuple[list[Place], Times]:
+        nodes = sorted(set(column.tolist()))
+        cell = np.searchsorted(_times(calendar.edges), self.due, side="right")
+        pairs = [(at, node) for at in range(len(calendar.cells)) for node in nodes]
+        return pairs, cell * len(nodes) + np.searchsorted(_times(nodes), column)
 
     def clusters(self, initial: Any) -> ValueClusters | None:
         """Group the operations by the value that they wrote or read, and cache the result (see

@@ -10,7 +10,7 @@ A node's side is its group in the most recently started partition, or in the fir
 has started yet. `majority` is a group with more than half of the nodes, and `minority` is all other
 nodes. If no group has a majority, each side is named after its members (`n0n1`) and has columns
 only for `during`. `largest` is the largest group, or the union of the largest groups if they are
-equal in size.
+equal in size. A request counts for the side of its client, whichever server it reached.
 
 docs/measures.md explains the column names to users.
 """
@@ -207,10 +207,14 @@ class FaultTimeline:
             phases = {"during"} if inside else {"before" if at < self.edges[0] else "after"}
         if len(self.faults) > 1:
             phases.update(f"during_{i + 1}" for i in inside)
-        begun = bisect_right(self.cuts, at, key=lambda cut: cut.at)
-        cut = self.cuts[max(0, begun - 1)] if self.cuts else None
+        cut = self.partition_at(at)
         sides = sides_of(cut.groups, self.nodes) | _named_sides(cut) if cut else {}
         return PhaseSegment(frozenset(phases), sides)
+
+    def partition_at(self, at: int) -> FaultWindow | None:
+        """Return the partition that defines the sides at time `at`, if the trial has any."""
+        begun = bisect_right(self.cuts, at, key=lambda cut: cut.at)
+        return self.cuts[max(0, begun - 1)] if self.cuts else None
 
     @property
     def begins(self) -> int | None:

@@ -3,7 +3,8 @@
 - During a network partition, the largest side that has a running node serves. Overlapping
   partitions divide the cluster together.
 - If the largest sides of a complete partition are equal, the sides without the leader serve,
-  because their clients are the ones who wait for a failover.
+  because their clients are the ones who wait for a failover. If no side or every side has a leader,
+  all of them serve. Their clients cannot use each other's servers, so each is also examined alone.
 - A side keeps this part after its partition heals, until the next fault begins. Its connections may
   take seconds to recover, and the clients of the other side must not hide that.
 - A node that is down does not serve. If every node is down, all of them are expected to.
@@ -25,12 +26,19 @@ class ServingSide(NamedTuple):
     """The serving nodes of one time segment.
 
     `side` includes the nodes that are down, whose remote clients can still move to another server.
-    `partition` is the network partition that chose the side, if any.
+    `partition` is the network partition that chose the side, if any. `groups` divides `side` into
+    the equal sides of a complete partition, and otherwise has a single entry.
     """
 
     side: Nodes
     running: Nodes
     partition: FaultWindow | None = None
+    groups: tuple[Nodes, ...] = ()
+
+    def parts(self, datacenters: Sequence[Collection[int]]) -> list[Nodes]:
+        """Divide the side into the sets of nodes that must each serve their own clients."""
+        parts = (group.intersection(it) for group in self.groups for it in datacenters or [group])
+        return [part for part in parts if part & self.running]
 
 
 def serving_sides(calendar: FaultTimeline, leaders_at: LeadersAt) -> list[ServingSide]:
@@ -48,12 +56,13 @@ def serving_sides(calendar: FaultTimeline, leaders_at: LeadersAt) -> list[Servin
         if numbers or at in starts:
             cuts = [calendar.cuts[number] for number in numbers]
         up = calendar.up_at(at) or everyone
-        side = _largest_side(cuts, up, leaders_at) if cuts else everyone
-        sides.append(ServingSide(side, side & up, cuts[-1] if cuts else None))
+        groups = _largest_sides(cuts, up, leaders_at) if cuts else [everyone]
+        side = frozenset().union(*groups)
+        sides.append(ServingSide(side, side & up, cuts[-1] if cuts else None, tuple(groups)))
     return sides[:1] + sides
 
 
-def _largest_side(cuts: Sequence[FaultWindow], up: Nodes, leaders_at: LeadersAt) -> Nodes:
+def _largest_sides(cuts: Sequence[FaultWindow], up: Nodes, leaders_at: LeadersAt) -> list[Nodes]:
     groups = [frozenset(group) for group in cuts[0].groups]
     for cut in cuts[1:]:
         groups = [both for own in groups for other in cut.groups if (both := own & {*other})]
@@ -62,8 +71,8 @@ def _largest_side(cuts: Sequence[FaultWindow], up: Nodes, leaders_at: LeadersAt)
     largest = [group for group in groups if len(group) == size]
     if len(largest) > 1 and all(map(_is_complete, cuts)):
         leaders = leaders_at(cuts[-1].at - 1)
-        largest = [group for group in largest if group.isdisjoint(leaders)] or largest
-    return frozenset().union(*largest) or up
+        return [group for group in largest if group.isdisjoint(leaders)] or largest
+    return [frozenset().union(*largest) or up]
 
 
 def _is_complete(cut: FaultWindow) -> bool:

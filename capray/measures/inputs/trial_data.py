@@ -65,6 +65,8 @@ class TrialData:
         needs: Needs | None = None,
     ) -> None:
         self.whole: HistoryColumns = with_columns(history)
+        if record is not None and record.visitors:
+            self.whole.locate_clients(calendar, record.visitors)
         # A lock request is neither a read nor a write, and it may wait indefinitely.
         in_line = record is not None and record.visitors and self.whole.functions & LOCKS
         keep = np.array([op.f not in LOCKS for op in self.whole], bool) if in_line else None

@@ -32,9 +32,9 @@ failover: The time from the start of the first fault until a request sent after 
     succeeds.
 gap: The longest time without a durable write, or without a successful read, between the first fault
     and the last request, in microseconds. Only the serving side of each fault counts, a write that
-    is later lost does not end an outage, and the worst shard or topic partition decides. If an
-    outage never ended, the value is a lower bound and the `_censored` flag is true. It is null if
-    there is no fault or no later request.
+    is later lost does not end an outage, and the worst shard, equal side or local data centre
+    decides. If an outage never ended, the value is a lower bound and the `_censored` flag is true.
+    It is null if there is no fault or no later request.
 recovery_first: The time from the end of the last fault until a new request has succeeded on every
     node that received one, in microseconds. It is null if a fault never ends or a node does not
     recover during the trial.
@@ -65,6 +65,7 @@ DEFINITIONS = definitions_from_docstring(
     Definition(
         "availability",
         "H",
+        worse="lower",
         lines={
             "availability": "availability*",
             "  reads": "availability*_read",
@@ -74,31 +75,42 @@ DEFINITIONS = definitions_from_docstring(
             "  largest side": "availability*_largest",
         },
     ),
-    Definition("cap_available", "H", line="every live node was available (CAP)"),
-    Definition("availability_worst_node", "H", lines={"  worst node": "availability_worst_node*"}),
+    Definition("cap_available", "H", worse="lower", line="every live node was available (CAP)"),
+    Definition(
+        "availability_worst_node",
+        "H",
+        worse="lower",
+        lines={"  worst node": "availability_worst_node*"},
+    ),
     Definition(
         "latency",
         "H",
+        worse="higher",
         how="us",
         lines={
             "latency, median": "latency_p50*_us",
             "latency, p99": "latency_p99*_us",
         },
     ),
-    Definition("unanswered_share", "H", lines={"timed out": "unanswered_share*"}),
-    Definition("operations", "H", how="count", lines={"operations": "operations*"}),
-    Definition("boot", "H", how="us", line="time to the first {kind} after boot"),
-    Definition("failover", "H", how="us", line="{kind} failover time"),
+    Definition("unanswered_share", "H", worse="higher", lines={"timed out": "unanswered_share*"}),
+    Definition(
+        "operations", "H", worse="neither", how="count", lines={"operations": "operations*"}
+    ),
+    Definition("boot", "H", worse="higher", how="us", line="time to the first {kind} after boot"),
+    Definition("failover", "H", worse="higher", how="us", line="{kind} failover time"),
     Definition(
         "gap",
         "H",
+        worse="higher",
         how="us",
         line="{kind} outage",
         since="2026-12-28",
         always=("gap_read_us", "gap_write_us"),
     ),
-    Definition("recovery_first", "H", how="us", line="recovery of {kind}s on every node"),
-    Definition("recovery_last", "H", how="us", line="last failure after healing"),
+    Definition(
+        "recovery_first", "H", worse="higher", how="us", line="recovery of {kind}s on every node"
+    ),
+    Definition("recovery_last", "H", worse="higher", how="us", line="last failure after healing"),
 )
 SERVED = ("availability", "unanswered_share", "latency_p50_us", "latency_p99_us", "operations")
 
@@ -171,14 +183,14 @@ def boot_columns(history: Sequence[Operation], booting: dict[str, int]) -> Row:
 
 
 def tally_operations(
-    history: Sequence[Operation], calendar: FaultTimeline
+    history: Sequence[Operation], calendar: FaultTimeline, by_server: bool = True
 ) -> dict[TallyKey, Tally]:
     """Count the operations and their outcomes by time segment, node, kind and node state.
 
-    Final reads are not counted.
+    Final reads are not counted. Without `by_server`, the node is the one on the client's side.
     """
     ops = with_columns(history)
-    places, place = ops.places(calendar)
+    places, place = ops.places(calendar, by_server)
     # Encode each TallyKey as one integer: 4 times the index of its segment and node, plus 2 for a
     # write, plus 1 if the node was down.
     where = 4 * place + 2 * ops.of["write"] + _failed(ops, calendar)
@@ -344,7 +356,7 @@ def failover_columns(
     ops, cut = with_columns(history), calendar.begins
     outages = OutageFinder(seen or TrialData(ops, calendar))
     if cut is not None:
-        side, (places, place) = calendar.serving_side(), ops.places(calendar)
+        side, (places, place) = calendar.serving_side(), ops.places(calendar, by_server=True)
         on_side = np.array([node in side for _, node in places], bool)[place]
     for kind in ("read", "write"):
         names = (f"failover_{kind}_us", f"failover_{kind}_censored")
@@ -415,10 +427,12 @@ def measure_availability(
     booting = find_boot_ends(history, calendar) if from_boot else {}
     row = boot_columns(history, booting)
     history = drop_boot_operations(history, booting)
-    by_place = tally_operations(history, calendar)
+    by_client = by_place = tally_operations(history, calendar)
+    if with_columns(history).has_remote_requests:
+        by_client = tally_operations(history, calendar, by_server=False)
     return {
         **row,
-        **availability_columns(by_place, calendar),
+        **availability_columns(by_client, calendar),
         **cap_availability_columns(by_place, calendar),
         **failover_columns(history, calendar, seen),
         **recovery_columns(history, calendar),

@@ -30,8 +30,8 @@ from capray.record.record import FaultWindow, Operation
 
 DEFINITIONS = definitions_from_docstring(
     __doc__,
-    Definition("allowed_availability", "C"),
-    Definition("allowed_worst_node", "C"),
+    Definition("allowed_availability", "C", worse="lower"),
+    Definition("allowed_worst_node", "C", worse="lower"),
 )
 LEVELS = ("ANY", "ONE", "LOCAL_ONE", "TWO", "THREE", "QUORUM", "LOCAL_QUORUM", "ALL", "SERIAL")
 # a partition and the directed links that it blocks

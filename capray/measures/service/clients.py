@@ -37,11 +37,11 @@ from capray.record.record import Operation
 
 DEFINITIONS = definitions_from_docstring(
     __doc__,
-    Definition("client_availability", "H"),
-    Definition("client_gap", "H", how="us"),
-    Definition("client_moves", "H", how="count"),
-    Definition("client_monotonic_reads", "V", how="count"),
-    Definition("client_read_your_writes", "V", how="count"),
+    Definition("client_availability", "H", worse="lower"),
+    Definition("client_gap", "H", worse="higher", how="us"),
+    Definition("client_moves", "H", worse="neither", how="count"),
+    Definition("client_monotonic_reads", "V", worse="higher", is_anomaly=True, how="count"),
+    Definition("client_read_your_writes", "V", worse="higher", is_anomaly=True, how="count"),
     since="2026-12-20",
 )
 

@@ -26,14 +26,15 @@ DEFINITIONS = definitions_from_docstring(
     Definition(
         "messages",
         "C",
+        worse="higher",
         how="count",
         lines={
             "messages": "messages",
             "messages per operation": "messages_per_op",
         },
     ),
-    Definition("bytes_per_op", "C", how="count", line="bytes per operation"),
-    Definition("fault_touched_nothing", "C"),
+    Definition("bytes_per_op", "C", worse="higher", how="count", line="bytes per operation"),
+    Definition("fault_touched_nothing", "C", worse="higher"),
 )
 
 

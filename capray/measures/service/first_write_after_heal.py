@@ -14,7 +14,7 @@ from capray.plain_data import Row
 
 DEFINITIONS = definitions_from_docstring(
     __doc__,
-    Definition("first_write", "H", how="us", line="first write after healing"),
+    Definition("first_write", "H", worse="higher", how="us", line="first write after healing"),
     since="2026-12-20",
 )
 

@@ -23,7 +23,7 @@ from capray.record.record import ClientPlacement
 
 DEFINITIONS = definitions_from_docstring(
     __doc__,
-    Definition("region_latency", "H", how="us"),
+    Definition("region_latency", "H", worse="higher", how="us"),
     since="2026-12-20",
 )
 

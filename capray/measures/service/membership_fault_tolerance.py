@@ -37,12 +37,19 @@ from capray.scenario.fault_kinds import kind_named
 
 DEFINITIONS = definitions_from_docstring(
     __doc__,
-    Definition("spare_members", "C", how="count", line="further failures tolerated"),
-    Definition("no_quorum", "C", how="us", line="time without a quorum"),
-    Definition("newcomer", "C", how="us", line="catch-up time of a joining node"),
-    Definition("moved_bytes", "C", how="count", line="bytes streamed to joining nodes"),
+    Definition("spare_members", "C", worse="lower", how="count", line="further failures tolerated"),
+    Definition("no_quorum", "C", worse="higher", how="us", line="time without a quorum"),
+    Definition("newcomer", "C", worse="higher", how="us", line="catch-up time of a joining node"),
     Definition(
-        "forgotten_writes", "C", how="count", line="acknowledged writes lost with a wiped disk"
+        "moved_bytes", "C", worse="neither", how="count", line="bytes streamed to joining nodes"
+    ),
+    Definition(
+        "forgotten_writes",
+        "C",
+        worse="higher",
+        is_anomaly=True,
+        how="count",
+        line="acknowledged writes lost with a wiped disk",
     ),
     since="2026-12-20",
 )

@@ -6,13 +6,17 @@ later lost counts as a failure.
 
 Each shard is also examined alone, because a success on one topic partition says nothing about
 another. A shard can go without requests for a long time, so its interval counts in full only if a
-request failed in it. Otherwise it counts for as long as a request was waiting.
+request failed in it. Otherwise it counts for as long as a request was waiting. The same goes for
+each of several equal sides, and for each data centre to which a consistency level confines its
+clients. A shard that nobody tries again is taken to recover with the cluster (`healthy_periods`).
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Hashable, Iterator
+from bisect import bisect_right
+from collections.abc import Collection, Hashable, Iterator, Sequence
 from functools import cached_property
+from itertools import chain, pairwise
 from typing import NamedTuple
 
 import numpy as np
@@ -20,8 +24,12 @@ import numpy as np
 from capray.checkers.verdict import NEVER_US
 from capray.measures.inputs.history_columns import Flags, Times
 from capray.measures.inputs.leadership_spans import leaders_at
+from capray.measures.inputs.phases import Span, span_of, with_latest_ends
 from capray.measures.inputs.serving_side import ServingSide, serving_sides
 from capray.measures.inputs.trial_data import TrialData
+from capray.scenario.fault_kinds import KindsWith
+
+CLOCK_FAULTS = KindsWith("only_sets_clock")
 
 
 class Outage(NamedTuple):
@@ -31,12 +39,14 @@ class Outage(NamedTuple):
         ended: False if this outage or a shorter one was still going on at the last request. The
             length is then only a lower bound.
         shard: The key or the replicas of the only shard that is known to have had this outage.
+        nodes: The equal side or the data centre that had this outage, if not the whole serving side.
     """
 
     since: int
     until: int
     ended: bool
     shard: Hashable = None
+    nodes: frozenset[int] = frozenset()
 
     @property
     def length_us(self) -> int:
@@ -85,13 +95,66 @@ class OutageFinder:
         sent = requested & ops.of[kind] & (ops.invoke >= begins)
         if not sent.any():
             return None
+        if nodes is None and (sent & ~self._from_other_side).any():
+            sent &= ~self._from_other_side
         requests = _Requests(self, good, sent, sent & failed)
         positions = np.flatnonzero(good | sent)
         outages = [requests.longest(positions, None)]
+        healthy = [] if counts_idle else requests.healthy_periods()
         for shard, own in self._by_shard(positions):
-            outages.append(requests.longest(own, None if counts_idle else shard))
+            outages.append(requests.longest(own, None if counts_idle else shard, healthy))
+        for parts in self._parts_over_time(kind) if nodes is None else ():
+            outages += self._outages_of_part(requests, parts, healthy)
         worst = max(outages, key=lambda outage: outage.length_us)
         return worst._replace(ended=all(outage.ended for outage in outages))
+
+    def _parts_over_time(self, kind: str) -> list[tuple[frozenset[int], ...]]:
+        """Return each node's equal side or data centre in every time segment, without duplicates.
+
+        While a node belongs to no such part, the whole serving side stands in for its part.
+        """
+        datacenters = (
+            self.seen.record.local_datacenters.get(kind, ()) if self.seen.has_record else ()
+        )
+        whole = tuple(serving.side for serving in self.sides)
+        part_of = [
+            {node: part for part in serving.parts(datacenters) for node in part}
+            for serving in self.sides
+        ]
+        distinct = dict.fromkeys(
+            tuple(parts.get(node, side) for parts, side in zip(part_of, whole))
+            for node in range(self.calendar.nodes)
+        )
+        return [parts for parts in distinct if parts != whole]
+
+    def _outages_of_part(
+        self, requests: _Requests, parts: Sequence[frozenset[int]], healthy: Sequence[Span]
+    ) -> Iterator[Outage]:
+        """Yield the longest outage of one part's clients, over all shards and for each shard."""
+        when_due = self._comes_from(parts, self.ops.due)
+        good = requests.good & self._comes_from(parts, self.ops.complete)
+        own = _Requests(self, good, requests.sent & when_due, requests.failed & when_due)
+        positions = np.flatnonzero(own.good | own.sent)
+        for shard, chosen in [(None, positions), *self._by_shard(positions)]:
+            outage = own.longest(chosen, shard, healthy, may_be_idle=True)
+            middle_us = (outage.since + outage.until) // 2
+            yield outage._replace(nodes=parts[bisect_right(self.calendar.edges, middle_us)])
+
+    def _comes_from(self, nodes_by_segment: Sequence[Collection[int]], times: Times) -> Flags:
+        """Flag the requests whose client is beside one of the given nodes at its entry of `times`."""
+        count = self.calendar.nodes
+        is_member = np.zeros((len(nodes_by_segment), count + 1), bool)
+        for cell, nodes in enumerate(nodes_by_segment):
+            is_member[cell, list(nodes)] = True
+        cells = np.searchsorted(np.array(self.calendar.edges, np.int64), times, "right")
+        flags: Flags = is_member[cells, np.minimum(self.ops.origin, count)]
+        return flags
+
+    @cached_property
+    def _from_other_side(self) -> Flags:
+        """Flag the requests of clients that a partition has separated from the serving side."""
+        sides = [serving.side for serving in self.sides]
+        return (self.ops.origin >= 0) & ~self._comes_from(sides, self.ops.due)
 
     @cached_property
     def _outcomes(self) -> tuple[Flags, Flags]:
@@ -162,20 +225,65 @@ class _Requests(NamedTuple):
     sent: Flags
     failed: Flags
 
-    def longest(self, positions: Times, shard: Hashable) -> Outage:
-        """Return the longest outage of the requests at `positions`, which may be those of a shard."""
+    def healthy_periods(self) -> list[Span]:
+        """Return the periods from each recovery of the cluster to its next fault or last request.
+
+        The cluster has recovered when no fault is active, its last failure is over, and a shard
+        that had failed has succeeded again. It must then stay free of failures for at least as long
+        as it took to recover, because a shard that is still down also fails only now and then.
+        """
+        ops = self.finder.ops
+        _, shards = self.finder._shards
+        if shards is None or not self.failed.any():
+            return []
+        faults = (it for it in self.finder.calendar.faults if it.kind not in CLOCK_FAULTS)
+        spans = with_latest_ends(map(span_of, faults))
+        over_us = np.minimum(ops.complete, ops.deadline)
+        over_us = np.where(over_us < NEVER_US, over_us, ops.due)
+        last_due = int(ops.due[self.sent].max())
+        periods = []
+        for (_, healed), (next_fault, _) in pairwise([*spans, (NEVER_US, NEVER_US)]):
+            earlier = self.failed & (over_us < next_fault)
+            until = int(ops.due[self.failed & ~earlier].min(initial=min(next_fault, last_due)))
+            proofs = self.good & (ops.complete >= int(over_us[earlier].max(initial=healed)))
+            if earlier.any():
+                proofs &= np.bincount(shards[earlier], minlength=int(shards.max()) + 1)[shards] > 0
+            recovered = int(ops.complete[proofs].min(initial=NEVER_US))
+            if recovered - healed <= until - recovered:
+                periods.append((recovered, until))
+        return periods
+
+    def longest(
+        self,
+        positions: Times,
+        shard: Hashable,
+        healthy: Sequence[Span] = (),
+        may_be_idle: bool = False,
+    ) -> Outage:
+        """Return the longest outage of the requests at `positions`, which may be those of a shard.
+
+        Both ends of a `healthy` period count as successes, unless a request was waiting then.
+        `may_be_idle` applies a shard's rule for the time without requests to other sets too.
+        """
         ops, begins = self.finder.ops, self.finder.calendar.begins or 0
         good, failed = positions[self.good[positions]], positions[self.failed[positions]]
         good = good[np.argsort(ops.complete[good], kind="stable")]
-        starts = np.concatenate(([begins], ops.complete[good]))
+        due = ops.due[good]
+        complete = ops.complete[good]
+        if idle := [at for at in chain(*healthy) if not ((due < at) & (complete > at)).any()]:
+            complete = np.concatenate((complete, idle))
+            order = np.argsort(complete, kind="stable")
+            due = np.concatenate((due, idle))[order]
+            complete = complete[order]
+        starts = np.concatenate(([begins], complete))
         last_due = int(ops.due[positions[self.sent[positions]]].max(initial=begins))
         ends = np.concatenate((starts[1:], [max(last_due, int(starts[-1]))]))
         # A request that was sent before a success and failed after it shows no new outage.
         has_failure = np.zeros(len(starts), bool)
         has_failure[np.searchsorted(starts[1:], ops.due[failed], "right")] = True
         since = starts
-        if shard is not None:
-            waiting = np.minimum.accumulate(np.append(ops.due[good], NEVER_US)[::-1])[::-1]
+        if shard is not None or may_be_idle:
+            waiting = np.minimum.accumulate(np.append(due, NEVER_US)[::-1])[::-1]
             since = np.where(has_failure, starts, np.clip(waiting, starts, ends))
         at = int((ends - since).argmax())
         ended = not has_failure[-1] or bool(len(good)) and self._is_routine(good, failed)

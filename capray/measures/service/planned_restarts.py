@@ -18,8 +18,10 @@ from capray.scenario.fault_kinds import kind_named
 
 DEFINITIONS = definitions_from_docstring(
     __doc__,
-    Definition("restart_time", "H", how="us", line="time of the rolling restart"),
-    Definition("failed_requests", "H", how="count", line="failed requests at running nodes"),
+    Definition("restart_time", "H", worse="higher", how="us", line="time of the rolling restart"),
+    Definition(
+        "failed_requests", "H", worse="higher", how="count", line="failed requests at running nodes"
+    ),
     since="2026-12-28",
 )
 

@@ -16,7 +16,7 @@ from capray.plain_data import Row
 from capray.record.record import Unsettled
 
 DEFINITIONS = definitions_from_docstring(
-    __doc__, Definition("unsettled", "C", how="word"), since="2026-12-29"
+    __doc__, Definition("unsettled", "C", worse="higher", how="word"), since="2026-12-29"
 )
 
 

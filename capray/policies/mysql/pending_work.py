@@ -54,9 +54,11 @@ def _as_source(server: ReplicatingServer) -> PendingWork | None:
             return PendingWork(what, can_lose_writes=False)
     for replica, dump in server.dumps.items():
         if dump.is_errant:
-            what = f"lacked errant transactions that its replica on node {replica} had"
+            what = f"had errant transactions that its source on node {server.source} lacked"
             remedy = f"rebuild node {replica} from the source"
-            return PendingWork(what, remedy, can_lose_writes=False, can_cause_outage=False)
+            return PendingWork(
+                what, remedy, can_lose_writes=False, can_cause_outage=False, peers=(replica,)
+            )
     return None
 
 

@@ -14,6 +14,7 @@ import numpy as np
 from capray.measures.inputs.history_columns import with_columns
 from capray.measures.inputs.leadership_spans import leadership_spans, records_by_shard
 from capray.measures.inputs.phases import FaultTimeline, span_of
+from capray.measures.inputs.serving_side import ServingSide
 from capray.measures.inputs.trial_data import TrialData
 from capray.measures.service.outages import Outage, OutageFinder
 from capray.record.record import FaultWindow, Record
@@ -59,6 +60,10 @@ def describe_outage(
         where = "every node"
     elif cut is not None:
         where = _name_side(record, cut, side)
+    if main.nodes and main.nodes != serving.side and not _is_common(finder, kind, main, serving):
+        where = _name_side(record, cut, main.nodes) if cut else _name_nodes(main.nodes)
+        if main.nodes not in serving.groups:
+            where = f"the worst data centre ({_name_nodes(main.nodes)})"
     if main.shard is not None:
         where += f" for the worst {'shard' if seen.logs is None else 'topic partition'}"
     text = _describe_where(main, where)
@@ -72,6 +77,12 @@ def describe_outage(
     if cut and rest and nodes and others[nodes].length_us >= gap_us + SAME_US:
         text += f"; {_describe_where(others[nodes], _name_side(record, cut, nodes))}"
     return text
+
+
+def _is_common(finder: OutageFinder, kind: str, outage: Outage, serving: ServingSide) -> bool:
+    """Return whether the whole serving side had about the same outage as its worst part."""
+    pooled = finder.longest(kind, serving.side)
+    return pooled is not None and outage.length_us - pooled.length_us < SAME_US
 
 
 def _describe_where(outage: Outage, where: str) -> str:
@@ -88,6 +99,10 @@ def _name_side(record: Record, fault: FaultWindow, side: Collection[int]) -> str
             return "the majority side" if 2 * len(side) > record.nodes else "the largest side"
         if len(sizes) == 2:
             return "the minority side"
+    return _name_nodes(side)
+
+
+def _name_nodes(side: Collection[int]) -> str:
     return f"{'nodes' if len(side) > 1 else 'node'} {','.join(map(str, sorted(side)))}"
 
 

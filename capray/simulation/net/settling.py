@@ -7,6 +7,7 @@ same history as one whose duration was fixed at that length.
 
 A fault that never ends, or a node that needs an operator, can keep other nodes waiting forever.
 Their symptoms therefore prolong the trial only until the database's slowest reaction is over.
+Under an endless fault, a policy's own pending work still counts after that (`_lasting_work`).
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from capray.record.record import Unsettled
-from capray.replica import MINUTE, SECOND, PendingWork
+from capray.replica import MINUTE, SECOND, PendingWork, majority
 from capray.scenario.membership_changes import CHANGES
 from capray.scenario.scenario import DEFAULT_AFTER_US
 from capray.simulation.events import FAULT, push
@@ -114,9 +115,58 @@ class Settling:
             # The operator's repair may still lose the writes that the waiting nodes hold.
             return [*stuck, *transitions, *procedures, *symptoms], bool(transitions)
         if has_reacted and self._has_endless_fault():
-            symptoms = []
+            advancing, blocked = self._lasting_work(members)
+            under_way = [*transitions, *procedures, *advancing]
+            return [*under_way, *blocked], bool(under_way)
         under_way = [*transitions, *procedures, *symptoms]
         return [*stuck, *under_way], bool(under_way)
+
+    def _lasting_work(
+        self, members: dict[int, NodeStatus]
+    ) -> tuple[list[Unsettled], list[Unsettled]]:
+        """Return the harmful work under an endless fault that is worth waiting for, and the rest.
+
+        A node that reaches a majority can still finish its work, such as a repeated failover. Any
+        other node may wait forever, so its work only keeps the trial from confirming a limit on
+        lost writes. An outage that has already begun needs no entry, because it never ended.
+        """
+        network = self.network
+        connected = self._nodes_with_a_majority(members)
+        is_serving = any(
+            status.can_write
+            for host, status in members.items()
+            if host in connected or host >= network.scenario.nodes
+        )
+        leaders = {node for node in members if network.roles.get(node) == "leader"}
+        deposed = leaders - connected if leaders & connected and not network.shard_roles else set()
+        advancing: list[Unsettled] = []
+        blocked: list[Unsettled] = []
+        for node, status in members.items():
+            work = status.work
+            if node in deposed and status.can_write is not False and work is None:
+                work = PendingWork("was still acting as a leader, although it had been replaced")
+            if work is None or not status.is_running:
+                continue
+            can_interrupt = work.can_cause_outage and node in connected
+            if work.can_lose_writes or (can_interrupt and is_serving):
+                entry = Unsettled(
+                    node, work.what, "", work.can_lose_writes, can_interrupt, may_be_blocked=True
+                )
+                (advancing if node in connected else blocked).append(entry)
+        return advancing, blocked
+
+    def _nodes_with_a_majority(self, members: dict[int, NodeStatus]) -> set[int]:
+        """Return the running nodes that can exchange messages with a majority of the members."""
+        network = self.network
+        servers = [node for node in members if node < network.scenario.nodes]
+        running = [node for node in servers if members[node].is_running]
+        links = {link for it in network.fault_windows if it.until is None for link in it.blocked}
+        return {
+            node
+            for node in running
+            if sum((node, peer) not in links and (peer, node) not in links for peer in running)
+            >= majority(len(servers))
+        }
 
     def _calm_since(self) -> int:
         """Return when a fault, or a step of a rolling restart, last began or ended."""
@@ -138,7 +188,9 @@ class Settling:
         if active is None or active.fault.for_us or active.window.until is not None:
             return False
         kind = active.fault_kind
-        return not (kind.is_command or kind.is_procedure or kind.erases_disk)
+        return not (
+            kind.is_command or kind.is_procedure or kind.erases_disk or kind.only_sets_clock
+        )
 
     def _change_outcomes(self) -> dict[int, bool]:
         """Map the fault index of each membership change to whether the cluster accepted it.
