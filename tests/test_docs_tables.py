@@ -6,11 +6,14 @@ these parts, the reference pages and the pictures.
 """
 
 import ast
+import io
 import os
 import re
 import shutil
 import sys
+import tempfile
 import textwrap
+from contextlib import redirect_stdout
 from functools import cache, partial
 from inspect import getdoc
 from pathlib import Path
@@ -26,6 +29,7 @@ from support.validation_tables import TABLES as VALIDATION_TABLES
 from support.validation_tables import newest_schedules
 
 import capray
+from capray.commands.compare import compare_directories
 from capray.commands.maintenance.lesson_animation_svg import draw_lesson
 from capray.errors import show_us
 from capray.measures.measure import DEFINED, definition_of
@@ -72,8 +76,8 @@ def measures(heading: str) -> str:
             + ("" if metric_column(name) == name else f" (stored as `{metric_column(name)}`)")
             for name in metric_names(one.measure)
         )
-        found.append((names, one.text, READ_FROM[one.of], one.source))
-    return markdown_table(("Metric", "Definition", "Computed from", "Source"), found)
+        found.append((names, one.text, one.worse.capitalize(), READ_FROM[one.of], one.source))
+    return markdown_table(("Metric", "Definition", "Worse", "Computed from", "Source"), found)
 
 
 def folders() -> str:
@@ -206,11 +210,34 @@ def near(us: int) -> int:
     return int(float(f"{us:.2g}")) if us else 0
 
 
+def draw_comparison() -> str:
+    """Draw the figure of `capray compare` for Cassandra at two consistency levels."""
+    with tempfile.TemporaryDirectory() as folder, redirect_stdout(io.StringIO()):
+        both = Path(folder, "before"), Path(folder, "after")
+        for directory, level in zip(both, ("ONE", "QUORUM")):
+            settings = {"read_consistency": level, "write_consistency": level}
+            sweep = capray.Sweep(
+                name="mine",
+                variants=(
+                    capray.Variant(label="Cassandra", policy="cassandra", settings=settings),
+                ),
+                grids=(capray.Grid(nodes=(3,), durations=("5s", "10s", "20s")),),
+                seeds=3,
+                after="10s",
+                base={"workload": {"rate": 5}},
+            )
+            capray.run_sweep(sweep, directory, "local")
+        figure = Path(folder, "comparison.svg")
+        compare_directories(*both, [], [], [], False, None, False, figure=figure)
+        return figure.read_text()
+
+
 @cache
 def pictures() -> dict[str, str]:
-    """Draw the lesson's pictures and the plot of the models' errors, by their names in docs/."""
+    """Draw the lesson's pictures, a comparison and the models' errors, by their names in docs/."""
     lesson = msgspec.to_builtins(build_session_from_file(None, [], [], {}).show())
     drawn = render_svg_versions("lesson", lambda *look: draw_lesson(lesson, *look))
+    drawn["comparison.svg"] = draw_comparison()
     return {**drawn, "accuracy.svg": accuracy.draw_plot(newest_schedules())}
 
 

@@ -26,6 +26,28 @@ _PACELC: dict[str, object] = {
         "lost_writes",
     )
 }
+_DIRECTIONS: dict[str, object] = {
+    "HIGHER_IS_BETTER": (
+        *("availability", "allowed_", "cap_available", "linearizable"),
+        *("p_fresh", "p_within"),
+    ),
+    "LOWER_IS_BETTER": (
+        *("stale", "versions_behind", "gamma"),
+        *("read_your_writes", "monotonic", "writes_follow_reads"),
+        *(
+            "lost_write",
+            "forgotten_writes",
+            "never_visible",
+            "conflicts",
+            "divergence",
+            "convergence",
+        ),
+        *("latency", "unanswered", "boot", "failover", "gap", "recovery", "read_p", "write_p"),
+        *("messages_per_op", "bytes_per_op"),
+        *("money_", "overdrawn", "transfers_lost", "paid_twice", "nobody_on_call", "harmful"),
+        *("aborted", "deadlocks", "unknown_outcomes", "waited_for_locks", "anomalies"),
+    ),
+}
 VALUES: dict[str, dict[str, object]] = {
     "capray.benchmarks.bench": {"PARTS": ("main_job", "curves", "checking")},
     "capray.choose.setting_advice_and_safety": {
@@ -77,7 +99,7 @@ VALUES: dict[str, dict[str, object]] = {
         "MORE": "{page}  All: --all",
         "NO_BREAK": "\xa0",
     },
-    "capray.commands.terminal.compare_output": {"WIDTH": 78, "SURE": "95% CI"},
+    "capray.commands.terminal.compare_output": {"WIDTH": 78, "SURE": "95% CI", "MOST_IN_FULL": 12},
     "capray.report.pages.comparison_page": {
         "ANSWER": "\n<section id=answer><p class=lead>{said}</p>{apart}</section>"
     },
@@ -229,6 +251,8 @@ VALUES: dict[str, dict[str, object]] = {
         ),
         "ONE_LENGTH": "<p class=faint>At this size there was one length of the cut.</p>",
     },
+    "capray.sweep.compare": _DIRECTIONS,
+    "capray.sweep.comparison.point_differences": _DIRECTIONS,
     "capray.report.prose.comparison": {"NOBODY": 0.02},
     "capray.report.pages.sweep_page": {
         "USUAL": "What each policy gives up while the network is cut"

@@ -4,7 +4,7 @@ A fraction counts by its difference. Any other metric counts by its difference r
 mean in either result, which is roughly the share of a plot's height that the change takes. A
 duration is measured against at least the longest partition and the default client timeout, so that a
 latency that rises from 2 to 3 ms does not outrank a loss of availability. Whatever their size, newly
-lost writes come first, then new violations of linearizability, and then significant differences.
+lost writes come first, then other new anomalies, and then the differences that are decided.
 """
 
 from __future__ import annotations
@@ -18,12 +18,18 @@ from capray.sweep.comparison.point_differences import (
     Line,
     increase_in_left_out_fraction,
     is_fraction,
+    is_significant,
 )
 
 
 def censored_change(line: Line) -> float:
     """Return the change in the fraction of trials in which the timed event never happened."""
     return increase_in_left_out_fraction(line, "censored")
+
+
+def is_decided(line: Line) -> bool:
+    """Return whether a difference is significant, or large in every paired trial."""
+    return is_significant(line) or bool(line.get("in_every_pair"))
 
 
 def change_sizer(table: Sequence[Line]) -> Callable[[Line], tuple[bool, bool, bool, float]]:
@@ -41,6 +47,6 @@ def change_sizer(table: Sequence[Line]) -> Callable[[Line], tuple[bool, bool, bo
         magnitude = max(relative, abs(censored_change(line)))
         is_new = bool(line.get("new_anomaly"))
         is_new_loss = is_new and line["measure"] == "lost_writes"
-        return is_new_loss, is_new, bool(line["told_apart"]), magnitude
+        return is_new_loss, is_new, is_decided(line), magnitude
 
     return size

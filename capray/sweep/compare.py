@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 
 from capray.errors import UNITS_US, InputError, duration_us, invalid_value
 from capray.measures.conditions import why_unsettled
+from capray.measures.directions import DECLARATION_SUFFIX, is_anomaly_total
 from capray.measures.measure import find_column
 from capray.plain_data import Row
 from capray.real.stored_records import is_real
@@ -27,14 +28,18 @@ from capray.sweep.comparison.point_differences import (
     describe_left_out_trials,
     increase_in_left_out_fraction,
     is_inconclusive_from_left_out_trials,
+    is_significant,
+    may_be_regression,
     rests_on_one_pair,
 )
 from capray.sweep.comparison.point_matching import (
     Place,
     find_metrics_missing_from_second_table,
+    find_missing_seeds,
     find_unmatched_points,
     group_by_point,
     match_points,
+    uncensored_metric_value,
 )
 from capray.sweep.results import Results, require_coordinate_columns, resolve_metric_column
 from capray.sweep.stats import (
@@ -113,23 +118,36 @@ def _parse_threshold(text: str, measure: str) -> float:
 def default_metrics_to_compare(a: Sequence[Row], b: Sequence[Row]) -> list[str]:
     """Choose the metrics on which to compare two result tables if the user names none.
 
-    These are the usual metrics (listed in `DEFAULT_MEASURES`) and the custom metrics, as far as
-    both tables have them. If the tables share no usual metric, as with some studies, all their
-    common numeric metrics are compared.
+    These are the usual metrics (listed in `DEFAULT_MEASURES`), all counts of anomalies and the
+    custom metrics, as far as both tables have them. If the tables share no usual metric, as
+    with some studies, all their common numeric metrics are compared.
     """
-    first_names, second_names = (
-        {
-            name
-            for row in rows
-            for name, value in row.items()
-            if isinstance(value, (int, float)) or name == "linearizable"
-        }
-        for rows in (a, b)
-    )
+    first_names = _numeric_columns(a)
+    second_names = _numeric_columns(b)
     numbers = sorted((first_names & second_names) - NON_METRIC_COLUMNS)
-    common = [name for name in numbers if not name.startswith(("wall_", AXIS_PREFIX))]
+    common = [
+        name
+        for name in numbers
+        if not name.startswith(("wall_", AXIS_PREFIX)) and not name.endswith(DECLARATION_SUFFIX)
+    ]
+    # Some anomalies are null in the trials that have none.
+    anomalies = [
+        name
+        for name in sorted(filter(is_anomaly_total, first_names | second_names))
+        if all(any(uncensored_metric_value(row, name) is not None for row in it) for it in (a, b))
+    ]
     usual = [name for name in DEFAULT_MEASURES if name in common]
-    return [*usual, *filter(is_user_measure_column, common)] if usual else common
+    others = filter(is_user_measure_column, common) if usual else common
+    return list(dict.fromkeys([*usual, *anomalies, *others]))
+
+
+def _numeric_columns(rows: Sequence[Row]) -> set[str]:
+    return {
+        name
+        for row in rows
+        for name, value in row.items()
+        if isinstance(value, (int, float)) or name == "linearizable"
+    }
 
 
 @dataclass(frozen=True, repr=False)
@@ -140,7 +158,9 @@ class Comparison:
         values: One dictionary for each common point and metric, with the fields that
             `capray compare --json` prints. `difference` is the second mean minus the first,
             `told_apart` says whether it is significant, and `worse` whether it is a regression.
-            `new_anomaly` marks lost writes or violations of linearizability that the baseline lacks.
+            `configuration_told_apart` says that it is significant over the configuration's points.
+            `new_anomaly` marks an anomaly that the baseline lacks, and `in_every_pair` a large
+            change in every paired trial.
         spec_differences: A phrase for each parameter in which the specifications of the two results
             differ, such as the time after the heal. Any of them can explain a difference.
         caveats: The reasons why the comparison cannot rule out a regression, such as missing trials.
@@ -163,12 +183,17 @@ class Comparison:
     @property
     def significant(self) -> list[Line]:
         """The entries of `values` whose difference is statistically significant."""
-        return [line for line in self.values if line["told_apart"]]
+        return list(filter(is_significant, self.values))
 
     @property
     def undecided(self) -> list[Line]:
         """The entries of `values` whose difference may be large, but needs more seeds to decide."""
         return [line for line in self.values if line.get("undecided")]
+
+    @property
+    def differs(self) -> bool:
+        """Whether a difference is significant, or large in every paired trial of a point."""
+        return any(is_significant(line) or line.get("in_every_pair") for line in self.values)
 
     @property
     def passed(self) -> bool:
@@ -190,7 +215,8 @@ class Comparison:
     def _repr_html_(self) -> str:
         import polars
 
-        lines = [*self.significant, *self.undecided] or self.values
+        uniform = [it for it in self.values if it.get("in_every_pair") and not is_significant(it)]
+        lines = [*self.significant, *uniform, *self.undecided] or self.values
         table = polars.DataFrame(lines, infer_schema_length=None).select(NOTEBOOK_COLUMNS)
         return f"<p>{escape(self._summarize())}.</p>{table._repr_html_()}"
 
@@ -218,7 +244,8 @@ def compare_results(
     Args:
         first: The baseline, as a directory, a `Results` object or what `run_sweep` returns.
         second: The results to compare with the baseline.
-        metrics: The metrics to compare. By default, the most common metrics are compared.
+        metrics: The metrics to compare. By default, these are the most common metrics, all
+            counts of anomalies and the custom metrics.
         threshold: The largest difference that is tolerated, either for all metrics or by metric.
             Durations are in microseconds.
         pairs: For each label that differs between the results, its label in the second results.
@@ -259,10 +286,12 @@ def compare_results(
             "the second result is incomplete, because trials failed or it was interrupted"
         )
     missing = [(place, "trials") for place in find_unmatched_points(a, b, pairs)]
-    suspicions = []
+    for place, seeds in find_missing_seeds(a, b, pairs):
+        missing.append((place, f"trials with {len(seeds)} of the seeds"))
+    suspicions = _describe_undeclared_changes(table)
     if not only_seeds_differ:  # Otherwise there is no change that could have caused a regression.
         missing += find_metrics_missing_from_second_table(a, b, wanted, pairs)
-        suspicions = _describe_possible_regressions(table)
+        suspicions += _describe_possible_regressions(table)
         suspicions += _describe_newly_unsettled_points(a, b, wanted, pairs)[:1]
     if missing:
         (label, nodes, duration), what = missing[0]
@@ -355,6 +384,18 @@ def _list_metrics_never_in_both_tables(
     ]
 
 
+def _describe_undeclared_changes(table: Sequence[Line]) -> list[str]:
+    """Name the metrics that changed significantly, but do not say which direction is worse."""
+    names = dict.fromkeys(
+        it["measure"] for it in table if is_significant(it) and not it["worse_if"]
+    )
+    return [
+        f"{name} changed, and no column {name.removesuffix('_us')}{DECLARATION_SUFFIX} says which "
+        "direction is worse"
+        for name in names
+    ]
+
+
 def _describe_possible_regressions(table: Sequence[Line]) -> list[str]:
     """Describe the metrics that look worse than in the baseline, although no test confirms that.
 
@@ -370,9 +411,9 @@ def _describe_possible_regressions(table: Sequence[Line]) -> list[str]:
         )
         if line["told_apart"] is None and lacks_values:
             with_fewer_values.append(line)
-        elif line["told_apart"] is None and rests_on_one_pair(line) and line["worse"]:
+        elif line["told_apart"] is None and rests_on_one_pair(line) and may_be_regression(line):
             with_one_pair.append(line)
-        elif line["told_apart"] is False and line["always_much_worse"]:
+        elif not is_significant(line) and line["always_much_worse"] and line["low"] is not None:
             always_worse.append(line)
     reasons = []
     if with_fewer_values:
@@ -388,12 +429,13 @@ def _describe_possible_regressions(table: Sequence[Line]) -> list[str]:
             f"{line['measure']} is worse for {name_point(line)}, but only one seed has a value in "
             "both results, so run more seeds"
         )
-    if always_worse and not any(line["told_apart"] and line["worse"] for line in table):
+    if always_worse and not any(is_significant(line) and line["worse"] for line in table):
         line = always_worse[0]
-        reasons.append(
-            f"{metric_name(line['measure'])} is much worse in every trial of {name_point(line)}, "
-            "but the trials are too few for a verdict, so run more seeds"
-        )
+        how = "much worse" if line["worse_if"] else "very different"
+        reason = f"{metric_name(line['measure'])} is {how} in every trial of {name_point(line)}"
+        if not line["in_every_pair"]:
+            reason += ", but the trials are too few for a verdict, so run more seeds"
+        reasons.append(reason)
     return reasons
 
 

@@ -17,6 +17,7 @@ import numpy as np
 
 from capray.engines.pickle_by_value import wrap_user_function_for_pickling
 from capray.errors import InputError, invalid_value
+from capray.measures.directions import DECLARATION_SUFFIX
 from capray.measures.measure import definition_of
 from capray.plain_data import Row
 from capray.real.stored_records import REAL_COLUMNS
@@ -121,6 +122,7 @@ def is_user_measure_column(column: str) -> bool:
     return (
         column not in (*NON_METRIC_COLUMNS, *REAL_COLUMNS)
         and not column.startswith(("wall_", AXIS_PREFIX))
+        and not column.endswith(DECLARATION_SUFFIX)
         and not definition_of(column)
     )
 

@@ -1,5 +1,7 @@
 """The errors of the models against real servers, and the seal of the stored figures."""
 
+import os
+
 import numpy as np
 import pytest
 from support.validation_tables import newest_draws, newest_schedules
@@ -11,7 +13,11 @@ from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
 from capray.studies.differential import accuracy
 from capray.studies.differential.judge import measure_trial
-from capray.studies.differential.predictions import read_judged_schedules, rules_of_thumb
+from capray.studies.differential.predictions import (
+    combine_digests,
+    read_judged_schedules,
+    rules_of_thumb,
+)
 from capray.studies.differential.schedules import LOSSY_SETTINGS, SETTINGS, build_sweep
 from capray.sweep.results import Results
 from capray.sweep.trial_replay import scenario_of_row
@@ -69,7 +75,7 @@ def test_the_rules_of_thumb_follow_from_the_timeout():
 
 def test_the_stored_headline_matches_an_independent_computation():
     schedules = [it for it in newest_schedules() if not it["is_repeated"]]
-    changed = {it["policy"] for it in schedules if it["seal"] != it["first_digest"]}
+    changed = {it["policy"] for it in schedules if it["seal"] != combine_digests(it["digests"])}
     outages = [it["values"]["gap_write_us"] for it in schedules if it["policy"] not in changed]
     real = np.array([it["real"] for it in outages]) / 1e6
     errors = abs(np.median([it["simulated"] for it in outages], axis=1) / 1e6 - real)[real >= 2]
@@ -108,14 +114,22 @@ def test_the_stored_figures_come_from_the_present_model_in_every_scenario(policy
     rows = [*results.rows(), *read_disturbed_attempts(draw)]
     own = [row for row in rows if row["policy"] == policy]
     assert len(own) >= 12
-    for row in own:
+    for number, row in enumerate(own):
         line, real = lines[row["record"]], load_record(draw, row["record"])
         scenario = scenario_as_real_trial_began(scenario_of_row(results.manifest(), row), real)
         scenario = with_fixed_length(scenario)
-        trial = measure_trial(scenario, simulate(scenario, line["first_seed"]))
-        assert trial["digest"] == line["first_digest"], anew
         metrics = measure(real)
-        for column, values in line["values"].items():
-            assert (metrics[column], trial[column]) == (values["real"], values["simulated"][0]), (
-                anew
-            )
+        # Two trials of each schedule cover every position in the cycle of start times together.
+        positions = range(16) if os.environ.get("CAPRAY_FULL") else {0, 1 + number % 15}
+        for position in positions:
+            trial = measure_trial(scenario, simulate(scenario, line["seeds"][position]))
+            assert trial["digest"] == line["digests"][position], anew
+            for column, values in line["values"].items():
+                assert metrics[column] == values["real"], anew
+                assert trial[column] == values["simulated"][position], anew
+
+
+def test_a_change_of_any_simulated_trial_breaks_the_seal():
+    line = newest_schedules()[0]
+    assert not accuracy.changed_databases([line])
+    assert accuracy.changed_databases([line | {"digests": [*line["digests"][:-1], "other"]}])

@@ -54,6 +54,19 @@ class NeedsOperator(ReadOnlyAfterRestart):
         return PendingWork("was read-only", "make it writable") if self.is_read_only else None
 
 
+class BlamesAnotherNode(ReadOnlyAfterRestart):
+    """A restarted node rejects everything, and reports only a harmless chore on node 2."""
+
+    def on_request(self, request):
+        if self.is_read_only:
+            self.reply(request.id, "fail", None, "broken")
+        else:
+            super().on_request(request)
+
+    def pending_work(self):
+        return PendingWork("had an old log file", "delete it", False, False, peers=(2,))
+
+
 class NeverCatchesUp(Abd):
     """A rolling restart waits forever at its first node."""
 
@@ -70,6 +83,19 @@ def check(policy, fault, claim="recovers", **fields):
 def test_writes_must_succeed_again_unless_the_policy_asks_for_an_operator():
     assert "node 1" in check(ReadOnlyAfterRestart, CRASH)
     assert check(NeedsOperator, CRASH).is_vacuous
+
+
+@pytest.mark.parametrize("claim", ["recovers", "answers"])
+@pytest.mark.parametrize("node", [1, 2])
+def test_a_harmless_remedy_excuses_only_the_node_that_it_names(claim, node):
+    raw = {"policy": f"{__name__}:BlamesAnotherNode", "nodes": 3, "workload": {"rate": 1}}
+    scenario = parse_scenario_quietly(raw | {"faults": [CRASH | {"nodes": [node]}]})
+    assert bool(run_and_check_claim(scenario, 1, claim, Promises(Abd, {}))) is (node == 1)
+
+
+def test_patroni_needs_an_operator_if_a_replaced_host_has_cost_etcd_its_quorum():
+    replacement = {"kind": "replace", "nodes": [1], "by": 2, "at": "5s"}
+    assert "no quorum of etcd" in check("patroni", replacement).reason
 
 
 def test_a_procedure_must_finish():

@@ -106,6 +106,20 @@ def test_a_fault_that_never_ends_is_followed_until_the_failover():
     assert record.unsettled == []
 
 
+def test_an_endless_partition_is_followed_until_a_repeated_failover_has_lost_writes():
+    cut = {"shape": "leader-minority", "at": "5s"}
+    row = measure(simulate(scenario_of("redis", cut, nodes=5, workload={"rate": 2}), 18))
+    assert row["lost_writes"] > 0
+    assert row["unsettled_loss"]
+
+
+def test_an_endless_clock_skew_does_not_shorten_a_trial():
+    skew = {"kind": "skew", "nodes": [2], "offset": "1ms"}
+    record = simulate(scenario_of(f"{__name__}:NeverDone", skew), 1)
+    assert record.end > 10 * MINUTE
+    assert not record.unsettled[0].may_be_blocked
+
+
 @pytest.mark.parametrize("seed", [0, 1])
 def test_a_crash_lasts_for_a_measured_start_time_unless_the_timing_is_scripted(seed):
     scenario = scenario_of("mysql", SHORT_CRASH, duration="15s")
@@ -198,3 +212,30 @@ def test_five_more_minutes_change_neither_the_loss_nor_the_outage(policy, settin
         assert measure(longer)["lost_writes"] == measure(record)["lost_writes"], (fault, seed)
         assert longest_outage_us(longer) == longest_outage_us(record), (fault, seed)
     assert settled >= 2
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize(("policy", "settings"), CONFIGURATIONS, ids=str)
+def test_endless_and_overlapping_faults_hide_no_later_loss_or_outage(policy, settings):
+    draw = random.Random(f"endless {policy} {settings}")
+    skew = {"kind": "skew", "nodes": [2], "offset": "1ms"}
+    schedules = [
+        [draw_fault(draw) | {"for": "0s"}],
+        [draw_fault(draw) | {"for": "0s"}, draw_fault(draw) | {"at": "14s"}],
+        [skew, draw_fault(draw), draw_fault(draw) | {"at": "11s"}],
+    ]
+    confirmed = 0
+    for seed, faults in enumerate(schedules):
+        scenario = scenario_of(policy, *faults, settings=settings, nodes=draw.choice([3, 3, 5]))
+        record = simulate(scenario, seed)
+        row = measure(record)
+        load_us = scenario.load_us + record.extension_us + 5 * MINUTE
+        longer = simulate(replace(scenario, duration_us=load_us), seed)
+        if not row.get("unsettled_loss"):
+            confirmed += 1
+            assert measure(longer)["lost_writes"] == row["lost_writes"], (faults, seed)
+        if not row.get("unsettled_outage") and not row["write_outage_censored"]:
+            # The clients of a node that stays down or isolated keep failing, also in random pauses.
+            limit_us = max(row["write_outage"], longest_outage_us(record), 20 * SECOND)
+            assert longest_outage_us(longer) <= limit_us, (faults, seed)
+    assert confirmed

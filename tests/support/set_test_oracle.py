@@ -133,6 +133,26 @@ def serving_nodes(faults, nodes, at_us):
     return running & {n for side in sides if len(side) == max(map(len, sides)) for n in side}
 
 
+def healthy_moments(spans, failures, successes, last_request):
+    """Return the start and the end of each period in which the cluster had recovered.
+
+    `spans` has the start and end of each fault. A failure is a tuple of its start, end and shard,
+    and a success is a tuple of its end and shard.
+    """
+    moments = []
+    for healed in {end for _, end in spans if not any(a <= end < b for a, b in spans)}:
+        next_fault = min((start for start, _ in spans if start > healed), default=inf)
+        past = [(end, shard) for _, end, shard in failures if end < next_fault]
+        later = [start for start, end, _ in failures if end >= next_fault]
+        calm = max([healed, *(end for end, _ in past)])
+        hit = {shard for _, shard in past}
+        proofs = [at for at, shard in successes if at >= calm and (shard in hit or not hit)]
+        until = min(next_fault, last_request, *later)
+        if proofs and min(proofs) <= (healed + until) / 2:
+            moments += [min(proofs), until]
+    return moments
+
+
 def write_outage(history, lost_values, shard_of, faults, nodes):
     """Return the longest write outage, and whether one never ended, or None if that is debatable.
 
@@ -150,16 +170,30 @@ def write_outage(history, lost_values, shard_of, faults, nodes):
     groups = defaultdict(list, {None: writes})
     for op in writes if len({shard_of(op.key) for op in writes}) > 1 else ():
         groups[shard_of(op.key)].append(op)
+    requests = [op for op in writes if on_side(op, op.invoke)]
+    lasting = [op for op in writes if succeeded(op) and on_side(op, op.complete)]
+    lasting = [op for op in lasting if op.f != "delete" or not lost_values]
+    healthy = healthy_moments(
+        [(fault.at, fault.until or inf) for fault in faults],
+        [
+            (op.invoke, min(op.complete or inf, op.deadline), shard_of(op.key))
+            for op in requests
+            if not succeeded(op)
+        ],
+        [(op.complete, shard_of(op.key)) for op in lasting],
+        max(op.invoke for op in requests),
+    )
     lengths, trailing = [], []
     for shard, own in groups.items():
-        durable = [op for op in own if succeeded(op) and on_side(op, op.complete)]
-        durable = [op for op in durable if op.f != "delete" or not lost_values]
+        durable = [op for op in lasting if shard in (None, shard_of(op.key))]
+        idle = [at for at in healthy if not any(op.invoke < at < op.complete for op in durable)]
+        idle = [] if shard is None else idle
         sent = [op for op in own if on_side(op, op.invoke)]
         failures = [op.invoke for op in sent if not succeeded(op)]
-        times = [begins, *sorted(op.complete for op in durable)]
+        times = [begins, *sorted([op.complete for op in durable] + idle)]
         trailing.append([at - times[-1] for at in failures if at >= times[-1]])
         for start, end in pairwise([*times, max([times[-1], *(op.invoke for op in sent)])]):
-            if shard is None or any(start <= at <= end for at in failures):
+            if shard is None or any(start <= at <= end - (end in idle) for at in failures):
                 lengths.append(end - start)
             else:
                 waits = [end - max(start, op.invoke) for op in durable if op.complete >= end]

@@ -136,7 +136,7 @@ def test_the_direction_that_counts_as_worse_depends_on_the_metric(
 
 def test_verdicts_and_booleans_are_compared_as_fractions_and_nulls_are_skipped() -> None:
     def line_of(measure: str, before: Any, after: Any) -> dict[str, Any]:
-        return one(rows([before] * 4, measure=measure), rows([after] * 4, measure=measure), measure)
+        return one(rows([before] * 6, measure=measure), rows([after] * 6, measure=measure), measure)
 
     line = line_of("linearizable", "valid", "invalid")
     assert (line["first"], line["second"], line["told_apart"]) == (1, 0, True)
@@ -327,7 +327,7 @@ def store(directory: Path, table: Sequence[dict[str, Any]], **spec: Any) -> Path
 
 @pytest.mark.parametrize(
     "times, told_apart",
-    [([None] * 4, True), ([S, S, S, None], None), ([9 * S, 9 * S, 9 * S, None], True)],
+    [([None] * 4, None), ([S, S, S, None], None), ([9 * S, 9 * S, 9 * S, None], True)],
 )
 def test_trials_that_never_converged_are_never_equal_or_better(
     times: list[int | None], told_apart: bool | None
@@ -400,14 +400,14 @@ def test_an_anomaly_that_the_baseline_lacks_with_the_same_seed_needs_no_test(
 
 
 @pytest.mark.parametrize(("after", "code"), [([0.9, 0.2, 0.3], 0), ([0.7, 0.1, 0.6], 1)])
-def test_an_undecided_regression_fails_only_if_every_trial_shows_it(
+def test_an_insignificant_regression_fails_only_if_every_trial_shows_it(
     tmp_path, monkeypatch, capsys, after, code
 ):
     both = store(tmp_path / "a", rows([0.9] * 3)), store(tmp_path / "b", rows(after))
     status, out, _ = call(monkeypatch, capsys, "compare", *both, "--worse")
     assert status == code
-    assert out.startswith("The comparison is undecided.")
-    assert "Add seeds" in out
+    assert out.startswith("The comparison is undecided.") is (code == 0)
+    assert ("in every paired trial" if code else "Add seeds") in out
 
 
 def test_a_new_loss_is_mentioned_although_another_metric_was_selected(
@@ -430,8 +430,8 @@ def test_two_simulations_are_plotted_with_the_metric_of_the_headline(tmp_path):
     compare_directories(
         *both, ["convergence"], [], [], False, None, False, figure=tmp_path / "f.svg"
     )
-    assert "old: store" in (tmp_path / "f.svg").read_text()
-    assert "new: store" in (tmp_path / "f.svg").read_text()
+    assert ">old<" in (tmp_path / "f.svg").read_text()
+    assert ">new<" in (tmp_path / "f.svg").read_text()
 
 
 def test_a_notebook_shows_the_compared_values_as_text(tmp_path):
@@ -447,3 +447,60 @@ def test_a_trial_that_newly_ends_unsettled_cannot_confirm_that_nothing_was_lost(
     assert "node 0 was starting" in compare_results(first, second).caveats[0]
     assert compare_results(second, second).passed
     assert Results(second).frame()["unsettled_loss"].to_list() == [None, True]
+
+
+def test_three_flipped_verdicts_get_the_sign_test_and_an_interval_with_a_width():
+    before, after = (rows([it] * 3, measure="linearizable") for it in ("invalid", "valid"))
+    line = one(before, after, "linearizable")
+    assert (line["told_apart"], line["in_every_pair"], line["undecided"]) == (False, True, False)
+    assert (line["low"], line["high"]) == pytest.approx((0.206, 1), abs=0.001)
+
+
+def at_durations(values_by_point):
+    return [
+        row
+        for seconds, values in enumerate(values_by_point, 1)
+        for row in rows(values, duration=f"{seconds}s", us=seconds * S)
+    ]
+
+
+def test_each_seed_is_one_sample_of_its_configuration(tmp_path):
+    before = store(tmp_path / "a", at_durations([[0.9] * 3] * 6))
+    noisy = [[0.89, 0.85, 0.81], [0.85, 0.81, 0.89], [0.81, 0.89, 0.851]] * 2
+    comparison = compare_results(before, store(tmp_path / "b", at_durations(noisy)))
+    assert not any(line["told_apart"] for line in comparison.values)
+    assert not comparison.passed
+    # Six copies of one point are no more evidence than that point.
+    assert compare_results(before, store(tmp_path / "c", at_durations(noisy[:1] * 6))).passed
+
+
+def test_the_summary_has_a_line_for_each_configuration(tmp_path, monkeypatch, capsys):
+    steady = rows([1.0] * 3, label="steady")
+    before = store(tmp_path / "a", at_durations([[1.0, 0.7, 1.0]] * 6) + steady, after_us=S)
+    after = store(tmp_path / "b", at_durations([[0.01] * 3] * 6) + steady, after_us=2 * S)
+    status, out, _ = call(monkeypatch, capsys, "compare", before, after, "--out", tmp_path)
+    assert status == 1
+    assert " ".join(out.split()).startswith(
+        "The specifications differ in after (1s and 2s). store: availability over the whole trial "
+        "fell from 90% to 1%, at 6 of 6 points (every paired trial fell). "
+        "There is no significant change for steady."
+    )
+    page = (tmp_path / "comparison.html").read_text()
+    assert "of store in both results" in page
+    assert "of steady in both results" not in page
+
+
+def test_missing_seeds_fail_but_further_seeds_do_not(tmp_path):
+    many, few = (store(tmp_path / str(count), rows([0.9] * count)) for count in (6, 2))
+    assert "no trials with 4 of the seeds" in compare_results(many, few).caveats[0]
+    assert compare_results(few, many).passed
+
+
+@pytest.mark.parametrize(("declared", "passes"), [(None, False), (True, False), (False, True)])
+def test_a_custom_metric_may_rise_only_if_it_declares_that_harmless(tmp_path, declared, passes):
+    declaration = {} if declared is None else {"score_higher_is_worse": declared}
+    both = [
+        store(tmp_path / str(it), [row | declaration for row in rows([it] * 3, measure="score")])
+        for it in (100, 110)
+    ]
+    assert compare_results(*both).passed is passes

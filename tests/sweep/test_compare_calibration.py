@@ -7,17 +7,20 @@ The long form measures the rates that the manual states. To see them, run
 import math
 import os
 import random
+from collections import Counter
 
 import pytest
 
 import capray
 from capray.sweep import stats
-from capray.sweep.compare import DEFAULT_MEASURES
-from capray.sweep.comparison.point_differences import compare_rows
+from capray.sweep.compare import DEFAULT_MEASURES, default_metrics_to_compare
+from capray.sweep.comparison.point_differences import compare_rows, is_significant
 
 long_form = pytest.mark.skipif(not os.environ.get("CAPRAY_FULL"), reason="needs CAPRAY_FULL=1")
 MOST_FALSE_ALARMS = 0.07
 POOL_SEEDS = 60
+# The numbers of seeds of the two results, and whether their trials are paired.
+DESIGNS = [(3, 3, True), (10, 10, True), (10, 10, False), (30, 3, False)]
 # The policy, its fixed settings, its failover timeout, and that timeout's usual value in ms.
 FAILOVERS = {
     "etcd": ("etcd", {}, "election_timeout", 1_000),
@@ -36,20 +39,33 @@ FAILOVERS = {
 PARTITIONS = {"etcd": "20s", "omnipaxos": "20s", "repmgr": "160s", "cloudnativepg": "160s"}
 
 
-def count_false_alarms(pool, metrics, seeds, pairs):
-    """Draw pairs of sweeps with disjoint seeds from `pool`, and count those that fail."""
-    draw = random.Random(seeds)
+def count_false_alarms(pool, metrics, design, pairs):
+    """Draw pairs of sweeps with disjoint seeds from `pool`, and count those with each verdict.
+
+    For a paired design, the seeds are renumbered. That imitates a change that alters the course of
+    every trial, but not the distribution of any metric.
+    """
+    first_size, second_size, is_paired = design
+    draw = random.Random(str(design))
     all_seeds = sorted({row["seed"] for row in pool})
     exact = stats.t_critical_value
-    failures = 0
+    failures = Counter()
     with pytest.MonkeyPatch.context() as patch:
         # Whole degrees of freedom are cached. Rounding up can only add false alarms.
         patch.setattr(stats, "t_critical_value", lambda freedom: exact(math.ceil(freedom)))
         for _ in range(pairs):
-            drawn = draw.sample(all_seeds, 2 * seeds)
-            first = [row for row in pool if row["seed"] in drawn[:seeds]]
-            second = [row for row in pool if row["seed"] in drawn[seeds:]]
-            failures += any(line["told_apart"] for line in compare_rows(first, second, metrics))
+            drawn = draw.sample(all_seeds, first_size + second_size)
+            first = [row for row in pool if row["seed"] in drawn[:first_size]]
+            second = [row for row in pool if row["seed"] in drawn[first_size:]]
+            if is_paired:
+                partners = dict(zip(drawn[first_size:], drawn))
+                second = [row | {"seed": partners[row["seed"]]} for row in second]
+            table = compare_rows(first, second, metrics)
+            failures["significant"] += any(
+                is_significant(it) and not it["new_anomaly"] for it in table
+            )
+            for rule in ("new_anomaly", "in_every_pair"):
+                failures[rule] += any(line[rule] for line in table)
     return failures
 
 
@@ -68,11 +84,30 @@ def synthetic_trials(seeds, timeout_us=10e6):
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize("seeds", [3, 10])
-def test_synthetic_sweeps_that_differ_only_in_their_seeds_rarely_fail(seeds):
+@pytest.mark.parametrize("design", DESIGNS, ids=str)
+def test_synthetic_sweeps_that_differ_only_in_their_seeds_rarely_fail(design):
     pool = synthetic_trials(range(200))
-    failures = count_false_alarms(pool, ["gap_write_us", "lost_writes"], seeds, pairs=100)
-    assert failures / 100 <= MOST_FALSE_ALARMS
+    failures = count_false_alarms(pool, ["gap_write_us", "lost_writes"], design, pairs=100)
+    assert failures["significant"] / 100 <= MOST_FALSE_ALARMS
+
+
+@pytest.mark.extended
+def test_a_few_noisy_trials_rarely_differ_from_many_steady_trials_with_the_same_mean():
+    draw = random.Random(16)
+
+    def trials(seeds, deviation):
+        return [
+            row | {"gap_write_us": draw.gauss(100, deviation)} for row in synthetic_trials(seeds)
+        ]
+
+    count = 1000 if os.environ.get("CAPRAY_FULL") else 60
+    tables = (
+        compare_rows(trials(range(30), 1), trials(range(30, 33), 5), ["gap_write_us"])
+        for _ in range(count)
+    )
+    failures = sum(any(map(is_significant, table)) for table in tables)
+    print(f"With unequal variances, {failures} of {count} pairs fail.")
+    assert failures / count <= MOST_FALSE_ALARMS
 
 
 @pytest.mark.parametrize("seeds", [range(10), range(10, 20)])
@@ -96,7 +131,7 @@ def simulate(directory, configurations, grids, seeds):
 
 
 @long_form
-@pytest.mark.timeout(900)
+@pytest.mark.timeout(3600)
 def test_simulated_sweeps_that_differ_only_in_their_seeds_rarely_fail(tmp_path):
     redis = [("redis", {"down_after": timeout}) for timeout in ("3s", "12s")]
     grid = capray.Grid(nodes=(3, 5), durations=("10s", "20s"))
@@ -107,10 +142,12 @@ def test_simulated_sweeps_that_differ_only_in_their_seeds_rarely_fail(tmp_path):
     safe = {(row["label"], row["nodes"], row["duration"]) for row in pool if not row["lost_writes"]}
     print(f"\n{len(losing & safe)} of {len(losing | safe)} points lose writes in only some trials.")
     assert losing & safe
-    for seeds in (3, 10):
-        failures = count_false_alarms(pool, DEFAULT_MEASURES, seeds, pairs=300)
-        print(f"With {seeds} seeds, {failures} of 300 pairs fail.")
-        assert failures / 300 <= MOST_FALSE_ALARMS
+    for design in DESIGNS:
+        failures = count_false_alarms(
+            pool, default_metrics_to_compare(pool, pool), design, pairs=1000
+        )
+        print(f"Of 1,000 pairs of the design {design}, these fail: {dict(failures)}")
+        assert failures["significant"] / 1000 <= MOST_FALSE_ALARMS
 
 
 @long_form

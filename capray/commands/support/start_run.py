@@ -20,6 +20,7 @@ from capray.configs.requirements import accept_unmodelled_keys, with_risks_of_fa
 from capray.engines.engine import EngineConfig
 from capray.errors import duration_us, refused_because, require_writable
 from capray.scenario.faults import FIELD_DURATIONS
+from capray.scenario.toml_format import read_toml
 
 
 class TrialSource(NamedTuple):
@@ -113,6 +114,9 @@ def start_run(
 ) -> None:
     """Run one trial, `seeds` trials, or the usual faults if `--config` was given without a fault."""
     cut = source.cut
+    if request.constraints and source.file and source.file.is_file() and not read_toml(source.file):
+        reason = "the file is empty, and --require needs a scenario that names what to test"
+        raise refused_because("scenario", str(source.file), reason)
     if trial.config is not None:
         if cut.shape is None and not (cut.fears or trial.scenario.faults or trial.story):
             if seeds is not None:

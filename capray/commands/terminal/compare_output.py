@@ -13,6 +13,7 @@ from capray.commands.terminal.wrap_and_progress import columns, wrap_line
 from capray.display_table import DisplayTable, TableCell
 from capray.report.prose.comparison import (
     DASH,
+    IN_EVERY_PAIR,
     MINUS,
     Change,
     NarratedComparison,
@@ -24,9 +25,8 @@ from capray.theme import TERMINAL, allocate_dots, can_encode, percent, terminal_
 
 KINDS = ("writes", "reads")
 DOTS = 10
-MOST_IN_FULL = 12  # Further points list only their largest change.
 INTERVAL_HEADING = "95% CI"
-NO_PAGE = "Add --out DIR to plot both results, or --all for every difference."
+NO_PAGE = "Add --out DIR to plot both results, or --all for the single points."
 ASCII_DASHES = str.maketrans({MINUS: "-", DASH: "-"})  # for ASCII-only terminals
 
 
@@ -35,14 +35,16 @@ def print_versus(narration: NarratedComparison, page: Path | None = None) -> Non
     console = Console(file=sys.stdout, highlight=False, soft_wrap=True, markup=False)
     is_ascii = not can_encode(console.encoding, terminal_symbol("stale"))
     width = columns()
-    paragraphs = [_wrap([narration.headline], width, TERMINAL["answer"])]
+    paragraphs = [_wrap([narration.settings], width)] if narration.settings else []
+    if narration.configurations:
+        paragraphs.append(_configuration_lines(narration, width))
+    else:
+        paragraphs.append(_wrap([narration.headline], width, TERMINAL["answer"]))
     if narration.partition is not None:
         paragraphs.append(_partition_table(narration.partition, is_ascii, width))
-    if narration.changes:
-        paragraphs.append(_change_table(narration.names, _changes_by_point(narration), width))
-    if narration.notes:
-        paragraphs.append(_wrap(narration.notes, width))
-    paragraphs.append(_footer(narration, page, width))
+    if narration.changes and not narration.configurations:
+        paragraphs.append(_change_table(narration.names, narration.changes, width))
+    paragraphs.append([*_wrap(narration.notes, width), *_footer(narration, page, width)])
     text = Text("\n\n").join(Text("\n").join(lines) for lines in paragraphs)
     if is_ascii:
         text.plain = text.plain.translate(ASCII_DASHES)
@@ -53,24 +55,24 @@ def _wrap(sentences: Sequence[str], width: int, style: str = "") -> list[Text]:
     return [Text(line, style) for sentence in sentences for line in wrap_line(sentence, width)]
 
 
-def _changes_by_point(narration: NarratedComparison) -> list[tuple[str, list[Change]]]:
-    """Return the name and the printed changes of each point. A single point needs no name."""
-    in_full = [(point.name, point.changes) for point in narration.points[:MOST_IN_FULL]]
-    shortened = [(point.name, point.changes[:1]) for point in narration.points[MOST_IN_FULL:]]
-    return [*in_full, *shortened] or [("", narration.changes)]
+def _configuration_lines(narration: NarratedComparison, width: int) -> list[Text]:
+    """Format each configuration's largest change, with its other changes indented below it."""
+    lines = []
+    for _, (first, *others) in narration.configurations:
+        start, *rest = _wrap([first], width - 2, TERMINAL["answer"])
+        lines += [start, *(Text("  ") + line for line in [*rest, *_wrap(others, width - 2)])]
+    return lines + _wrap([narration.unchanged] if narration.unchanged else [], width)
 
 
 def _footer(narration: NarratedComparison, page: Path | None, width: int) -> list[Text]:
     """Say what was compared, what the table leaves out, and where to see more."""
     scope = narration.scope
-    if len(narration.points) > MOST_IN_FULL:
-        scope += f" After the first {MOST_IN_FULL}, each point lists only its largest change."
-    elif narration.same and not narration.points:
+    if narration.same and not narration.points:
         subject = "1 value shows" if narration.same == 1 else f"{narration.same} values show"
         scope += f" {subject} no significant change."
     faint = TERMINAL["faint"]
     if page is None:
-        return _wrap([scope, NO_PAGE], width, faint)
+        return _wrap([f"{scope} {NO_PAGE}"], width, faint)
     return [*_wrap([scope], width, faint), Text(f"Report: {page}", faint)]
 
 
@@ -130,18 +132,14 @@ def _outcome_dots(sides: list[tuple[int, OutcomeShares]], is_ascii: bool) -> Tex
     return line.append(terminal_symbol("missing", is_ascii) * counts.missing)
 
 
-def _change_table(
-    names: tuple[str, str], groups: Sequence[tuple[str, Sequence[Change]]], width: int
-) -> list[Text]:
-    """Format the table of changed metrics, with each point's name above its changes.
+def _change_table(names: tuple[str, str], changes: Sequence[Change], width: int) -> list[Text]:
+    """Format the table of the metrics that changed at a single point.
 
     Each confidence interval moves to its own line if the terminal is too narrow.
     """
-    changes = [change for _, own in groups for change in own]
     faint = TERMINAL["faint"]
-    indent = "  " if groups[0][0] else ""
     table = DisplayTable(
-        [(indent + change.name, change.first, change.second, change.change) for change in changes],
+        [(change.name, change.first, change.second, change.change) for change in changes],
         head=_headings(names),
         align="<>",
     )
@@ -152,14 +150,13 @@ def _change_table(
     interval_width = max(len(change.between) for change in changes)
     is_beside = table_width + 2 + max(interval_width, len(INTERVAL_HEADING)) <= width
     lines[-1].append(f"  {INTERVAL_HEADING}" if interval_width and is_beside else "")
-    for name, own in groups:
-        lines += [Text(line, TERMINAL["answer"]) for line in wrap_line(name, width) if name]
-        for change, line in zip(own, rows):
-            lines.append(line)
-            if change.between and is_beside:
-                line.append(f"  {change.between}", faint)
-            elif change.between:
-                lines.append(Text(f"{INTERVAL_HEADING} {change.between}".rjust(table_width), faint))
+    for change, line in zip(changes, rows):
+        lines.append(line)
+        if change.between and is_beside:
+            line.append(f"  {change.between}", faint)
+        elif change.between:
+            heading = "" if change.between == IN_EVERY_PAIR else INTERVAL_HEADING
+            lines.append(Text(f"{heading} {change.between}".rjust(table_width), faint))
     return lines
 
 

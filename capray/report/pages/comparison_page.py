@@ -17,8 +17,8 @@ from capray.report.pages.html import collapsible_section, write_page
 from capray.report.pages.sections import definitions_section
 from capray.report.pages.trial_table import trials_table
 from capray.report.plot_series import DEFAULT_DEADLINE_US, OF_RESULT, sort_rows
-from capray.report.prose.comparison import Change, NarratedComparison
-from capray.sweep.comparison.point_differences import describe_left_out_trials
+from capray.report.prose.comparison import Change, NarratedComparison, point_order
+from capray.sweep.comparison.point_differences import describe_left_out_trials, is_significant
 from capray.sweep.storage.manifest import NO_MANIFEST, Manifest
 
 MOST_DIFFERENCES = 500
@@ -26,15 +26,21 @@ NUMBER = {"class": "n"}  # The attributes of a right-aligned cell.
 WHOLE_ROW = {"colspan": "4"}
 COLUMNS = (
     *("label", "nodes", "duration", "measure", "first", "second", "difference", "low", "high"),
-    *("trials", "paired", "told_apart", "undecided", "worse", "left_out"),
+    *("trials", "paired", "told_apart", "in_every_pair", "undecided", "worse", "left_out"),
 )
 ALL = """
 <p>The difference is the second result minus the first, and low and high are the ends of its
 95% confidence interval. The comparison is paired if both results used the same seeds, and otherwise
 it uses Welch's interval. A difference is significant if its whole interval lies beyond the
-threshold, which is 0 by default, and it survives the correction for the number of tests. Newly lost
-writes and new violations of linearizability need no test. Durations are in microseconds.{more}</p>"""
-HEADINGS = {"told_apart": "significant", "measure": "metric", "left_out": "trials left out"}
+threshold, which is 0 by default, and it survives the correction for the number of tests. A paired
+difference can also be significant over all points of its configuration.
+New anomalies need no test. Durations are in microseconds.{more}</p>"""
+HEADINGS = {
+    "in_every_pair": "large in every pair",
+    "told_apart": "significant",
+    "measure": "metric",
+    "left_out": "trials left out",
+}
 
 
 def write_comparison(
@@ -57,7 +63,7 @@ def write_comparison(
     title = f"{first_name} and {second_name}"
     names = first_name, second_name if second_name != first_name else f"{second_name} (second)"
     lines = [dict(line) for line in table]
-    significant = [line for line in lines if line["told_apart"]]
+    significant = list(filter(is_significant, lines))
     significant.sort(key=change_sizer(lines), reverse=True)
     differences = (
         f"<p>Of the {len(table):,} compared values, {_count_differences(len(significant))}.</p>"
@@ -78,8 +84,10 @@ def write_comparison(
         columns=measures,
         changed=narration.headline_metrics,
         largest=narration.points[0].place if narration.points else None,
+        labels=[configuration.label for configuration in narration.configurations],
     )
     sections = [
+        _summarize_configurations(narration),
         panels,
         findings,
         collapsible_section("differences", "All compared values", _all_values(table)),
@@ -89,6 +97,13 @@ def write_comparison(
     write_page(
         path, f"capray: {title}", html.escape(narration.scope), [], sections, narration.headline
     )
+
+
+def _summarize_configurations(narration: NarratedComparison) -> str:
+    """Return the settings that differ, and a paragraph on each configuration that changed."""
+    changes = (" ".join(configuration.sentences) for configuration in narration.configurations)
+    texts = filter(None, (narration.settings, *changes, narration.unchanged))
+    return "".join(f"<p>{html.escape(text)}</p>" for text in texts)
 
 
 def _trials_of_both(results: Sequence[Sequence[Row]], names: Sequence[str]) -> str:
@@ -133,12 +148,13 @@ def comparison_section(narration: NarratedComparison) -> str:
         *names,
         TableCell(html=f"change{interval_heading}", attributes=NUMBER),
     )
-    table = (
-        f"<h2>Changes, from the most important down</h2>{DisplayTable(rows, [head]).html()}"
-        if rows
-        else ""
-    )
+    table = DisplayTable(rows, [head]).html() if rows else ""
     notes = "".join(f"<p>{html.escape(note)}</p>" for note in narration.notes)
+    if narration.configurations:
+        points = collapsible_section("points", "Changes at the single points", table)
+        return f"<section id=answer>{notes}</section>{points}"
+    if table:
+        table = f"<h2>Changes, from the most important down</h2>{table}"
     return f"<section id=answer>{figure}{table}{notes}</section>"
 
 
@@ -170,10 +186,10 @@ def _all_values(table: Sequence[Mapping[str, Any]]) -> str:
     lines = sorted(
         table,
         key=lambda line: (
-            not line["told_apart"],
+            not is_significant(line),
+            not line.get("in_every_pair"),
             not line.get("undecided"),
-            str(line["label"]),
-            line["nodes"],
+            point_order(line),
         ),
     )
     more = ""
@@ -184,7 +200,12 @@ def _all_values(table: Sequence[Mapping[str, Any]]) -> str:
 
 def _value_table(lines: Sequence[Mapping[str, Any]]) -> str:
     shown = (
-        {**line, "left_out": describe_left_out_trials(line)} for line in lines[:MOST_DIFFERENCES]
+        {
+            **line,
+            "told_apart": is_significant(line) or line["told_apart"],
+            "left_out": describe_left_out_trials(line),
+        }
+        for line in lines[:MOST_DIFFERENCES]
     )
     rows = [[_cell(line.get(name)) for name in COLUMNS] for line in shown]
     return DisplayTable(rows, [[HEADINGS.get(name, name) for name in COLUMNS]]).html()

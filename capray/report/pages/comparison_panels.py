@@ -1,4 +1,6 @@
-"""Draw two results on top of each other, with one small panel for each configuration.
+"""Draw two results on top of each other, for the page and for the option `--figure`.
+
+Each configuration that changed has a row, with one small panel for each metric.
 
 Both lines of a panel have the colour that the configuration has in the report. The first result is
 a solid line with filled markers, and the second result is a dashed line with open markers.
@@ -8,7 +10,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from html import escape
+from pathlib import Path
+from typing import NamedTuple
 
+from capray.errors import InputError
 from capray.plain_data import Row
 from capray.report.configuration_styles import GREY
 from capray.report.curve_axes import CurveAxis, find_curve_axes, line_label, point_of
@@ -24,25 +29,36 @@ from capray.report.curves import (
     in_fitting_unit,
     metric_for,
 )
+from capray.report.figures.files import resolve_file_format, write_svg_or_html
 from capray.report.figures.interactive.style import LineStyle
 from capray.report.figures.static.canvas import PAGE, Drawing, wrap_evenly
 from capray.report.figures.static.curves_svg import draw_curve_panel, room_below, shared_value_ticks
-from capray.report.figures.static.plot_frame import PlotArea, trial_legend
-from capray.report.pages.curves_html import line_sample_svg
-from capray.report.pages.html import collapsible_section
+from capray.report.figures.static.plot_frame import MARGIN, Pen, PlotArea, draw_legend, trial_legend
+from capray.report.pages.html import collapsible_section, page_text
 from capray.report.pages.sweep_page import add_display_names, variants_of
-from capray.report.plot_series import LINE_NAME, normalize_rows, sort_rows
+from capray.report.plot_series import normalize_rows, sort_rows
+from capray.report.prose.comparison import NarratedComparison
 from capray.report.prose.curves_caption import describe_curves
 from capray.report.summary_by_database import default_size_and_duration
+from capray.sweep.comparison.point_matching import group_by_point, match_points
 from capray.sweep.stats import verdict_to_bool
 from capray.sweep.storage.manifest import NO_MANIFEST, Manifest
 from capray.sweep.user_measures import AXIS_PREFIX
+from capray.theme import DARK, LIGHT
 
 WIDTH = 240  # pixels of a panel
 AREA = PlotArea(left=56, top=44, width=174, height=112)
-ZERO_NOTE = (
-    " A configuration has no panel for stale reads or lost writes if both results have none."
-)
+ZERO_NOTE = " Stale reads and lost writes have no panels if both results have none."
+MOST_ACROSS = 5  # panels in a row of a picture
+
+
+class _Overlay(NamedTuple):
+    """Both results along one axis. `rows` has each configuration's name and its drawn panels."""
+
+    axis: CurveAxis
+    rows: list[tuple[str, list[tuple[str, Drawing]]]]
+    legend: list[tuple[str, Pen]]
+    caption: str
 
 
 def rows_for_plotting(rows: Sequence[Row], manifest: Manifest) -> list[Row]:
@@ -53,22 +69,6 @@ def rows_for_plotting(rows: Sequence[Row], manifest: Manifest) -> list[Row]:
     )
 
 
-def merge_results(
-    results: Sequence[Sequence[Row]], manifests: Sequence[Manifest], names: Sequence[str]
-) -> list[Row]:
-    """Return the rows of two results, labelled so that each configuration has two adjacent lines."""
-    by_configuration: dict[str, list[Row]] = {}
-    for rows, manifest, name in zip(results, manifests, names):
-        for row in rows_for_plotting(rows, manifest):
-            renamed = {
-                column: f"{name}: {row[column]}"
-                for column in ("label", "name", LINE_NAME, f"{AXIS_PREFIX}label")
-                if row.get(column)
-            }
-            by_configuration.setdefault(line_label(row), []).append(row | renamed)
-    return [row for rows in by_configuration.values() for row in rows]
-
-
 def render_comparison_panels(
     results: tuple[Sequence[Row], Sequence[Row]],
     names: tuple[str, str],
@@ -76,6 +76,7 @@ def render_comparison_panels(
     columns: Sequence[str] = (),
     changed: Sequence[str] = (),
     largest: tuple[str, int, str] | None = None,
+    labels: Sequence[str] = (),
 ) -> str:
     """Return the section that overlays two results, or nothing if no point can be plotted.
 
@@ -86,10 +87,66 @@ def render_comparison_panels(
         columns: The metrics to plot. The default is those of a sweep's own figure.
         changed: The metrics of the page's headline, which are always plotted and come first.
         largest: The point that changed most. The axis through it comes first, and others are folded.
+        labels: The configurations to plot, in this order. By default, all are plotted.
     """
-    first, second = _matching_rows(results, pairs)
+    overlays, note = _build_overlays(results, names, pairs, columns, changed, largest, labels, PAGE)
+    return _as_section(overlays, note) if overlays else ""
+
+
+def write_comparison_figure(
+    results: tuple[Sequence[Row], Sequence[Row]],
+    narration: NarratedComparison,
+    pairs: Mapping[str, str],
+    columns: Sequence[str],
+    path: Path,
+    dark: bool,
+) -> None:
+    """Write the panels of the comparison's page to a file of their own. Raises InputError."""
+    is_page = resolve_file_format(path, drawn_here=True) == "html"
+    colours = DARK if dark else LIGHT
+    overlays, note = _build_overlays(
+        results,
+        narration.names,
+        pairs,
+        columns,
+        narration.headline_metrics,
+        narration.points[0].place if narration.points else None,
+        [configuration.label for configuration in narration.configurations],
+        PAGE if is_page else colours,
+    )
+    if not overlays:
+        raise InputError("figure: the results share no plotted metric, so name one with --measure")
+    note = " ".join(filter(None, (narration.settings, narration.unchanged, note)))
+    if is_page:
+        text = page_text(narration.headline, "", (), [_as_section(overlays, note)])
+    else:
+        text = _as_picture(overlays, narration.headline, note, colours)
+    write_svg_or_html(text, path)
+
+
+def _build_overlays(
+    results: tuple[Sequence[Row], Sequence[Row]],
+    names: tuple[str, str],
+    pairs: Mapping[str, str],
+    columns: Sequence[str],
+    changed: Sequence[str],
+    largest: tuple[str, int, str] | None,
+    labels: Sequence[str],
+    colours: Mapping[str, str],
+) -> tuple[list[_Overlay], str]:
+    """Draw the panels along each axis, and return them with a note on the axes that do not fit."""
+    configurations = build_lines(results[0])
+    if labels:
+        # A label such as "old -> new" stands for two points that the user has paired.
+        line_labels = {row["label"]: line_label(row) for row in results[0]}
+        wanted = [line_labels.get(label.partition(" -> ")[0], label) for label in labels]
+        configurations = [
+            it for label in dict.fromkeys(wanted) for it in configurations if it.label == label
+        ]
+    plotted = {configuration.label for configuration in configurations}
+    first, second = _matching_rows(results, pairs, plotted)
     if not first:
-        return ""
+        return [], ""
     rows = [*first, *second]
     axes = find_curve_axes(rows, default_size_and_duration(NO_MANIFEST, rows))
     axes.sort(key=lambda axis: all(point_of(row) != largest for row in axis.rows))
@@ -102,35 +159,17 @@ def render_comparison_panels(
     by_column["linearizable"] = Metric("linearizable", "Linearizable", "% of trials", "share")
     order = dict.fromkeys([*changed, *(metric.column for metric in metrics)])
     metrics = [by_column.get(column) or metric_for(column) for column in order]
-    configurations = build_lines(results[0])
-    legend = "".join(
-        f"<span>{line_sample_svg(line)}{escape(line.name)}</span>"
-        for line in _both_lines(CurveLine("", "", LineStyle(GREY, "circle", "")), names)
-    )
-    figures = [_figure(axis, metrics, configurations, names, legend) for axis in axes]
-    folded = (
-        collapsible_section(
-            f"overlay-{number}", f"Both results by {axis.noun} ({', '.join(axis.fixed)})", figure
-        )
-        for number, (axis, figure) in enumerate(zip(axes, figures))
-        if number and figure
-    )
-    note = (
-        f"<p>{len(left_out):,} further plots are omitted for lack of room.</p>" if left_out else ""
-    )
-    return (
-        f"<section id=overlay>{figures[0]}</section>{''.join(folded)}{note}" if any(figures) else ""
-    )
+    overlays = (_draw_overlay(axis, metrics, configurations, names, colours) for axis in axes)
+    note = f"{len(left_out):,} further plots are omitted for lack of room." if left_out else ""
+    return [overlay for overlay in overlays if overlay.rows], note
 
 
 def _matching_rows(
-    results: tuple[Sequence[Row], Sequence[Row]], pairs: Mapping[str, str]
+    results: tuple[Sequence[Row], Sequence[Row]], pairs: Mapping[str, str], plotted: set[str]
 ) -> tuple[list[Row], list[Row]]:
-    """Keep the points that both results have, and give each result's rows lines of their own."""
+    """Keep the common points of the `plotted` configurations, with a line for each result."""
     first, second = results
-    labels = [{row["label"] for row in rows} for rows in results]
-    if len(labels[0]) == len(labels[1]) == 1:
-        pairs = {min(labels[0]): min(labels[1])}
+    matches = dict(match_points(group_by_point(first, ()), group_by_point(second, ()), pairs))
     in_second: dict[tuple[str, int, str], list[Row]] = {}
     for row in second:
         in_second.setdefault((row["label"], row["nodes"], row["duration"]), []).append(row)
@@ -138,9 +177,10 @@ def _matching_rows(
     seen = set()
     for row in first:
         place = row["label"], row["nodes"], row["duration"]
-        partners = in_second.get((pairs.get(place[0], place[0]), *place[1:]), [])
-        if partners:
-            kept[0].append({**row, f"{AXIS_PREFIX}label": f"1:{line_label(row)}"})
+        if place not in matches or line_label(row) not in plotted:
+            continue
+        partners = in_second[matches[place]]
+        kept[0].append({**row, f"{AXIS_PREFIX}label": f"1:{line_label(row)}"})
         if place not in seen:
             settings = {name: value for name, value in row.items() if name.startswith(AXIS_PREFIX)}
             settings[f"{AXIS_PREFIX}label"] = f"2:{line_label(row)}"
@@ -157,59 +197,117 @@ def _both_lines(configuration: CurveLine, names: tuple[str, str]) -> list[CurveL
     ]
 
 
-def _figure(
+def _draw_overlay(
     axis: CurveAxis,
     metrics: Sequence[Metric],
     configurations: Sequence[CurveLine],
     names: tuple[str, str],
-    legend: str,
-) -> str:
-    """Return a group of panels for each metric. The panels of a group share their scale."""
-    groups = []
-    has_omissions = False
+    colours: Mapping[str, str],
+) -> _Overlay:
+    """Draw a row of panels for each configuration. The panels of a metric share their scale."""
     lines = {line: _both_lines(line, names) for line in configurations}
-    panels = [in_fitting_unit([build_panel(axis, metric)])[0] for metric in metrics]
-    for metric, panel in zip(metrics, panels):
-        measured = [
-            line for line in lines if any(panel.has(overlaid.label) for overlaid in lines[line])
-        ]
-        is_anomaly = metric.is_anomaly and len(metrics) > 1
-        drawn = [line for line in measured if not is_anomaly or _has_values(panel, lines[line])]
-        has_omissions |= drawn != measured
-        ticks = shared_value_ticks(
-            [panel], [overlaid for line in drawn for overlaid in lines[line]]
+    every_line = [line for both in lines.values() for line in both]
+    built = (in_fitting_unit([build_panel(axis, metric)])[0] for metric in metrics)
+    measured = [panel for panel in built if any(panel.has(line.label) for line in every_line)]
+    panels = [
+        panel
+        for panel in measured
+        if not panel.metric.is_anomaly or len(metrics) == 1 or _has_values(panel, every_line)
+    ]
+    rows = [
+        (
+            configuration.name,
+            [
+                (panel.metric.title, _draw_panel(panel, both, every_line, colours))
+                for panel in panels
+            ],
         )
-        svgs = ""
-        for line in drawn:
-            figure = Drawing(WIDTH, dict(PAGE))
-            title = wrap_evenly(line.name, 24)[:2]
-            for number, text in enumerate(title, 2 - len(title)):
-                figure.text(
-                    AREA.left + AREA.width / 2,
-                    text,
-                    13,
-                    weight=600,
-                    anchor="middle",
-                    down=14 + 15 * number,
-                )
-            draw_curve_panel(figure, panel, lines[line], AREA, ticks)
-            figure.y = AREA.top + AREA.height + room_below(panel, AREA) + 6
-            svgs += figure.svg(f"{metric.title} of {line.name} in both results")
-        if svgs:
-            groups.append(f"<div><h2>{escape(metric.title)}</h2><div>{svgs}</div></div>")
-    if not groups:
-        return ""
+        for configuration, both in lines.items()
+        if any(panel.has(line.label) for panel in panels for line in both)
+    ]
+    samples = _both_lines(CurveLine("", "", LineStyle(GREY, "circle", "")), names)
+    legend = [(line.name, Pen(line.style)) for line in samples] + trial_legend(panels, GREY)
     caption = describe_curves(
         [axis], NO_MANIFEST, [metric.column for metric in metrics], has_medians(panels)
     )
-    for name, pen in trial_legend(panels, GREY):
-        sample = f"<svg width=28 height=16 aria-hidden=true>{pen.sample(0, 8)}</svg>"
-        legend += f"<span>{sample}{name}</span>"
-    return (
-        f"<figure class=curves><div class=legend>{legend}</div>"
-        f"<div class=overlay>{''.join(groups)}</div><figcaption class=hint>"
-        f"{escape(caption)}{ZERO_NOTE if has_omissions else ''}</figcaption></figure>"
+    return _Overlay(
+        axis, rows, legend, caption + (ZERO_NOTE if len(panels) < len(measured) else "")
     )
+
+
+def _draw_panel(
+    panel: Panel,
+    lines: Sequence[CurveLine],
+    on_same_scale: Sequence[CurveLine],
+    colours: Mapping[str, str],
+) -> Drawing:
+    figure = Drawing(WIDTH, dict(colours))
+    centre = AREA.left + AREA.width / 2
+    title = wrap_evenly(panel.metric.title, 27)[:2]
+    for number, text in enumerate(title, 2 - len(title)):
+        figure.text(centre, text, 13, anchor="middle", down=14 + 15 * number)
+    if any(panel.has(line.label) for line in lines):
+        draw_curve_panel(figure, panel, lines, AREA, shared_value_ticks([panel], on_same_scale))
+    else:
+        figure.text(centre, "not measured", 12, "faint", anchor="middle", down=AREA.height)
+    figure.y = AREA.top + AREA.height + room_below(panel, AREA) + 6
+    return figure
+
+
+def _as_section(overlays: Sequence[_Overlay], note: str) -> str:
+    """Return HTML that shows the first overlay, and folds the others."""
+    html = f"<section id=overlay>{_as_html_figure(overlays[0])}</section>"
+    for number, overlay in enumerate(overlays[1:], 1):
+        title = f"Both results by {overlay.axis.noun} ({', '.join(overlay.axis.fixed)})"
+        html += collapsible_section(f"overlay-{number}", title, _as_html_figure(overlay))
+    return html + (f"<p>{escape(note)}</p>" if note else "")
+
+
+def _as_html_figure(overlay: _Overlay) -> str:
+    legend = "".join(
+        f"<span><svg width=28 height=16 aria-hidden=true>{pen.sample(0, 8)}</svg>{escape(name)}</span>"
+        for name, pen in overlay.legend
+    )
+    rows = ""
+    for name, panels in overlay.rows:
+        svgs = "".join(panel.svg(f"{title} of {name} in both results") for title, panel in panels)
+        rows += f"<div><h2>{escape(name)}</h2><div>{svgs}</div></div>"
+    return (
+        f"<figure class=curves><div class=legend>{legend}</div><div class=overlay>{rows}</div>"
+        f"<figcaption class=hint>{escape(overlay.caption)}</figcaption></figure>"
+    )
+
+
+def _as_picture(
+    overlays: Sequence[_Overlay], title: str, note: str, colours: Mapping[str, str]
+) -> str:
+    """Return one SVG with all overlays below each other."""
+    across = min(MOST_ACROSS, max(len(panels) for it in overlays for _, panels in it.rows))
+    figure = Drawing(max(across, 2) * WIDTH + 2 * MARGIN, dict(colours))
+    figure.parts.append(f'<rect width="100%" height="100%" fill="{colours["paper"]}"/>')
+
+    def write(text: str, size: int, colour: str = "ink", weight: int = 700) -> None:
+        figure.y += 6
+        letter = size * (0.66 if weight > 400 else 0.56)
+        for line in wrap_evenly(text, int((figure.width - 2 * MARGIN) / letter)):
+            figure.y += size * 1.35
+            figure.text(MARGIN, line, size, colour, weight)
+
+    write(title, 18)
+    if note:
+        write(note, 12, weight=400)
+    draw_legend(figure, list(dict(entry for it in overlays for entry in it.legend).items()))
+    for overlay in overlays:
+        for name, panels in overlay.rows:
+            write(name, 15)
+            for number, (_, panel) in enumerate(panels):
+                place = f"translate({MARGIN + number % across * WIDTH:g} {figure.y:g})"
+                figure.parts.append(f'<g transform="{place}">{"".join(panel.parts)}</g>')
+                if (number + 1) % across == 0 or number + 1 == len(panels):
+                    figure.y += panel.y
+        write(overlay.caption, 12, "faint", 400)
+        figure.y += MARGIN
+    return figure.svg(title)
 
 
 def _has_values(panel: Panel, lines: Sequence[CurveLine]) -> bool:

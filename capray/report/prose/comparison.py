@@ -1,7 +1,7 @@
 """Describe the differences between two results for `capray compare` and its page.
 
-The description lists every grid point with a significant or undecided difference, and opens with
-the first. `capray.sweep.compare` finds the differences, and `report/change_size.py` ranks them.
+The description says what changed for each configuration, and then lists the points that differ.
+`capray.sweep.compare` finds the differences, and `report/change_size.py` ranks them.
 """
 
 from __future__ import annotations
@@ -14,7 +14,13 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from capray.errors import duration_us, show_us
 from capray.plain_data import Row
 from capray.policies.profiles import registered_profile
-from capray.report.change_size import censored_change, change_sizer
+from capray.report.change_size import censored_change, change_sizer, is_decided
+from capray.report.configuration_changes import (
+    ConfigurationChange,
+    Evidence,
+    configuration_of,
+    summarize_changes,
+)
 from capray.report.curve_dimensions import describe_swept_values
 from capray.report.metric_titles import title_of
 from capray.report.plot_series import DEFAULT_DEADLINE_US
@@ -30,6 +36,7 @@ from capray.sweep.comparison.point_differences import (
     describe_left_out_trials,
     is_fraction,
     is_inconclusive_from_left_out_trials,
+    is_significant,
     rests_on_one_pair,
 )
 from capray.sweep.comparison.point_matching import Place
@@ -60,12 +67,14 @@ SUMMARY_METRICS: Mapping[str, str] = {
     "convergence_us": "time to converge",
     "latency_p99_us": "p99 latency",
 }
-MOST_NAMED = 3
+MOST_NAMED = 3  # A configuration's further changes get no numbers.
+MOST_SETTINGS = 6
 NEW_ANOMALY_NOTE = (
     "A change marked as new needs no test, because the first result has the same seeds and no such "
     "trial at that point."
 )
 UNDECIDED_NOTE = "An undecided difference could be chance. Add seeds to both results to decide it."
+IN_EVERY_PAIR = "in every paired trial"
 ONE_SEED_NOTE = "A change without a confidence interval comes from one seed, and others may differ."
 _SIDES = ("availability_during_minority", "availability_during_majority")
 
@@ -73,7 +82,8 @@ _SIDES = ("availability_during_minority", "availability_during_majority")
 class Change(NamedTuple):
     """One row in the table of changed metrics. `between` is the change's 95% confidence interval.
 
-    `between` is empty if there was only one trial.
+    `between` is empty if there was only one trial or the interval has no visible width. For a change
+    that is decided without a test, it gives the evidence instead.
     """
 
     name: str
@@ -91,6 +101,13 @@ class ChangedPoint(NamedTuple):
     changes: list[Change]
 
 
+class ChangedConfiguration(NamedTuple):
+    """A configuration whose results differ, with sentences on its changes from the largest down."""
+
+    label: str
+    sentences: list[str]
+
+
 class NarratedComparison(NamedTuple):
     """The description of a comparison.
 
@@ -101,9 +118,12 @@ class NarratedComparison(NamedTuple):
         changes: The changes at the point that changed most.
         same: The number of values without a change at that point, or in all if none changed.
         scope: A sentence that says what was compared.
-        notes: Sentences on undecided values, left-out trials and changed specifications.
+        notes: Sentences on undecided values and left-out trials.
         points: The points that differ, from the most important down, if several were compared.
         headline_metrics: The result columns that the headline mentions.
+        settings: A sentence on the settings that differ, if any do.
+        configurations: The configurations that changed, if several points were compared.
+        unchanged: A sentence that names the other configurations.
     """
 
     names: tuple[str, str]
@@ -115,6 +135,9 @@ class NarratedComparison(NamedTuple):
     notes: tuple[str, ...] = ()
     points: Sequence[ChangedPoint] = ()
     headline_metrics: Sequence[str] = ()
+    settings: str = ""
+    configurations: Sequence[ChangedConfiguration] = ()
+    unchanged: str = ""
 
 
 def narrate_comparison(
@@ -128,43 +151,53 @@ def narrate_comparison(
     """Describe how two results differ. `table` is the output of `compare_rows` for them."""
     names = name_compared_results(manifests, folders)
     notes = _left_out_notes(table, names)
-    if spec_differences:
-        notes.insert(0, describe_changed_specs(spec_differences))
+    settings = describe_changed_specs(spec_differences) if spec_differences else ""
     places = set(map(_place_of, table))
     scope = _describe_scope(rows, table)
     by_place = _changes_by_point(table)
-    if only_seeds_differ and not any(line["told_apart"] for line in table):
+    if only_seeds_differ and not any(map(is_significant, table)):
         headline = "Only the seeds differ, and the differences are consistent with chance."
         if by_place:
             notes.insert(
                 0, "Some differences are large and undecided, so add seeds to both results."
             )
-        return NarratedComparison(names, headline, None, [], 0, scope, tuple(notes))
+        return NarratedComparison(
+            names, headline, None, [], 0, scope, tuple(notes), settings=settings
+        )
     if not by_place:
         headline = _describe_no_difference(names, table)
-        return NarratedComparison(names, headline, None, [], len(table), scope, tuple(notes))
+        return NarratedComparison(
+            names, headline, None, [], len(table), scope, tuple(notes), settings=settings
+        )
     if only_seeds_differ:
         notes.insert(0, "Only the seeds differ, so these differences are due to chance.")
     shown = [line for lines in by_place.values() for line in lines]
     place = _place_of(shown[0])
     partition = None
     points = []
+    configurations = []
+    unchanged = ""
     if len(places) == 1:
         featured = _select_headline_changes([line for line in table if line in shown])
-        clause = _join_changes(featured)
+        headline = f"With {_contrast(names)}, {_join_changes(featured)}."
         partition = _summarize_both(rows, place, names)
     else:
-        featured = shown[:1]
+        changes = summarize_changes(table, shown)
+        titles = _name_configurations(table, manifests[0])
+        configurations = [
+            ChangedConfiguration(label, _describe_configuration(titles[label], own))
+            for label, own in changes.items()
+        ]
+        if others := [title for label, title in titles.items() if label not in changes]:
+            unchanged = f"There is no significant change for {join_names(others)}."
+        featured = [changes[configurations[0].label][0].line]
+        headline = configurations[0].sentences[0]
         point_names = _name_points(table, manifests[0], rows[0])
-        clause = f"{_describe_change(shown[0])} for {point_names[place]}"
-        if not shown[0].get("new_anomaly"):
-            clause = f"the largest change is that {clause}"
         points = [
             ChangedPoint(own, point_names[own], list(map(_change, lines)))
             for own, lines in by_place.items()
         ]
-    headline = f"With {_contrast(names)}, {clause}."
-    if not featured[0]["told_apart"]:
+    if not is_decided(featured[0]):
         headline = f"The comparison is undecided. {headline}"
     return NarratedComparison(
         names=names,
@@ -176,7 +209,61 @@ def narrate_comparison(
         notes=(*_notes_on_changes(shown), *notes),
         points=points,
         headline_metrics=[line["measure"] for line in featured],
+        settings=settings,
+        configurations=configurations,
+        unchanged=unchanged,
     )
+
+
+def _describe_configuration(name: str, changes: Sequence[ConfigurationChange]) -> list[str]:
+    """Return a sentence for each of the largest changes, and one that names the other metrics."""
+    decided = [change for change in changes if change.evidence > Evidence.UNDECIDED]
+    in_full = (decided or changes)[:MOST_NAMED]
+    first, *clauses = map(_describe_over_points, in_full)
+    rest: dict[str, list[str]] = {
+        "also worse": [],
+        "also changed": [],
+        "also better": [],
+        "undecided": [],
+    }
+    for change in changes[len(in_full) :]:
+        verdict = {True: "also worse", None: "also changed", False: "also better"}[
+            change.line["worse"]
+        ]
+        metrics = rest[verdict if change in decided else "undecided"]
+        metrics.append(_short_subject(change.line["measure"]).removeprefix("the "))
+    lists = [
+        f"{verdict.capitalize()}: {', '.join(dict.fromkeys(metrics))}"
+        for verdict, metrics in rest.items()
+        if metrics
+    ]
+    clauses += [". ".join(lists)] if lists else []
+    capitalized = (it if it[1].isdigit() else it[0].upper() + it[1:] for it in clauses)
+    return [f"{name}: {first}.", *(f"{clause}." for clause in capitalized)]
+
+
+def _describe_over_points(change: ConfigurationChange) -> str:
+    """Return for example `stale reads fell from 40% to 0%, at 2 of 6 points (significant)`."""
+    line = change.line
+    movement = "rose" if (line["difference"] or 0) > 0 else "fell"
+    evidence = {
+        Evidence.NEW_ANOMALY: "new",
+        Evidence.SIGNIFICANT: "significant" if line["trials"] != 1 else "one seed",
+        Evidence.EVERY_PAIR: f"every paired trial {'changed' if censored_change(line) else movement}",
+        Evidence.UNDECIDED: "undecided",
+    }[change.evidence]
+    extent = (
+        f", at {change.changed_points} of {change.all_points} points"
+        if change.all_points > 1
+        else ""
+    )
+    return f"{_describe_change(line, _short_subject(line['measure']))}{extent} ({evidence})"
+
+
+def _short_subject(measure: str) -> str:
+    if measure in _SIDES:
+        return f"the {measure.rpartition('_')[2]}'s availability"
+    return _SUBJECTS.get(measure) or _name(measure)
 
 
 def _changes_by_point(table: Sequence[Line]) -> dict[Place, list[Line]]:
@@ -189,7 +276,8 @@ def _changes_by_point(table: Sequence[Line]) -> dict[Place, list[Line]]:
         place: [line for line in lines if not _is_part(line, lines)]
         for place, lines in changed.items()
     }
-    return dict(sorted(shown.items(), key=lambda item: size(item[1][0]), reverse=True))
+    in_order = sorted(shown.items(), key=lambda item: point_order(item[1][0]))
+    return dict(sorted(in_order, key=lambda item: size(item[1][0]), reverse=True))
 
 
 def select_summary_lines(table: Sequence[Line], metrics: Collection[str]) -> list[Line]:
@@ -201,21 +289,23 @@ def select_summary_lines(table: Sequence[Line], metrics: Collection[str]) -> lis
     main = [line for line in table if line["measure"] in metrics]
     visible = list(filter(_is_visible_change, main))
     changed = set(map(_place_of, visible))
-    explained = {(_place_of(line), line["worse"]) for line in visible if line["told_apart"]}
+    explained = {(_place_of(line), line["worse"]) for line in visible if is_decided(line)}
 
     def adds_information(line: Line) -> bool:
-        if line["told_apart"]:
+        if is_decided(line):
             return line["new_anomaly"] or (_place_of(line), line["worse"]) not in explained
         return line["undecided"] and _place_of(line) not in changed
 
-    further = [line for line in table if line["measure"] not in metrics and adds_information(line)]
+    # A metric is shown at all points or at none, so that its changed points can be counted.
+    needed = {line["measure"] for line in table if adds_information(line)} - set(metrics)
+    further = [line for line in table if line["measure"] in needed]
     return [*main, *further] or list(table)
 
 
 def _notes_on_changes(shown: Sequence[Line]) -> Iterator[str]:
     if any(line.get("new_anomaly") for line in shown):
         yield NEW_ANOMALY_NOTE
-    if not all(line["told_apart"] for line in shown):
+    if not all(map(is_decided, shown)):
         yield UNDECIDED_NOTE
     if any(line["told_apart"] and line.get("first_total") == 1 for line in shown):
         yield ONE_SEED_NOTE
@@ -223,9 +313,10 @@ def _notes_on_changes(shown: Sequence[Line]) -> Iterator[str]:
 
 def describe_changed_specs(differences: Sequence[str]) -> str:
     """Return a sentence that names the first few differences between two specifications."""
-    more = len(differences) - MOST_NAMED
+    differences = [phrase.removeprefix("settings.") for phrase in differences]
+    more = len(differences) - MOST_SETTINGS
     rest = [_count(more, "more parameter")] if more > 0 else []
-    return f"The specifications differ in {join_names([*differences[:MOST_NAMED], *rest])}."
+    return f"The specifications differ in {join_names([*differences[:MOST_SETTINGS], *rest])}."
 
 
 def _left_out_notes(lines: Sequence[Line], names: tuple[str, str]) -> list[str]:
@@ -251,12 +342,12 @@ def _is_visible_change(line: Line) -> bool:
 
     A new anomaly and an undecided difference are always shown.
     """
-    if line.get("new_anomaly") or line.get("undecided"):
+    if line.get("new_anomaly") or line.get("undecided") or line.get("in_every_pair"):
         return True
     if is_inconclusive_from_left_out_trials(line) or _censoring_decides(line):
         return True
     first, second = (_value(line[which], line["measure"]) for which in ("first", "second"))
-    return bool(line["told_apart"]) and first != second
+    return is_significant(line) and first != second
 
 
 def _censoring_decides(line: Line) -> bool:
@@ -266,7 +357,7 @@ def _censoring_decides(line: Line) -> bool:
 
 def _describe_no_difference(names: tuple[str, str], table: Sequence[Line]) -> str:
     """Return the headline for two results that have no visible change at any grid point."""
-    if any(line["told_apart"] for line in table):
+    if any(map(is_significant, table)):
         return f"The differences between {names[0]} and {names[1]} are too small to matter."
     return f"There is no significant difference between {names[0]} and {names[1]}."
 
@@ -274,6 +365,28 @@ def _describe_no_difference(names: tuple[str, str], table: Sequence[Line]) -> st
 # ---- naming the grid points and the results -----------------------------------------------------
 def _place_of(line: Line) -> Place:
     return line["label"], line["nodes"], line["duration"]
+
+
+def point_order(line: Mapping[str, Any]) -> tuple[str, int, float]:
+    """Return a sort key that orders points by their label, size and length of the partition."""
+    duration = line["duration"]
+    return (
+        line["label"],
+        line["nodes"],
+        duration_us(duration) if duration[:1].isdigit() else math.inf,
+    )
+
+
+def _name_configurations(table: Sequence[Line], manifest: Manifest) -> dict[str, str]:
+    """Return each configuration's display name, or its label if that name is ambiguous."""
+    sizes = sorted({line["nodes"] for line in table})
+    by_size = [variant_display_names({"kind": "", **manifest}, nodes) for nodes in sizes]
+    names = {}
+    for label in dict.fromkeys(map(configuration_of, table)):
+        candidates = {known.get(label, label) for known in by_size}
+        names[label] = candidates.pop() if len(candidates) == 1 else label
+    uses = Counter(names.values())
+    return {label: name if uses[name] == 1 else label for label, name in names.items()}
 
 
 def _name_points(
@@ -372,7 +485,7 @@ def _describe_scope(rows: Both, table: Sequence[Line]) -> str:
     if len(places) == 1:
         return _describe_point(rows, min(places), table)
     scope = _describe_points(table)
-    if differing := {_place_of(line) for line in table if line["told_apart"]}:
+    if differing := {_place_of(line) for line in table if is_decided(line)}:
         scope += f" The results differ at {len(differing)} of these points."
     return scope
 
@@ -433,8 +546,8 @@ def _contrast(names: tuple[str, str]) -> str:
 def _select_headline_changes(lines: Sequence[Line]) -> list[Line]:
     """Choose up to four changes of one point, all of which are either significant or undecided."""
     if anomalies := [line for line in lines if line.get("new_anomaly")]:
-        return sorted(anomalies, key=change_sizer(lines), reverse=True)
-    lines = [line for line in lines if line["told_apart"]] or lines
+        return sorted(anomalies, key=change_sizer(lines), reverse=True)[:MOST_NAMED]
+    lines = list(filter(is_decided, lines)) or lines
     if sides := [line for line in lines if line["measure"] in _SIDES]:
         most_changed = max(sides, key=lambda line: abs(line["difference"] or 0))
         others = [line for line in lines if not line["measure"].startswith("availability")]
@@ -471,16 +584,18 @@ _SUBJECTS = {  # the metrics that the summary prefers, as subjects of a sentence
 }
 
 
-def _describe_change(line: Line) -> str:
+def _describe_change(line: Line, subject: str = "") -> str:
     """Return for example `stale reads fell from 40% to 0%`."""
     measure = line["measure"]
-    subject = _SUBJECTS.get(measure) or _name(measure)
+    subject = subject or _SUBJECTS.get(measure) or _name(measure)
     if line["told_apart"] is None and rests_on_one_pair(line) and not _censoring_decides(line):
         first, second = (_value(line[side], measure) for side in SIDES)
         return f"{subject} went from {first} to {second} with the only seed that has both values"
     if _censoring_decides(line) or is_inconclusive_from_left_out_trials(line):
         kind = "censored" if _censoring_decides(line) else "omitted"
         what = describe_censoring(measure) if kind == "censored" else f"had no value for {subject}"
+        if what == describe_censoring(WRITE_OUTAGE):
+            what = f"had an endless {_name(measure)}"
         before, now = (
             f"{line[f'{s}_{kind}']} of {line[f'{s}_total']}" for s in ("first", "second")
         )
@@ -494,9 +609,7 @@ def _describe_change(line: Line) -> str:
 def _is_part(line: Line, changes: Sequence[Line]) -> bool:
     """Return whether `line` adds nothing to another change of the same point."""
     # An undecided change cannot stand for a significant change.
-    changed = {
-        other["measure"] for other in changes if other["told_apart"] or not line["told_apart"]
-    }
+    changed = {other["measure"] for other in changes if is_decided(other) or not is_decided(line)}
     if line["measure"] == "lost_writes_during":
         return "lost_writes" in changed
     sided = not changed.isdisjoint(_SIDES)
@@ -514,7 +627,7 @@ def _change(line: Line) -> Change:
     )
     if line.get("new_anomaly"):
         return Change(name, first, second, "new", "")
-    if not line["told_apart"]:
+    if not is_decided(line):
         return Change(name, first, second, "undecided", "")
     if _censoring_decides(line):  # The means cover different trials.
         return Change(name, first, second, "worse" if line["worse"] else "better", "")
@@ -522,7 +635,9 @@ def _change(line: Line) -> Change:
         _value(line[key], measure, signed=True, decimals=decimals)
         for key in ("difference", "low", "high")
     )
-    return Change(name, first, second, change, "" if line["low"] is None else f"{low} to {high}")
+    if not is_significant(line):
+        return Change(name, first, second, change, IN_EVERY_PAIR)
+    return Change(name, first, second, change, "" if low == high else f"{low} to {high}")
 
 
 def _decimals_of(line: Line) -> int | None:
@@ -560,7 +675,8 @@ def _value(
         sign = "+"
     size = abs(value)
     if measure.endswith("_us"):
-        if decimals is None and size < 1e8:
+        would_vanish = decimals and 0 < size < min(1e5, 5e5 / 10**decimals)
+        if would_vanish or (decimals is None and size < 1e8):
             return sign + (f"{round(size / 1e3, 1):g} ms" if size < 1e5 else format_duration(size))
         return f"{sign}{size / 1e6:.{decimals or 0}f} s"
     if is_fraction(measure):

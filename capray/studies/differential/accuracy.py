@@ -17,6 +17,7 @@ from capray.report.figures.static.predicted_vs_real import (
     ScatterPoint,
     draw_predicted_vs_real,
 )
+from capray.studies.differential.predictions import has_intact_seal
 from capray.studies.differential.timeouts import WRONG_TIMEOUTS
 from capray.studies.framework.measured_vs_published import group_by
 from capray.theme import format_count, join_names
@@ -127,7 +128,7 @@ def _by_database(schedules: Sequence[Row]) -> list[tuple[str, Sequence[Row]]]:
 
 def changed_databases(schedules: Sequence[Row]) -> list[str]:
     """Return the databases with a real trial that is older than the last change to their model."""
-    return sorted({_database_of(it) for it in schedules if it["seal"] != it["first_digest"]})
+    return sorted({_database_of(it) for it in schedules if not has_intact_seal(it)})
 
 
 def headline(schedules: Sequence[Row]) -> str:

@@ -1,13 +1,14 @@
 """The lines of `verdicts.jsonl`, each of which holds one real trial and what predicted it.
 
 A real trial is evidence for a model only if the model has not changed since, because the trial may
-have been used to correct it. So each line keeps a seal, which is the digest that its first
-simulated trial had when the real trial was new. Judging the trial again never moves that seal.
+have been used to correct it. So each line keeps a seal, which is the digest that all its
+simulated trials had when the real trial was new. Judging the trial again never moves that seal.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import hashlib
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -55,12 +56,28 @@ def summarize_verdicts(
     A trial that is not in `earlier` gets a seal only if it is fresh, which means that the present
     models were in place when it ran.
     """
-    seals = {line.get("record"): line.get("seal") for line in earlier}
+    known = {line.get("record"): line for line in earlier}
     lines = []
     for verdict in verdicts:
-        new_seal = verdict.simulated[0]["digest"] if are_new_trials_fresh else None
-        lines.append(_summarize(verdict, seals.get(verdict.row["record"], new_seal)))
+        digests = [trial["digest"] for trial in verdict.simulated]
+        seal = combine_digests(digests) if are_new_trials_fresh else None
+        if line := known.get(verdict.row["record"]):
+            seal = line.get("seal")
+        lines.append(_summarize(verdict, seal))
     return lines
+
+
+def combine_digests(digests: Iterable[str]) -> str:
+    """Return one digest for the records of a schedule's simulated trials."""
+    return hashlib.blake2b(" ".join(digests).encode(), digest_size=16).hexdigest()
+
+
+def has_intact_seal(line: Row) -> bool:
+    """Return whether the simulated trials of a line are still those that predicted its real trial.
+
+    A seal from version 0.5.0 covers only the first simulated trial.
+    """
+    return line["seal"] in (combine_digests(line.get("digests", ())), line["first_digest"])
 
 
 def _summarize(verdict: ScheduleVerdict, seal: str | None) -> Row:
@@ -90,6 +107,8 @@ def _summarize(verdict: ScheduleVerdict, seal: str | None) -> Row:
         "wrong_outages_us": dict(verdict.wrong_outages_us),
         "first_seed": trials[0]["seed"],
         "first_digest": trials[0]["digest"],
+        "seeds": [trial["seed"] for trial in trials],
+        "digests": [trial["digest"] for trial in trials],
         "seal": seal,
     }
 

@@ -4,10 +4,12 @@ A comparison makes hundreds of tests, so some 95% confidence intervals always ex
 
 - Independent samples get the step-down permutation test of the maximum statistic (Westfall and
   Young 1993). It assumes no distribution. A t test would be certain of a change if three trials
-  happened to fail over and three others did not.
+  happened to fail over and three others did not. If the samples differ in size, the permutation
+  test mistakes unequal variances for unequal means, so a t test with unpooled variances must agree.
 - Trials with the same seeds get paired t tests with Holm's correction (Holm 1979). A permutation
   test could find nothing in fewer than six pairs. It is also less needed here, because the trials
-  are deterministic, so the two trials of a pair differ only if something was changed.
+  are deterministic, so the two trials of a pair differ only if something was changed. A yes-or-no
+  outcome gets the exact sign test instead, because three coins often fall alike.
 """
 
 from __future__ import annotations
@@ -16,7 +18,7 @@ import math
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import lru_cache
-from statistics import fmean, stdev
+from statistics import fmean, stdev, variance
 
 import numpy as np
 
@@ -39,12 +41,16 @@ class Hypothesis:
         second: The same for the second result.
         change: The observed difference of the means, with its uncorrected confidence interval.
         threshold: The largest tolerated difference.
+        is_yes_or_no: Whether the values stand for an outcome that a trial either has or lacks.
+        resolution: The step between two possible values, such as 1 for a count, or 0 if unknown.
     """
 
     first: Mapping[int, float]
     second: Mapping[int, float]
     change: Difference
     threshold: float
+    is_yes_or_no: bool = False
+    resolution: float = 0.0
 
     def paired_differences(self) -> list[float]:
         """Return the second sample's value minus the first's for each seed with a value in both."""
@@ -70,17 +76,23 @@ def reject_hypotheses(family: Sequence[Hypothesis]) -> set[Hypothesis]:
     # Identical pairs cannot give a false alarm, so they need not make the other tests stricter.
     paired = [test for test in testable if test.change.paired and any(test.paired_differences())]
     paired_rate = ERROR_RATE - INDEPENDENT_ERROR_RATE if independent else ERROR_RATE
-    rejected = [*_holm(paired, paired_rate), *_westfall_young(independent, INDEPENDENT_ERROR_RATE)]
+    rejected = set(_westfall_young(independent, INDEPENDENT_ERROR_RATE))
+    unbalanced = [test for test in independent if test.change.mean and _has_unequal_sizes(test)]
+    if rejected:
+        rejected -= set(unbalanced) - set(_holm(unbalanced, ERROR_RATE))
+    rejected.update(_holm(paired, paired_rate))
     return {test for test in rejected if test.is_interval_beyond_threshold()}
 
 
 def _holm(family: Sequence[Hypothesis], error_rate: float) -> Iterator[Hypothesis]:
-    """Yield the null hypotheses that paired t tests reject after Holm's correction.
+    """Yield the null hypotheses that t tests or sign tests reject after Holm's correction.
 
     The hypothesis with the smallest p-value comes first.
     """
     p_values = {
-        test: _paired_p_value(test) for test in family if test.is_interval_beyond_threshold()
+        test: _paired_p_value(test) if test.change.paired else _unpooled_p_value(test)
+        for test in family
+        if test.is_interval_beyond_threshold()
     }
     for rank, test in enumerate(sorted(p_values, key=p_values.__getitem__)):
         if p_values[test] > error_rate / (len(family) - rank):
@@ -89,16 +101,56 @@ def _holm(family: Sequence[Hypothesis], error_rate: float) -> Iterator[Hypothesi
 
 
 def _paired_p_value(test: Hypothesis) -> float:
-    """Return the two-sided p-value of a paired t test of the null hypothesis `test`.
+    """Return the two-sided p-value of a paired test of the null hypothesis `test`.
 
     The observed mean difference must exceed the tolerated difference, `test.threshold`.
     """
     differences = test.paired_differences()
-    standard_error = stdev(differences) / math.sqrt(len(differences))
+    if test.is_yes_or_no:
+        return _sign_test_p_value(differences)
+    # Small counts are often equal by chance, so they get at least the spread of two roundings.
+    deviation = max(stdev(differences), test.resolution / math.sqrt(6))
+    standard_error = deviation / math.sqrt(len(differences))
     if not standard_error:
         return 0.0
     excess = abs(fmean(differences)) - test.threshold
     return t_tail_probability(excess / standard_error, len(differences) - 1)
+
+
+def _sign_test_p_value(differences: Sequence[float]) -> float:
+    """Return the two-sided p-value of the exact sign test, which ignores ties.
+
+    >>> _sign_test_p_value([1, 1, 0, 1])
+    0.25
+    """
+    rises = sum(value > 0 for value in differences)
+    falls = sum(value < 0 for value in differences)
+    as_extreme = sum(math.comb(rises + falls, count) for count in range(min(rises, falls) + 1))
+    return min(1.0, 2 * as_extreme / (1 << (rises + falls)))
+
+
+def _samples_of(test: Hypothesis) -> list[list[float]]:
+    return [
+        [it for it in side.values() if not math.isnan(it)] for side in (test.first, test.second)
+    ]
+
+
+def _has_unequal_sizes(test: Hypothesis) -> bool:
+    first, second = _samples_of(test)
+    return len(first) != len(second)
+
+
+def _unpooled_p_value(test: Hypothesis) -> float:
+    """Return the two-sided p-value of Welch's statistic, with the smaller sample's degrees of freedom.
+
+    Welch's own degrees of freedom are too many if a tiny sample happens to vary little.
+    """
+    samples = _samples_of(test)
+    standard_error = math.sqrt(sum(variance(sample) / len(sample) for sample in samples))
+    if not standard_error:
+        return 0.0
+    excess = abs(test.change.mean or 0) - test.threshold
+    return t_tail_probability(excess / standard_error, min(map(len, samples)) - 1)
 
 
 def _westfall_young(family: Sequence[Hypothesis], error_rate: float) -> Iterator[Hypothesis]:

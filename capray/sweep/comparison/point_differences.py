@@ -5,9 +5,12 @@
   imported runs, are compared as independent samples (Welch).
 - A difference is significant (`told_apart`) if its whole 95% confidence interval lies beyond the
   threshold, and it survives the correction for the number of tests (`multiple_testing.py`).
-- A lost write or a violation of linearizability needs no test if the baseline has the same seed and
+- Paired points are also tested together, by configuration. If that test is significant, the points
+  that moved in its direction have `configuration_told_apart`.
+- An anomaly, such as a lost write, needs no test if the baseline has the same seed and
   no such trial at that point (`new_anomaly`). Trials are deterministic, so the change caused it.
-- A large difference that is not significant is `undecided`, because more seeds may confirm it.
+- A large difference in each of at least three pairs (`in_every_pair`) needs no test either. Any
+  other large difference that is not significant is `undecided`, because more seeds may confirm it.
 - A single trial has no interval. If each point has only one trial and their seeds are equal, any
   difference beyond the threshold counts, because trials are deterministic. Otherwise `told_apart`
   is None, also if only one pair out of several has values and these differ.
@@ -21,11 +24,16 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
 from itertools import product
 from typing import Any, NamedTuple
 
 from capray.errors import InputError
+from capray.measures.definition import Direction
+from capray.measures.directions import flawless_value, worse_direction
+from capray.measures.measure import definition_of
 from capray.plain_data import Row
+from capray.sweep.comparison.configuration_tests import pool_points
 from capray.sweep.comparison.multiple_testing import Hypothesis, reject_hypotheses
 from capray.sweep.comparison.point_matching import (
     Place,
@@ -35,31 +43,22 @@ from capray.sweep.comparison.point_matching import (
     match_points,
 )
 from capray.sweep.stats import (
+    Difference,
     MetricSummary,
     difference,
     independent_difference,
     mean_of,
     round_significant,
     verdict_to_bool,
+    wilson_interval,
 )
+from capray.sweep.user_measures import AXIS_PREFIX
 
-HIGHER_IS_BETTER = (
-    *("availability", "allowed_", "cap_available", "linearizable"),
-    *("p_fresh", "p_within"),
-)
-LOWER_IS_BETTER = (
-    *("stale", "versions_behind", "gamma"),
-    *("read_your_writes", "monotonic", "writes_follow_reads"),
-    *("lost_write", "forgotten_writes", "never_visible", "conflicts", "divergence", "convergence"),
-    *("latency", "unanswered", "boot", "failover", "gap", "recovery", "read_p", "write_p"),
-    *("messages_per_op", "bytes_per_op"),
-    *("money_", "overdrawn", "transfers_lost", "paid_twice", "nobody_on_call", "harmful"),
-    *("aborted", "deadlocks", "unknown_outcomes", "waited_for_locks", "anomalies"),
-)
 SIDES = ("first", "second")
 # A fraction changes much if it moves by 10 percentage points, and another metric by a factor of 1.5.
 LARGE_FRACTION_CHANGE = 0.1
 LARGE_FACTOR = 1.5
+LEAST_PAIRS = 3  # Fewer pairs decide nothing by changing alike.
 Line = dict[str, Any]  # One metric at one point, with the keys that `compare_rows` describes.
 
 
@@ -88,6 +87,8 @@ class _MetricTests(NamedTuple):
     measure: str
     mean: Hypothesis
     censoring: Hypothesis
+    configuration: str
+    direction: Direction
 
 
 def compare_rows(
@@ -111,6 +112,8 @@ def compare_rows(
     out, as in `MetricSummary`. The mean of a table without any value is None. The module's
     docstring explains `new_anomaly` and `undecided`. `always_much_worse` says whether every trial is
     much worse than the baseline's trial with its seed, or than all of them if the seeds differ.
+    `worse_if` is the metric's declared direction, without which any change may be for the worse.
+    `configuration` is the label without the values of further axes.
 
     `same_requests` says whether trials with the same seed received the same requests and can be
     paired. Raises InputError if the tables have no point in common.
@@ -131,21 +134,57 @@ def compare_rows(
         new = second[second_key]
         if not _is_comparable(old, new, measure):
             continue
+        values = [it for point in (old, new) for it in point.values.get(measure, {}).values()]
         mean = _build_hypothesis(
             _values_by_seed(old, measure),
             _values_by_seed(new, measure),
             limits.of(measure),
             same_requests,
+            is_yes_or_no=all(isinstance(value, bool | str) for value in values),
         )
+        if all(isinstance(value, int) for value in values):
+            mean = replace(mean, resolution=1)
         censoring = _build_hypothesis(
-            old.censored[measure], new.censored[measure], 0, same_requests
+            old.censored[measure], new.censored[measure], 0, same_requests, is_yes_or_no=True
         )
-        coordinates = point_coordinate_columns(first_key, second_key)
-        compared.append(_MetricTests(coordinates, measure, mean, censoring))
-    rejected = reject_hypotheses(
-        [test for tests in compared for test in (tests.mean, tests.censoring)]
-    )
-    return [_judge_metric(tests, rejected, same_requests) for tests in compared]
+        is_same = first_key[0] == second_key[0] or (old.axes and old.axes == new.axes)
+        coordinates = point_coordinate_columns(first_key, first_key if is_same else second_key)
+        configuration = is_same and old.example.get(f"{AXIS_PREFIX}label") or coordinates["label"]
+        direction = worse_direction(measure, new.example) or worse_direction(measure, old.example)
+        compared.append(
+            _MetricTests(coordinates, measure, mean, censoring, configuration, direction)
+        )
+    pooled = _pool_by_configuration(compared)
+    family = [test for tests in compared for test in (tests.mean, tests.censoring)]
+    rejected = reject_hypotheses([*family, *dict.fromkeys(pooled.values())])
+    return [
+        _judge_metric(tests, pooled.get(tests.mean), rejected, same_requests) for tests in compared
+    ]
+
+
+def _pool_by_configuration(compared: Sequence[_MetricTests]) -> dict[Hypothesis, Hypothesis]:
+    """Map the test of each paired point whose trials all have values to its configuration's test."""
+    groups: dict[tuple[str, str], list[Hypothesis]] = {}
+    for tests in compared:
+        values = [*tests.mean.first.values(), *tests.mean.second.values()]
+        if tests.mean.change.paired and not any(map(math.isnan, values)):
+            groups.setdefault((tests.configuration, tests.measure), []).append(tests.mean)
+    return {
+        point: test
+        for points in groups.values()
+        if (test := pool_points(points))
+        for point in points
+    }
+
+
+def is_significant(line: Mapping[str, Any]) -> bool:
+    """Return whether a change is significant at its own point or over its whole configuration."""
+    return bool(line["told_apart"] or line.get("configuration_told_apart"))
+
+
+def may_be_regression(line: Mapping[str, Any]) -> bool:
+    """Return whether a change is for the worse, or concerns a metric that declares no direction."""
+    return bool(line["worse"] or (line.get("worse_if") == "" and line["difference"]))
 
 
 def _is_comparable(first: PointValues, second: PointValues, measure: str) -> bool:
@@ -175,7 +214,11 @@ def _without_nan(values: Mapping[int, float]) -> dict[int, float]:
 
 
 def _build_hypothesis(
-    first: Mapping[int, float], second: Mapping[int, float], threshold: float, same_requests: bool
+    first: Mapping[int, float],
+    second: Mapping[int, float],
+    threshold: float,
+    same_requests: bool,
+    is_yes_or_no: bool,
 ) -> Hypothesis:
     """Build the null hypothesis that the means of two samples differ by at most `threshold`.
 
@@ -190,16 +233,39 @@ def _build_hypothesis(
         change = difference(old, new)._replace(paired=True)
     else:
         change = difference(old, new)
-    return Hypothesis(first, second, change, threshold)
+    if is_yes_or_no and change.low is not None:
+        change = _with_score_interval(change, old, new)
+    return Hypothesis(first, second, change, threshold, is_yes_or_no)
 
 
-def _judge_metric(tests: _MetricTests, rejected: set[Hypothesis], same_requests: bool) -> Line:
+def _with_score_interval(
+    change: Difference, old: Mapping[int, float], new: Mapping[int, float]
+) -> Difference:
+    """Give a difference of two proportions Newcombe's interval, which combines their Wilson intervals.
+
+    A t interval would have no width if all trials of each result had the same outcome.
+    """
+    margins = []
+    for own, other in ((old, new), (new, old)):
+        outcomes = [value for seed, value in own.items() if not change.paired or seed in other]
+        low, high = wilson_interval(round(sum(outcomes)), len(outcomes))
+        margins.append((mean_of(outcomes) - low, high - mean_of(outcomes)))
+    (old_below, old_above), (new_below, new_above) = margins
+    low = round_significant((change.mean or 0) - math.hypot(new_below, old_above))
+    high = round_significant((change.mean or 0) + math.hypot(new_above, old_below))
+    return change._replace(low=low, high=high, apart=low > 0 or high < 0)
+
+
+def _judge_metric(
+    tests: _MetricTests, pooled: Hypothesis | None, rejected: set[Hypothesis], same_requests: bool
+) -> Line:
     """Build the row that compares one metric between two sweeps at one grid point.
 
     The row has both means, the numbers of trials, and whether the difference is significant and a
-    regression. `rejected` holds the null hypotheses that the significance tests have rejected.
+    regression. `rejected` holds the null hypotheses that the significance tests have rejected,
+    and `pooled` is the test of the point's whole configuration.
     """
-    coordinates, measure, mean, censoring = tests
+    coordinates, measure, mean, censoring, configuration, direction = tests
     old = _without_nan(mean.first)
     new = _without_nan(mean.second)
     line = {
@@ -212,27 +278,45 @@ def _judge_metric(tests: _MetricTests, rejected: set[Hypothesis], same_requests:
         "high": mean.change.high,
         "trials": mean.change.trials,
         "paired": mean.change.paired,
-        "told_apart": _is_significant(mean, rejected),
-        "worse": is_regression(measure, mean.change.mean or 0),
+        "told_apart": _test_verdict(mean, rejected),
+        "worse": _is_worse(direction, mean.change.mean or 0),
     }
     for side, values, flags in zip(SIDES, (old, new), (censoring.first, censoring.second)):
         censored = sum(flags.values())
         line[f"{side}_total"] = len(flags)
         line[f"{side}_censored"] = censored
         line[f"{side}_omitted"] = len(flags) - censored - len(values)
-    _account_for_left_out_trials(line, _is_significant(censoring, rejected))
+    _account_for_left_out_trials(line, _test_verdict(censoring, rejected))
     line["new_anomaly"] = same_requests and _has_new_anomaly(measure, mean)
     if line["new_anomaly"]:
         line.update(told_apart=True, worse=True)
     is_large = _is_large_change(measure, line["first"], line["second"], mean.threshold)
-    line["undecided"] = not line["told_apart"] and (
+    shift = mean.change.mean or 0
+    line["configuration"] = configuration
+    line["worse_if"] = direction
+    line["configuration_told_apart"] = bool(
+        pooled
+        and pooled in rejected
+        and shift * (pooled.change.mean or 0) > 0
+        and abs(shift) > mean.threshold
+    )
+    is_always_large = is_large and _is_always_large(measure, mean)
+    if increase_in_left_out_fraction(line, "censored"):
+        is_uniform = abs(censoring.change.mean or 0) == 1
+    else:
+        is_uniform = is_always_large and mean.change.trials == censoring.change.trials
+    has_pairs = censoring.change.paired and censoring.change.trials >= LEAST_PAIRS
+    line["in_every_pair"] = is_uniform and has_pairs
+    line["undecided"] = not (is_significant(line) or line["in_every_pair"]) and (
         is_large or is_inconclusive_from_left_out_trials(line)
     )
-    line["always_much_worse"] = is_large and _is_always_much_worse(measure, mean)
+    line["always_much_worse"] = is_always_large and bool(
+        _is_worse(direction, shift) or not direction
+    )
     return line
 
 
-def _is_significant(test: Hypothesis, rejected: set[Hypothesis]) -> bool | None:
+def _test_verdict(test: Hypothesis, rejected: set[Hypothesis]) -> bool | None:
     """Return whether a difference is significant, or None if there are too few trials for a test."""
     if test.change.low is not None:
         return test in rejected
@@ -262,16 +346,13 @@ def _account_for_left_out_trials(line: Line, censoring_differs: bool | None) -> 
 
 
 def _has_new_anomaly(measure: str, test: Hypothesis) -> bool:
-    """Return whether a sweep loses writes or violates linearizability and its baseline does not.
+    """Return whether a sweep has an anomaly, such as a lost write, that its baseline lacks.
 
     Only trials whose seed the baseline also ran count, and their mean must be further than
     `test.threshold` from a flawless result.
     """
-    if measure == "linearizable":
-        flawless = 1
-    elif measure.startswith(("lost_write", "forgotten_writes")):
-        flawless = 0
-    else:
+    flawless = flawless_value(measure)
+    if flawless is None:
         return False
     if any(value != flawless for value in _without_nan(test.first).values()):
         return False
@@ -296,8 +377,8 @@ def _is_large_change(measure: str, old: float | None, new: float | None, thresho
     return distance >= (LARGE_FACTOR - 1) * min(abs(old), abs(new))
 
 
-def _is_always_much_worse(measure: str, test: Hypothesis) -> bool:
-    """Return whether a metric is much worse in every trial of a sweep than in the baseline sweep.
+def _is_always_large(measure: str, test: Hypothesis) -> bool:
+    """Return whether a metric differs much from the baseline in every trial, in one direction.
 
     If the trials are paired, each is compared with the baseline's trial of the same seed, and
     otherwise with all the baseline's trials. `_is_large_change` defines a large difference.
@@ -309,7 +390,7 @@ def _is_always_much_worse(measure: str, test: Hypothesis) -> bool:
     else:
         pairs = [(min(old.values()), max(new.values())), (max(old.values()), min(new.values()))]
     return all(
-        is_regression(measure, after - before)
+        (after - before) * (test.change.mean or 0) > 0
         and _is_large_change(measure, before, after, test.threshold)
         for before, after in pairs
     )
@@ -317,9 +398,12 @@ def _is_always_much_worse(measure: str, test: Hypothesis) -> bool:
 
 def is_fraction(measure: str) -> bool:
     """Return whether a metric's values are fractions, which are shown as percentages."""
-    prefixes = ("availability", "p_fresh", "p_within", "linearizable")
+    definition = definition_of(measure)
     is_named_so = (
-        "share" in measure or measure.startswith(prefixes) or measure.endswith("_censored")
+        "share" in measure
+        or measure.startswith(("p_fresh", "p_within"))
+        or measure.endswith("_censored")
+        or (definition is not None and definition.how == "share")
     )
     return is_named_so and not measure.endswith("_us")
 
@@ -400,8 +484,10 @@ def is_regression(measure: str, change: float) -> bool | None:
     """Return whether a change makes a metric worse, or None if the change is 0 or the metric has no
     preferred direction.
     """
-    if not change:
+    return _is_worse(worse_direction(measure), change)
+
+
+def _is_worse(direction: Direction, change: float) -> bool | None:
+    if not change or direction not in ("higher", "lower"):
         return None
-    if measure.startswith(HIGHER_IS_BETTER):
-        return change < 0
-    return change > 0 if measure.startswith(LOWER_IS_BETTER) else None
+    return (change > 0) == (direction == "higher")

@@ -128,3 +128,42 @@ def test_a_quiet_shard_has_an_outage_only_if_a_write_fails_or_waits(other, expec
     )
     history = [poll, *writes(0, range(20), key="a", f="append"), *other]
     assert outage(history, crash(1, 2, 2)) == (expected_s, False)
+
+
+def test_equal_sides_do_not_cover_for_each_other():
+    history = writes(0, range(20)) + writes(2, [0, 12, 13]) + writes(2, range(1, 12), "fail")
+    assert outage(history, partition(1, 11, (0, 1), (2, 3)), nodes=4) == (11, False)
+    assert outage(history, partition(1, 11, (0, 1, 3), (2,)), nodes=4) == (1, False)
+
+
+@pytest.mark.parametrize(("level", "stops"), [("LOCAL_QUORUM", True), ("QUORUM", False)])
+def test_a_data_centre_without_its_local_quorum_has_an_outage(level, stops):
+    settings = {"datacenters": 2, "strategy": "network_topology", "write_consistency": level}
+    scenario = {"policy": "cassandra", "nodes": 4, "settings": settings, "duration": "20s"}
+    row = trial(scenario, {"kind": "crash-host", "nodes": [0], "at": "2s"})
+    assert (row["write_outage"] > 15 * S) is stops
+    assert row["write_outage_censored"] is stops
+
+
+@pytest.mark.parametrize(
+    ("failures", "successes", "expected"),
+    [([5], [], (11, False)), ([5], [35], (11, False)), ([5, 30], [], (29, True))],
+    ids=["never tried again", "tried late", "still failing"],
+)
+def test_an_idle_shard_recovers_with_the_cluster(failures, successes, expected):
+    poll = Operation(
+        process=0, node=0, f="poll", key="a", value=0, result=[], invoke=0, complete=0, type="ok"
+    )
+    busy = writes(0, [3], "fail", "a", "append") + writes(
+        0, [6, *range(12, 40)], "ok", "a", "append"
+    )
+    rare = writes(0, failures, "fail", "b", "append") + writes(0, successes, "ok", "b", "append")
+    assert outage([poll, *busy, *rare], crash(1, 10, 2)) == expected
+
+
+@pytest.mark.parametrize("beside", ["majority", "minority", None])
+def test_a_remote_client_counts_only_for_its_own_side(beside):
+    row = trial(REDIS | {"clients": [{"name": "app", "beside": beside}]}, ISOLATE)
+    for side in ("majority", "minority"):
+        expected = row["availability_during"] if side == beside else None
+        assert row[f"availability_during_{side}"] == expected

@@ -72,7 +72,7 @@ def test_a_new_loss_ranks_above_any_other_change() -> None:
     second = [*rows("a", availability_during_minority=0), *rows("b")]
     second[-1]["lost_writes"] = 2
     found = narrate([*rows("a"), *rows("b")], second)
-    assert found.headline == "With new instead of old, lost writes rose from 0 to 0.5 for b."
+    assert found.headline == "b: lost writes rose from 0 to 0.5 (new)."
     assert found.headline_metrics == ["lost_writes"]
 
 
@@ -86,7 +86,8 @@ def test_the_change_table_matches_the_summary_and_gives_confidence_intervals() -
     assert "on the minority side fell from 90% to 30%" in found.headline
     [change] = found.changes
     assert change[:4] == ("availability, minority side", "90%", "30%", "\u221260 pp")
-    assert change.between == "\u221260 pp to \u221260 pp" and found.same == len(WELL) - 1
+    assert change.between == ""  # The interval is narrower than the rounding.
+    assert found.same == len(WELL) - 1
     assert found.partition is not None and [store.name for store in found.partition.stores] == [
         "old",
         "new",
@@ -97,7 +98,10 @@ def test_the_summary_names_the_grid_point_that_changed() -> None:
     first = [*rows("a"), *rows("b"), *rows("b", "20s")]
     second = [*rows("a"), *rows("b", latency_p99_us=4000), *rows("b", "20s")]
     found = narrate(first, second)
-    assert found.headline.endswith("p99 latency rose from 2 ms to 4 ms for b, 9 s partition.")
+    assert (
+        found.headline == "b: p99 latency rose from 2 ms to 4 ms, at 1 of 2 points (significant)."
+    )
+    assert found.points[0].name == "b, 9 s partition"
     assert found.scope.endswith("at 3 points (5 nodes). The results differ at 1 of these points.")
 
 
@@ -112,7 +116,7 @@ def test_every_point_that_differs_is_listed_with_the_largest_change_first() -> N
         *rows("b", "20s", availability_during_minority=0.85, convergence_us=9, **{stale: 0.33}),
     ]
     found = narrate(first, second)
-    assert "the largest change is that stale reads fell from 40% to 7%" in found.headline
+    assert "b: stale reads fell from 40% to 20%, at 2 of 2 points" in found.headline
     assert [(point.name, [it.change for it in point.changes]) for point in found.points] == [
         ("b, 9 s partition", ["\u221233 pp", "\u221210 pp"]),
         ("c, 9 s partition", ["\u221220 pp"]),

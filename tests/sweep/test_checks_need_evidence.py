@@ -1,0 +1,118 @@
+"""`compare --worse`, `--check` and `--require` fail on whatever nobody has declared harmless."""
+
+import pytest
+from msgspec.structs import replace
+from support.command_line import run_cli
+
+import capray
+from capray.commands.compare import compare_directories
+from capray.commands.reproduce import check_stored_sweep, row_differences
+from capray.engines.engine import EngineConfig
+from capray.measures.directions import STUDY_DEFINITIONS
+from capray.measures.measure import DEFINITIONS, definition_of
+from capray.sweep.results import Results
+
+SWEEP = capray.Sweep(
+    name="tiny",
+    variants=(capray.Variant(label="abd", policy="abd"),),
+    grids=(capray.Grid(nodes=(3,), durations=("1s",)),),
+    seeds=3,
+    after="5s",
+    base={"workload": {"rate": 3}},
+)
+DIRECTED = [it for it in (*DEFINITIONS, *STUDY_DEFINITIONS) if it.worse != "neither"]
+
+
+@pytest.fixture(scope="module")
+def stored(tmp_path_factory):
+    return Results(capray.run_sweep(SWEEP, tmp_path_factory.mktemp("stored") / "a", "local").path)
+
+
+def copy_with(stored, directory, column, value):
+    results = Results(directory)
+    manifest = stored.manifest()
+    with results.writing(manifest):
+        for row in stored.ordered():
+            results.append({**row, column: value})
+        results.finish(manifest)
+    return directory
+
+
+def column_and_values(definition, row):
+    """Return a column of a metric, a good value and a clearly worse value."""
+    if definition.measure == "linearizable":
+        return "linearizable", "valid", "invalid"
+    if definition.measure == "unsettled":
+        return "unsettled_loss", False, True
+    name = definition.measure + ("_us" if definition.how == "us" else "")
+    own = [it for it in row if definition_of(it) is definition and not it.endswith("_censored")]
+    column = min(own, key=len, default=name)
+    return (column, 0.987, 0.123) if definition.worse == "lower" else (column, 0, 987_654_321)
+
+
+def test_every_built_in_metric_declares_its_direction():
+    assert {it.worse for it in DEFINITIONS} == {"higher", "lower", "neither"}
+    neutral = {it.measure for it in DEFINITIONS if it.worse == "neither"}
+    assert neutral == {
+        "operations",
+        "client_moves",
+        "conditions_applied",
+        "stale_by",
+        "isolation",
+        "moved_bytes",
+    }
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("definition", DIRECTED, ids=lambda it: it.measure)
+def test_a_clearly_worse_metric_fails_both_checks(stored, tmp_path, definition):
+    column, good, bad = column_and_values(definition, stored.ordered()[0])
+    before = copy_with(stored, tmp_path / "before", column, good)
+    after = copy_with(stored, tmp_path / "after", column, bad)
+    assert compare_directories(before, after, [column], [], [], True, None, False) == 1
+    assert compare_directories(after, before, [column], [], [], True, None, False) == 0
+    assert check_stored_sweep(SWEEP, after, EngineConfig(engine="local"), True, False) == 1
+    if definition.is_anomaly:
+        assert not capray.compare_results(before, after).passed
+
+
+def test_an_unchanged_copy_passes_the_check(stored, tmp_path):
+    copy = copy_with(stored, tmp_path / "copy", "nodes", 3)
+    assert check_stored_sweep(SWEEP, copy, EngineConfig(engine="local"), True, False) == 0
+
+
+@pytest.mark.parametrize(("revision", "differences"), [(2, 0), (3, 1)])
+def test_a_new_remedy_differs_unless_the_results_are_older_than_that_column(revision, differences):
+    now = {"key": "a", "unsettled_remedy": "restore a backup"}
+    assert len(list(row_differences([{"key": "a"}], [now], revision))) == differences
+
+
+def test_points_that_differ_only_in_their_settling_get_trials_of_their_own(tmp_path):
+    fixed = capray.Variant(label="fixed", policy="etcd", shape="isolate-leader")
+    settled = replace(fixed, label="settled", base={"until_settled": True})
+    grid = capray.Grid(nodes=(3,), durations=("8s",))
+    sweep = replace(SWEEP, variants=(fixed, settled), grids=(grid,), seeds=1, after_us=1000)
+    _, (short, long) = capray.run_sweep(sweep, tmp_path / "a", "local")
+    assert short["scenario"] == long["scenario"]
+    assert short["operations"] < long["operations"]
+
+
+def test_points_match_whatever_the_order_of_their_axes(tmp_path):
+    axes = [("rate", (1, 2)), ("keys", (1, 2))]
+    both = []
+    for order in (axes, axes[::-1]):
+        grid = capray.Grid(nodes=(3,), durations=("1s",), over=dict(order))
+        sweep = replace(SWEEP, grids=(grid,), seeds=1, base={})
+        both.append(capray.run_sweep(sweep, tmp_path / order[0][0], "local"))
+    comparison = capray.compare_results(*both, ["operations"])
+    assert [line["difference"] for line in comparison.values] == [0] * 4
+    assert comparison.passed
+
+
+def test_an_empty_scenario_confirms_no_requirement(tmp_path, monkeypatch, capsys):
+    empty = tmp_path / "empty.toml"
+    empty.touch()
+    arguments = "run", str(empty), "--engine", "local", "--require", "lost_writes=0"
+    status, _, error = run_cli(monkeypatch, capsys, *arguments)
+    assert status == 2
+    assert "the file is empty" in error
