@@ -6,6 +6,7 @@ and tests their differences, and this module lists what those tests cannot rule 
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from html import escape
@@ -192,8 +193,12 @@ class Comparison:
 
     @property
     def differs(self) -> bool:
-        """Whether a difference is significant, or large in every paired trial of a point."""
-        return any(is_significant(line) or line.get("in_every_pair") for line in self.values)
+        """Whether a difference is significant, or large in every paired trial at most points."""
+        votes: Counter[tuple[object, str]] = Counter()
+        for line in self.values:
+            key = line.get("configuration"), line["measure"]
+            votes[key] += 1 if line.get("in_every_pair") else -1
+        return bool(self.significant) or any(count > 0 for count in votes.values())
 
     @property
     def passed(self) -> bool:

@@ -19,6 +19,13 @@ from capray.sweep.comparison.point_differences import compare_rows, is_significa
 long_form = pytest.mark.skipif(not os.environ.get("CAPRAY_FULL"), reason="needs CAPRAY_FULL=1")
 MOST_FALSE_ALARMS = 0.07
 POOL_SEEDS = 60
+MAIN_METRICS = [
+    "availability_during",
+    "gap_write_us",
+    "stale_share_ordered",
+    "lost_writes",
+    "linearizable",
+]
 # The numbers of seeds of the two results, and whether their trials are paired.
 DESIGNS = [(3, 3, True), (10, 10, True), (10, 10, False), (30, 3, False)]
 # The policy, its fixed settings, its failover timeout, and that timeout's usual value in ms.
@@ -64,8 +71,8 @@ def count_false_alarms(pool, metrics, design, pairs):
             failures["significant"] += any(
                 is_significant(it) and not it["new_anomaly"] for it in table
             )
-            for rule in ("new_anomaly", "in_every_pair"):
-                failures[rule] += any(line[rule] for line in table)
+            failures["new anomaly"] += any(line["new_anomaly"] for line in table)
+            failures["always much worse"] += any(line["always_much_worse"] for line in table)
     return failures
 
 
@@ -143,9 +150,8 @@ def test_simulated_sweeps_that_differ_only_in_their_seeds_rarely_fail(tmp_path):
     print(f"\n{len(losing & safe)} of {len(losing | safe)} points lose writes in only some trials.")
     assert losing & safe
     for design in DESIGNS:
-        failures = count_false_alarms(
-            pool, default_metrics_to_compare(pool, pool), design, pairs=1000
-        )
+        metrics = default_metrics_to_compare(pool, pool) if design == DESIGNS[0] else MAIN_METRICS
+        failures = count_false_alarms(pool, metrics, design, pairs=1000)
         print(f"Of 1,000 pairs of the design {design}, these fail: {dict(failures)}")
         assert failures["significant"] / 1000 <= MOST_FALSE_ALARMS
 

@@ -102,7 +102,8 @@ def write_comparison(
 def _summarize_configurations(narration: NarratedComparison) -> str:
     """Return the settings that differ, and a paragraph on each configuration that changed."""
     changes = (" ".join(configuration.sentences) for configuration in narration.configurations)
-    texts = filter(None, (narration.settings, *changes, narration.unchanged))
+    notes = narration.notes if narration.configurations else ()
+    texts = filter(None, (narration.settings, *changes, narration.unchanged, *notes))
     return "".join(f"<p>{html.escape(text)}</p>" for text in texts)
 
 
@@ -151,8 +152,7 @@ def comparison_section(narration: NarratedComparison) -> str:
     table = DisplayTable(rows, [head]).html() if rows else ""
     notes = "".join(f"<p>{html.escape(note)}</p>" for note in narration.notes)
     if narration.configurations:
-        points = collapsible_section("points", "Changes at the single points", table)
-        return f"<section id=answer>{notes}</section>{points}"
+        return collapsible_section("answer", "Changes at the single points", table)
     if table:
         table = f"<h2>Changes, from the most important down</h2>{table}"
     return f"<section id=answer>{figure}{table}{notes}</section>"

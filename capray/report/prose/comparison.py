@@ -42,6 +42,7 @@ from capray.sweep.comparison.point_differences import (
 from capray.sweep.comparison.point_matching import Place
 from capray.sweep.grid import variant_display_names
 from capray.sweep.stats import describe_censoring
+from capray.sweep.user_measures import is_user_measure_column
 from capray.theme import format_duration, join_names, percent
 from capray.vocabulary import metric_column
 
@@ -232,6 +233,9 @@ def _describe_configuration(name: str, changes: Sequence[ConfigurationChange]) -
         ]
         metrics = rest[verdict if change in decided else "undecided"]
         metrics.append(_short_subject(change.line["measure"]).removeprefix("the "))
+    rest["mixed"] = [metric for metric in rest["also worse"] if metric in rest["also better"]]
+    for verdict in ("also worse", "also better"):
+        rest[verdict] = [metric for metric in rest[verdict] if metric not in rest["mixed"]]
     lists = [
         f"{verdict.capitalize()}: {', '.join(dict.fromkeys(metrics))}"
         for verdict, metrics in rest.items()
@@ -283,8 +287,9 @@ def _changes_by_point(table: Sequence[Line]) -> dict[Place, list[Line]]:
 def select_summary_lines(table: Sequence[Line], metrics: Collection[str]) -> list[Line]:
     """Return the compared values of `metrics`, and any others that a summary must not hide.
 
-    Those are new anomalies, and changes at a point where `metrics` show no change of that kind. The
-    exit code depends on all metrics, and every point that makes the command fail must be listed.
+    Those are new anomalies, changes of linearizability or of a custom metric, and changes
+    at a point where `metrics` show no change of that kind. The exit code depends on all metrics,
+    and every point that makes the command fail must be listed.
     """
     main = [line for line in table if line["measure"] in metrics]
     visible = list(filter(_is_visible_change, main))
@@ -293,7 +298,14 @@ def select_summary_lines(table: Sequence[Line], metrics: Collection[str]) -> lis
 
     def adds_information(line: Line) -> bool:
         if is_decided(line):
-            return line["new_anomaly"] or (_place_of(line), line["worse"]) not in explained
+            is_always_shown = line["measure"] == "linearizable" or is_user_measure_column(
+                line["measure"]
+            )
+            return (
+                is_always_shown
+                or line["new_anomaly"]
+                or (_place_of(line), line["worse"]) not in explained
+            )
         return line["undecided"] and _place_of(line) not in changed
 
     # A metric is shown at all points or at none, so that its changed points can be counted.

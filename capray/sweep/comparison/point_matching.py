@@ -60,7 +60,7 @@ def group_by_point(rows: Iterable[Row], measures: Sequence[str]) -> dict[Place, 
     values: dict[Place, dict[str, dict[int, Any]]] = {}
     censored: dict[Place, dict[str, dict[int, bool]]] = {}
     examples: dict[Place, Row] = {}
-    for row in sorted(rows, key=lambda row: str(row["key"])):
+    for row in sorted(rows, key=lambda row: str(row.get("key"))):
         place = (str(row["label"]), int(row["nodes"]), str(row["duration"]))
         durations_us.setdefault(place, []).append(row.get("duration_us") or 0)
         examples.setdefault(place, row)

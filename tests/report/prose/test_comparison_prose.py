@@ -116,7 +116,11 @@ def test_every_point_that_differs_is_listed_with_the_largest_change_first() -> N
         *rows("b", "20s", availability_during_minority=0.85, convergence_us=9, **{stale: 0.33}),
     ]
     found = narrate(first, second)
-    assert "b: stale reads fell from 40% to 20%, at 2 of 2 points" in found.headline
+    assert (
+        "b: stale reads fell from 40% to 20%, at 2 of 2 points"
+        in found.configurations[1].sentences[0]
+    )
+    assert [it.label for it in found.configurations] == ["c", "b", "a"]
     assert [(point.name, [it.change for it in point.changes]) for point in found.points] == [
         ("b, 9 s partition", ["\u221233 pp", "\u221210 pp"]),
         ("c, 9 s partition", ["\u221220 pp"]),
