@@ -83,6 +83,8 @@ class Settling:
         """Record what has not recovered yet, and extend the workload if more time can help."""
         scenario = self.network.scenario
         self.unsettled, can_improve = self._assess()
+        if self._has_endless_fault():
+            self.unsettled.extend(self._deposed_leaders(self._members()))
         latest_us = min(self._calm_since() + LIMIT_US, scenario.longest_load_us)
         if can_improve and scenario.runs_until_settled and self.load_us < latest_us:
             self.extension_us += STEP_US
@@ -137,14 +139,10 @@ class Settling:
             for host, status in members.items()
             if host in connected or host >= network.scenario.nodes
         )
-        leaders = {node for node in members if network.roles.get(node) == "leader"}
-        deposed = leaders - connected if leaders & connected and not network.shard_roles else set()
         advancing: list[Unsettled] = []
         blocked: list[Unsettled] = []
         for node, status in members.items():
             work = status.work
-            if node in deposed and status.can_write is not False and work is None:
-                work = PendingWork("was still acting as a leader, although it had been replaced")
             if work is None or not status.is_running:
                 continue
             can_interrupt = work.can_cause_outage and node in connected
@@ -154,6 +152,18 @@ class Settling:
                 )
                 (advancing if node in connected else blocked).append(entry)
         return advancing, blocked
+
+    def _deposed_leaders(self, members: dict[int, NodeStatus]) -> Iterator[Unsettled]:
+        """Yield the isolated leaders that have a successor, and so lose every further write."""
+        network = self.network
+        running = [node for node, status in members.items() if status.is_running]
+        leaders = {node for node in running if network.roles.get(node) == "leader"}
+        if len(leaders) < 2 or network.shard_roles:
+            return
+        for node in sorted(leaders - self._nodes_with_a_majority(members)):
+            if members[node].can_write is not False:
+                what = "was still acting as one of several leaders"
+                yield Unsettled(node, what, can_cause_outage=False, may_be_blocked=True)
 
     def _nodes_with_a_majority(self, members: dict[int, NodeStatus]) -> set[int]:
         """Return the running nodes that can exchange messages with a majority of the members."""
