@@ -504,3 +504,10 @@ def test_a_custom_metric_may_rise_only_if_it_declares_that_harmless(tmp_path, de
         for it in (100, 110)
     ]
     assert compare_results(*both).passed is passes
+
+
+@pytest.mark.parametrize("lost", [0, 5])
+def test_a_session_violation_is_new_only_if_the_baseline_loses_no_writes(lost):
+    metric = "monotonic_reads_violations"
+    before = [row | {"lost_writes": lost} for row in rows([0, 0, 0], measure=metric)]
+    assert one(before, rows([0, 1, 0], measure=metric), metric)["new_anomaly"] is (lost == 0)

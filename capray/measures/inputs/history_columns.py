@@ -17,12 +17,14 @@ from capray.checkers.linearizability.zones import ValueClusters, build_value_clu
 from capray.checkers.verdict import NEVER_US
 from capray.measures.inputs.phases import READS, FaultTimeline, is_ok, is_unanswered, kind_of
 from capray.record.record import ClientPlacement, Operation
-from capray.scenario.remote_clients import OUTSIDE, SIDES
 
 Flags = npt.NDArray[np.bool_]
 Times = npt.NDArray[np.int64]
 Found = TypeVar("Found")
 Place = tuple[int, int]  # a time segment (an index in FaultTimeline.cells) and a node
+# These are special values of `ClientPlacement.beside`.
+OUTSIDE = -1
+ON_SMALLEST_SIDE = -2
 
 
 class HistoryColumns(list[Operation]):
@@ -74,7 +76,7 @@ class HistoryColumns(list[Operation]):
             beside = node if op.session is None else clients[op.session].beside
             if beside < OUTSIDE and (cut := calendar.partition_at(due)):
                 by_size = sorted(cut.groups, key=len)
-                beside = by_size[0 if beside == SIDES["minority"] else -1][0]
+                beside = by_size[0 if beside == ON_SMALLEST_SIDE else -1][0]
             origins.append(max(beside, OUTSIDE))
         self.origin = _times(origins)
         self._places = None

@@ -17,7 +17,8 @@ from capray.report.pages.html import collapsible_section, write_page
 from capray.report.pages.sections import definitions_section
 from capray.report.pages.trial_table import trials_table
 from capray.report.plot_series import DEFAULT_DEADLINE_US, OF_RESULT, sort_rows
-from capray.report.prose.comparison import Change, NarratedComparison, point_order
+from capray.report.prose.compared_points import point_order
+from capray.report.prose.comparison import Change, NarratedComparison
 from capray.sweep.comparison.point_differences import describe_left_out_trials, is_significant
 from capray.sweep.storage.manifest import NO_MANIFEST, Manifest
 

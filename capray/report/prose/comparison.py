@@ -11,20 +11,25 @@ from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from capray.errors import duration_us, show_us
+from capray.errors import show_us
 from capray.plain_data import Row
 from capray.policies.profiles import registered_profile
 from capray.report.change_size import censored_change, change_sizer, is_decided
 from capray.report.configuration_changes import (
     ConfigurationChange,
     Evidence,
-    configuration_of,
     summarize_changes,
 )
-from capray.report.curve_dimensions import describe_swept_values
 from capray.report.metric_titles import title_of
 from capray.report.plot_series import DEFAULT_DEADLINE_US
-from capray.report.prose.headline import format_partition_duration
+from capray.report.prose.compared_points import (
+    count_noun,
+    describe_scope,
+    name_configurations,
+    name_points,
+    place_of,
+    point_order,
+)
 from capray.report.summary_by_database import (
     PartitionSummary,
     summarize_partition,
@@ -40,7 +45,6 @@ from capray.sweep.comparison.point_differences import (
     rests_on_one_pair,
 )
 from capray.sweep.comparison.point_matching import Place
-from capray.sweep.grid import variant_display_names
 from capray.sweep.stats import describe_censoring
 from capray.sweep.user_measures import is_user_measure_column
 from capray.theme import format_duration, join_names, percent
@@ -153,66 +157,66 @@ def narrate_comparison(
     names = name_compared_results(manifests, folders)
     notes = _left_out_notes(table, names)
     settings = describe_changed_specs(spec_differences) if spec_differences else ""
-    places = set(map(_place_of, table))
-    scope = _describe_scope(rows, table)
+    places = set(map(place_of, table))
+    scope = describe_scope(rows, table)
     by_place = _changes_by_point(table)
+    headline = _describe_no_difference(names, table)
+    common = NarratedComparison(names, headline, None, [], 0, scope, settings=settings)
     if only_seeds_differ and not any(map(is_significant, table)):
         headline = "Only the seeds differ, and the differences are consistent with chance."
         if by_place:
             notes.insert(
                 0, "Some differences are large and undecided, so add seeds to both results."
             )
-        return NarratedComparison(
-            names, headline, None, [], 0, scope, tuple(notes), settings=settings
-        )
+        return common._replace(headline=headline, notes=tuple(notes))
     if not by_place:
-        headline = _describe_no_difference(names, table)
-        return NarratedComparison(
-            names, headline, None, [], len(table), scope, tuple(notes), settings=settings
-        )
+        return common._replace(same=len(table), notes=tuple(notes))
     if only_seeds_differ:
         notes.insert(0, "Only the seeds differ, so these differences are due to chance.")
     shown = [line for lines in by_place.values() for line in lines]
-    place = _place_of(shown[0])
-    partition = None
-    points = []
-    configurations = []
-    unchanged = ""
+    place = place_of(shown[0])
+    common = common._replace(
+        changes=list(map(_change, by_place[place])),
+        same=sum(place_of(line) == place and not _is_visible_change(line) for line in table),
+        notes=(*_notes_on_changes(shown), *notes),
+    )
     if len(places) == 1:
         featured = _select_headline_changes([line for line in table if line in shown])
         headline = f"With {_contrast(names)}, {_join_changes(featured)}."
-        partition = _summarize_both(rows, place, names)
-    else:
-        changes = summarize_changes(table, shown)
-        titles = _name_configurations(table, manifests[0])
-        configurations = [
-            ChangedConfiguration(label, _describe_configuration(titles[label], own))
-            for label, own in changes.items()
-        ]
-        if others := [title for label, title in titles.items() if label not in changes]:
-            unchanged = f"There is no significant change for {join_names(others)}."
-        featured = [changes[configurations[0].label][0].line]
-        headline = configurations[0].sentences[0]
-        point_names = _name_points(table, manifests[0], rows[0])
-        points = [
-            ChangedPoint(own, point_names[own], list(map(_change, lines)))
-            for own, lines in by_place.items()
-        ]
-    if not is_decided(featured[0]):
-        headline = f"The comparison is undecided. {headline}"
-    return NarratedComparison(
-        names=names,
-        headline=headline,
-        partition=partition,
-        changes=list(map(_change, by_place[place])),
-        same=sum(_place_of(line) == place and not _is_visible_change(line) for line in table),
-        scope=scope,
-        notes=(*_notes_on_changes(shown), *notes),
-        points=points,
-        headline_metrics=[line["measure"] for line in featured],
-        settings=settings,
+        return common._replace(
+            headline=headline
+            if is_decided(featured[0])
+            else f"The comparison is undecided. {headline}",
+            partition=_summarize_both(rows, place, names),
+            headline_metrics=[line["measure"] for line in featured],
+        )
+    point_names = name_points(table, manifests[0], rows[0])
+    points = [
+        ChangedPoint(own, point_names[own], list(map(_change, lines)))
+        for own, lines in by_place.items()
+    ]
+    return _with_configurations(common._replace(points=points), table, shown, manifests[0])
+
+
+def _with_configurations(
+    narration: NarratedComparison,
+    table: Sequence[Line],
+    changed: Sequence[Line],
+    manifest: Manifest,
+) -> NarratedComparison:
+    """Add the sentences on each configuration, the first of which becomes the headline."""
+    changes = summarize_changes(table, changed)
+    titles = name_configurations(table, manifest)
+    configurations = [
+        ChangedConfiguration(label, _describe_configuration(titles[label], own))
+        for label, own in changes.items()
+    ]
+    others = [title for label, title in titles.items() if label not in changes]
+    return narration._replace(
+        headline=configurations[0].sentences[0],
+        headline_metrics=[changes[configurations[0].label][0].line["measure"]],
         configurations=configurations,
-        unchanged=unchanged,
+        unchanged=f"There is no significant change for {join_names(others)}." if others else "",
     )
 
 
@@ -275,7 +279,7 @@ def _changes_by_point(table: Sequence[Line]) -> dict[Place, list[Line]]:
     size = change_sizer(table)
     changed: dict[Place, list[Line]] = {}
     for line in sorted(filter(_is_visible_change, table), key=size, reverse=True):
-        changed.setdefault(_place_of(line), []).append(line)
+        changed.setdefault(place_of(line), []).append(line)
     shown = {
         place: [line for line in lines if not _is_part(line, lines)]
         for place, lines in changed.items()
@@ -293,8 +297,8 @@ def select_summary_lines(table: Sequence[Line], metrics: Collection[str]) -> lis
     """
     main = [line for line in table if line["measure"] in metrics]
     visible = list(filter(_is_visible_change, main))
-    changed = set(map(_place_of, visible))
-    explained = {(_place_of(line), line["worse"]) for line in visible if is_decided(line)}
+    changed = set(map(place_of, visible))
+    explained = {(place_of(line), line["worse"]) for line in visible if is_decided(line)}
 
     def adds_information(line: Line) -> bool:
         if is_decided(line):
@@ -304,9 +308,9 @@ def select_summary_lines(table: Sequence[Line], metrics: Collection[str]) -> lis
             return (
                 is_always_shown
                 or line["new_anomaly"]
-                or (_place_of(line), line["worse"]) not in explained
+                or (place_of(line), line["worse"]) not in explained
             )
-        return line["undecided"] and _place_of(line) not in changed
+        return line["undecided"] and place_of(line) not in changed
 
     # A metric is shown at all points or at none, so that its changed points can be counted.
     needed = {line["measure"] for line in table if adds_information(line)} - set(metrics)
@@ -327,7 +331,7 @@ def describe_changed_specs(differences: Sequence[str]) -> str:
     """Return a sentence that names the first few differences between two specifications."""
     differences = [phrase.removeprefix("settings.") for phrase in differences]
     more = len(differences) - MOST_SETTINGS
-    rest = [_count(more, "more parameter")] if more > 0 else []
+    rest = [count_noun(more, "more parameter")] if more > 0 else []
     return f"The specifications differ in {join_names([*differences[:MOST_SETTINGS], *rest])}."
 
 
@@ -374,68 +378,7 @@ def _describe_no_difference(names: tuple[str, str], table: Sequence[Line]) -> st
     return f"There is no significant difference between {names[0]} and {names[1]}."
 
 
-# ---- naming the grid points and the results -----------------------------------------------------
-def _place_of(line: Line) -> Place:
-    return line["label"], line["nodes"], line["duration"]
-
-
-def point_order(line: Mapping[str, Any]) -> tuple[str, int, float]:
-    """Return a sort key that orders points by their label, size and length of the partition."""
-    duration = line["duration"]
-    return (
-        line["label"],
-        line["nodes"],
-        duration_us(duration) if duration[:1].isdigit() else math.inf,
-    )
-
-
-def _name_configurations(table: Sequence[Line], manifest: Manifest) -> dict[str, str]:
-    """Return each configuration's display name, or its label if that name is ambiguous."""
-    sizes = sorted({line["nodes"] for line in table})
-    by_size = [variant_display_names({"kind": "", **manifest}, nodes) for nodes in sizes]
-    names = {}
-    for label in dict.fromkeys(map(configuration_of, table)):
-        candidates = {known.get(label, label) for known in by_size}
-        names[label] = candidates.pop() if len(candidates) == 1 else label
-    uses = Counter(names.values())
-    return {label: name if uses[name] == 1 else label for label, name in names.items()}
-
-
-def _name_points(
-    table: Sequence[Line], manifest: Manifest, rows: Sequence[Row]
-) -> dict[Place, str]:
-    """Name each point by its configuration's display name, and by the coordinates that vary."""
-    places = set(map(_place_of, table))
-    labels, sizes, durations = ({place[index] for place in places} for index in range(3))
-    display_names = {
-        nodes: variant_display_names({"kind": "", **manifest}, nodes)
-        for nodes in {place[1] for place in places}
-    }
-    names = {}
-    swept = describe_swept_values(rows)
-    for label, nodes, duration in places:
-        name = display_names[nodes].get(label, label)
-        is_unique = list(display_names[nodes].values()).count(name) < 2
-        raw, in_words = swept.get(label, ("", ""))
-        parts = (
-            ((name if is_unique else label).removesuffix(raw) + in_words, labels),
-            (_count(nodes, "node"), sizes),
-            (_describe_duration(duration), durations),
-        )
-        names[label, nodes, duration] = ", ".join(text for text, own in parts if len(own) > 1)
-    return names
-
-
-def _describe_duration(duration: str) -> str:
-    if not duration[:1].isdigit():
-        return f"partitions with {format_partition_duration(duration)}"
-    return (
-        f"{format_partition_duration(duration)} partition"
-        if duration_us(duration)
-        else "no partition"
-    )
-
-
+# ---- naming the results --------------------------------------------------------------------------
 def name_compared_results(
     manifests: tuple[Manifest, Manifest], folders: tuple[str, str]
 ) -> tuple[str, str]:
@@ -489,55 +432,6 @@ def _summarize_both(rows: Both, place: Place, names: tuple[str, str]) -> Partiti
         cut = summarize_partition(there, place[1], place[2], DEFAULT_DEADLINE_US)
         stores.append(cut.stores[0]._replace(name=name, label=name))
     return cut._replace(stores=tuple(stores))
-
-
-def _describe_scope(rows: Both, table: Sequence[Line]) -> str:
-    """Say what was compared, and at how many of several points the results differ."""
-    places = set(map(_place_of, table))
-    if len(places) == 1:
-        return _describe_point(rows, min(places), table)
-    scope = _describe_points(table)
-    if differing := {_place_of(line) for line in table if is_decided(line)}:
-        scope += f" The results differ at {len(differing)} of these points."
-    return scope
-
-
-def _describe_points(table: Sequence[Line]) -> str:
-    """Say how many points were compared, and name the coordinates that they share."""
-    places = set(map(_place_of, table))
-    sizes = {place[1] for place in places}
-    durations = {place[2] for place in places}
-    shared = [_count(min(sizes), "node")] if len(sizes) == 1 else []
-    shared += [_describe_duration(min(durations))] if len(durations) == 1 else []
-    held = f" ({', '.join(shared)})" if shared else ""
-    trials = _count(max(map(_trials_of, table)), "trial")
-    return f"This compares up to {trials} per result at {len(places)} points{held}."
-
-
-def _describe_point(rows: Both, place: Place, table: Sequence[Line]) -> str:
-    """Describe the only point that was compared."""
-    label, nodes, duration = place
-    policies = {
-        next((row.get("policy") for row in own if row["label"] == label), None) for own in rows
-    } - {None}
-    subject = ""  # Two different databases are already named by the summary.
-    if len(policies) < 2:
-        subject = f"{registered_profile(str(next(iter(policies), ''))).title or label} on "
-    has_length = duration[:1].isdigit() and duration != "0s"
-    length = format_duration(duration_us(duration)) if has_length else ""
-    partition = f" with a partition of {length}" if length else ""
-    trials = _count(max(map(_trials_of, table)), "trial")
-    return f"This compares {subject}{_count(nodes, 'node')}{partition}, using {trials} per result."
-
-
-def _trials_of(line: Line) -> int:
-    """Return the number of trials behind a compared value, including those without a value."""
-    totals = line.get("first_total"), line.get("second_total")
-    return int(min(filter(None, totals)) if describe_left_out_trials(line) else line["trials"])
-
-
-def _count(number: int, noun: str) -> str:
-    return f"{number} {noun}" if number == 1 else f"{number} {noun}s"
 
 
 # ---- the sentence --------------------------------------------------------------------------------

@@ -58,6 +58,12 @@ SIDES = ("first", "second")
 # A fraction changes much if it moves by 10 percentage points, and another metric by a factor of 1.5.
 LARGE_FRACTION_CHANGE = 0.1
 LARGE_FACTOR = 1.5
+# A lost write violates any of these guarantees now and then, so none of them is a new anomaly at a
+# point whose baseline already loses writes.
+SESSION_VIOLATIONS = tuple(
+    f"{name}_violations"
+    for name in ("read_your_writes", "monotonic_reads", "monotonic_writes", "writes_follow_reads")
+)
 LEAST_PAIRS = 3  # Fewer pairs decide nothing by changing alike.
 Line = dict[str, Any]  # One metric at one point, with the keys that `compare_rows` describes.
 
@@ -89,6 +95,7 @@ class _MetricTests(NamedTuple):
     censoring: Hypothesis
     configuration: str
     direction: Direction
+    can_be_new: bool
 
 
 def compare_rows(
@@ -119,7 +126,7 @@ def compare_rows(
     paired. Raises InputError if the tables have no point in common.
     """
     limits = threshold if isinstance(threshold, Thresholds) else Thresholds(threshold)
-    first = group_by_point(a, measures)
+    first = group_by_point(a, [*measures, "lost_writes"])
     second = group_by_point(b, measures)
     common = list(match_points(first, second, pairs or {}))
     if not common:
@@ -151,15 +158,17 @@ def compare_rows(
         coordinates = point_coordinate_columns(first_key, first_key if is_same else second_key)
         configuration = is_same and old.example.get(f"{AXIS_PREFIX}label") or coordinates["label"]
         direction = worse_direction(measure, new.example) or worse_direction(measure, old.example)
+        loses_writes = any(old.values.get("lost_writes", {}).values())
+        can_be_new = same_requests and not (loses_writes and measure in SESSION_VIOLATIONS)
         compared.append(
-            _MetricTests(coordinates, measure, mean, censoring, configuration, direction)
+            _MetricTests(
+                coordinates, measure, mean, censoring, configuration, direction, can_be_new
+            )
         )
     pooled = _pool_by_configuration(compared)
     family = [test for tests in compared for test in (tests.mean, tests.censoring)]
     rejected = reject_hypotheses([*family, *dict.fromkeys(pooled.values())])
-    return [
-        _judge_metric(tests, pooled.get(tests.mean), rejected, same_requests) for tests in compared
-    ]
+    return [_judge_metric(tests, pooled.get(tests.mean), rejected) for tests in compared]
 
 
 def _pool_by_configuration(compared: Sequence[_MetricTests]) -> dict[Hypothesis, Hypothesis]:
@@ -257,7 +266,7 @@ def _with_score_interval(
 
 
 def _judge_metric(
-    tests: _MetricTests, pooled: Hypothesis | None, rejected: set[Hypothesis], same_requests: bool
+    tests: _MetricTests, pooled: Hypothesis | None, rejected: set[Hypothesis]
 ) -> Line:
     """Build the row that compares one metric between two sweeps at one grid point.
 
@@ -265,7 +274,7 @@ def _judge_metric(
     regression. `rejected` holds the null hypotheses that the significance tests have rejected,
     and `pooled` is the test of the point's whole configuration.
     """
-    coordinates, measure, mean, censoring, configuration, direction = tests
+    coordinates, measure, mean, censoring, configuration, direction, can_be_new = tests
     old = _without_nan(mean.first)
     new = _without_nan(mean.second)
     line = {
@@ -287,7 +296,7 @@ def _judge_metric(
         line[f"{side}_censored"] = censored
         line[f"{side}_omitted"] = len(flags) - censored - len(values)
     _account_for_left_out_trials(line, _test_verdict(censoring, rejected))
-    line["new_anomaly"] = same_requests and _has_new_anomaly(measure, mean)
+    line["new_anomaly"] = can_be_new and _has_new_anomaly(measure, mean)
     if line["new_anomaly"]:
         line.update(told_apart=True, worse=True)
     is_large = _is_large_change(measure, line["first"], line["second"], mean.threshold)
