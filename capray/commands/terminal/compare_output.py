@@ -26,7 +26,7 @@ from capray.theme import TERMINAL, allocate_dots, can_encode, percent, terminal_
 KINDS = ("writes", "reads")
 DOTS = 10
 INTERVAL_HEADING = "95% CI"
-NO_PAGE = "Add --out DIR to plot both results, or --all for the single points."
+NO_PAGE = "Add --out DIR for plots, or --all for the single points."
 ASCII_DASHES = str.maketrans({MINUS: "-", DASH: "-"})  # for ASCII-only terminals
 
 
