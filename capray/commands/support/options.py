@@ -59,7 +59,10 @@ ServerPath = Annotated[
 ]
 Address = Annotated[
     str | None,
-    Option(help="The address of a running Ray cluster, or auto. By default, Ray starts locally."),
+    Option(
+        help="The address of a running Ray cluster, auto to find one, or local to start Ray on this "
+        "machine. The default is RAY_ADDRESS if that variable is set, and otherwise local."
+    ),
 ]
 Over = Annotated[
     list[str],
