@@ -59,7 +59,7 @@ def excused_nodes(trial: Trial) -> set[int]:
     """Return the nodes that need not recover, because they wait for an operator.
 
     A remedy excuses the nodes that it names. It excuses the whole cluster only if the policy says
-    that it can cause an outage, or if the remaining members are no majority.
+    that it can cause a loss or an outage, or if the remaining members are no majority.
     """
     states = work_for_an_operator(trial)
     named = {subject for node, work in states.items() for subject in work.peers or (node,)}
@@ -67,8 +67,8 @@ def excused_nodes(trial: Trial) -> set[int]:
         return named
     everyone = set(range(trial.scenario.nodes))
     remaining = everyone - named - excluded_nodes(trial)
-    can_stop_others = any(work.can_cause_outage for work in states.values())
-    return everyone if can_stop_others or len(remaining) < majority(len(everyone)) else named
+    can_harm_others = any(work.can_cause_outage or work.can_lose_writes for work in states.values())
+    return everyone if can_harm_others or len(remaining) < majority(len(everyone)) else named
 
 
 def _describe(unsettled: Unsettled) -> str:

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from capray.policies.cloudnativepg.api import NOBODY
 from capray.policies.cloudnativepg.control_plane import ControlPlane
 from capray.policies.cloudnativepg.kubelet import REPORT_PERIOD_US
-from capray.policies.postgres.recovery import background_work, server_work
+from capray.policies.postgres.recovery import server_work
 from capray.replica import SECOND, PendingWork
 
 if TYPE_CHECKING:
@@ -19,7 +19,9 @@ REBUILD = "delete its pod and its volume, so that the operator clones the primar
 def node_work(owner: CloudNativePg) -> PendingWork | None:
     """Return the unfinished work of the control plane and of the instance on one node."""
     if owner.plane is None and owner.node == owner.caller.api_node:
-        return background_work("had lost the objects of Kubernetes", "restore the control plane")
+        return PendingWork(
+            "had lost the objects of Kubernetes", "restore the control plane", can_lose_writes=False
+        )
     work = _operator_work(owner.plane) if owner.plane else None
     if work is None and owner.node in owner.servers:
         work = _instance_work(owner)
@@ -53,7 +55,9 @@ def _instance_work(owner: CloudNativePg) -> PendingWork | None:
     is_target = owner.state.target == owner.node
     if owner.is_disk_full and not server.state:
         what = "could not start on its full disk, which also prevents any failover"
-        return background_work(what, "enlarge its volume")
+        return PendingWork(
+            what, "enlarge its volume", can_lose_writes=False, can_cause_outage=is_target
+        )
     if server.is_empty and is_target:
         what = "had lost its data, but was still the operator's choice as the primary"
         return PendingWork(what, "promote another instance, or restore a backup")
