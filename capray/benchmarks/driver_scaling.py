@@ -44,7 +44,9 @@ def _run_probe(*arguments: object) -> Any:
     if ended.returncode:
         reason = ended.stderr.strip().rpartition("\n")[2]
         raise TrialsFailed(f"the benchmark's sweep exited with code {ended.returncode}: {reason}")
-    return json.loads(ended.stdout.splitlines()[-1])
+    # Ray prints its warnings to standard output too.
+    [result] = (line for line in ended.stdout.splitlines() if line.startswith(('{"', "[[")))
+    return json.loads(result)
 
 
 def cost_figures(trials: Sequence[int] = TRIALS) -> Iterator[Figure]:

@@ -244,8 +244,9 @@ def _bca_bootstrap_interval(sample: tuple[float, ...]) -> tuple[float, float]:
     values: Floats = np.array(sample, np.float64)
     n = len(values)
     mean = float(values.mean())
-    batches = (batch.astype(np.intp) for batch in _bootstrap_resample_indices(n))
-    means = np.sort(np.concatenate([values[batch].mean(axis=1) for batch in batches]))
+    # The indices are all valid, and clipping them is faster than checking them.
+    batches = (values.take(batch, mode="clip") for batch in _bootstrap_resample_indices(n))
+    means = np.sort(np.concatenate([batch.mean(axis=1) for batch in batches]))
     below = (np.count_nonzero(means < mean) + np.count_nonzero(means <= mean)) / 2 / RESAMPLES
     bias = NORMAL.inv_cdf(min(max(below, 1 / RESAMPLES), 1 - 1 / RESAMPLES))
     # The mean minus a leave-one-out mean is (x - mean) / (n - 1), so the jackknife acceleration can

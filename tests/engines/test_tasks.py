@@ -63,12 +63,12 @@ def test_short_trials_are_batched_into_a_task_by_their_running_time(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     short = FakeRay(monkeypatch)
-    assert dict(run(short, [50] * 400)) == dict.fromkeys(range(400), "seed 50")
+    assert dict(run(short, [100] * 400)) == dict.fromkeys(range(400), "seed 100")
     sizes = [len(seeds) for seeds in short.given]
     assert sizes[0] == 1 and sizes[-1] == 1 and max(sizes) in (6, 7)
     assert len(sizes) < 130
     long = FakeRay(monkeypatch)
-    run(long, [300] * 40)
+    run(long, [600] * 40)
     assert max(map(len, long.given)) <= 2
 
 

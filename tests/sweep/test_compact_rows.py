@@ -3,12 +3,14 @@
 import json
 from pathlib import Path
 
+import numpy as np
 import pytest
 
 from capray.errors import InputError
 from capray.report.pages import sweep_page
 from capray.sweep.results import Results
 from capray.sweep.storage.compact_rows import CompactRow, column_names, compact_row
+from capray.sweep.storage.trial_lines import append_row
 
 ROWS = [
     {"key": "a", "lost_writes": 3, "seed": 0, "stale_share": None},
@@ -83,3 +85,27 @@ def test_the_summary_counts_the_verdicts_of_trials_that_have_only_final_reads():
     summary, _ = sweep_page.summarize_default_and_sizes(results.ordered(), results.manifest())
     [switchover] = [store for store in summary.stores if store.label == "Redis: Switchover"]
     assert switchover.checked == switchover.trials
+
+
+@pytest.mark.parametrize(
+    "value",
+    [
+        1e-7,
+        1e22,
+        -0.0,
+        1 << 70,
+        float("nan"),
+        float("inf"),
+        np.float64(0.1),
+        "é",
+        'a":b,',
+        (1, 2),
+        {3: 4},
+    ],
+)
+def test_a_stored_row_reads_back_as_if_the_json_module_had_written_it(tmp_path, value):
+    row = {"value": value, "key": "a"}
+    with (tmp_path / "trials.jsonl").open("wb") as file:
+        append_row(file.fileno(), row)
+    stored = json.loads((tmp_path / "trials.jsonl").read_text("ascii"))
+    assert json.dumps(stored) == json.dumps(row, sort_keys=True)

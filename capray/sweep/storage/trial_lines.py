@@ -120,10 +120,23 @@ def _parse_key(path: Path, line: bytes, number: int) -> str:
     return str(row["key"])
 
 
+def _encode_row(row: Row) -> bytes:
+    """Encode a row as ASCII JSON with msgspec, or with the slower `json` module if that is needed.
+
+    For example, msgspec would write NaN as null, so its line is used only if it reads back equal.
+    """
+    with suppress(TypeError, ValueError, OverflowError):
+        line = msgspec.json.encode(row, order="sorted")
+        line = line.replace(b'":', b'": ').replace(b',"', b', "')  # These are the spaces of `json`.
+        if line.isascii() and _decode_row(line) == row:
+            return line
+    return json.dumps(row, sort_keys=True).encode()
+
+
 def append_row(file: int, row: Row) -> int:
     """Append a row as one JSON line and return its offset. A partial write is rolled back."""
     offset = os.lseek(file, 0, os.SEEK_END)
-    line = (json.dumps(row, sort_keys=True) + "\n").encode()
+    line = _encode_row(row) + b"\n"
     try:
         written = 0
         while written < len(line):
