@@ -22,7 +22,17 @@ READERS = ("sweep", "report", "studies", "rendering", "choose", "configs", "comm
 METRICS = "|".join(definition.measure for definition in DEFINITIONS)
 METRIC_WITH_SUFFIX = re.compile(rf"({METRICS})_[a-z0-9_]*[a-z0-9]")
 # The columns that identify a trial.
-COORDINATES = {"key", "label", "policy", "nodes", "duration", "duration_us", "seed", "record"}
+COORDINATES = {
+    "key",
+    "label",
+    "policy",
+    "nodes",
+    "duration",
+    "duration_us",
+    "seed",
+    "scenario",
+    "record",
+}
 # The columns that no metric defines, but that the code reads from some rows.
 OTHER_COLUMNS = {
     *REAL_COLUMNS,

@@ -7,6 +7,7 @@ functions by value, and this module must import only the standard library when i
 from __future__ import annotations
 
 import hashlib
+import inspect
 import os
 import pickle
 import socket
@@ -60,7 +61,7 @@ def loaded_source_digest() -> str:
     import capray.errors
 
     if DIGEST_ATTRIBUTE not in vars(capray):
-        vars(capray)[DIGEST_ATTRIBUTE] = digest_of_package(capray.__path__[0])
+        vars(capray)[DIGEST_ATTRIBUTE] = digest_of_package(os.path.dirname(inspect.getfile(capray)))
     return str(vars(capray)[DIGEST_ATTRIBUTE])
 
 

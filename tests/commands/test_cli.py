@@ -536,9 +536,9 @@ def test_ray_thread_output_goes_to_stderr_and_harmless_warnings_are_hidden(capsy
         HIDDEN_RAY_WARNINGS,
         "WARNING: 12 PYTHON worker processes have been started on node: 41 with address: 192.0.2.2, which is 6x the maximum expected",
     )
-    assert not re.search(
-        HIDDEN_RAY_WARNINGS, "Raylet is terminated. Termination is unexpected."
-    ) and not re.search(HIDDEN_RAY_WARNINGS, "A worker died or was killed")
+    # capray reports a dead machine itself, without the 40 lines of Ray's state.
+    assert re.search(HIDDEN_RAY_WARNINGS, "Raylet is terminated. Termination is unexpected.")
+    assert not re.search(HIDDEN_RAY_WARNINGS, "A worker died or was killed")
 
 
 @pytest.mark.parametrize(

@@ -81,7 +81,13 @@ def record_sleeps(
 
     os.environ["RAY_OVERRIDE_RESOURCES"] = json.dumps({"CPU": cpus})
     start_ray()
-    sweep = _sweep_with_at_least(cpus * trials_per_cpu)
+    # Only the sleep counts as busy, so the simulation before it should take almost no time.
+    sweep = replace(
+        TINY_SWEEP,
+        variants=(Variant(label="server", policy="rdbms"),),
+        grids=(Grid(nodes=(1,), durations=("0s",)),),
+        seeds=cpus * trials_per_cpu,
+    )
     rows = run_sweep(sweep, directory, engine="tasks", measures=[sleep]).ordered()
     return [(row["worker"], row["sleep_began"], row["sleep_ended"]) for row in rows]
 

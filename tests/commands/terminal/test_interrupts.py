@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import signal
 import subprocess
 import sys
@@ -58,7 +59,7 @@ def interrupt(command: subprocess.Popen[str], number: int) -> list[str]:
     lines = command.communicate()[1].splitlines()
     assert command.returncode == 130, lines
     wait_until(lambda: all(map(has_ended, descendants)))
-    return [line for line in lines if not line.startswith("Live report") and "trials," not in line]
+    return [line for line in lines if not re.match(r"Live report|\d+/\d+ trials", line)]
 
 
 @pytest.mark.slow
