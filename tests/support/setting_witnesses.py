@@ -13,6 +13,7 @@ from capray.errors import InputWarning
 from capray.plain_data import Raw
 from capray.record.record import Operation
 from capray.scenario.scenario import Scenario, from_dict
+from capray.scenario.workload import override_workload
 from capray.simulation.trial import Trial, build_node_record
 
 SEED = 1
@@ -31,7 +32,7 @@ def with_changes(raw: Raw, table: str, changes: Raw) -> Raw:
 
 def resolve_with_notes(raw: Raw) -> tuple[Scenario, list[str]]:
     """Return a witness as a scenario, together with the notes that capray prints about it."""
-    workload = {**DEFAULT_WORKLOAD, **raw.get("workload", {})}
+    workload = override_workload(DEFAULT_WORKLOAD, raw.get("workload", {}))
     with warnings.catch_warnings(record=True) as caught:
         warnings.simplefilter("always", InputWarning)
         scenario = from_dict({**DEFAULTS, **raw, "workload": workload})
