@@ -35,7 +35,9 @@ LINE_UP = "\x1b[A"
 ERASE_BELOW = "\r\x1b[J"
 
 
-def run_fault_table(request: RunRequest, config: ClusterConfig, raw: dict[str, Any]) -> None:
+def run_fault_table(
+    request: RunRequest, config: ClusterConfig, raw: dict[str, Any], with_advice: bool = True
+) -> None:
     """Simulate the usual faults on the scenario `raw`, print the table, and write its page if
     `--out` was given.
 
@@ -51,7 +53,7 @@ def run_fault_table(request: RunRequest, config: ClusterConfig, raw: dict[str, A
         if not (existing.is_dir() and os.access(existing, os.W_OK)):
             raise invalid_value("out", str(out), "a directory that can be written")
     request.where.validate()
-    table, real = _run_faults(request, config, raw)
+    table, real = _run_faults(request, config, raw, with_advice)
     violations = table.violations(constraints) + (real.violations(constraints) if real else [])
     if out is not None:
         from capray.configs.page import render_page
@@ -71,7 +73,7 @@ def run_fault_table(request: RunRequest, config: ClusterConfig, raw: dict[str, A
 
 
 def _run_faults(
-    request: RunRequest, config: ClusterConfig, raw: dict[str, Any]
+    request: RunRequest, config: ClusterConfig, raw: dict[str, Any], with_advice: bool
 ) -> tuple[FaultTable, RealFaultTable | None]:
     """Simulate the usual faults, and with `--engine real` also run them on real servers."""
     preview = _RowPreview(config)
@@ -83,7 +85,7 @@ def _run_faults(
 
     def build(engine: Engine) -> FaultTable:
         return build_fault_table(
-            raw, request.seed, engine, _show_progress, config, preview.add, print_table
+            raw, request.seed, engine, _show_progress, config, preview.add, print_table, with_advice
         )
 
     if request.where.engine != REAL:

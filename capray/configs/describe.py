@@ -199,10 +199,11 @@ def _describe_manual_promotion(table: FaultTable) -> str:
 def fix_sentence(table: FaultTable) -> str:
     """Describe what the recommended change of settings achieved when the faults were rerun with it.
 
-    If no change helped, the text says so. It is empty if the faults caused no harm.
+    If no change helped, the text says so. It is empty if the faults caused no harm, or if the user
+    wants no advice.
     """
     if table.fix is None:
-        if not any(table.worst.outcome):
+        if not (table.has_advice and any(table.worst.outcome)):
             return ""
         return "None of the usual changes of settings improved this result without a worse harm."
     fixed = worst_of_family(table.fix.rows, table.worst.fault)
@@ -269,7 +270,7 @@ def _counterpart(rows: Sequence[FaultRow], changed: FaultRow) -> FaultRow:
 
 def remedies(table: FaultTable) -> list[str]:
     """Return the sentences on remedies that were not simulated, if any fault causes harm."""
-    if table.config is None or not any(table.worst.outcome):
+    if table.config is None or not (table.has_advice and any(table.worst.outcome)):
         return []
     advice = advice_of(table.scenario.policy)
     return list(advice.remedies(table.scenario.policy_settings, table.config))

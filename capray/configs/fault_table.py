@@ -58,12 +58,14 @@ class FaultTable(NamedTuple):
         fix: The recommended change. It is None if no fault caused harm, or if no candidate clearly
             reduced the worst harm when the faults were rerun.
         config: What was read from the cluster's files, if the cluster came from files.
+        has_advice: False if the user has asked for the table alone, so that no change was tried.
     """
 
     scenario: Scenario
     rows: list[FaultRow]
     fix: Fix | None
     config: ClusterConfig | None = None
+    has_advice: bool = True
 
     @property
     def worst(self) -> FaultRow:
@@ -183,6 +185,7 @@ def build_fault_table(
     config: ClusterConfig | None = None,
     on_row: Callable[[FaultRow], None] | None = None,
     on_table: Callable[[FaultTable], None] | None = None,
+    with_advice: bool = True,
 ) -> FaultTable:
     """Simulate the usual faults on the cluster that the scenario `raw` describes.
 
@@ -195,10 +198,10 @@ def build_fault_table(
     seeds = range(first_seed, first_seed + seed_count(scenario.nodes))
     wanted = [(row, dict[str, str](), seeds) for row in empty]
     rows = runner._replace(on_row=on_row).run("Simulating the faults", wanted)
-    table = FaultTable(scenario, with_worst_lengths(rows), None, config)
+    table = FaultTable(scenario, with_worst_lengths(rows), None, config, with_advice)
     if on_table:
         on_table(table)
-    return table._replace(fix=find_fix(runner, config, table.rows))
+    return table._replace(fix=find_fix(runner, config, table.rows)) if with_advice else table
 
 
 def plan_fault_rows(

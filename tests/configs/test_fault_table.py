@@ -63,7 +63,9 @@ def simulate(monkeypatch):
     monkeypatch.setattr("capray.engines.process_pool.run_in_process_pool", run_local)
     monkeypatch.setattr("capray.configs.usual_faults.AFTER_DETECTION_US", 0)
 
-    def build(policy: str, settings: dict, *endings: str, length_s: int = 8) -> FaultTable:
+    def build(
+        policy: str, settings: dict, *endings: str, length_s: int = 8, with_advice: bool = False
+    ) -> FaultTable:
         def selected(*arguments):
             return [fault for fault in usual_faults(*arguments) if fault.name.endswith(endings)]
 
@@ -76,7 +78,9 @@ def simulate(monkeypatch):
         )
         config = ClusterConfig(policy=policy, nodes=3, settings=settings)
         with Engine(EngineConfig(engine="local"), "config") as engine:
-            return build_fault_table(config.scenario(), 0, engine, lambda *_: None, config)
+            return build_fault_table(
+                config.scenario(), 0, engine, lambda *_: None, config, with_advice=with_advice
+            )
 
     return build
 
@@ -197,8 +201,7 @@ def test_data_center_fault_crashes_all_nodes_of_the_data_center():
     assert (lost["kind"], lost["nodes"]) == ("crash-host", [0, 2, 4])
 
 
-def test_row_shows_the_worst_standby_and_conditions_see_every_standby(simulate, monkeypatch):
-    monkeypatch.setattr("capray.configs.fault_table.find_fix", lambda *_: None)
+def test_row_shows_the_worst_standby_and_conditions_see_every_standby(simulate):
     settings = {"standbys": [1, 2], "synchronous_standby_names": "FIRST 1 (1, 2)"}
     table = simulate("postgres", settings, "standby is isolated")
     [isolated] = table.rows
@@ -232,7 +235,7 @@ def test_faults_never_crash_an_external_etcd_node():
     ],
 )
 def test_disabled_syncs_lose_writes_in_a_power_failure(simulate, policy, safe, lazy):
-    table = simulate(policy, safe | lazy, "lose power for 10 s")
+    table = simulate(policy, safe | lazy, "lose power for 10 s", with_advice=True)
     assert table.violations(NO_LOSS) == [
         "lost_writes=0 is violated when all nodes lose power for 10 s"
     ]
@@ -246,10 +249,7 @@ def test_group_replication_secondary_crash_causes_only_a_short_outage(simulate):
     assert table.rows[0].outcome.outage_us < 5 * SECOND_US
 
 
-def test_without_failover_the_summary_reports_the_data_loss_of_a_manual_promotion(
-    simulate, monkeypatch
-):
-    monkeypatch.setattr("capray.configs.fault_table.find_fix", lambda *_: None)
+def test_without_failover_the_summary_reports_the_data_loss_of_a_manual_promotion(simulate):
     table = simulate("mysql", {}, "primary is isolated")
     assert 6 * SECOND_US < table.manual_promotion_loss_us <= 8 * SECOND_US
     assert "If you promote a replica by hand, you lose the" in summary(table)
@@ -298,7 +298,7 @@ def test_each_risk_outside_the_table_must_be_accepted_by_name():
 
 
 def test_a_failover_beside_a_live_primary_is_a_split_brain_that_loses_writes(simulate):
-    table = simulate("mysql", {"promote_after": "2s"}, "primary is isolated")
+    table = simulate("mysql", {"promote_after": "2s"}, "primary is isolated", with_advice=True)
     assert "Both sides acknowledge writes (split brain) if the primary is" in summary(table)
     assert table.violations(NO_LOSS) and table.manual_promotion_loss_us is None
     assert table.fix.settings == {"replication": "semisync", "rpl_semi_sync_source_timeout": "1h"}
@@ -327,7 +327,7 @@ def test_fix_is_rejected_if_another_fault_gets_a_worse_outcome(before, mended, o
 @pytest.mark.extended
 def test_quorum_is_recommended_only_together_with_a_third_replica(simulate):
     settings = {"replication_factor": 2, "write_consistency": "ONE"}
-    fix = simulate("cassandra", settings, "replica is isolated").fix
+    fix = simulate("cassandra", settings, "replica is isolated", with_advice=True).fix
     assert (fix.settings["replication_factor"], fix.settings["read_consistency"]) == ("3", "QUORUM")
     assert not any(fix.rows[0].outcome)
 

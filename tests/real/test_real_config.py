@@ -14,7 +14,16 @@ from capray.errors import InputError
 from capray.real import engine
 from capray.scenario.scenario import from_dict
 
-COMMAND = ("run", "--config", "redis.conf", "--config", "sentinel.conf", "--engine", "real")
+COMMAND = (
+    "run",
+    "--config",
+    "redis.conf",
+    "--config",
+    "sentinel.conf",
+    "--engine",
+    "real",
+    "--no-advice",
+)
 
 
 @pytest.fixture
@@ -29,7 +38,6 @@ def servers(tmp_path, monkeypatch):
     isolation = usual_faults.UsualFault("the primary is isolated", fault)
     monkeypatch.setattr(fault_table, "usual_faults", lambda *_: [isolation])
     monkeypatch.setattr(fault_table, "planned_faults", lambda *_: [])
-    monkeypatch.setattr(fault_table, "find_fix", lambda *_: None)
     monkeypatch.setattr(real_faults, "SIMULATED_SEEDS", 2)
     return state
 

@@ -18,7 +18,7 @@ from capray.commands.support.trial_options import (
 )
 from capray.configs.requirements import accept_unmodelled_keys, with_risks_of_faults
 from capray.engines.engine import EngineConfig
-from capray.errors import duration_us, refused_because, require_writable
+from capray.errors import duration_us, InputError, refused_because, require_writable
 from capray.scenario.faults import FIELD_DURATIONS
 from capray.scenario.toml_format import read_toml
 
@@ -110,22 +110,29 @@ def build_request(
 
 
 def start_run(
-    request: run.RunRequest, trial: NamedTrial, source: TrialSource, seeds: int | None
+    request: run.RunRequest,
+    trial: NamedTrial,
+    source: TrialSource,
+    seeds: int | None,
+    with_advice: bool = True,
 ) -> None:
     """Run one trial, `seeds` trials, or the usual faults if `--config` was given without a fault."""
     cut = source.cut
     if request.constraints and source.file and source.file.is_file() and not read_toml(source.file):
         reason = "the file is empty, and --require needs a scenario that names what to test"
         raise refused_because("scenario", str(source.file), reason)
-    if trial.config is not None:
-        if cut.shape is None and not (cut.fears or trial.scenario.faults or trial.story):
-            if seeds is not None:
-                reason = "the table of --config chooses its own seeds. Add --fault or --partition"
-                raise refused_because("seeds", seeds, reason)
-            from capray.commands.config_table import run_fault_table
+    has_fault = cut.shape is not None or cut.fears or trial.scenario.faults or trial.story
+    if trial.config is not None and not has_fault:
+        if seeds is not None:
+            reason = "the table of --config chooses its own seeds. Add --fault or --partition"
+            raise refused_because("seeds", seeds, reason)
+        from capray.commands.config_table import run_fault_table
 
-            run_fault_table(request, trial.config, trial.raw)
-            return
+        run_fault_table(request, trial.config, trial.raw, with_advice)
+        return
+    if not with_advice:
+        raise InputError("--no-advice is accepted only with --config FILE and without a fault")
+    if trial.config is not None:
         from capray.commands.support.config_options import note_config
 
         config = with_risks_of_faults(trial.config, (it.kind for it in trial.scenario.faults))
