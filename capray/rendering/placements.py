@@ -65,7 +65,8 @@ def describe_placements(scenario: Scenario, record: Record) -> Iterator[str]:
         text = f"{placement.role} on {name_nodes(placement.nodes)}"
         if len(faults) == 1 and (sides := _describe_sides(placement.nodes, faults[0])):
             text += f": {sides}"
-        yield f"{text} (set by {placement.setting})" if placement.setting else text
+        source = "an assumption that you can change with" if placement.alternatives else "set by"
+        yield f"{text} ({source} {placement.setting})" if placement.setting else text
 
 
 def placement_notes(scenario: Scenario, record: Record) -> list[str]:

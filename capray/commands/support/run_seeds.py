@@ -13,7 +13,12 @@ from functools import partial
 import msgspec
 
 from capray.choose.constraints import Constraint, parse_constraint
-from capray.commands.run import RunRequest, compute_user_measures, describe_tested_value
+from capray.commands.run import (
+    RunRequest,
+    check_assumed_roles,
+    compute_user_measures,
+    describe_tested_value,
+)
 from capray.commands.support.narrate_story import narrate_story
 from capray.commands.terminal.seeds_summary import (
     SeededTrial,
@@ -140,6 +145,7 @@ def _measure_trial(
         setup=list_setup(record, scenario, seeds),
         notes=fault_notes(scenario, record),
         unexpected=unexpected,
+        role_doubts=check_assumed_roles(request, scenario, record, custom),
     )
 
 
@@ -160,6 +166,9 @@ def _find_problems(
         elif unknown := [it for it in trials if constraint.why_unknown(it.measurement, is_story)]:
             reason = constraint.why_unknown(unknown[0].measurement, is_story)
             yield f"{constraint.text} cannot be confirmed in {count(unknown)}, because {reason}"
+        elif doubtful := [it for it in trials if constraint.text in it.role_doubts]:
+            reason = doubtful[0].role_doubts[constraint.text]
+            yield f"{constraint.text} cannot be confirmed in {count(doubtful)}, because {reason}"
         elif reason := why_requirements_cannot_pass(request.config):
             yield f"{constraint.text} cannot be confirmed, because {reason}"
     if failed := [trial for trial in trials if trial.unexpected]:

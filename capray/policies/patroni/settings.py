@@ -45,6 +45,10 @@ class PatroniSettings(ServerSettings, frozen=True):
         be promoted. The default is false, as in Patroni.
     synchronous_mode_strict: Whether commits also wait when no standby is available. The default is
         false, as in Patroni.
+    first_synchronous_standby: The node that is the synchronous standby when the trial begins.
+        Patroni chooses it at run time, regardless of zones (sync.py, current_state). The default,
+        chosen for capray, is -1, which means the standby with the lowest number. `capray run
+        --require` and the table of `--config` then also try other standbys.
     failsafe_mode: Whether a primary that cannot reach etcd stays the primary while it reaches all
         other members. The default is false, as in Patroni.
     use_pg_rewind: Whether a diverged server is rewound so that it can follow the primary. The
@@ -86,6 +90,7 @@ class PatroniSettings(ServerSettings, frozen=True):
     start_us: Time = 1_000_000
     start_jitter_us: int = 1_000_000
     full_disk: Literal["table", "wal"] = "table"
+    first_synchronous_standby: int = -1
 
     def servers(self, nodes: int) -> tuple[int, ...]:
         """Return the nodes that run PostgreSQL, the primary first. By default, all nodes do."""
@@ -99,12 +104,23 @@ class PatroniSettings(ServerSettings, frozen=True):
         """
         return self if self.etcd or zones < 3 else replace(self, etcd=(0, 1, 2))
 
+    def in_unequal_zones(self, sizes: tuple[int, ...]) -> PatroniSettings:
+        """Place etcd as with equal zones, because the first nodes are still in different zones."""
+        return self.in_zones(len(sizes))
+
     def checks(self, nodes: int) -> Iterator[Check]:
         yield from super().checks(nodes)
         accepts = f"distinct nodes from 0 to {nodes - 1}, or an empty list for all nodes"
         yield "etcd", are_distinct_nodes(self.etcd, nodes), accepts
         fine = self.synchronous_mode or not self.synchronous_mode_strict
         yield "synchronous_mode_strict", fine, "false unless synchronous_mode is true"
+        standbys = self.servers(nodes)[1:] if self.synchronous_mode else ()
+        accepts = "the node of a standby if synchronous_mode is true, or -1"
+        yield (
+            "first_synchronous_standby",
+            self.first_synchronous_standby in (-1, *standbys),
+            accepts,
+        )
 
     def with_adjusted_timeouts(self) -> PatroniSettings:
         """Return these settings with the `ttl`, `loop_wait` and `retry_timeout` that Patroni uses.
