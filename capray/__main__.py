@@ -2,6 +2,6 @@
 
 from __future__ import annotations
 
-from capray.commands.cli import main
+from capray.commands.cli import run_as_program
 
-main()
+run_as_program()

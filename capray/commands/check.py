@@ -460,13 +460,15 @@ def _timed(ask: Callable[[], Answer]) -> tuple[Answer, int]:
     """Call `ask`, and return its result and the CPU time that it took in nanoseconds."""
     # A search keeps all its objects until it ends, so garbage collection would free nothing and
     # would only waste time on traversing the loaded histories.
+    was_enabled = gc.isenabled()
     gc.disable()
     try:
         began = time.process_time_ns()
         answer = ask()
         return answer, time.process_time_ns() - began
     finally:
-        gc.enable()
+        if was_enabled:
+            gc.enable()
 
 
 def _remark(

@@ -7,6 +7,7 @@ Ctrl-C or SIGTERM.
 from __future__ import annotations
 
 import contextlib
+import gc
 import io
 import os
 import sys
@@ -37,6 +38,9 @@ def run_to_end(name: str, work: Callable[[], int | None]) -> NoReturn:
         contextlib.redirect_stdout(MainThreadStdout()),
         contextlib.ExitStack() as at_exit,
     ):
+        # Imports, metrics and reports create millions of objects, but few reference cycles.
+        at_exit.callback(gc.set_threshold, *gc.get_threshold())
+        gc.set_threshold(200_000, 20, 20)
         # Otherwise this command's notes would be stored with later results of the same process.
         at_exit.callback(NOTED.clear)
         try:
