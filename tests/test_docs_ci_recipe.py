@@ -7,7 +7,7 @@ import sys
 
 import pytest
 import yaml
-from support.doc_pages import ROOT
+from generators.doc_pages import ROOT
 
 SWEEP = """name = "mine"
 seeds = 1

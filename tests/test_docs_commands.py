@@ -14,9 +14,9 @@ from io import StringIO
 from pathlib import Path
 
 import pytest
+from generators.doc_pages import PAGES, ROOT, code_blocks, unload_page_modules
 from support.command_line import run_cli
 from support.doc_commands import PAGES_WITH_COMMANDS, prepare_folder_like_a_clone, record_calls
-from support.doc_pages import PAGES, ROOT, code_blocks, unload_page_modules
 
 from capray.scenario.links import Link
 from capray.scenario.scenario import Scenario, from_dict

@@ -21,8 +21,8 @@ from pathlib import Path
 from urllib.request import ProxyHandler, build_opener
 
 import pytest
+from generators.doc_pages import ROOT
 from support.doc_commands import PAGES_WITH_COMMANDS, prepare_folder_like_a_clone, record_calls
-from support.doc_pages import ROOT
 from support.sample_database import install_sample
 
 from capray.browser.course.exercise import fill_in_answer

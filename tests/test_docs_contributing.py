@@ -1,6 +1,6 @@
 """Check that the manual lists the parts that contributors can add."""
 
-from support.doc_pages import ROOT
+from generators.doc_pages import ROOT
 
 from capray.scenario.partition_shapes import SHAPES
 

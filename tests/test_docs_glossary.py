@@ -3,7 +3,7 @@
 import re
 
 import pytest
-from support.doc_pages import ROOT
+from generators.doc_pages import ROOT
 
 from capray.measures.measure import DEFINITIONS
 from capray.policies import POLICIES, load

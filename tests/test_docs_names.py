@@ -5,7 +5,7 @@ from functools import cache
 from pathlib import Path
 
 import pytest
-from support.doc_pages import PAGES, ROOT
+from generators.doc_pages import PAGES, ROOT
 
 TEXTS = [
     ROOT / "README.md",

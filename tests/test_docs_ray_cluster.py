@@ -11,7 +11,7 @@ import tomllib
 from pathlib import Path
 
 import pytest
-from support.doc_pages import ROOT, code_blocks
+from generators.doc_pages import ROOT, code_blocks
 
 from capray import Results
 

@@ -5,7 +5,7 @@ import tomllib
 
 import polars as pl
 import pytest
-from support.doc_pages import PAGES, ROOT
+from generators.doc_pages import PAGES, ROOT
 
 from capray import Results, vocabulary
 from capray.measures.measure import measure

@@ -7,7 +7,7 @@ import sys
 import tomllib
 
 import pytest
-from support.doc_pages import PAGES, ROOT, code_blocks
+from generators.doc_pages import PAGES, ROOT, code_blocks
 
 with (ROOT / "pyproject.toml").open("rb") as _settings:
     OVERRIDES = tomllib.load(_settings)["tool"]["mypy"]["overrides"]

@@ -6,7 +6,7 @@ import tomllib
 from pathlib import Path
 
 import pytest
-from support.doc_pages import code_blocks, unload_page_modules
+from generators.doc_pages import code_blocks, unload_page_modules
 
 from capray import Results
 from capray.errors import InputError

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
-from support.chromium import CHROMIUM, Browser, open_browser
+from generators.chromium import CHROMIUM, Browser, open_browser
 
 from capray.play.animation.select_compared_policies import build_session_from_file
 from capray.play.player_page import render_player_page

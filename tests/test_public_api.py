@@ -8,7 +8,7 @@ import sys
 import tomllib
 
 import pytest
-from support.doc_pages import ROOT
+from generators.doc_pages import ROOT
 
 import capray
 

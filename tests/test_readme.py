@@ -1,10 +1,4 @@
-"""The README's numbers and pictures match the stored results, and its links reach every page.
-
-`python tests/test_readme.py` reruns results/main-experiment and results/partition-duration, and then
-writes the generated parts of the README and of docs/main-experiment.md. With `--no-sweep`, it uses
-the stored results as they are. It never reruns results/cluster-size, results/loss-probability or
-trials on real servers.
-"""
+"""The README's numbers and pictures match the stored results, and its links reach every page."""
 
 from __future__ import annotations
 
@@ -16,10 +10,8 @@ from collections import Counter
 from pathlib import Path
 
 import pytest
-from msgspec.structs import replace
-from support.doc_pages import PAGES, ROOT, code_blocks
-from support.front_page import (
-    DURATIONS,
+from generators.doc_pages import PAGES, ROOT, code_blocks
+from generators.front_page import (
     GENERATED,
     LOSSES,
     PARTS,
@@ -31,7 +23,8 @@ from support.front_page import (
     pictures,
     summary,
 )
-from support.stored_real_trials import COLUMNS, REAL, compare_readme_rows
+from generators.stored_real_trials import COLUMNS, REAL, compare_readme_rows
+from msgspec.structs import replace
 
 import capray
 from capray.studies.partition_sweep import STANDBY_IN_MAJORITY, build_partition_sweep
@@ -45,7 +38,7 @@ pytestmark = pytest.mark.extended
 README, RESULTS = ROOT / "README.md", "results/main-experiment"
 MANUAL = ROOT / "docs" / "main-experiment.md"
 CASSANDRA_RF3 = "cassandra QUORUM, RF 3"
-ANEW = "run: python tests/test_readme.py"
+ANEW = "run: python docs/generate.py sweeps readme"
 SHOWN = ("record", "availability_during_minority", "stale_share_ordered_during", "lost_writes")
 
 
@@ -75,11 +68,12 @@ def test_the_single_trial_has_the_partition_and_the_workload_of_the_first_figure
     words = block.replace("\\\n", "").splitlines()[0].split()
     command = [sys.executable, "-m", *words, "--engine", "local"]
     output = " ".join(subprocess.check_output(command, cwd=ROOT, text=True).split())
-    cut = summary()
+    first_figure = summary()
     assert (
-        f"Workload {cut.stores[0].workload}" in output and f"{cut.nodes} simulated nodes" in output
+        f"Workload {first_figure.stores[0].workload}" in output
+        and f"{first_figure.nodes} simulated nodes" in output
     )
-    assert cut.length in words and f"minority ({cut.sides[0]} nodes)" in output
+    assert first_figure.length in words and f"minority ({first_figure.sides[0]} nodes)" in output
 
 
 def test_links_to_code_lead_to_the_definitions_that_they_name() -> None:
@@ -229,7 +223,7 @@ def test_figure_has_real_server_trials_below_and_above_the_failover_thresholds()
 
 
 def linked(page: Path) -> set[Path]:
-    """The pages that one leads to."""
+    """Return the pages to which a page links."""
     names = re.findall(r"\]\(([^):#]+\.md)", page.read_text())
     return {(page.parent / name).resolve() for name in names}
 
@@ -239,16 +233,3 @@ def test_every_docs_page_is_within_two_clicks_of_the_readme() -> None:
     assert not {page.resolve() for page in PAGES[1:] if page.parent.name == "docs"} - near.union(
         *map(linked, near)
     )
-
-
-if __name__ == "__main__":
-    if "--no-sweep" not in sys.argv:
-        sweep_command = [sys.executable, "-m", "capray", "sweep", "--fresh", "--out", RESULTS]
-        subprocess.run(sweep_command, cwd=ROOT, check=True)
-        script = [sys.executable, "experiments/by_partition_duration.py", "--seeds", "10"]
-        options = ["--engine", "tasks", "--fresh", "--out", str(DURATIONS.relative_to(ROOT))]
-        subprocess.run([*script, *options], cwd=ROOT, check=True)
-    for page in (README, MANUAL):
-        page.write_text(fill_generated_parts(page.read_text()))
-    for name, svg in pictures().items():
-        (ROOT / "docs" / name).write_text(svg)

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 import ray
-from support.doc_pages import ROOT, code_blocks
+from generators.doc_pages import ROOT, code_blocks
 from support.ray_lab import Lab
 
 import capray

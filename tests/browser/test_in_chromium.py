@@ -15,9 +15,9 @@ from functools import partial
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
-from support import chromium
+from generators import chromium
+from generators.chromium import CHROMIUM, open_browser
 from support.browser_samples import FIXED_SAMPLE, REQUEST_HANDLER_LINE, SAMPLE, line_of
-from support.chromium import CHROMIUM, open_browser
 
 from capray.browser.course.exercise import OURS, fill_in_answer, read_exercise
 from capray.browser.course.submissions import collect_answers, read_submission

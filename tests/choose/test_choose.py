@@ -7,9 +7,9 @@ import os
 import shlex
 
 import pytest
+from generators.command_outputs import with_output
+from generators.doc_pages import ROOT
 from support.command_line import run_cli
-from support.doc_pages import ROOT
-from support.docs_outputs import with_output
 
 from capray.choose.comparison_metrics import LOST, NO_WRITE
 from capray.choose.constraints import parse_constraint
@@ -132,7 +132,7 @@ PAUSED = "capray choose redis --nodes 3 --rate 8 --fault pause=3s --vary down_af
 def test_documented_output_matches_the_actual_output(answer, capsys):
     print_answer(answer)
     shown = f"<!-- {PAUSED} -->\n{with_output(PAUSED, capsys.readouterr().out)}<!-- end -->"
-    assert shown in PAGE.read_text(), "run: python tests/test_docs_tables.py"
+    assert shown in PAGE.read_text(), "run: python docs/generate.py"
     assert PAGE.read_text().count("<!-- capray choose") == 1, "another is held by no test"
 
 

@@ -8,7 +8,7 @@ from importlib import import_module
 from unittest import mock
 
 import pytest
-from support.doc_pages import PAGES, ROOT, code_blocks
+from generators.doc_pages import PAGES, ROOT, code_blocks
 
 import capray
 from capray._compat import imports

@@ -5,7 +5,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from support.doc_pages import ROOT, code_blocks
+from generators.doc_pages import ROOT, code_blocks
 
 from capray.policies import load
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 import yaml
-from support.doc_pages import ROOT, code_blocks
+from generators.doc_pages import ROOT, code_blocks
 
 pytestmark = pytest.mark.ray
 

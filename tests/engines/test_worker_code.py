@@ -11,8 +11,8 @@ import tomllib
 from pathlib import Path
 
 import pytest
+from generators.doc_pages import ROOT
 from ray import cloudpickle
-from support.doc_pages import ROOT
 
 from capray.engines import worker_bootstrap as bootstrap
 from capray.engines import worker_code

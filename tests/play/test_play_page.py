@@ -8,7 +8,7 @@ from pathlib import Path
 from threading import Thread
 
 import pytest
-from support.chromium import CHROMIUM, Browser, open_browser
+from generators.chromium import CHROMIUM, Browser, open_browser
 
 from capray.play.animation.select_compared_policies import (
     build_session_from_dict,

@@ -10,7 +10,7 @@ from threading import Thread
 from typing import Any
 
 import pytest
-from support.chromium import CHROMIUM, Browser, open_browser
+from generators.chromium import CHROMIUM, Browser, open_browser
 
 from capray.commands.support.narrate_story import operations_of
 from capray.play.animation.select_compared_policies import build_session_from_file

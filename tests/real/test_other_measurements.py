@@ -3,7 +3,7 @@
 import os
 
 import pytest
-from support.doc_pages import ROOT
+from generators.doc_pages import ROOT
 
 from capray.measures.measure import measure
 from capray.real.comparison import SIMULATED_SEEDS

@@ -4,7 +4,7 @@ import os
 
 import numpy as np
 import pytest
-from support.validation_tables import newest_draws, newest_schedules
+from generators.validation_tables import newest_draws, newest_schedules
 
 from capray.measures.measure import measure
 from capray.real.comparison import scenario_as_real_trial_began, with_fixed_length

@@ -4,8 +4,8 @@ import re
 import subprocess
 
 import pytest
+from generators.doc_pages import ROOT
 from support.command_line import run_cli
-from support.doc_pages import ROOT
 from support.stub_servers import InMemory
 
 from capray.errors import InputError

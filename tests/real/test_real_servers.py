@@ -8,7 +8,7 @@ import json
 import os
 
 import pytest
-from support.doc_pages import ROOT, code_blocks
+from generators.doc_pages import ROOT, code_blocks
 from support.real_servers import assert_kill_9_leaves_nothing, start_capray, successes_within
 
 import capray

@@ -7,8 +7,8 @@ from argparse import Namespace
 from functools import cache
 
 import pytest
+from generators.doc_pages import ROOT
 from msgspec.structs import replace
-from support.doc_pages import ROOT
 
 from capray.plain_data import Row
 from capray.real.agreement import NEVER

@@ -6,7 +6,7 @@ import subprocess
 from pathlib import Path
 from typing import NamedTuple
 
-from support.doc_pages import PAGES, ROOT, code_blocks
+from generators.doc_pages import PAGES, ROOT, code_blocks
 
 PAGES_WITH_COMMANDS = [
     page for page in PAGES if any(block.language == "sh" for block in code_blocks(page))

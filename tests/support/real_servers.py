@@ -7,7 +7,7 @@ import sys
 import time
 from pathlib import Path
 
-from support.doc_pages import ROOT
+from generators.doc_pages import ROOT
 
 FIRST_NODE_LOG = "dev/shm/trial0/node0/notes.log"
 

@@ -3,8 +3,7 @@
 import subprocess
 
 import pytest
-
-from support.doc_pages import ROOT
+from generators.doc_pages import ROOT
 
 
 def git_grep(release, options, paths):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from support.doc_pages import ROOT
+from generators.doc_pages import ROOT
 from support.tiny_sweep import TINY_SWEEP
 
 from capray import run_sweep

@@ -1,7 +1,7 @@
 """What the scripts under experiments/ share: each request has a directory of its own."""
 
 import pytest
-from support.doc_pages import PAGES, code_blocks
+from generators.doc_pages import PAGES, code_blocks
 
 from capray.commands.support.experiment_script_cli import (
     apply_script_options,

@@ -11,8 +11,8 @@ import sys
 from pathlib import Path
 
 import pytest
+from generators.chromium import CHROMIUM, open_browser
 from msgspec.structs import replace
-from support.chromium import CHROMIUM, open_browser
 
 from capray.commands.compare import compare_directories
 from capray.commands.support.live_page import WAIT_S, LivePage

@@ -9,8 +9,8 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from generators.doc_pages import code_blocks
 from support.command_line import run_cli
-from support.doc_pages import code_blocks
 
 from capray.commands.support.narrate_story import narrate_story
 from capray.errors import InputError

@@ -7,9 +7,9 @@ from functools import cache
 from typing import Any
 
 import pytest
+from generators.stored_real_trials import REAL
 from msgspec.structs import replace
 from support.command_line import run_cli
-from support.stored_real_trials import REAL
 
 from capray.choose.constraints import parse_constraint
 from capray.commands.terminal.trial_text import list_key_metrics

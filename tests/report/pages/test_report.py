@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from support.chromium import CHROMIUM, Browser, open_browser
+from generators.chromium import CHROMIUM, Browser, open_browser
 
 from capray.errors import show_us
 from capray.record.record import Record

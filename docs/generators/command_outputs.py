@@ -12,7 +12,7 @@ from unittest.mock import patch
 
 from capray.commands import cli
 from capray.play.site.incidents import chapters, file_of
-from support.doc_pages import code_blocks, markdown_table, unload_page_modules
+from generators.doc_pages import code_blocks, markdown_table, unload_page_modules
 
 # The manual omits the long replay commands of `capray choose` and the wall-clock time of a check.
 OMITTED_LINES = re.compile(

@@ -1,10 +1,7 @@
-"""Regenerate the manual's screenshots and its Kafka figure with `python tests/screenshots.py`."""
+"""Regenerate the manual's screenshots and its Kafka figure."""
 
 from pathlib import Path
 from tempfile import TemporaryDirectory
-
-from support.chromium import open_browser
-from support.doc_pages import ROOT, code_blocks
 
 from capray.commands.experiment import parse_request
 from capray.play.animation.select_compared_policies import build_session_from_file
@@ -14,24 +11,23 @@ from capray.play.site.story_presentation import load_presentation
 from capray.report.figures.static.canvas import render_svg_versions
 from capray.studies.kafka_unclean_election import draw_outcomes_svg
 from capray.sweep.run import run_sweep
-
-DOCS = ROOT / "docs"
+from generators.chromium import open_browser
+from generators.doc_pages import DOCS, code_blocks
 
 
 def draw_kafka_outcomes() -> None:
     """Run `capray experiment kafka`, and draw the outcomes of 100 messages into docs/."""
     _, sweep, _ = parse_request("kafka", [])
     with TemporaryDirectory() as folder:
-        _, rows = run_sweep(sweep, folder, engine="local")
-        rows = list(rows)
+        rows = list(run_sweep(sweep, folder, engine="local")[1])
     for name, svg in render_svg_versions(
         "kafka", lambda *style: draw_outcomes_svg(rows, *style)
     ).items():
         (DOCS / name).write_text(svg, encoding="utf-8")
 
 
-if __name__ == "__main__":
-    draw_kafka_outcomes()
+def take_screenshots() -> None:
+    """Open a story and the lesson in Chromium, and save their screenshots into docs/."""
     with TemporaryDirectory() as folder, open_browser() as browser:
         story, story_html, lesson = (
             Path(folder) / name for name in ("bicycle.toml", "bicycle.html", "lesson.html")

@@ -4,6 +4,7 @@ import textwrap
 from pathlib import Path
 from statistics import median
 
+from capray.plain_data import Row
 from capray.policies.profiles import all_profiles
 from capray.report.applicability import is_loss_measurable
 from capray.studies.differential import accuracy
@@ -11,7 +12,7 @@ from capray.studies.differential.partition_sides import tabulate_sides
 from capray.studies.differential.predictions import read_judged_schedules
 from capray.studies.framework.measured_vs_published import group_by
 from capray.sweep.results import Results
-from support.doc_pages import ROOT, markdown_table
+from generators.doc_pages import ROOT, markdown_table
 
 # These are the draws of random schedules, with the oldest first.
 DRAWS = (ROOT / "results/accuracy", ROOT / "results/accuracy-2")
@@ -22,7 +23,7 @@ def newest_draws() -> dict[str, Path]:
     return {line["policy"]: draw for draw in DRAWS for line in read_judged_schedules(draw)}
 
 
-def newest_schedules() -> list[dict]:
+def newest_schedules() -> list[Row]:
     """Return the schedules from which the manual and the README compute the models' errors."""
     newest = newest_draws()
     return [
@@ -49,7 +50,7 @@ def tabulate_errors() -> str:
 
 def tabulate_goals() -> str:
     """Compare the errors of the write outage with those of chance, and mark the missed goals."""
-    body = [("Goal", "", "at most 1.15", "at most 1.15", "at least 84%")]
+    body: list[tuple[str, ...]] = [("Goal", "", "at most 1.15", "at most 1.15", "at least 84%")]
     for name, schedules in (
         ("All eight databases", newest_schedules()),
         ("The second draw alone", read_judged_schedules(DRAWS[1])),
@@ -76,10 +77,10 @@ def list_known_differences() -> str:
     return "\n".join(items) + "\n"
 
 
-def _compare_procedure(simulated: list[dict], real: list[dict]) -> tuple[str, ...]:
+def _compare_procedure(simulated: list[Row], real: list[Row]) -> tuple[str, ...]:
     """Return the cells of one procedure. The simulated outage is bold if it misses the goal."""
 
-    def count_losses(rows: list[dict]) -> str:
+    def count_losses(rows: list[Row]) -> str:
         if not all(map(is_loss_measurable, rows)):
             return "not measurable"
         return f"{sum(bool(row['lost_writes']) for row in rows)} of {len(rows)}"

@@ -3,10 +3,11 @@
 from functools import cache
 from typing import NamedTuple
 
+from capray.plain_data import Row
 from capray.real.comparison import ComparedMetric, compare_with_simulation
 from capray.sweep.results import Results
 from capray.sweep.trial_replay import scenario_of_row
-from support.doc_pages import ROOT
+from generators.doc_pages import ROOT
 
 SIMULATED, REAL = ROOT / "results/main-experiment", ROOT / "results/main-experiment-real"
 TABLE_DURATION = "60s"
@@ -22,14 +23,14 @@ COLUMNS = (
 class RealRow(NamedTuple):
     """The real trial of one row of the README's table, and its metrics beside the simulated ones."""
 
-    trial: dict
+    trial: Row
     metrics: dict[str, ComparedMetric]
 
 
 @cache
 def compare_readme_rows() -> dict[str, RealRow]:
     """Compare each row of the first figure that has a real trial of the same scenario, by label."""
-    simulated = {}
+    simulated: dict[str, list[Row]] = {}
     for row in Results(SIMULATED).rows():
         simulated.setdefault(row["scenario"], []).append(row)
     real, compared = Results(REAL), {}

@@ -4,9 +4,10 @@ import json
 import textwrap
 from pathlib import Path
 
+from capray.plain_data import Row
 from capray.theme import format_duration, percent
-from support.doc_pages import markdown_table
-from support.docs_outputs import run
+from generators.command_outputs import run
+from generators.doc_pages import markdown_table
 
 SCENARIO = "--nodes 3 --rate 5 --partition isolate-leader --for {}s"
 PROMOTED = "promote_after=15s"
@@ -90,7 +91,7 @@ def tabulate_configurations(database: str, page: Path) -> str:
     return f"{introduction}\n\n{markdown_table(HEADING, body)}\n```sh\n{command}\n```\n"
 
 
-def format_cells(row: dict) -> list[str]:
+def format_cells(row: Row) -> list[str]:
     """Format a trial's metrics. An unknown metric raises an error instead of being shown as 0."""
     lost = f"{row['lost_writes']:,}"
     if row["lost_writes"]:

@@ -1,0 +1,117 @@
+"""Regenerate the generated parts of the README, the manual and the indexes.
+
+Without arguments, this runs every target except `sweeps`. An argument can also be the path of one
+page of the manual, whose tables and command outputs are then rewritten.
+"""
+
+import argparse
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+from generators import front_page, screenshots
+from generators.doc_pages import DOCS, PAGES, ROOT
+from generators.marked_parts import rewrite_page
+from generators.pictures import COPIED, draw_pictures
+from generators.reference_pages import reference_pages
+
+from capray.commands.maintenance import results_index, run_mitigations
+
+
+def rerun_sweeps() -> None:
+    """Rerun results/main-experiment and results/partition-duration."""
+    for command, folder in (
+        ("-m capray sweep", "main-experiment"),
+        ("experiments/by_partition_duration.py --seeds 10 --engine tasks", "partition-duration"),
+    ):
+        words = [sys.executable, *command.split(), "--fresh", "--out", f"results/{folder}"]
+        subprocess.run(words, cwd=ROOT, check=True)
+
+
+def store_mitigations() -> None:
+    """Simulate the mitigations of the incidents, and store their outcomes."""
+    if status := run_mitigations.main([]):
+        sys.exit(status)
+
+
+def write_indexes() -> None:
+    """Write the indexes of results/ and experiments/, and each stored result's plot."""
+    results_index.write_index(ROOT / "results", redraw_all=False)
+
+
+def write_readme() -> None:
+    """Write the numbers and figures of the README and of docs/main-experiment.md."""
+    for page in (ROOT / "README.md", DOCS / "main-experiment.md"):
+        page.write_text(front_page.fill_generated_parts(page.read_text()))
+    write_files(front_page.pictures())
+
+
+def write_pages() -> None:
+    """Write the tables and command outputs of every page of the manual."""
+    for page in PAGES[1:]:
+        rewrite_page(page)
+
+
+def write_reference() -> None:
+    """Write docs/reference/ from the docstrings and the command line's help."""
+    write_files(reference_pages())
+
+
+def write_pictures() -> None:
+    """Draw the manual's pictures, and copy those that it takes from results/."""
+    write_files(draw_pictures())
+    for name, source in COPIED.items():
+        shutil.copyfile(source, DOCS / name)
+
+
+def write_screenshots() -> None:
+    """Take the screenshots, which needs Chromium, and draw the figure of Kafka."""
+    screenshots.draw_kafka_outcomes()
+    screenshots.take_screenshots()
+
+
+def write_files(texts: dict[str, str]) -> None:
+    """Write each text to its path below docs/."""
+    for name, text in texts.items():
+        (DOCS / name).parent.mkdir(parents=True, exist_ok=True)
+        (DOCS / name).write_text(text)
+
+
+# The targets run in this order, because later ones read what earlier ones store.
+TARGETS = {
+    "sweeps": rerun_sweeps,
+    "mitigations": store_mitigations,
+    "indexes": write_indexes,
+    "readme": write_readme,
+    "pages": write_pages,
+    "reference": write_reference,
+    "pictures": write_pictures,
+    "screenshots": write_screenshots,
+}
+
+
+def main() -> None:
+    """Run the targets and rewrite the pages that the command line names."""
+    parser = argparse.ArgumentParser(
+        description=__doc__,
+        epilog="\n".join(f"  {name:<13}{run.__doc__}" for name, run in TARGETS.items()),
+        formatter_class=argparse.RawDescriptionHelpFormatter,
+    )
+    parser.add_argument("targets", nargs="*", metavar="TARGET", help="A page, or a name below.")
+    chosen = parser.parse_args().targets or TARGETS.keys() - {"sweeps"}
+    pages = {name: Path(name).resolve() for name in chosen if name not in TARGETS}
+    for name, page in pages.items():
+        if page not in PAGES[1:]:
+            accepted = f"a page in docs/, or one of {', '.join(TARGETS)}"
+            parser.exit(2, f"target: {name!r} is not accepted; it takes {accepted}\n")
+    for name, run in TARGETS.items():
+        if name in chosen:
+            print(f"Running the target {name}.", flush=True)
+            run()
+    for page in pages.values():
+        rewrite_page(page)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,173 @@
+"""Generate the manual's tables of metrics, packages, policies, presets and faults."""
+
+import ast
+import re
+import runpy
+import sys
+import textwrap
+from inspect import getdoc
+
+import capray
+from capray.errors import show_us
+from capray.measures.measure import DEFINED
+from capray.policies import POLICIES, load
+from capray.scenario.fault_kinds import KINDS
+from capray.scenario.latency.distributions import AnyDistribution, inverse_cdf_table
+from capray.scenario.links import DISKS, PRESETS
+from capray.scenario.membership_changes import CHANGES
+from capray.scenario.partition_shapes import NAMED, complete_partition, resolve
+from capray.studies import replace_member
+from capray.studies.framework.measured_vs_published import group_by
+from capray.studies.framework.study import read_study_results
+from capray.vocabulary import metric_column, metric_names
+from generators.doc_pages import ROOT, markdown_table
+
+PACKAGE = ROOT / "capray"
+READ_FROM = {"H": "History", "V": "Replica versions", "C": "Counters"}
+
+
+def tabulate_metrics(heading: str) -> str:
+    """Tabulate the definitions of one group of metrics, which the report also shows."""
+    found = []
+    for one in DEFINED[heading]:
+        names = ", ".join(
+            f"`{name}`"
+            + ("" if metric_column(name) == name else f" (stored as `{metric_column(name)}`)")
+            for name in metric_names(one.measure)
+        )
+        found.append((names, one.text, one.worse.capitalize(), READ_FROM[one.of], one.source))
+    return markdown_table(("Metric", "Definition", "Worse", "Computed from", "Source"), found)
+
+
+def tabulate_folders() -> str:
+    """Tabulate the packages in the order in which they may import.
+
+    The shared top-level modules need a docstring too, but get no row.
+    """
+    found = []
+    for name in runpy.run_path(str(ROOT / "tests/support/layers.py"))["MAY_IMPORT"]:
+        path = PACKAGE / f"{name}.py"
+        is_file = path.exists()
+        words = ast.get_docstring(
+            ast.parse((path if is_file else PACKAGE / name / "__init__.py").read_text())
+        )
+        assert words and len(words) > len(name) + 10, f"{name}/__init__.py says nothing"
+        if not is_file:
+            found.append((f"`{name}/`", " ".join(words.split("\n\n")[0].split())))
+    return markdown_table(("Folder", "What it holds"), found)
+
+
+def list_public_names() -> str:
+    """Return the names of `capray.__all__` as a paragraph."""
+    names = ", ".join(f"`{name}`" for name in sorted(capray.__all__, key=str.casefold))
+    return textwrap.fill(names, 100) + "\n"
+
+
+def tabulate_policies() -> str:
+    """Tabulate what every policy models, with a link to the policy's reference page."""
+    found = []
+    for name in POLICIES:
+        introduction = first_paragraph(sys.modules[load(name).__module__])
+        subject = re.match(r"This policy models (.+?)\.( |$)", introduction)
+        assert subject, f'The docstring of {name} must begin with "This policy models".'
+        found.append((f"[`{name}`](reference/policies/{name}.md)", subject[1]))
+    return markdown_table(("Policy", "What it models"), found)
+
+
+def tabulate_replacement_orders() -> str:
+    """Tabulate the stored outcomes of both orders of replacing one of three servers."""
+    answers = read_study_results(ROOT / "results" / "ci-members").answers
+    of_three = [one for one in answers if (one["servers"], one["dead"]) == (3, 1)]
+    found = []
+    for label, group in group_by(of_three, lambda one: one["store"]).items():
+        by_order = {one["order"]: one for one in group}
+        if label.startswith(("etcd", "ZooKeeper")):
+            added, removed = by_order[replace_member.ADD], by_order[replace_member.REMOVE]
+            found.append(
+                (
+                    label,
+                    replace_member.format_case_cell(added),
+                    replace_member.format_case_cell(removed),
+                    added["rule"],
+                )
+            )
+    return markdown_table(("Configuration", "Add first", "Remove first", "Reason"), found)
+
+
+def tabulate_links() -> str:
+    """Tabulate the latencies of the link presets."""
+    found = []
+    for name, (link, source) in PRESETS.items():
+        times = [link.by_class.get("write", link.latency), link.latency]
+        shown = [
+            show_us(round_time(link.floor_us + quantile_us(one, share)))
+            for one in times
+            for share in (0.5, 0.99)
+        ]
+        far = sorted({us for row in link.regions for us in row} - {0})
+        between = ", ".join(show_us(us) for us in far) or "none"
+        found.append((f"`{name}`", *shown, between, source))
+    heading = (
+        "Preset",
+        "Write messages, median",
+        "Write messages, p99",
+        "Other messages, median",
+        "Other messages, p99",
+        "Added delays between regions",
+        "Source of the measurements",
+    )
+    return markdown_table(heading, found)
+
+
+def tabulate_disks() -> str:
+    """Tabulate the fsync latencies of the disk presets."""
+    return markdown_table(
+        ("Preset", "Median fsync latency", "p99 fsync latency"),
+        [
+            (f"`{name}`", *(show_us(round_time(quantile_us(one, share))) for share in (0.5, 0.99)))
+            for name, one in DISKS.items()
+        ],
+    )
+
+
+def tabulate_fault_kinds() -> str:
+    """Tabulate the kinds of faults, except the membership changes, which have their own table."""
+    found = [
+        (f"`{name}`", first_paragraph(kind)) for name, kind in KINDS.items() if name not in CHANGES
+    ]
+    return markdown_table(("`kind`", "Effect"), found)
+
+
+def tabulate_shapes() -> str:
+    """Tabulate the partition topologies, with the equivalent groups or links of five nodes."""
+    found = []
+    for name, shape in NAMED.items():
+        cut = resolve(name, 5, 0, regions=("a", "b", "c"))
+        groups = "\\|".join(",".join(map(str, group)) for group in cut.groups)
+        links = [
+            f"{a}-{b}" if (b, a) in cut.blocked else f"{a}>{b}"
+            for a, b in sorted(cut.blocked)
+            if a < b or (b, a) not in cut.blocked
+        ]
+        whole = cut.groups and set(cut.blocked) == set(complete_partition(cut.groups).blocked)
+        same = groups if whole else ", ".join(links)
+        equivalent = same and f"`{same}`"
+        if shape.select:
+            equivalent += " in three zones" if shape.by_zone else ", for example"
+        found.append((f"`{name}`", first_paragraph(shape.cut), equivalent))
+    return markdown_table(("`shape`", "Topology", "Equivalent for 5 nodes with leader 0"), found)
+
+
+def first_paragraph(one: object) -> str:
+    """Return the first paragraph of an object's docstring as one line."""
+    return " ".join((getdoc(one) or "").partition("\n\n")[0].split())
+
+
+def quantile_us(one: AnyDistribution, share: float) -> int:
+    """Return a quantile of a latency distribution in microseconds."""
+    return inverse_cdf_table(one).draw(int(share * 2**64))
+
+
+def round_time(us: int) -> int:
+    """Round a time to two significant digits."""
+    return int(float(f"{us:.2g}")) if us else 0
