@@ -172,6 +172,8 @@ def _advice(table: FaultTable) -> list[str]:
         details = _bullets("To apply the change:", describe.fix_steps(table))
         details += _bullets("Price of the change:", describe.fix_prices(table))
         lines += ["", *details] if details else []
+    if racks := describe.rack_advice(table):
+        lines += ["", *_wrap(racks)]
     if remedies := describe.remedies(table):
         lines += ["", *_bullets("Remedies that were not simulated:", remedies)]
     return lines

@@ -130,7 +130,7 @@ def _describe_doubt(row: FaultRow, config: ClusterConfig | None) -> str:
 
 def caveats(table: FaultTable) -> list[str]:
     """Return the sentences on what the cells of the table do not show."""
-    sentences = []
+    sentences = list(dict.fromkeys(map(_describe_worst_case, table.rows)))
     both = [row for row in table.rows if row.has("both_sides_acknowledge")]
     if both:
         names = dict.fromkeys(row.fault.name for row in both if not row.fault.is_short)
@@ -151,6 +151,25 @@ def caveats(table: FaultTable) -> list[str]:
     trials = (trial for row in table.rows for trial in row.all_trials)
     sentences += dict.fromkeys(note for it in trials for note in it.get("known_differences", ()))
     return list(filter(None, sentences))
+
+
+def _describe_worst_case(row: FaultRow) -> str:
+    """Say which site or minority stops writes for the whole fault, or return ""."""
+    case = row.fault.case
+    if case is None or not row.lasts_whole_fault:
+        return ""
+    if not row.fault.site:
+        return (
+            "The worst minority holds several replicas of one key, and other keys may keep working."
+        )
+    if "shape" in row.fault.fault:
+        return ""
+    condition = case.condition and f", if {case.condition}"
+    return f"The worst {row.fault.site} to lose has {_name_nodes(case.nodes)}{condition}."
+
+
+def _name_nodes(nodes: Sequence[int]) -> str:
+    return f"{'nodes' if len(nodes) > 1 else 'node'} {join_names(list(map(str, nodes)))}"
 
 
 def _describe_unsettled_trials(rows: Sequence[FaultRow]) -> list[str]:
@@ -199,11 +218,11 @@ def _describe_manual_promotion(table: FaultTable) -> str:
 def fix_sentence(table: FaultTable) -> str:
     """Describe what the recommended change of settings achieved when the faults were rerun with it.
 
-    If no change helped, the text says so. It is empty if the faults caused no harm, or if the user
-    wants no advice.
+    If no change helped, the text says so. It is empty if the faults caused no harm, if the user
+    wants no advice, or if `rack_advice` takes its place.
     """
     if table.fix is None:
-        if not (table.has_advice and any(table.worst.outcome)):
+        if table.rows_with_racks or not (table.has_advice and any(table.worst.outcome)):
             return ""
         return "None of the usual changes of settings improved this result without a worse harm."
     fixed = worst_of_family(table.fix.rows, table.worst.fault)
@@ -245,6 +264,24 @@ def fix_sentence(table: FaultTable) -> str:
     return f"The change below {effect} in a rerun of every fault.{cost} {CHECKS[table.fix.check]}"
 
 
+def rack_advice(table: FaultTable) -> str:
+    """Recommend racks if they are missing, and say what a rerun of the sites' faults showed."""
+    if not table.rows_with_racks:
+        return ""
+    longest = max(table.rows_with_racks, key=lambda row: row.outcome.outage_us)
+    level = f" at {longest.level}" if longest.level else ""
+    site = longest.fault.site
+    if longest.lasts_whole_fault or longest.outlasts_trial:
+        effect = f"writes{level} still fail {_describe_outage(longest)} if {longest.fault.name}"
+    else:
+        limit = format_duration(max(longest.outcome.outage_us, LEAST_OUTAGE_US))
+        effect = f"the loss or isolation of a {site} stops writes for at most {limit}"
+    return (
+        f"Replicas are placed regardless of the {site}s, so one {site} can hold most replicas of a key. "
+        f"In a rerun with rack-aware placement, {effect}. {advice_of(table.scenario.policy).rack_steps}"
+    )
+
+
 def fix_lines(fix: Fix) -> list[str]:
     """Return the configuration lines of a fix, each group under a comment that names its file."""
     return [line for file, lines in fix.lines.items() for line in (f"# {file}", *lines)]
@@ -273,7 +310,24 @@ def remedies(table: FaultTable) -> list[str]:
     if table.config is None or not (table.has_advice and any(table.worst.outcome)):
         return []
     advice = advice_of(table.scenario.policy)
-    return list(advice.remedies(table.scenario.policy_settings, table.config))
+    return [
+        *_recommend_third_site(table),
+        *advice.remedies(table.scenario.policy_settings, table.config),
+    ]
+
+
+def _recommend_third_site(table: FaultTable) -> Iterator[str]:
+    """Yield a remedy if the cluster survives the crash of a node, but not of one of its two sites."""
+    crashes = [row for row in table.rows if row.lasts_whole_fault and "nodes" in row.fault.fault]
+    fragile_levels = {row.level for row in crashes if not row.fault.site}
+    faults = [row.fault for row in crashes if row.level not in fragile_levels]
+    for site in dict.fromkeys(
+        it.site for it in faults if len({case.nodes for case in it.cases}) == 2
+    ):
+        yield (
+            f"With two {site}s, every majority depends on one of them. Use three, of which "
+            "each holds less than half of the voters or replicas."
+        )
 
 
 def fix_steps(table: FaultTable) -> list[str]:
@@ -363,7 +417,8 @@ def footnotes(table: FaultTable) -> list[str]:
         *_describe_other_lengths(table),
         f"Each cell shows {basis}.",
     ]
-    if any(row.other_trials for row in table.rows):
+    notes += _describe_cases(table)
+    if any(row.other_trials and not row.fault.cases for row in table.rows):
         notes.append(
             f"Each kind of {advice_of(table.scenario.policy).follower} is tried that often."
         )
@@ -382,6 +437,18 @@ def footnotes(table: FaultTable) -> list[str]:
         )
     advice = advice_of(table.scenario.policy)
     return [*notes, *filter(None, [advice.describe_disabled_syncs(table.scenario.policy_settings)])]
+
+
+def _describe_cases(table: FaultTable) -> Iterator[str]:
+    """Yield the sentences on the sites and the keys that were tried."""
+    if sites := list(dict.fromkeys(row.fault.site for row in table.rows if row.fault.site)):
+        yield f"Each {join_names(sites)} is tried that often."
+    keys = max((case.keys for row in table.rows for case in row.fault.cases), default=1)
+    if keys > 1:
+        yield (
+            "To include the keys with the worst placement, faults of several nodes use up to "
+            f"{max(keys, table.scenario.workload.keys)} keys, with more requests if necessary."
+        )
 
 
 def _describe_other_lengths(table: FaultTable) -> Iterator[str]:
@@ -431,7 +498,7 @@ def _format_setting(name: str, value: object) -> str:
         or name == "priorities"
     ):
         return format_value(value)
-    return f"{'nodes' if len(value) > 1 else 'node'} {join_names(list(map(str, value)))}"
+    return _name_nodes(value)
 
 
 def unlisted_keys(config: ClusterConfig) -> str:
@@ -459,6 +526,7 @@ def as_json(
         "manual_promotion_loss_us": table.manual_promotion_loss_us,
         "summary": " ".join(filter(None, [headline(table), warning(table), *caveats(table)])),
         "fix": fix,
+        "rack_advice": rack_advice(table) or None,
         "remedies": remedies(table),
         "violations": table.violations(constraints),
     }
@@ -473,6 +541,8 @@ def _row_as_json(row: FaultRow) -> dict[str, Any]:
         "name": row.fault.name,
         "consistency": row.level or None,
         "fault": row.fault.fault,
+        "case": row.fault.case
+        and {"keys": row.fault.case.keys, "settings": dict(row.fault.case.settings)},
         "write_outage_us": worst(row.write_outage_us, OUTAGE),
         "outage_lasts_whole_fault": row.lasts_whole_fault,
         "outage_outlasts_trial": row.outlasts_trial,

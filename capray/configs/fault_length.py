@@ -12,6 +12,9 @@ from collections.abc import Collection, Mapping
 from typing import Any
 
 from capray.choose.constraints import Constraint
+from capray.measures.inputs.phases import FaultTimeline
+from capray.measures.inputs.trial_data import TrialData
+from capray.measures.service.outages import OutageFinder
 from capray.record.record import Record
 from capray.replica import SECOND
 
@@ -55,6 +58,23 @@ def find_lasting_harms(record: Record, largest: Collection[int], end_us: int) ->
         "sides_diverge": len({is_largest for _, is_largest in served}) > 1,
         "is_partition": bool(window.groups),
     }
+
+
+def find_partial_stalls(record: Record, metrics: Mapping[str, Any], end_us: int) -> list[str]:
+    """Return the flags `writes_stall` and `reads_stall` if an outage spans the fault's second half.
+
+    This finds the stall of a single shard or data centre, which the successes of the others hide
+    from `find_lasting_harms`.
+    """
+    half_us = (end_us - record.faults[0].at) // 2
+    flags = []
+    for kind in ("write", "read"):
+        if (metrics.get(f"gap_{kind}_us") or 0) >= half_us:
+            timeline = FaultTimeline(record.faults, record.nodes)
+            outage = OutageFinder(TrialData(record.history, timeline, record=record)).longest(kind)
+            if outage and outage.since <= end_us - half_us and outage.until >= end_us:
+                flags.append(f"{kind}s_stall")
+    return flags
 
 
 def why_fault_is_too_short(constraint: Constraint, trial: Mapping[str, Any]) -> str:

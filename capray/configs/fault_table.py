@@ -13,10 +13,11 @@ from typing import NamedTuple
 
 from capray.choose.constraints import Constraint
 from capray.configs.advice import LONGEST_DETECTION_US, advice_of
-from capray.configs.advice.find_fix import Fix, find_fix
+from capray.configs.advice.find_fix import Fix, find_fix, try_racks
 from capray.configs.cluster import ClusterConfig
 from capray.configs.fault_length import why_fault_is_too_short
 from capray.configs.fault_trials import (
+    REQUESTS_PER_SECOND,
     FaultRow,
     FaultRunner,
     Progress,
@@ -46,7 +47,6 @@ from capray.scenario.workload import override_workload
 from capray.theme import format_duration
 
 DAY_US = 24 * 3600 * SECOND
-REQUESTS_PER_SECOND = 15  # This is the total of all clients, so that large clusters stay fast.
 
 
 class FaultTable(NamedTuple):
@@ -59,6 +59,7 @@ class FaultTable(NamedTuple):
             reduced the worst harm when the faults were rerun.
         config: What was read from the cluster's files, if the cluster came from files.
         has_advice: False if the user has asked for the table alone, so that no change was tried.
+        rows_with_racks: If the placement of replicas ignores the sites, their rows without that flaw.
     """
 
     scenario: Scenario
@@ -66,6 +67,7 @@ class FaultTable(NamedTuple):
     fix: Fix | None
     config: ClusterConfig | None = None
     has_advice: bool = True
+    rows_with_racks: Sequence[FaultRow] = ()
 
     @property
     def worst(self) -> FaultRow:
@@ -75,15 +77,20 @@ class FaultTable(NamedTuple):
     def manual_promotion_loss_us(self) -> int | None:
         """The period whose writes are lost if an operator replaces an isolated leader by hand.
 
-        These are the writes that the leader acknowledges in isolation, because no follower has
-        them. The result is None if the cluster fails over by itself or has nothing to promote.
+        These are the writes that the leader acknowledges in isolation, because no follower outside its
+        site has them. The result is None if the cluster fails over by itself or has nothing to promote.
         """
         row = next((row for row in self.rows if row.fault.fault.get("shape") == LEADER_ALONE), None)
         has_follower = len(self.scenario.placement("k0")) > 1
         if not (row and has_follower and advice_of(self.scenario.policy).has_manual_promotion):
             return None
         periods = [trial["write_time_by_side_us"] for trial in row.all_trials]
-        return None if any(rest for _, rest in periods) else max(own for own, _ in periods)
+        if any(rest for _, rest in periods):
+            return None
+        # A synchronous follower in the leader's site lets the leader go on acknowledging writes.
+        sites = [row for row in self.rows if row.fault.site and "shape" in row.fault.fault]
+        periods += [trial["write_time_by_side_us"] for row in sites for trial in row.all_trials]
+        return int(max(own for own, rest in periods if not rest))
 
     @property
     def risks(self) -> dict[str, str]:
@@ -201,7 +208,10 @@ def build_fault_table(
     table = FaultTable(scenario, with_worst_lengths(rows), None, config, with_advice)
     if on_table:
         on_table(table)
-    return table._replace(fix=find_fix(runner, config, table.rows)) if with_advice else table
+    if not with_advice:
+        return table
+    fix = find_fix(runner, config, table.rows)
+    return table._replace(fix=fix, rows_with_racks=try_racks(runner, config, rows))
 
 
 def plan_fault_rows(

@@ -11,8 +11,9 @@ from typing import Any, NamedTuple
 from msgspec.structs import replace
 
 from capray.configs.advice import Settings
-from capray.configs.fault_length import READS, find_lasting_harms
-from capray.configs.usual_faults import UsualFault
+from capray.configs.fault_length import READS, find_lasting_harms, find_partial_stalls
+from capray.configs.usual_faults import MINORITY, UsualFault
+from capray.configs.worst_cases import EXAMINED_KEYS
 from capray.engines.engine import Engine
 from capray.errors import InputWarning, TrialFailure, TrialsFailed
 from capray.measures.conditions import never_ended
@@ -23,11 +24,16 @@ from capray.record.record import Record
 from capray.replica import SECOND
 from capray.scenario.fault_kinds.planned import ALLOWANCE_US
 from capray.scenario.scenario import Scenario, from_dict
+from capray.scenario.workload import override_workload
 
 # A shorter time without a write is only the distance between two requests.
 LEAST_OUTAGE_US = 2 * SECOND
 # Another length gets a row of its own if it is worse by more than this and by a twentieth.
 LEAST_EXCESS_US = SECOND
+REQUESTS_PER_SECOND = 15  # This is the total of all clients, so that large clusters stay fast.
+# The load grows with the keys up to this factor, so that each key's outage is timed precisely.
+MOST_LOAD_FACTOR = 4
+LEAST_RATE_PER_KEY = 0.5  # With these requests per second, no key goes unwritten during a fault.
 Progress = Callable[[str, int, int], None]  # the stage, the finished trials and all its trials
 OUTAGE = "gap_write_us"  # This is the column of the metric `write_outage`.
 # The metric that a trial needs for each field of `Outcome`.
@@ -127,8 +133,17 @@ class FaultRow(NamedTuple):
 
 
 def worst_row(rows: Sequence[FaultRow]) -> FaultRow:
-    """Return the row with the most lost writes, then the longest outage, then most stale reads."""
-    return max(rows, key=lambda row: row.outcome)
+    """Return the row with the most lost writes, then the longest outage, then most stale reads.
+
+    If both a site and an arbitrary minority stop writes for the whole fault, the site counts as
+    worse, because it is the likelier fault.
+    """
+    worst = max(rows, key=lambda row: row.outcome)
+    is_tie = worst.lasts_whole_fault and not (worst.outcome.lost_us or worst.outlasts_trial)
+    if is_tie and worst.fault.name.startswith(MINORITY):
+        sites = [row for row in rows if row.fault.site and row.lasts_whole_fault]
+        return max(sites, key=lambda row: row.outcome, default=worst)
+    return worst
 
 
 def with_worst_lengths(rows: Sequence[FaultRow]) -> list[FaultRow]:
@@ -184,7 +199,7 @@ def measure_fault_trial(scenario: Scenario, record: Record) -> dict[str, Any]:
     - `loses_all_writes`: a crash lost as many writes as preceded it, so a server that has run for
       longer may lose more.
     - `writes_resume`: the largest side acknowledged a write in the last quarter of the fault. Of two
-      nodes, that is the one without the isolated leader.
+      nodes, that is the one without the isolated leader. No shard or data centre stalled.
     - `both_sides_acknowledge`: several sides acknowledged writes during the fault.
     - `both_sides_write`: they did so in the same period.
     - `write_time_by_side_us`: for how much of the fault each side went on acknowledging writes.
@@ -205,8 +220,10 @@ def measure_fault_trial(scenario: Scenario, record: Record) -> dict[str, Any]:
     inside = [[at for at in times if at < end_us] for times in sides]
     during = list(filter(None, inside))
     earlier = sum((op.complete or 0) < window.at for op in writes)
+    stalls = find_partial_stalls(record, metrics, end_us)
     return metrics | {
         **find_lasting_harms(record, largest, end_us),
+        **dict.fromkeys(stalls, True),
         "unfinished_restart": f"The rolling restart did not finish, because {window.note}."
         if metrics.get("restart_time_censored")
         else "",
@@ -215,7 +232,8 @@ def measure_fault_trial(scenario: Scenario, record: Record) -> dict[str, Any]:
         ),
         "writes_before": earlier > 0,
         "loses_all_writes": not window.groups and 0 < earlier <= (metrics["lost_writes"] or 0),
-        "writes_resume": any(late_us <= at < end_us for at in serving),
+        "writes_resume": any(late_us <= at < end_us for at in serving)
+        and "writes_stall" not in stalls,
         "both_sides_acknowledge": len(during) > 1,
         "both_sides_write": len(during) > 1
         and max(times[0] for times in during) < min(times[-1] for times in during),
@@ -241,6 +259,9 @@ class FaultRunner(NamedTuple):
     def scenario(self, settings: Settings, fault: UsualFault | None = None) -> Scenario:
         """Return the cluster with changed settings. Raises InputError if they do not fit."""
         raw = {**self.raw, "settings": {**self.raw["settings"], **settings}}
+        if fault and fault.case:
+            raw["workload"] = self._workload_with_keys(fault.case.keys)
+            raw["settings"] |= fault.case.settings
         if fault and fault.fields:
             raw = {name: raw[name] for name in raw if name != "duration"} | dict(fault.fields)
         if fault and fault.requests:
@@ -253,6 +274,20 @@ class FaultRunner(NamedTuple):
             steps = len(fault.fault["nodes"]) if fault.is_rolling_restart else 0
             duration_us = scenario.load_us + steps * ALLOWANCE_US
             return replace(scenario, duration_us=duration_us, until_settled=False).resolved()
+
+    def _workload_with_keys(self, keys: int) -> Raw:
+        """Return the workload with at least this many keys, and with enough requests for them."""
+        cluster = self.scenario({})
+        fields: Raw = self.raw.get("workload", {})
+        if keys == 1:
+            return fields
+        keys = max(keys, cluster.workload.keys)
+        total = max(
+            REQUESTS_PER_SECOND * min(keys, MOST_LOAD_FACTOR),
+            LEAST_RATE_PER_KEY * min(keys, EXAMINED_KEYS),
+        )
+        rate = max(cluster.workload.rate, total / cluster.nodes)
+        return override_workload(fields, {"keys": keys, "rate": rate})
 
     def run(
         self, stage: str, wanted: Sequence[tuple[FaultRow, Settings, Sequence[int]]]

@@ -57,6 +57,11 @@ def render_page(
             "<p>With this change, the same faults have these results:</p>",
             _table(table.fix.rows, None, config),
         ]
+    if racks := describe.rack_advice(table):
+        parts += [
+            f"<h2>Missing racks</h2><p>{_text(racks)}</p>",
+            _table(table.rows_with_racks, None, config),
+        ]
     parts += [
         _list("<h2>Remedies that were not simulated</h2>", describe.remedies(table)),
         f"<h2>Method</h2><p>{_text(' '.join(describe.footnotes(table)))}</p>",

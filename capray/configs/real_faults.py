@@ -190,7 +190,7 @@ class RealFaultRun:
             if not row.fault.is_planned or _can_stop(self.runner.scenario({}, row.fault), database)
         ]
         # A real trial strikes one node for one length, and so do the simulations beside it.
-        self.rows = [row.with_fault(variants=(), other_lengths_us=()) for row in rows]
+        self.rows = [row.with_fault(variants=(), cases=(), other_lengths_us=()) for row in rows]
         names = {row.fault.name for row in self.rows}
         self.skipped = [*dict.fromkeys(r.fault.name for r in all_rows if r.fault.name not in names)]
         self.jobs = [

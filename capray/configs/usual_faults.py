@@ -2,16 +2,24 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 import msgspec
 
 from capray.configs.advice import LONGEST_DETECTION_US, advice_of
 from capray.configs.cluster import as_deployed
+from capray.configs.worst_cases import (
+    FaultCase,
+    minority_cases,
+    replicas_by_datacenter,
+    site_cases,
+    sites_of,
+)
 from capray.policies import load
 from capray.policies.profiles import profile_of
 from capray.replica import SECOND
+from capray.replica.sites import DATACENTER
 from capray.replica.tcp import RTO_MAX_US
 from capray.scenario.fault_kinds import kind_named
 from capray.scenario.scenario import DEFAULT_AFTER_US, Scenario
@@ -24,6 +32,7 @@ PAUSE_US = 10 * SECOND
 GLITCH_US = 6 * SECOND
 TIMEOUT_MARGIN = 0.15  # Partitions are tried at least this fraction below and above each timeout.
 ROLLING = "the nodes restart one after another"
+MINORITY = "a minority"
 LEADER_ALONE = "leader|rest"
 LAST_WRITE_US = 20_000  # This leaves time for a commit on a LAN.
 USUAL_LENGTH_US = 90 * SECOND
@@ -44,6 +53,9 @@ class UsualFault(NamedTuple):
         fields: Further fields of the scenario, such as its duration.
         other_lengths_us: The shorter lengths with which a long partition is tried too.
         shortened_from: In such a shorter partition, the name of the long one.
+        site: The kind of site that the fault strikes, such as "zone", or "".
+        cases: The placements that are tried in addition to `variants`.
+        case: The one of the `cases` that `fault` describes, if any.
     """
 
     name: str
@@ -54,6 +66,9 @@ class UsualFault(NamedTuple):
     fields: Mapping[str, Any] = {}
     other_lengths_us: tuple[int, ...] = ()
     shortened_from: str = ""
+    site: str = ""
+    cases: tuple[FaultCase, ...] = ()
+    case: FaultCase | None = None
 
     @property
     def family(self) -> str:
@@ -78,8 +93,14 @@ class UsualFault(NamedTuple):
         return kind_named(self.fault.get("kind", "")).is_procedure
 
     def for_each_role(self) -> list[UsualFault]:
-        """Return this fault once for each role that it can strike."""
-        return [self._replace(fault=self.fault | own) for own in self.variants or [{}]]
+        """Return this fault once for each role and each placement that it can strike."""
+        roles = [self._replace(fault=self.fault | own, case=None) for own in self.variants]
+        return [*roles, *map(self.in_case, self.cases)] or [self]
+
+    def in_case(self, case: FaultCase) -> UsualFault:
+        """Return this crash or partition with the nodes of a case."""
+        own = {"shape": _isolate(case.nodes)} if "shape" in self.fault else _crash(case.nodes)
+        return self._replace(fault=self.fault | own, case=case)
 
     def for_each_length(self) -> list[UsualFault]:
         """Return this fault, followed by the same fault with each of its other lengths."""
@@ -153,6 +174,10 @@ def usual_faults(scenario: Scenario, external_nodes: Collection[int] = ()) -> li
     target: int | str = "leader" if leader else holders[0]
     faults = {f"{first} crashes": _crash([target])}
     variants: dict[str, list[dict[str, Any]]] = {}
+    if not leader:  # The data centres can differ in their numbers of replicas.
+        local_replicas = replicas_by_datacenter(scenario, holders)
+        variants[f"{first} crashes"] = [_crash(nodes[:1]) for nodes in local_replicas]
+    cases: dict[str, tuple[FaultCase, ...]] = {}
     followers = _distinct_followers(scenario, holders) if leader and len(holders) > 1 else []
     if followers:
         crashes = [_crash([node]) for node in followers]
@@ -165,13 +190,14 @@ def usual_faults(scenario: Scenario, external_nodes: Collection[int] = ()) -> li
         groups = [holders, *filter(None, [*roles.values(), sorted(external_nodes)])]
         variants |= (partitions := _minority_partitions(scenario, groups, followers))
         faults |= {name: own[0] for name, own in partitions.items()}
+        for with_leader in (True, False) if leader else (True,):
+            if found := tuple(minority_cases(scenario, groups[1:], with_leader)):
+                name = f"{_name_minority(leader, with_leader)} is isolated"
+                cases[name] = found
+                faults[name] = {"shape": _isolate(found[0].nodes)}
     for name, nodes in roles.items():
         if own := [node for node in nodes if node not in external_nodes]:
             faults[f"{advice.roles[name]} crashes"] = _crash(own[-1:])
-    datacenters = advice.datacenters(settings, scenario.nodes)
-    if len(datacenters) > 1:
-        largest = max(datacenters, key=len)
-        faults["a data center is lost"] = _crash(largest)
     pause = {"kind": "pause", "nodes": [target], "for_us": PAUSE_US}
     short = {f"{first} pauses for {PAUSE_US // SECOND} s": pause}
     if scenario.nodes > 1:
@@ -183,17 +209,47 @@ def usual_faults(scenario: Scenario, external_nodes: Collection[int] = ()) -> li
         short[f"all nodes lose power for {PAUSE_US // SECOND} s"] = power_failure
     timing = {"at_us": START_US, "for_us": fault_length_us(scenario)}
     lengths_us = critical_lengths_us(scenario)
-    return [
+    rows = [
         UsualFault(
             name,
             timing | fault,
             name in short,
             _last_write(scenario, holders[0], fault),
-            tuple(variants[name]) if len(variants.get(name, ())) > 1 else (),
+            tuple(variants.get(name, ()))
+            if name in cases or len(variants.get(name, ())) > 1
+            else (),
             other_lengths_us=lengths_us if "shape" in fault and name not in short else (),
+            cases=cases.get(name, ()),
         )
         for name, fault in (faults | short).items()
     ]
+    return sorted([*rows, *site_faults(scenario, external_nodes)], key=lambda row: row.is_short)
+
+
+def site_faults(scenario: Scenario, external_nodes: Collection[int] = ()) -> Iterator[UsualFault]:
+    """Yield a crash and a partition for each kind of site, with every site among their cases."""
+    timing = {"at_us": START_US, "for_us": fault_length_us(scenario)}
+    last_write = _last_write(scenario, scenario.placement("k0")[0], _crash([]))
+    for kind, sites in sites_of(scenario, external_nodes).items():
+        word = "data center" if kind == DATACENTER else kind  # `--json` has released this spelling.
+        cases = tuple(site_cases(scenario, sites))
+        # Real servers run a single case.
+        largest = max(cases, key=lambda case: len(case.nodes))
+        crash = UsualFault(f"a {word} is lost", timing, requests=last_write, site=word, cases=cases)
+        yield crash.in_case(largest)
+        if len(sites) == 2 and not external_nodes:  # Isolating either site is the same partition.
+            largest = FaultCase(sites[0], max(case.keys for case in cases))
+            cases = (largest, *(case for case in cases if case.settings))
+        # Other rows already isolate single nodes with the shorter lengths.
+        lengths_us = critical_lengths_us(scenario) if max(map(len, sites)) > 1 else ()
+        yield UsualFault(
+            f"a {word} is isolated",
+            timing | {"shape": _isolate(largest.nodes)},
+            other_lengths_us=lengths_us,
+            site=word,
+            cases=cases,
+            case=largest,
+        )
 
 
 def planned_faults(
@@ -285,9 +341,9 @@ def _minority_partitions(
         firsts = distinct if len(distinct) > 1 else [n for n in holders if n != leader][-1:]
         grown = (_isolate(_grow_minority(n, groups, scenario.nodes, leader)) for n in firsts)
         without = list(dict.fromkeys(grown)) if word else []
-    with_name = f"a minority with the {word}" if word else "a minority"
+    with_name = _name_minority(word, with_leader=True)
     is_single = not with_leader and "," not in "".join(without)
-    without_name = f"a {follower}" if is_single else f"a minority without the {word}"
+    without_name = f"a {follower}" if is_single else _name_minority(word, with_leader=False)
     named = {f"{with_name} is isolated": with_leader, f"{without_name} is isolated": without}
     # With two nodes, isolating the follower is the same partition as isolating the leader.
     return {
@@ -295,6 +351,10 @@ def _minority_partitions(
         for name, shapes in named.items()
         if shapes and scenario.nodes > 2
     }
+
+
+def _name_minority(leader: str, with_leader: bool) -> str:
+    return f"{MINORITY} {'with' if with_leader else 'without'} the {leader}" if leader else MINORITY
 
 
 def _grow_minority(

@@ -65,11 +65,36 @@ def test_random_nodes_depend_on_the_seed_and_on_earlier_partitions_only() -> Non
 
 @pytest.mark.parametrize(
     ("typed", "nodes"),
-    [("crash-host,node=2", (2,)), ("crash-process,zone=b", (1, 4)), ("pause,zone=2", (2, 5))],
+    [
+        ("crash-host,node=2", (2,)),
+        ("crash-process,zone=b", (1, 4)),
+        ("pause,zone=2", (2, 5)),
+        ("crash-zone,zone=b", (1, 4)),
+    ],
 )
 def test_a_named_fault_hits_the_node_or_zone_of_its_option(typed, nodes) -> None:
     fault = {"at": "1s", **parse_fault_profile(typed).fields(), "for_us": 1}
     assert simulate(scenario_with() | {"faults": [fault]}).faults[0].nodes == nodes
+
+
+def test_isolate_zone_takes_a_zone_but_no_node() -> None:
+    profile = parse_fault_profile("isolate-zone=1s,zone=c")
+    fault = {"at": "1s", **profile.fields()}
+    assert simulate(scenario_with() | {"faults": [fault]}).faults[0].groups[0] == (2, 5)
+    assert profile.describe(has_leader=True).startswith("zone c is partitioned from the others")
+    with pytest.raises(InputError, match="NAME=VALUE: zone"):
+        parse_fault_profile("isolate-zone,node=1")
+
+
+def test_a_group_takes_ranges_of_nodes() -> None:
+    assert resolve("us-1=0-2,6|eu=3 - 5", 7, 0) == resolve("us-1=0,1,2,6|eu=3,4,5", 7, 0)
+    assert resolve("0-2", 7, 0).blocked == ((0, 2), (2, 0))
+
+
+@pytest.mark.parametrize("shape", ["2-0|rest", "0-3|3-6", "0|1-7", "0|1-999999999", "0-|rest"])
+def test_a_range_must_ascend_within_the_cluster_and_overlap_no_other(shape) -> None:
+    with pytest.raises(InputError, match="groups of distinct nodes from 0 to 6"):
+        from_dict(scenario_with({"shape": shape}))
 
 
 @pytest.mark.parametrize("seed", range(3))

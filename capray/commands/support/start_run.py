@@ -18,7 +18,7 @@ from capray.commands.support.trial_options import (
 )
 from capray.configs.requirements import accept_unmodelled_keys, with_risks_of_faults
 from capray.engines.engine import EngineConfig
-from capray.errors import duration_us, InputError, refused_because, require_writable
+from capray.errors import InputError, duration_us, refused_because, require_writable
 from capray.scenario.faults import FIELD_DURATIONS
 from capray.scenario.toml_format import read_toml
 

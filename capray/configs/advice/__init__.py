@@ -63,6 +63,7 @@ class Advice:
         at_most: The settings whose value in a fix is a maximum, so that a smaller value stays.
         prices: For each setting in the fixes, a sentence on the costs that the table does not show.
         steps: For a setting, what the user must also do to change an existing cluster.
+        rack_steps: Sentences on how to apply the change of `missing_racks`, and on its price.
         also_varied: The settings that `capray choose --config` varies besides the policy's usual
             ones, each with its values. An empty tuple means all values.
         example_names: The words in the lines that stand for a name of the user's own.
@@ -80,6 +81,7 @@ class Advice:
     at_most: ClassVar[tuple[str, ...]] = ()
     prices: ClassVar[Mapping[str, str]] = {}
     steps: ClassVar[Mapping[str, str]] = {}
+    rack_steps: ClassVar[str] = ""
     also_varied: ClassVar[Mapping[str, tuple[str, ...]]] = {}
     example_names: ClassVar[tuple[str, ...]] = ()
     flag: ClassVar[str] = "--{key}={value}"
@@ -134,8 +136,21 @@ class Advice:
         return max([self.detection_us(settings), *times_us])
 
     def datacenters(self, settings: Any, nodes: int) -> Sequence[Sequence[int]]:
-        """Return the nodes of each data center."""
+        """Return the nodes of each data center, unless `Scenario.sites` already lists them."""
         return (range(nodes),)
+
+    def roles_in_site(
+        self, settings: Any, nodes: int, site: Sequence[int]
+    ) -> Mapping[str, Mapping[str, Any]]:
+        """Return settings that gather in one site the roles that the database assigns at run time.
+
+        Each key is a clause about the site, such as "it holds both leaders".
+        """
+        return {}
+
+    def missing_racks(self, settings: Any) -> Settings:
+        """Return the change that makes the placement of replicas respect zones or racks, if any."""
+        return {}
 
     def follower_role(self, settings: Any, node: int) -> object:
         """Return a value that differs between followers whose failures have different effects."""

@@ -21,7 +21,8 @@ from capray.configs.fault_trials import (
     worst_of_family,
     worst_row,
 )
-from capray.configs.usual_faults import UsualFault, usual_faults
+from capray.configs.usual_faults import UsualFault, site_faults, usual_faults
+from capray.configs.worst_cases import replica_sets
 from capray.errors import InputError, duration_us
 from capray.replica import SECOND
 from capray.scenario.scenario import Scenario
@@ -104,10 +105,42 @@ def find_fix(runner: FaultRunner, config: ClusterConfig, rows: list[FaultRow]) -
             for row in same_level
         ]
         verified = with_worst_lengths(runner.run("Verifying the fix", wanted))
+        if worst.fault.site and column == 1 and _stalls(verified) - _stalls(same_level):
+            continue  # Surviving the rare loss of a site is not worth an outage in every restart.
         if is_improvement(worst, worst_of_family(verified, worst.fault), verified, column):
             lines, check = checked_lines(config, settings)
             return Fix(settings, lines, verified, runner.scenario(settings), check)
     return None
+
+
+def _stalls(rows: Sequence[FaultRow]) -> set[str]:
+    """Return the names of the crashes and stops of one node during which writes never resume."""
+    single = (row for row in rows if len(row.fault.fault.get("nodes", ())) == 1)
+    return {row.fault.name for row in single if row.lasts_whole_fault}
+
+
+def try_racks(
+    runner: FaultRunner, config: ClusterConfig, rows: Sequence[FaultRow]
+) -> list[FaultRow]:
+    """Rerun the faults of sites with replicas that are spread over the sites, unless they are.
+
+    The result is also empty if every key is on the same nodes, so that racks would change nothing.
+    """
+    scenario = runner.scenario({})
+    settings = advice_of(config.policy).missing_racks(scenario.policy_settings)
+    sites = [row for row in rows if row.fault.site]
+    if not (settings and sites) or len(set(map(frozenset, replica_sets(scenario)))) == 1:
+        return []
+    try:
+        faults = site_faults(runner.scenario(settings), config.external_nodes)
+    except InputError:  # For example, a data centre has fewer nodes than the replication factor.
+        return []
+    changed = {fault.name: fault for fault in faults}
+    wanted = [
+        (_after_change(row, changed.get(row.fault.name)), settings, list(row.trials))
+        for row in sites
+    ]
+    return with_worst_lengths(runner.run("Trying racks", wanted))
 
 
 def _after_change(row: FaultRow, changed: UsualFault | None) -> FaultRow:
@@ -115,7 +148,9 @@ def _after_change(row: FaultRow, changed: UsualFault | None) -> FaultRow:
     if changed is None:
         return row
     variants = changed.variants or row.fault.variants
-    return row.with_fault(variants=variants, other_lengths_us=changed.other_lengths_us)
+    return row.with_fault(
+        variants=variants, cases=changed.cases, other_lengths_us=changed.other_lengths_us
+    )
 
 
 def is_improvement(worst: FaultRow, fixed: FaultRow, rows: Sequence[FaultRow], column: int) -> bool:
@@ -132,7 +167,10 @@ def is_improvement(worst: FaultRow, fixed: FaultRow, rows: Sequence[FaultRow], c
     # Two faults often cause the same outage, and shortening one of them is still worth having.
     reduced = after if column == 0 else fixed.outcome[column]
     is_harmless = not any(any(row.outcome[:column]) for row in rows)
-    return is_harmless and after <= before and reduced <= IMPROVEMENT * before
+    # Outages that last for the whole fault differ only by chance.
+    is_tie = column == 1 and bool(worst.fault.site) and worst.lasts_whole_fault
+    is_no_worse = after <= before or (is_tie and not any(row.outlasts_trial for row in rows))
+    return is_harmless and is_no_worse and reduced <= IMPROVEMENT * before
 
 
 def _rank(outcome: Outcome, column: int) -> float:
