@@ -51,8 +51,8 @@ class RecommendationText:
         scenarios = [item.scenario for item in self.settings]
         stores = dict.fromkeys(policy_name(item.policy, scenarios[0].nodes) for item in scenarios)
         sizes = _join_with_or({item.nodes for item in scenarios})
-        regions = {min(len(item.regions), item.nodes) or 1 for item in scenarios}
-        areas = "zones" if all(item.zones for item in scenarios) else "regions"
+        regions = {min(len(set(item.regions)), item.nodes) or 1 for item in scenarios}
+        areas = "zones" if all(item.has_zones for item in scenarios) else "regions"
         where = f" in {_join_with_or(regions)} {areas}" if max(regions) > 1 else ""
         has_leader = scenarios[0].policy_class.has_leader
         faults = [fear.describe(has_leader) for fear in self.found.trials.question.fears]

@@ -131,7 +131,7 @@ def fill_question_defaults(question: TuningQuestion) -> TuningQuestion:
     ]
     fears = question.fears
     zones = all(cluster.zones for cluster in calm)
-    regions = all(cluster.regions and not cluster.zones for cluster in calm)
+    regions = all(cluster.regions and not cluster.has_zones for cluster in calm)
     if not fears and not any(cluster.raw.get("faults") for cluster in singles):
         sizes = {cluster.nodes for cluster in calm}
         fears = tuple(default_fault_profiles(regions, bool(question.beside), sizes, zones))

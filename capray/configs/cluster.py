@@ -13,9 +13,12 @@ import msgspec
 from capray.configs.entries import Entry, Section, last_entry
 from capray.configs.entries import Place as Place  # noqa: PLC0414
 from capray.errors import InputError, InputWarning, duration_us
+from capray.replica.sites import site_order
 from capray.scenario.fault_kinds import kind_named
 from capray.scenario.fault_kinds.planned import ALLOWANCE_US
+from capray.scenario.links import link_preset
 from capray.scenario.scenario import from_dict
+from capray.scenario.zones import nodes_in_zones
 
 ASSUMED_NODES = 3
 
@@ -62,6 +65,9 @@ class ClusterConfig(msgspec.Struct, frozen=True, kw_only=True, dict=True):
             as `grace`.
         unread_stop_keys: The hooks and grace periods that capray found but could not use.
         composition: The number of nodes of each role in words, if some nodes hold no data.
+        lacks_racks: Whether the database could spread its replicas over racks, but the files give
+            it none. A scenario's zones then do not become racks.
+        zones: The sizes of the sites that the files name but that the database ignores.
 
     >>> config = ClusterConfig(policy="etcd", nodes=3, settings={"election_timeout": "2s"})
     >>> simulate(config.scenario(duration="1s"), seed=1).nodes
@@ -92,6 +98,8 @@ class ClusterConfig(msgspec.Struct, frozen=True, kw_only=True, dict=True):
     stop_settings: dict[str, Any] = {}
     unread_stop_keys: list[str] = []
     composition: str = ""
+    lacks_racks: bool = False
+    zones: list[int] = []
 
     def scenario(self, **fields: Any) -> dict[str, Any]:
         """Return a scenario for this cluster, as plain data that `simulate` takes.
@@ -110,9 +118,27 @@ class ClusterConfig(msgspec.Struct, frozen=True, kw_only=True, dict=True):
         settings = {**self.settings, **overrides} if isinstance(overrides, dict) else overrides
         if fields.get("nodes") == self.nodes - len(self.external_nodes):
             fields["nodes"] = self.nodes  # The caller has counted only the cluster's own nodes.
+        if zones := self._zones_with(fields):
+            fields["zones"] = zones
+            if self.lacks_racks and isinstance(settings, dict):
+                settings.setdefault("zones_as_racks", False)
         return self.with_planned_stops(
             {"policy": self.policy, "nodes": self.nodes, **fields, "settings": settings}
         )
+
+    def _zones_with(self, fields: Mapping[str, Any]) -> Any:
+        """Return the zones of a scenario that has the given fields."""
+        if "zones" not in fields:
+            # Another size, or a link with its own regions, replaces the layout in the files.
+            link = fields.get("link", "lan")
+            has_no_regions = isinstance(link, str) and not link_preset(link).regions
+            return self.zones if has_no_regions and fields.get("nodes") in (None, self.nodes) else 0
+        zones = fields["zones"]
+        own_nodes = self.nodes - len(self.external_nodes)
+        if self.external_nodes and nodes_in_zones(zones) == own_nodes and min(zones) > 0:
+            zones = list(zones)  # Only the last node's zone can grow without moving another node.
+            zones[site_order(tuple(zones))[-1]] += len(self.external_nodes)
+        return zones
 
     def with_planned_stops(self, scenario: dict[str, Any]) -> dict[str, Any]:
         """Return a scenario whose clean stops and rolling restarts are those of this deployment.
@@ -217,6 +243,8 @@ class Draft:
     only_after_failover: list[str] = field(default_factory=list)
     placed_elsewhere: set[str] = field(default_factory=set)
     composition: str = ""
+    lacks_racks: bool = False
+    zones: list[int] = field(default_factory=list)
 
     @property
     def entries(self) -> list[Entry]:

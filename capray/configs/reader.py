@@ -148,6 +148,8 @@ def _read(
         stop_settings=stop_settings,
         unread_stop_keys=unread_stop_keys,
         composition=draft.composition,
+        lacks_racks=draft.lacks_racks,
+        zones=draft.zones,
     )
     texts = {path: text for loader in loaders for path, (_, text) in loader.texts.items()}
     unread, disputed = frozenset(draft.unread_settings), frozenset(draft.disputed_settings)

@@ -103,7 +103,7 @@ class Cluster:
     Args:
         policy: The model of a replication protocol. `capray policies` lists the names.
         nodes: The number of nodes, which are numbered from 0.
-        zones: The number of availability zones, or 0 for none. Node `i` is in zone `i % zones`.
+        zones: The number of availability zones, or the size of each zone, as in `Scenario`.
         link: The network links: a preset's name, a `Link`, or a table as in a scenario file.
         disk: The disks' latency: a preset's name, a distribution, or a table as in a scenario file.
         seed: The seed of all random choices.
@@ -137,7 +137,7 @@ class Cluster:
         policy: str = "zookeeper",
         nodes: int = 5,
         *,
-        zones: int = 0,
+        zones: int | tuple[int, ...] = 0,
         link: str | Link | dict[str, Any] = "lan",
         disk: str | AnyDistribution | dict[str, Any] = "ssd",
         seed: int = 0,
@@ -278,7 +278,7 @@ class Cluster:
         scenario = self.scenario
         if not isinstance(fault, Fault):
             fault = fault_from_dict(fault)
-        for problem in () if scenario.zones else missing_zone_problems(fault):
+        for problem in () if scenario.has_zones else missing_zone_problems(fault):
             raise InputError(problem)
         fault = _fault_without_timing(fault).numbered(scenario.nodes, scenario.regions)
         for problem in fault.problems(

@@ -50,7 +50,7 @@ class RealFault:
         leader = network.find_leader(is_current=True) if fault.what.is_planned else None
         leader = network.find_leader() if leader is None else leader
         self.nodes, self.leader, self.now = network.scenario.nodes, leader or 0, fault.at_us
-        self.struck = fault.targets(self.leader, {}, self.nodes, network.scenario.zones)
+        self.struck = fault.targets(self.leader, {}, self.nodes, network.scenario.regions)
         earlier_custom_faults = sum(window.kind not in KINDS for window in network.windows)
         self.stream = Stream(network.plan.seed, "fault", earlier_custom_faults)
         earlier_kinds = [window.kind for window in network.windows]

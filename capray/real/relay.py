@@ -53,6 +53,7 @@ class PacketPath:
 
     def __init__(self, scenario: Scenario, seed: int) -> None:
         self.link = link = scenario.link_used
+        self.places = scenario.places
         self.stream = Stream(seed, "relay")
         self.latency = inverse_cdf_table(link.latency)
         self.between = {ends: inverse_cdf_table(times) for ends, times in link.pairs().items()}
@@ -65,8 +66,9 @@ class PacketPath:
             return []
         copies = 2 if self._happens(self.link.duplication) else 1
         regions = max(1, len(self.link.regions))
-        latency = self.between.get((link[0] % regions, link[1] % regions), self.latency)
-        arrival_us = now_us + self.link.distance_us(*link) + latency.drawn(self.stream.word())
+        src, dst = self.places(*link)
+        latency = self.between.get((src % regions, dst % regions), self.latency)
+        arrival_us = now_us + self.link.distance_us(src, dst) + latency.drawn(self.stream.word())
         overtaken_for_us = 0
         for rule in (rule for rule in self.rules.values() if link in rule.links):
             if self._happens(rule.loss):

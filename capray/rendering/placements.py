@@ -14,6 +14,7 @@ from capray.errors import InputWarning
 from capray.policies.profiles import profile_of
 from capray.record.record import FaultWindow, Record
 from capray.replica.profile import Placement
+from capray.replica.sites import ZONE
 from capray.report.prose.trial_headline import is_partial_partition
 from capray.scenario.scenario import Scenario
 from capray.sweep.grid import Sweep, build_trial_scenario, points
@@ -41,10 +42,11 @@ def name_zones(nodes: Collection[int], scenario: Scenario | None) -> str:
     """Return a name such as `zones b,c` if `nodes` are exactly those zones, and otherwise ""."""
     if scenario is None or not scenario.zones:
         return ""
-    zones = sorted({node % scenario.zones for node in nodes})
-    if set(nodes) != {node for node in range(scenario.nodes) if node % scenario.zones in zones}:
+    members = dict(zip(scenario.regions, scenario.sites[ZONE]))
+    zones = [name for name, own in members.items() if own[0] in nodes]
+    if set(nodes) != {node for name in zones for node in members[name]}:
         return ""
-    names = ",".join(scenario.regions[zone] for zone in zones)
+    names = ",".join(zones)
     return f"{'zone' if len(zones) == 1 else 'zones'} {names}"
 
 

@@ -12,6 +12,8 @@ from typing import Any, ClassVar, Final
 
 import msgspec
 
+from capray.errors import invalid_value
+
 # The kinds of messages. A link can have a separate latency distribution for each kind, which the
 # model of probabilistically bounded staleness (PBS) needs.
 WRITE: Final = 0
@@ -192,4 +194,22 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
         Raises:
             InputError: A setting contradicts the zones.
         """
+        return self
+
+    def in_unequal_zones(self, sizes: tuple[int, ...]) -> Settings:
+        """Adapt these settings to availability zones of different sizes.
+
+        Args:
+            sizes: The number of nodes in each zone. The nodes take the zones in turn, and skip a
+                zone that is full.
+
+        Returns:
+            The settings to run with. By default the settings are unchanged.
+
+        Raises:
+            InputError: A setting contradicts the zones, or the policy adapts only to equal zones.
+        """
+        if self.in_zones(len(sizes)) != self:
+            accepts = "a number of zones, because the policy's settings lack in_unequal_zones"
+            raise invalid_value("zones", list(sizes), accepts)
         return self

@@ -35,7 +35,7 @@ if TYPE_CHECKING:
 OF_RESULT = "of result"  # the column that names a row's result in a comparison
 WORKLOAD = "workload in words"  # The column that describes a point's workload for captions.
 TOTAL_WORKLOAD = "total workload in words"  # The same, with the rate of the whole cluster.
-ZONES = "zone count"  # The column with the number of zones, if a point has zones.
+ZONES = "zone count"  # The column with the number or the sizes of the zones, if a point has zones.
 LINE_NAME = "line name"  # The column with a display name that leaves out the swept values.
 BROKE = "what broke"  # the column that describes a point's faults other than the partition
 DEFAULT_DEADLINE_US = 1_000_000  # capray.scenario.workload.Workload.deadline_us

@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
 from capray.errors import show_us
+from capray.replica.sites import site_count
 from capray.scenario.fault_kinds import KINDS
 from capray.scenario.faults import Fault, placed_by_leader
 from capray.scenario.links import Link
@@ -29,7 +30,7 @@ MEANS = tuple(name for name in Fault.__struct_fields__ if name not in WHEN)
 def find_contradictions(scenario: Scenario) -> Iterator[str]:
     """Yield a note for each contradiction or unused field in a valid scenario."""
     regions, settings = len(scenario.link_used.regions), scenario.policy_settings
-    centres = getattr(settings, "datacenters", 1)
+    centres = site_count(getattr(settings, "datacenters", 1))
     if regions and centres % regions and regions % centres:
         yield (
             f"datacenters {centres} and a link of {regions} regions do not agree: node i is in "

@@ -134,12 +134,16 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
         return cast(tuple[int, ...], self.nodes)
 
     def targets(
-        self, leader: int, roles: Mapping[int, str], count: int = 0, zones: int = 0
+        self,
+        leader: int,
+        roles: Mapping[int, str],
+        count: int = 0,
+        zones: int | tuple[str, ...] = 0,
     ) -> tuple[int, ...]:
         """Return the nodes that the fault strikes, given the leader and the nodes' current roles.
 
         `follower` is the first node in the role of a follower, or else the first other node. The
-        leader's zone also depends on the cluster's numbers of nodes and zones, `count` and `zones`.
+        leader's zone also depends on the number of nodes, `count`, and on `zones` as in `zone_of`.
         """
         if zones and LEADER_ZONE in self.nodes:
             return zone_of(leader, count, zones)
@@ -196,7 +200,7 @@ def _numbers(node: int | str, count: int, regions: tuple[str, ...]) -> tuple[int
     numbers = (LEADER,) if node == WHO_LEADS else resolve_nodes(node, count, regions, LEADER)
     if not numbers:
         prefix = ZONE if node.startswith(ZONE) else "dc:"
-        named = "".join(f", {prefix}{name}" for name in regions)
+        named = "".join(f", {prefix}{name}" for name in dict.fromkeys(regions))
         raise invalid_value(
             "fault.nodes", node, f"nodes from 0 to {count - 1}, leader, follower{named}"
         )

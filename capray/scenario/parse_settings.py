@@ -115,4 +115,6 @@ def _typed(value: Any, kind: Any) -> Any:
     many = get_origin(kind) is tuple
     if value == "none" and (many or type(None) in get_args(kind)):
         return () if many else None
+    if isinstance(value, str) and "," in value:  # A setting may take either a number or a list.
+        many = many or any(get_origin(choice) is tuple for choice in get_args(kind))
     return value.split(",") if many and isinstance(value, str) else value

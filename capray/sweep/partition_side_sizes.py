@@ -7,23 +7,31 @@ from __future__ import annotations
 
 from itertools import combinations
 
+from capray.replica.sites import Layout, site_order
 from capray.scenario.faults import placed_by_leader
 from capray.scenario.partition_shapes import ResolvedPartition, resolve
 from capray.scenario.partition_shapes import needs_zones as needs_zones  # noqa: PLC0414
 from capray.scenario.zones import ZONE_NAMES
 
 
-def _resolve_with_first_leader(shape: str, nodes: int, zones: int) -> ResolvedPartition:
+def _resolve_with_first_leader(shape: str, nodes: int, zones: Layout) -> ResolvedPartition:
     """Compute the sides and blocked links of a partition topology, assuming that node 0 leads.
 
     The result is empty if the topology `shape` refers to availability zones and `zones` is 0.
     """
     if needs_zones(shape) and not zones:
         return ResolvedPartition((), ())
-    return resolve(shape, nodes, 0, regions=ZONE_NAMES[:zones])
+    return resolve(shape, nodes, 0, regions=tuple(ZONE_NAMES[zone] for zone in site_order(zones)))
 
 
-def side_sizes(shape: str, nodes: int, zones: int = 0) -> tuple[int, ...]:
+def describe_zones(zones: Layout) -> str:
+    """Return a phrase such as `3 zones` or `2 zones (4+2 nodes)`."""
+    if isinstance(zones, int):
+        return f"{zones} zones"
+    return f"{len(zones)} zones ({'+'.join(map(str, zones))} nodes)"
+
+
+def side_sizes(shape: str, nodes: int, zones: Layout = 0) -> tuple[int, ...]:
     """Return the number of nodes on each side of a partition, smallest side first.
 
     The result is empty for a partial partition, in which nodes of different sides are still
@@ -43,7 +51,7 @@ def side_sizes(shape: str, nodes: int, zones: int = 0) -> tuple[int, ...]:
     return tuple(sorted(map(len, cut.groups))) if apart else ()
 
 
-def puts_leader_in_minority(shape: str, nodes: int, zones: int = 0) -> bool:
+def puts_leader_in_minority(shape: str, nodes: int, zones: Layout = 0) -> bool:
     """Return whether a partition topology always leaves the leader on a minority side.
 
     >>> puts_leader_in_minority("leader,2|rest", 5), puts_leader_in_minority("0|rest", 5)

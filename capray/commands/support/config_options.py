@@ -9,10 +9,16 @@ from typing import Any
 from capray.configs.cluster import ClusterConfig
 from capray.configs.reader import read_cluster, require_readable
 from capray.configs.requirements import describe_unsafe_keys, unmodelled_keys
+from capray.configs.source import replace_fields
 from capray.errors import invalid_value, warn_input
 from capray.policies.common.render_config_files import format_value
+from capray.scenario.zones import nodes_in_zones
 
 DURATIONS = ["0s", "20s", "60s", "120s"]  # These partitions are swept if no file gives a grid.
+NO_RACKS = (
+    "The files give the database no racks, so it places its replicas without regard to the zones. "
+    "If each server does know its zone as its rack, use --set zones_as_racks=true."
+)
 
 
 def read_config_under(
@@ -24,7 +30,16 @@ def read_config_under(
     """
     settings = raw["settings"] if isinstance(raw.get("settings"), dict) else {}
     config = read_cluster(files, raw.get("policy"), raw.get("nodes"), set_options, settings)
+    total = nodes_in_zones(raw.get("zones"))
+    if (
+        total
+        and f"the cluster has {config.nodes - len(config.external_nodes)} nodes" in config.deciding
+    ):
+        # The files give no number of nodes, so the sizes of the zones replace the assumed number.
+        config = read_cluster(files, raw.get("policy"), total, set_options, settings)
     require_readable(config)
+    if raw.get("zones") and config.lacks_racks:
+        return replace_fields(config, notes=[*config.notes, NO_RACKS])
     return config
 
 
@@ -46,11 +61,14 @@ def note_config(config: ClusterConfig) -> None:
         warn_input(note)
 
 
-def sweep_from_config(files: Sequence[Path], raw: dict[str, Any]) -> dict[str, Any]:
+def sweep_from_config(
+    files: Sequence[Path], raw: dict[str, Any], zones: object = None, varies_zones: bool = False
+) -> dict[str, Any]:
     """Return the sweep specification `raw`, with the files filling in what it leaves out.
 
     A variant without a policy, or with the files' policy, gets the files' settings underneath its
-    own. A grid without `nodes` gets the files' number of nodes. Raises InputError.
+    own. A grid without `nodes` gets the files' number of nodes. `zones` and `varies_zones` tell
+    what the options `--zones` and `--grid` will add to the sweep. Raises InputError.
     """
     grids, variants = raw.get("grids", [{"durations": DURATIONS}]), raw.get("variants", [{}])
     if not all(
@@ -61,7 +79,12 @@ def sweep_from_config(files: Sequence[Path], raw: dict[str, Any]) -> dict[str, A
     listed = [grid["nodes"] for grid in grids if isinstance(grid.get("nodes"), list)]
     sizes = {size for nodes in listed for size in nodes if isinstance(size, int)}
     only_size = min(sizes) if len(sizes) == 1 and len(listed) == len(grids) else None
-    config = read_config_under(files, {"nodes": only_size}, [])
+    config = read_config_under(files, {"nodes": only_size, "zones": zones}, [])
+    if config.lacks_racks and (zones or varies_zones or _mentions_zones(raw)):
+        settings = {**config.settings, "zones_as_racks": False}
+        notes = list(dict.fromkeys([*config.notes, NO_RACKS]))
+        config = replace_fields(config, settings=settings, notes=notes)
+    config = replace_fields(config, zones=[])  # A sweep has only the zones that it names.
     if only_size and config.external_nodes:  # The grids count only the cluster's own nodes.
         grids = [grid | {"nodes": [config.nodes]} for grid in grids]
     elif sizes - {config.nodes}:
@@ -80,6 +103,14 @@ def sweep_from_config(files: Sequence[Path], raw: dict[str, Any]) -> dict[str, A
         deployed = config.scenario(faults=base["faults"])["faults"]
         raw = raw | {"base": base | {"faults": deployed}}
     return raw | {"variants": merged, "grids": [{"nodes": [config.nodes]} | grid for grid in grids]}
+
+
+def _mentions_zones(part: object) -> bool:
+    """Return whether any table in a part of a sweep's specification sets or varies the zones."""
+    if isinstance(part, dict):
+        has_zones = any(name.rpartition(".")[2] == "zones" and part[name] for name in part)
+        return has_zones or _mentions_zones(list(part.values()))
+    return isinstance(part, list) and any(map(_mentions_zones, part))
 
 
 def require_any_size(config: ClusterConfig, field: str, value: object) -> None:

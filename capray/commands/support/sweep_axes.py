@@ -110,11 +110,16 @@ def replace_axes(raw: dict[str, Any], axes: SweepAxes) -> dict[str, Any]:
     return {**raw, "grids": [grid | fields for grid in grids]}
 
 
-def with_zones(sweep: Sweep, zones: int | None) -> Sweep:
+def is_zone_axis(name: str) -> bool:
+    """Return whether the axis with this name varies the zones."""
+    return name.rpartition(".")[2] == "zones"
+
+
+def with_zones(sweep: Sweep, zones: int | list[int] | None) -> Sweep:
     """Return the sweep with the value of `--zones` in every trial, if that option was given."""
     if zones is None:
         return sweep
-    if any(name.rpartition(".")[2] == "zones" for grid in sweep.grids for name in grid.over):
+    if any(is_zone_axis(name) for grid in sweep.grids for name in grid.over):
         raise invalid_value("zones", zones, "no value if an axis of the sweep varies the zones")
     # A configuration's fields override those of its grid and of the sweep.
     variants = tuple(replace(it, base={**it.base, "zones": zones}) for it in sweep.variants)

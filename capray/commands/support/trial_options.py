@@ -40,6 +40,7 @@ from capray.scenario.toml_format import read_toml
 from capray.scenario.transaction_clients import apply_setting_overrides
 from capray.scenario.unused_settings import describe_hidden_settings
 from capray.scenario.workload import override_workload
+from capray.scenario.zones import nodes_in_zones, parse_zones
 from capray.vocabulary import nearest_names
 
 _CONFIG_NAME = re.compile(r"(?i)\.(?:ya?ml|conf|cfg|cnf|properties|service|env|cql)$")
@@ -119,7 +120,11 @@ def trial_from_options(
         file, fields["policy"] = None, policy
     raw = _read_scenario(file, variant)
     seed = _checked_seed(raw.get("seed", 0) if seed is None else seed)
+    if isinstance(zones := fields.get("zones"), str):
+        fields["zones"] = parse_zones(zones)
     raw |= drop_unset_options(**fields)
+    if not config_files and (nodes := nodes_in_zones(raw.get("zones"))):
+        raw.setdefault("nodes", nodes)
     config = None
     if config_files:
         from capray.commands.support.config_options import read_config_under
@@ -252,12 +257,12 @@ def _require_regions(raw: dict[str, Any], fault: str) -> None:
 
     cluster = {name: raw[name] for name in raw if name in ("policy", "settings", "nodes", "link")}
     try:
-        has_regions = bool(parse_scenario_quietly(cluster).regions)
+        scenario = parse_scenario_quietly(cluster)
     except InputError:  # The check of the whole scenario reports this.
         return
-    if raw.get("zones"):
+    if raw.get("zones") or scenario.has_zones:
         raise invalid_value("fault", fault, "isolate-zone or crash-zone in a cluster with zones")
-    if not has_regions:
+    if not scenario.regions:
         raise invalid_value("fault", fault, "a cluster with regions, so add --link wan-3dc")
 
 

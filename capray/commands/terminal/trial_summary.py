@@ -160,7 +160,7 @@ def _by_heading(console: Console, measurement: Measurement, record: Record) -> N
     phases = PHASES if record.faults else PHASES[:1]
     parts = [(["", *(phase or "whole trial" for phase in phases)], by_phase(measurement, phases))]
     if record.regions:
-        regions = by_region(measurement, record.regions)
+        regions = by_region(measurement, list(dict.fromkeys(record.regions)))
         parts.append((["latency of clients in", *LATENCIES], regions))
     parts.append(
         (["", ""], ((label, [cell]) for label, cell in format_whole_trial_rows(measurement)))

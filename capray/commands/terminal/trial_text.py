@@ -31,6 +31,7 @@ from capray.report.prose.workload import describe_workload
 from capray.report.request_tallies import OutcomeRow
 from capray.scenario.fault_kinds import KindsWith
 from capray.scenario.scenario import Scenario
+from capray.sweep.partition_side_sizes import describe_zones
 from capray.sweep.workload_and_fault_spec import build_offered_load
 from capray.theme import format_count, format_duration
 
@@ -57,7 +58,7 @@ def list_setup(record: Record, scenario: Scenario | None, seeds: range = range(0
     """
     settings = [] if scenario is None else _list_settings(scenario)
     kind = "simulated node" if record.real is None else "real node"
-    zones = f" in {scenario.zones} zones" if scenario and scenario.zones else ""
+    zones = f" in {describe_zones(scenario.zones)}" if scenario and scenario.zones else ""
     seed = f"seeds {seeds[0]} to {seeds[-1]}" if len(seeds) > 1 else f"seed {record.seed}"
     cluster = [format_count(record.nodes, kind) + zones, *settings, seed]
     pairs = [("Cluster", ", ".join(cluster))]

@@ -36,10 +36,12 @@ def measure(seen: TrialData) -> Row:
         drop_boot_operations(seen.history, find_boot_ends(seen.history, seen.calendar))
     )
     regions = seen.record.regions
-    home = _nodes_beside(ops, seen.record.visitors) % len(regions)
+    names = list(dict.fromkeys(regions))
+    numbers = np.array([names.index(name) for name in regions])
+    home = numbers[_nodes_beside(ops, seen.record.visitors) % len(regions)]
     waited = ops.complete - ops.due
     row: Row = {}
-    for number, name in enumerate(regions[: seen.record.nodes]):  # further regions have no node
+    for number, name in enumerate(names[: seen.record.nodes]):  # further regions have no node
         for kind in ("read", "write"):
             latencies = np.sort(waited[ops.of[kind] & ops.ok & (home == number)]).tolist()
             for share in (500, 990):

@@ -360,7 +360,7 @@ class Membership:
         host = self.host
         topology = host.topology
         member_count = len(topology.normal)
-        replication_factor = max(SYSTEM_REPLICAS, topology.settings.factors(host.nodes)[0])
+        replication_factor = max(SYSTEM_REPLICAS, *topology.factors)
         if member_count <= replication_factor:
             host.changed(
                 change,

@@ -12,8 +12,18 @@ from msgspec import Meta
 from msgspec.structs import replace
 
 from capray.errors import invalid_value
-from capray.policies.common.ring import EVERY, block_for, requirements
+from capray.policies.common.ring import EVERY, block_for, rack, requirements, split_racks
 from capray.replica import Settings
+from capray.replica.sites import (
+    Layout,
+    Sites,
+    format_layout,
+    group_by_site,
+    simplify_layout,
+    site_count,
+    site_members,
+    site_of,
+)
 
 # fmt: off
 ReadLevel = Literal[
@@ -27,6 +37,7 @@ CommitLevel = Literal[
 WriteLevel = Literal["ANY", ReadLevel]
 SERIAL_LEVELS = ("SERIAL", "LOCAL_SERIAL")
 Count = Annotated[int, Meta(ge=0)]
+PerSite = tuple[Annotated[int, Meta(ge=1, le=1000)], ...]
 Time = Annotated[int, Meta(ge=1000)]  # microseconds
 
 
@@ -45,16 +56,20 @@ class CassandraSettings(Settings, frozen=True):
     replication_factor: The number of replicas of each key in each data centre. The default of 0
         means 3, or all nodes of a smaller data centre, and is chosen for capray. The factor may
         exceed the number of nodes. Every node then stores every key, but QUORUM and ALL still count
-        from the factor (ConsistencyLevel.blockFor), so ALL always fails.
+        from the factor (ConsistencyLevel.blockFor), so ALL always fails. With network_topology, a
+        list such as 3,2 gives each data centre its own factor.
     strategy: The keyspace's replication strategy. The default, simple (SimpleStrategy), uses the
         next nodes on the ring. With network_topology (NetworkTopologyStrategy), every data centre
         has the full replication factor, spread over its racks.
     datacenters: The number of data centres, to which the nodes are assigned in turn. Only the
         strategy network_topology distinguishes data centres. The default of 0 means one data centre
-        for each region of the link, as with Ec2Snitch.
+        for each region of the link, as with Ec2Snitch. A list such as 6,3 gives the size of each
+        data centre, beginning with the largest.
     racks: The number of racks in each data centre, to which the nodes are assigned in turn. The
         default is 1, as in cassandra-rackdc.properties. With network_topology, a scenario's zones
-        are the racks.
+        are the racks. A list such as 4,2,3 gives the size of each rack, one data centre after another.
+    zones_as_racks: Whether the snitch reports each of a scenario's zones as a rack. The default of
+        true is chosen for capray. With --config, it is false unless the files define racks.
     num_tokens: The number of tokens (virtual nodes) of each node. Several tokens are random, and
         the same for all seeds. The default of 1 gives evenly spaced tokens, as in the runs measured
         on real servers, whereas cassandra.yaml has 16.
@@ -192,10 +207,10 @@ class CassandraSettings(Settings, frozen=True):
     read_consistency: ReadLevel = "ONE"
     write_consistency: WriteLevel = "ONE"
     commit_consistency: CommitLevel = "ONE"
-    replication_factor: Count = 0
+    replication_factor: Count | PerSite = 0
     strategy: Literal["simple", "network_topology"] = "simple"
-    datacenters: Count = 0
-    racks: Annotated[int, Meta(ge=1)] = 1
+    datacenters: Count | PerSite = 0
+    racks: Annotated[int, Meta(ge=1)] | PerSite = 1
     coordinator_only: Count = 0
     partitioner: Literal["murmur3", "key_number"] = "murmur3"
     timestamps: Literal["client", "coordinator"] = "client"
@@ -242,6 +257,7 @@ class CassandraSettings(Settings, frozen=True):
     commitlog_sync_period_us: Time = 10_000_000
     anti_entropy_interval_us: Count = 0
     num_tokens: Annotated[int, Meta(ge=1, le=1536)] = 1  # DatabaseDescriptor.MAX_NUM_TOKENS
+    zones_as_racks: bool = True
 
     def in_regions(self, regions: int) -> CassandraSettings:
         """Return these settings with the number of data centres filled in, if it is not set.
@@ -249,28 +265,61 @@ class CassandraSettings(Settings, frozen=True):
         NetworkTopologyStrategy gets one data centre per region, and SimpleStrategy gets one in
         total.
         """
+        if isinstance(self.datacenters, tuple) and regions not in (0, self.centres):
+            accepts = f"one size for each of the link's {regions} regions"
+            raise invalid_value("datacenters", list(self.datacenters), accepts)
         if self.datacenters:
             return self
         return replace(self, datacenters=regions if regions and self.strategy != "simple" else 1)
 
-    def in_zones(self, zones: int) -> CassandraSettings:
+    def in_zones(self, zones: Layout) -> CassandraSettings:
         """Return these settings with the zones as the racks of one data centre, as with Ec2Snitch.
 
         SimpleStrategy ignores racks, so its settings stay as they are.
         """
-        if self.datacenters > 1:
+        if self.centres > 1:
             accepts = "1 if the scenario has zones, which are the racks of one data centre"
             raise invalid_value("datacenters", self.datacenters, accepts)
-        if self.racks not in (1, zones):
-            raise invalid_value("racks", self.racks, f"{zones}, which is the number of zones")
+        if not self.zones_as_racks:
+            return self
+        if self.racks != 1 and simplify_layout(self.racks) != zones:
+            meaning = "is the number of" if isinstance(zones, int) else "are the sizes of the"
+            raise invalid_value(
+                "racks", self.racks, f"{format_layout(zones)}, which {meaning} zones"
+            )
         if self.strategy == "simple":
             return self
-        return replace(self, racks=zones, endpoint_snitch="gossiping_property_file")
+        racks = zones if self.racks == 1 else self.racks
+        return replace(self, racks=racks, endpoint_snitch="gossiping_property_file")
+
+    def in_unequal_zones(self, sizes: tuple[int, ...]) -> CassandraSettings:
+        return self.in_zones(sizes)
 
     @property
     def centres(self) -> int:
         """The number of data centres, which is at least 1."""
+        return site_count(self.datacenter_layout)
+
+    @property
+    def datacenter_layout(self) -> Layout:
+        """The number of data centres, which is at least 1, or their sizes."""
         return self.datacenters or 1
+
+    def datacenter_members(self, nodes: int) -> Sites:
+        """Return the members of each data centre among the first `nodes` nodes."""
+        return site_members(self.datacenter_layout, nodes)
+
+    def rack_of(self, node: int) -> int:
+        """Return the number of a node's rack within its data centre."""
+        return rack(node, self.datacenter_layout, self.racks)
+
+    def rack_members(self, nodes: int) -> Sites:
+        """Return the nodes of each rack, or () if no data centre has several valid racks."""
+        if self.racks == 1 or self._layout_problem(nodes):
+            return ()
+        layout = self.datacenter_layout
+        racks = group_by_site((site_of(node, layout), self.rack_of(node)) for node in range(nodes))
+        return racks if len(racks) > self.centres else ()
 
     def ring_nodes(self, nodes: int) -> int:
         """Return how many of the cluster's `nodes` own a token range."""
@@ -284,6 +333,8 @@ class CassandraSettings(Settings, frozen=True):
         ring = self.ring_nodes(nodes)
         if self.strategy == "simple":
             return (ring,)
+        if isinstance(self.datacenters, tuple):
+            return tuple(map(len, self.datacenter_members(ring)))
         return tuple(len(range(dc, ring, self.centres)) for dc in range(self.centres))
 
     def factors(self, nodes: int) -> tuple[int, ...]:
@@ -291,11 +342,13 @@ class CassandraSettings(Settings, frozen=True):
 
         With SimpleStrategy, the whole cluster counts as one data centre.
         """
+        if isinstance(self.replication_factor, tuple):
+            return self.replication_factor
         return tuple(self.replication_factor or min(3, size) for size in self.sizes(nodes))
 
     def problems(self, nodes: int) -> list[str]:
         """Return an error for each setting that conflicts with the cluster or other settings."""
-        contradiction = self._contradiction(nodes)
+        contradiction = self._layout_problem(nodes) or self._contradiction(nodes)
         if contradiction:
             return [contradiction]
         factors = self.factors(nodes)
@@ -311,6 +364,23 @@ class CassandraSettings(Settings, frozen=True):
                     )
         return problems
 
+    def _layout_problem(self, nodes: int) -> str:
+        """Return an error for the first list of sizes or factors that does not fit, or else ""."""
+        sizes = self.datacenters
+        if isinstance(sizes, tuple) and (sum(sizes) != nodes or sizes[0] != max(sizes)):
+            accepts = f"sizes that add up to the {nodes} nodes, beginning with the largest"
+            return str(invalid_value("datacenters", list(sizes), accepts))
+        if isinstance(self.racks, tuple):
+            sizes = tuple(map(len, self.datacenter_members(nodes)))
+            if not split_racks(self.racks, sizes):
+                accepts = f"sizes that add up to {' and then to '.join(map(str, sizes))} nodes"
+                return str(invalid_value("racks", list(self.racks), accepts))
+        factors = self.replication_factor
+        if isinstance(factors, tuple) and len(factors) != len(self.sizes(nodes)):
+            accepts = "one number, or with strategy network_topology one for each data centre"
+            return str(invalid_value("replication_factor", list(factors), accepts))
+        return ""
+
     def _contradiction(self, nodes: int) -> str:
         """Return an error for the first setting that is impossible in this cluster, or else ""."""
         on_ring = self.ring_nodes(nodes)
@@ -320,9 +390,9 @@ class CassandraSettings(Settings, frozen=True):
                 f"coordinator_only: {self.coordinator_only} is not accepted with {nodes} nodes; "
                 f"it takes at most {nodes - 1}, because at least one node must store data"
             )
-        if self.strategy == "network_topology" and self.datacenters > on_ring:
+        if self.strategy == "network_topology" and self.centres > on_ring:
             return (
-                f"datacenters: {self.datacenters} is not accepted; "
+                f"datacenters: {self.centres} is not accepted; "
                 f"it takes at most {on_ring}, which is the number of nodes on the ring"
             )
         if self.read_consistency in SERIAL_LEVELS and self.write_consistency not in SERIAL_LEVELS:
@@ -345,8 +415,10 @@ class CassandraSettings(Settings, frozen=True):
         """
         factors = self.factors(nodes)
         sizes = self.sizes(nodes)
-        if self.replication_factor <= min(sizes):
+        too_small = [(size, factor) for size, factor in zip(sizes, factors) if size < factor]
+        if not too_small:
             return
+        size, factor = min(too_small)
         stored = tuple(map(min, factors, sizes))
         unmet = [
             f"{field} {getattr(self, field)}"
@@ -357,10 +429,11 @@ class CassandraSettings(Settings, frozen=True):
                 for dc, count in requirements(getattr(self, field), factors, local)
             )
         ]
-        where = f" in the smallest of {len(sizes)} data centres" if len(sizes) > 1 else ""
+        which = "the smallest" if size == min(sizes) else "one"
+        where = f" in {which} of {len(sizes)} data centres" if len(sizes) > 1 else ""
         fails = f", so requests at {' and '.join(unmet)} fail as UNAVAILABLE" if unmet else ""
         yield (
-            f"replication_factor {self.replication_factor} exceeds the number of nodes "
-            f"({min(sizes)}{where}), and consistency levels still count from the replication "
+            f"replication_factor {factor} exceeds the number of nodes "
+            f"({size}{where}), and consistency levels still count from the replication "
             f"factor{fails}"
         )

@@ -30,7 +30,8 @@ class Topology:
     def __init__(self, settings: CassandraSettings, nodes: int, members: Iterable[int]) -> None:
         self.settings = settings
         self.nodes = nodes
-        self.factor = settings.factors(nodes)[0]
+        self.factors = settings.factors(nodes)
+        self.factor = self.factors[0]
         self.slots = settings.ring_nodes(nodes)
         self.ring = ring.build_token_ring(self.slots, settings.num_tokens)
         self.places = len(self.ring.tokens)
@@ -87,7 +88,7 @@ class Topology:
         if settings.strategy == "simple":
             return tuple(islice(clockwise, self.factor))
         return ring.pick_replicas_across_racks(
-            clockwise, self.factor, settings.centres, settings.racks
+            clockwise, self.factors, settings.datacenter_layout, settings.racks
         )
 
     def _clockwise(self, place: int, owners: dict[int, int]) -> Iterator[int]:

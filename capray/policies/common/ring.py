@@ -12,12 +12,13 @@ nodes) are random, as in dht.BootStrapper.getRandomTokens.
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from functools import lru_cache
-from itertools import tee
+from itertools import accumulate, pairwise, tee
 from typing import NamedTuple
 
 from capray.replica import Stream, majority
+from capray.replica.sites import Layout, site_count, site_members, site_of
 
 MASK = 0xFFFFFFFFFFFFFFFF
 C1 = 0x87C37B91114253D5
@@ -139,14 +140,47 @@ def owner(key: str, nodes: int, partitioner: str = "murmur3") -> int:
     return build_token_ring(nodes, 1).range_of(key, partitioner)
 
 
-def datacenter(node: int, datacenters: int) -> int:
+def datacenter(node: int, datacenters: Layout) -> int:
     """Return a node's data centre. Nodes are assigned in turn, as they are to a link's regions."""
-    return node % datacenters
+    return site_of(node, datacenters)
 
 
-def rack(node: int, datacenters: int, racks: int) -> int:
-    """Return a node's rack. Within a data centre, nodes are assigned to the racks in turn."""
-    return node // datacenters % racks
+def rack(node: int, datacenters: Layout, racks: Layout) -> int:
+    """Return a node's rack. Within a data centre, nodes are assigned to the racks in turn.
+
+    `racks` is the number of racks in each data centre, or the sizes of all racks.
+    """
+    if isinstance(datacenters, int) and isinstance(racks, int):
+        return node // datacenters % racks
+    return _assign_racks(datacenters, racks)[node]
+
+
+@lru_cache(maxsize=32)
+def _assign_racks(datacenters: Layout, racks: Layout) -> dict[int, int]:
+    """Return the rack of each node, if at least one of the two layouts lists sizes."""
+    nodes = max(sum(sizes) for sizes in (datacenters, racks) if isinstance(sizes, tuple))
+    centres = site_members(datacenters, nodes)
+    layouts = split_racks(racks, [len(members) for members in centres])
+    return {
+        node: site_of(position, layout)
+        for members, layout in zip(centres, layouts)
+        for position, node in enumerate(members)
+    }
+
+
+def split_racks(racks: Layout, datacenter_sizes: Sequence[int]) -> list[Layout]:
+    """Return the layout of each data centre's racks, or [] if the racks do not fill the centres.
+
+    >>> split_racks((2, 1, 2), [3, 2]), split_racks((2, 2, 1), [3, 2])
+    ([(2, 1), (2,)], [])
+    """
+    if isinstance(racks, int):
+        return [racks for _ in datacenter_sizes]
+    rack_ends = list(accumulate(racks, initial=0))
+    centre_ends = list(accumulate(datacenter_sizes, initial=0))
+    if rack_ends[-1] != centre_ends[-1] or not set(centre_ends) <= set(rack_ends):
+        return []
+    return [racks[start:end] for start, end in pairwise(map(rack_ends.index, centre_ends))]
 
 
 def simple_strategy(first: int, nodes: int, factor: int) -> tuple[int, ...]:
@@ -164,22 +198,25 @@ def network_topology_strategy(
 
 
 def pick_replicas_across_racks(
-    order: Iterable[int], factor: int, datacenters: int, racks: int
+    order: Iterable[int], factor: int | tuple[int, ...], datacenters: Layout, racks: Layout
 ) -> tuple[int, ...]:
     """Pick `factor` replicas in each data centre from the nodes in `order`, spread over the racks.
 
-    A rack gets a second replica only if its data centre has fewer racks than `factor`. `order`
-    is read only as far as necessary, so the cost does not grow with the cluster.
+    `factor` may list a number for each data centre. A rack gets a second replica only if its data
+    centre has fewer racks than replicas. `order` is read only as far as necessary, so the cost does
+    not grow with the cluster.
     """
+    factors = (factor,) * site_count(datacenters) if isinstance(factor, int) else factor
     chosen: list[int] = []
-    used: dict[int, set[int]] = {dc: set() for dc in range(datacenters)}
-    count = [0] * datacenters
+    used: list[set[int]] = [set() for _ in factors]
+    count = [0] * len(factors)
     candidates, members = tee(order)
-    spare = [factor - found for found in _count_racks(members, factor, datacenters, racks)]
+    rack_counts = _count_racks(members, max(factors), datacenters, racks)
+    spare = [max(0, wanted - found) for wanted, found in zip(factors, rack_counts)]
     for node in candidates:
         dc = datacenter(node, datacenters)
         node_rack = rack(node, datacenters, racks)
-        if count[dc] == factor:
+        if count[dc] == factors[dc]:
             continue
         if node_rack in used[dc]:
             if not spare[dc]:
@@ -188,15 +225,15 @@ def pick_replicas_across_racks(
         used[dc].add(node_rack)
         count[dc] += 1
         chosen.append(node)
-        if len(chosen) == factor * datacenters:
+        if len(chosen) == sum(factors):
             break
     return tuple(chosen)
 
 
-def _count_racks(nodes: Iterable[int], limit: int, datacenters: int, racks: int) -> list[int]:
+def _count_racks(nodes: Iterable[int], limit: int, datacenters: Layout, racks: Layout) -> list[int]:
     """Return how many racks of each data centre contain any of `nodes`, counting up to `limit`."""
-    limit = min(limit, racks)
-    found: list[set[int]] = [set() for _ in range(datacenters)]
+    limit = min(limit, site_count(racks))
+    found: list[set[int]] = [set() for _ in range(site_count(datacenters))]
     for node in nodes:
         found[datacenter(node, datacenters)].add(rack(node, datacenters, racks))
         if min(map(len, found)) >= limit:

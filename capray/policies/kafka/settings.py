@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from capray.errors import invalid_value
 from capray.policies.kafka.replica_placement import place_round
 from capray.replica import Settings
+from capray.replica.sites import Layout, site_count, site_of, site_order
 
 Count = Annotated[int, Meta(ge=1)]
 Time = Annotated[int, Meta(ge=1_000)]  # microseconds
@@ -144,6 +145,9 @@ class KafkaSettings(ClientSettings, frozen=True):
         racks, the keys are placed like the partitions of one topic, whose replicas are in as many
         racks as possible. Kafka calls it broker.rack, and has no default. If the scenario has
         zones, they are the racks.
+    zones_as_racks: Whether each broker has its zone as its broker.rack. Otherwise the controller
+        ignores the zones, and several replicas can share one. The default of true is chosen for
+        capray. With --config, it is false unless the files define racks.
     controlled_shutdown_enable: Whether a broker has its leaderships moved before it stops.
         Otherwise they move when its session expires. Kafka calls it controlled.shutdown.enable, and
         its default is true.
@@ -177,15 +181,25 @@ class KafkaSettings(ClientSettings, frozen=True):
     start_jitter_us: Pause = 3_000_000
     broker_rack: tuple[str, ...] = ()
     controlled_shutdown_enable: bool = True
+    zones_as_racks: bool = True
 
-    def in_zones(self, zones: int) -> KafkaSettings:
-        """Make each zone a rack (Kafka's documentation, "Balancing Replicas Across Racks")."""
-        racks = self.broker_rack or tuple(f"zone-{zone}" for zone in range(zones))
-        follows_zones = all(rack == racks[node % zones] for node, rack in enumerate(racks))
-        if len(set(racks)) != zones or not follows_zones:
-            accepts = f"one rack for each of the {zones} zones, or no value"
+    def in_zones(self, zones: Layout) -> KafkaSettings:
+        """Make each zone a rack (Kafka's documentation, "Balancing Replicas Across Racks").
+
+        Without `zones_as_racks`, the brokers that have no rack form one rack (StripedReplicaPlacer).
+        """
+        if not self.zones_as_racks:
+            return replace(self, broker_rack=self.broker_rack or ("no-rack",))
+        count = site_count(zones)
+        racks = self.broker_rack or tuple(f"zone-{zone}" for zone in range(count))
+        follows_zones = all(rack == racks[site_of(node, zones)] for node, rack in enumerate(racks))
+        if len(set(racks)) != count or not follows_zones:
+            accepts = f"one rack for each of the {count} zones, or no value"
             raise invalid_value("setting broker_rack", list(racks), accepts)
-        return replace(self, broker_rack=racks[:zones])
+        return replace(self, broker_rack=tuple(racks[zone] for zone in site_order(zones)))
+
+    def in_unequal_zones(self, sizes: tuple[int, ...]) -> KafkaSettings:
+        return self.in_zones(sizes)
 
     def voters(self, nodes: int) -> tuple[int, ...]:
         """Return the nodes that run a controller."""

@@ -376,15 +376,17 @@ def add_display_names(rows: Sequence[Row], manifest: Manifest) -> list[Row]:
     return list(map(named, rows))
 
 
-def _count_zones(manifest: Manifest) -> dict[tuple[str, int, str], int]:
-    """Return the number of zones at each point of a sweep."""
+def _count_zones(manifest: Manifest) -> dict[tuple[str, int, str], int | tuple[int, ...]]:
+    """Return the number of zones, or their sizes, at each point of a sweep."""
     if manifest.get("kind") != "sweep":
         return {}
     sweep = sweep_from_manifest(manifest)
     counts = {}
     for point in points(sweep):
         scenario = build_scenario_dict(sweep, point, 0)
-        counts[point.variant.label, point.nodes, point.duration] = scenario.get("zones", 0)
+        zones = scenario.get("zones", 0)
+        place = point.variant.label, point.nodes, point.duration
+        counts[place] = zones if isinstance(zones, int) else tuple(zones)
     return counts
 
 

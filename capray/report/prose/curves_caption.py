@@ -12,7 +12,7 @@ from capray.report.curve_axes import CurveAxis, line_label, point_of
 from capray.report.metric_titles import title_of
 from capray.report.plot_series import BROKE, TOTAL_WORKLOAD, WORKLOAD, ZONES, describe_missing
 from capray.report.prose.unsettled_trials import describe_unsettled_trials
-from capray.sweep.partition_side_sizes import side_sizes
+from capray.sweep.partition_side_sizes import describe_zones, side_sizes
 from capray.theme import format_count, join_names
 
 if TYPE_CHECKING:
@@ -156,7 +156,7 @@ def _describe_partition(rows: Sequence[Row]) -> str:
         return ""
     [zones, *other_counts] = {row.get(ZONES) for row in partitioned}
     if zones and not other_counts and all(shape == "leader-zone" for shape, _ in places):
-        return f"The partition isolates one of {zones} zones, including any leader."
+        return f"The partition isolates one of {describe_zones(zones)}, including any leader."
     if not all(_has_minority(*place) for place in places):
         shapes = sorted({shape for shape, _ in places})
         return f"The partition topology is {join_names(shapes, 'or')}."
