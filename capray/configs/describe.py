@@ -418,10 +418,6 @@ def footnotes(table: FaultTable) -> list[str]:
         f"Each cell shows {basis}.",
     ]
     notes += _describe_cases(table)
-    if any(row.other_trials and not row.fault.cases for row in table.rows):
-        notes.append(
-            f"Each kind of {advice_of(table.scenario.policy).follower} is tried that often."
-        )
     is_outage_marked = any(row.lasts_whole_fault and not row.outlasts_trial for row in table.rows)
     if is_outage_marked or any(row.loss_grows_with_fault for row in table.rows):
         notes.append("A + marks a value that grows with the length of the fault.")
@@ -440,9 +436,12 @@ def footnotes(table: FaultTable) -> list[str]:
 
 
 def _describe_cases(table: FaultTable) -> Iterator[str]:
-    """Yield the sentences on the sites and the keys that were tried."""
-    if sites := list(dict.fromkeys(row.fault.site for row in table.rows if row.fault.site)):
-        yield f"Each {join_names(sites)} is tried that often."
+    """Yield the sentences on the sites, the followers and the keys that were tried."""
+    targets = list(dict.fromkeys(row.fault.site for row in table.rows if row.fault.site))
+    if any(row.other_trials and not row.fault.cases for row in table.rows):
+        targets.append(f"kind of {advice_of(table.scenario.policy).follower}")
+    if targets:
+        yield f"Each {join_names(targets)} is tried that often."
     keys = max((case.keys for row in table.rows for case in row.fault.cases), default=1)
     if keys > 1:
         yield (

@@ -344,11 +344,11 @@ def _minority_partitions(
     with_name = _name_minority(word, with_leader=True)
     is_single = not with_leader and "," not in "".join(without)
     without_name = f"a {follower}" if is_single else _name_minority(word, with_leader=False)
-    named = {f"{with_name} is isolated": with_leader, f"{without_name} is isolated": without}
+    named = [(with_name, with_leader), (without_name, without)]
     # With two nodes, isolating the follower is the same partition as isolating the leader.
     return {
-        name: [{"shape": shape} for shape in shapes]
-        for name, shapes in named.items()
+        f"{name} is isolated": [{"shape": shape} for shape in shapes]
+        for name, shapes in named
         if shapes and scenario.nodes > 2
     }
 

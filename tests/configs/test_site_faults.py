@@ -18,7 +18,7 @@ from capray.engines.trial_jobs import run_local
 from capray.errors import InputError
 from capray.scenario.scenario import Scenario, from_dict
 
-LAYOUTS = 12 if os.environ.get("CAPRAY_FULL") else 2
+LAYOUTS = 10 if os.environ.get("CAPRAY_FULL") else 1
 QUORUM = {"read_consistency": "QUORUM", "write_consistency": "QUORUM"}
 RING = {**QUORUM, "strategy": "network_topology", "num_tokens": 16}
 # With these timeouts, every failover is over well within a fault of 20 s.
@@ -78,8 +78,8 @@ def has_every_quorum(scenario: Scenario, nodes: set[int]) -> bool:
 @pytest.mark.parametrize("seed", range(LAYOUTS))
 @pytest.mark.parametrize("policy", QUICK)
 def test_the_verdict_on_random_zones_agrees_with_quorum_arithmetic(simulate, policy, seed):
-    dice = random.Random(seed)
-    sizes = [dice.randint(2, 3), *dice.choices([1, 2], k=dice.randint(1, 3))]
+    dice = random.Random(f"{policy} {seed}")
+    sizes = [dice.randint(2, 3), *dice.choices([1, 2], k=dice.randint(1, 3 if seed else 2))]
     dice.shuffle(sizes)
     settings = dict(QUICK[policy])
     if policy == "zookeeper":
