@@ -68,34 +68,23 @@ def sweep(
     for example `capray sweep --policy etcd,zookeeper --durations 5s,10s --nodes 3,5`. An interrupted
     sweep resumes when you run the same command again.
     """
-    from capray.commands.support.sweep_axes import (
-        DURATIONS,
-        is_zone_axis,
-        parse_sweep_axes,
-        with_workload,
-        with_zones,
-    )
+    from capray.commands.support.sweep_axes import parse_sweep_axes, with_workload, with_zones
     from capray.commands.support.sweep_options import (
         engine_config_from_options,
         resolve_name_and_directory,
     )
     from capray.commands.support.sweep_settings import apply_set_options, parse_grid_options
     from capray.commands.sweep_progress_and_report import sweep_and_report
-    from capray.scenario.zones import nodes_in_zones, parse_zones
     from capray.sweep.grid import add_metrics_and_axes_to_sweep, apply_seed_stopping_options
 
     axes = parse_sweep_axes(policy, durations, nodes)
-    layout = parse_zones(zones)
-    if not (axes.nodes or spec or config) and (total := nodes_in_zones(layout)):
-        axes = axes._replace(nodes=(total,), durations=axes.durations or DURATIONS)
-    varies_zones = any(is_zone_axis(axis.partition("=")[0]) for axis in grid)
-    wanted = _load_sweep(spec, config, scale, seeds, axes, layout, varies_zones)
+    wanted = _load_sweep(spec, config, scale, seeds, axes, zones, grid)
     of_actors = nodes_per_actor, fleets, placement, on_actors, ray_calls
     where = engine_config_from_options(
         engine, address, in_flight, *of_actors, dashboard, database, server_path
     )
     wanted = add_metrics_and_axes_to_sweep(wanted, measure, parse_grid_options(wanted, grid))
-    wanted = with_workload(with_zones(apply_set_options(wanted, set_), layout), total_rate, keys)
+    wanted = with_workload(with_zones(apply_set_options(wanted, set_), zones), total_rate, keys)
     is_changed = measure or grid or set_ or config or any(axes)
     plain = {seeds, until_interval, zones, total_rate, keys} == {None} and not is_changed
     wanted = apply_seed_stopping_options(wanted, until_interval, max_seeds)
@@ -124,17 +113,25 @@ def _load_sweep(
     scale: str,
     seeds: int | None,
     axes: SweepAxes,
-    zones: int | list[int] | None,
-    varies_zones: bool,
+    zones: str | None,
+    grid: list[str],
 ) -> Sweep:
     """Return the sweep of a specification file and of `--config`, or else the built-in sweep."""
-    from capray.commands.support.sweep_axes import keep_policies, replace_axes, sweep_over_axes
+    from capray.commands.support.sweep_axes import (
+        fit_to_zones,
+        is_zone_axis,
+        keep_policies,
+        replace_axes,
+        sweep_over_axes,
+    )
     from capray.commands.support.trial_options import drop_unset_options
     from capray.scenario.toml_format import read_toml
+    from capray.scenario.zones import parse_zones
     from capray.studies.partition_sweep import build_partition_sweep
     from capray.sweep.grid import sweep_from_dict
 
     if spec is None and not config:
+        axes = fit_to_zones(axes, zones)
         built_in = build_partition_sweep(scale, seeds)
         return sweep_over_axes(built_in, axes, seeds) if any(axes) else built_in
     if scale != "default":
@@ -143,6 +140,7 @@ def _load_sweep(
     if config:
         from capray.commands.support.config_options import sweep_from_config
 
-        raw = sweep_from_config(config, raw, zones, varies_zones)
+        varies_zones = any(is_zone_axis(axis.partition("=")[0]) for axis in grid)
+        raw = sweep_from_config(config, raw, parse_zones(zones), varies_zones)
     wanted = sweep_from_dict(raw | drop_unset_options(seeds=seeds), (spec or config[0]).stem)
     return keep_policies(wanted, axes.policies)

@@ -68,6 +68,8 @@ class ClusterConfig(msgspec.Struct, frozen=True, kw_only=True, dict=True):
         lacks_racks: Whether the database could spread its replicas over racks, but the files give
             it none. A scenario's zones then do not become racks.
         zones: The sizes of the sites that the files name but that the database ignores.
+        unsafe_with_zones: The keys that leave the answer unconfirmed only in a cluster with zones,
+            each with a clause as in `reasons`.
 
     >>> config = ClusterConfig(policy="etcd", nodes=3, settings={"election_timeout": "2s"})
     >>> simulate(config.scenario(duration="1s"), seed=1).nodes
@@ -100,6 +102,7 @@ class ClusterConfig(msgspec.Struct, frozen=True, kw_only=True, dict=True):
     composition: str = ""
     lacks_racks: bool = False
     zones: list[int] = []
+    unsafe_with_zones: dict[str, str] = {}
 
     def scenario(self, **fields: Any) -> dict[str, Any]:
         """Return a scenario for this cluster, as plain data that `simulate` takes.
@@ -245,6 +248,7 @@ class Draft:
     composition: str = ""
     lacks_racks: bool = False
     zones: list[int] = field(default_factory=list)
+    unsafe_with_zones: dict[str, str] = field(default_factory=dict)
 
     @property
     def entries(self) -> list[Entry]:

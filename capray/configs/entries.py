@@ -107,6 +107,7 @@ class Section:
         pod: A name that the containers of one Kubernetes pod share.
         stop_keys: The key and the value of each grace period, and the key of each hook that runs
             before a stop. A platform's default grace period has no key.
+        stop_commands: The key and the command of each of those hooks, which must never be shown.
         mounts: The paths inside a container at which files or volumes are mounted.
         has_own_image: Whether the user builds the container's image, or its publisher is unknown.
         implied_settings: The policy's settings that stand for a script of a chart.
@@ -136,6 +137,7 @@ class Section:
     mounts: list[str] = field(default_factory=list)
     has_own_image: bool = False
     implied_settings: dict[str, object] = field(default_factory=dict)
+    stop_commands: list[tuple[str, str]] = field(default_factory=list)
 
 
 @lru_cache(maxsize=4096)

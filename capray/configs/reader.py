@@ -150,6 +150,7 @@ def _read(
         composition=draft.composition,
         lacks_racks=draft.lacks_racks,
         zones=draft.zones,
+        unsafe_with_zones=draft.unsafe_with_zones,
     )
     texts = {path: text for loader in loaders for path, (_, text) in loader.texts.items()}
     unread, disputed = frozenset(draft.unread_settings), frozenset(draft.disputed_settings)

@@ -121,4 +121,12 @@ def fault_notes(scenario: Scenario, record: Record) -> list[str]:
     profile = profile_of(scenario.policy_class)
     differences = profile.describe_known_differences(scenario.policy_settings, record)
     sampling = filter(None, [describe_sampling(scenario)])
+    noted += describe_lasting_effects(scenario, record)
     return [*noted, *describe_untriggered_faults(scenario, record), *differences, *sampling]
+
+
+def describe_lasting_effects(scenario: Scenario, record: Record) -> list[str]:
+    """Return the database's notes on a trial, unless a story has ended it before any recovery."""
+    if scenario.scripted:
+        return []
+    return scenario.profile.trial_notes(scenario.policy_settings, record)

@@ -9,16 +9,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from capray.errors import (
-    describe_failed_checks,
-    show_us,
-)
+from capray.errors import invalid_value, show_us
 from capray.replica.messages import Settings
 from capray.scenario.fault_triggers import unknown_message_problems
 from capray.scenario.faults import Fault
-from capray.scenario.transaction_clients import (
-    transaction_problems,
-)
+from capray.scenario.transaction_clients import transaction_problems
 from capray.scenario.workload import FOR_THE_NAMED
 
 if TYPE_CHECKING:
@@ -39,8 +34,10 @@ def scenario_problems(scenario: Scenario, settings: Settings) -> Iterator[str]:
 
     `settings` are the policy's settings with the user's own durations, which a message must quote.
     """
-    nodes, accepted = scenario.nodes, f"a whole number from 1 to {MAX_NODES}"
-    yield from describe_failed_checks([("nodes", nodes, 1 <= nodes <= MAX_NODES, accepted)])
+    nodes = scenario.nodes
+    if not 1 <= nodes <= MAX_NODES:
+        yield _problem("nodes", nodes, f"a whole number from 1 to {MAX_NODES}")
+    yield from _transport_problems(scenario)
     yield from _timing_problems(scenario)
     for group in scenario.clients:
         yield from group.problems(nodes)
@@ -53,13 +50,8 @@ def scenario_problems(scenario: Scenario, settings: Settings) -> Iterator[str]:
         yield from fault.what.policy_problems(fault, scenario.policy_class, scenario.policy)
         yield from _outlasts(scenario, fault)
     yield from unknown_message_problems(scenario.faults, scenario.policy, scenario.messages)
-    members = (
-        "members",
-        scenario.members,
-        0 <= scenario.members <= nodes,
-        f"a number from 0 to {nodes}",
-    )
-    yield from describe_failed_checks([members])
+    if not 0 <= scenario.members <= nodes:
+        yield _problem("members", scenario.members, f"a number from 0 to {nodes}")
     setting_problems = settings.problems(nodes)
     # A user's policy may return a string.
     yield from [setting_problems] if isinstance(setting_problems, str) else setting_problems
@@ -69,127 +61,117 @@ def scenario_problems(scenario: Scenario, settings: Settings) -> Iterator[str]:
     yield from _too_many_copies(scenario)
 
 
-def _timing_problems(scenario: Scenario) -> list[str]:
-    """Return error messages about the transport, the durations and the clocks."""
-    nodes, mode, stream = scenario.nodes, scenario.cut_mode, scenario.transport == "tcp"
-    bytes_only = f"tcp, because {scenario.policy} needs reliable, ordered delivery"
-    whole = "drop, deliver or hold if the transport is datagram"
-    each = f"one number for each of the {nodes} nodes"
-    offsets, drifts, trace = scenario.clock_offset_us, scenario.clock_drift_ppm, scenario.trace_us
-    slow = all(abs(ppm) < 500_000 for ppm in drifts)
-    traced = len(trace) in (0, 2) and list(trace) == sorted(trace) and min(trace, default=0) >= 0
-    return describe_failed_checks(
-        [
-            ("cut_mode", mode, mode in CUT_MODES, f"one of {', '.join(CUT_MODES)}"),
-            (
-                "link.transport",
-                "datagram",
-                stream or bool(scenario.policy_class.datagrams),
-                bytes_only,
-            ),
-            ("cut_mode", mode, stream or mode != "tcp", whole),
-            ("duration_us", scenario.duration_us, scenario.duration_us >= 0, AT_LEAST_0),
-            ("quiet_us", scenario.quiet_us, scenario.quiet_us >= 0, AT_LEAST_0),
-            ("service_us", scenario.service_us, scenario.service_us >= 0, AT_LEAST_0),
-            (
-                "start_time_us",
-                scenario.start_time_us,
-                (scenario.start_time_us or 0) >= 0,
-                AT_LEAST_0,
-            ),
-            ("clock_offset_us", offsets, len(offsets) in (0, nodes), each),
-            ("clock_drift_ppm", drifts, len(drifts) in (0, nodes), each),
-            ("clock_drift_ppm", drifts, slow, "parts per million between -500000 and 500000"),
-            ("trace_us", trace, traced, "a start time and an end time in microseconds"),
-        ]
-    )
+def _problem(field: str, value: object, accepts: str) -> str:
+    return str(invalid_value(field, value, accepts))
 
 
-def _load_problems(scenario: Scenario) -> list[str]:
-    """Return an error message for each part of the workload that the policy does not
-    support.
-    """
-    load, policy, settings = scenario.workload, scenario.policy_class, scenario.policy_settings
-    known, clients = policy.levels(settings), bool(scenario.clients)
-    at = ", ".join(known) or "no value, because this policy has no per-request consistency levels"
-    asks = ", ".join(scenario.answers) or "only reads and writes"
-    needs_support = (
-        f"a value only if `clients` support it; those of {scenario.policy} support {asks}"
-    )
-    beside = "only 0 without `clients`, because the nodes' own clients only read and write"
-    adds, lends = ("increment" in scenario.answers, "write-for" in scenario.answers)
-    deletes = bool(policy.deletes(settings))
-    unable = f"only 0, because {scenario.policy}'s clients cannot delete with these settings"
-    reached = not scenario.keeps_logs or load.client_placement == "beside"
-    outside = f"only beside; use `clients` to give {scenario.policy} clients outside the partition"
-    logs = f"only 0, because {scenario.policy}'s clients can only append to a log and poll it"
-    checks = [
-        *[("levels", level, level in known, at) for level, _ in load.levels],
-        ("update_share", load.update_share, not (scenario.keeps_logs and load.update_share), logs),
-        ("update_share", load.update_share, clients or not load.update_share, beside),
-        ("increments", load.increments, adds and clients or not load.increments, needs_support),
-        ("ttl_us", load.ttl_us, lends and clients or not load.ttl_us, needs_support),
-        ("delete_share", load.delete_share, deletes or not load.delete_share, unable),
-        ("client_placement", load.client_placement, reached, outside),
-    ]
-    return describe_failed_checks(checks, "workload.")
+def _transport_problems(scenario: Scenario) -> Iterator[str]:
+    """Yield an error message if the transport does not suit the policy or the `cut_mode`."""
+    mode = scenario.cut_mode
+    if mode not in CUT_MODES:
+        yield _problem("cut_mode", mode, f"one of {', '.join(CUT_MODES)}")
+    if scenario.transport == "tcp":
+        return
+    if not scenario.policy_class.datagrams:
+        accepts = f"tcp, because {scenario.policy} needs reliable, ordered delivery"
+        yield _problem("link.transport", "datagram", accepts)
+    if mode == "tcp":
+        yield _problem("cut_mode", mode, "drop, deliver or hold if the transport is datagram")
 
 
-def _outlasts(scenario: Scenario, fault: Fault) -> list[str]:
-    """Return an error message if `fault` does not end before the workload does."""
-    ends = fault.at_us + fault.for_us <= scenario.load_us and fault.at_us < scenario.load_us
-    lasts = f"at {show_us(fault.at_us)} + for {show_us(fault.for_us)}"
-    accepts = (
-        f"a fault that ends within the trial, but {lasts} is after {show_us(scenario.load_us)}"
-    )
-    return describe_failed_checks([("for", show_us(fault.for_us), ends, accepts)])
+def _timing_problems(scenario: Scenario) -> Iterator[str]:
+    """Yield error messages about the durations, the clocks and the traced interval."""
+    for field in ("duration_us", "quiet_us", "service_us", "start_time_us"):
+        if (duration := getattr(scenario, field) or 0) < 0:
+            yield _problem(field, duration, AT_LEAST_0)
+    for field in ("clock_offset_us", "clock_drift_ppm"):
+        if len(values := getattr(scenario, field)) not in (0, scenario.nodes):
+            yield _problem(field, values, f"one number for each of the {scenario.nodes} nodes")
+    drifts = scenario.clock_drift_ppm
+    if any(abs(ppm) >= 500_000 for ppm in drifts):
+        yield _problem("clock_drift_ppm", drifts, "parts per million between -500000 and 500000")
+    trace = scenario.trace_us
+    if trace and not (len(trace) == 2 and 0 <= trace[0] <= trace[1]):
+        yield _problem("trace_us", trace, "a start time and an end time in microseconds")
+
+
+def _load_problems(scenario: Scenario) -> Iterator[str]:
+    """Yield an error message for each part of the workload that the policy does not support."""
+    load = scenario.workload
+    name = scenario.policy
+    levels = scenario.policy_class.levels(scenario.policy_settings)
+    for level, _ in load.levels:
+        if level not in levels:
+            without = "no value, because this policy has no per-request consistency levels"
+            yield _problem("workload.levels", level, ", ".join(levels) or without)
+    if load.update_share and scenario.keeps_logs:
+        accepts = f"only 0, because {name}'s clients can only append to a log and poll it"
+        yield _problem("workload.update_share", load.update_share, accepts)
+    if load.update_share and not scenario.clients:
+        accepts = "only 0 without `clients`, because the nodes' own clients only read and write"
+        yield _problem("workload.update_share", load.update_share, accepts)
+    operations = scenario.answers
+    for field, operation in {"increments": "increment", "ttl_us": "write-for"}.items():
+        if getattr(load, field) and not (scenario.clients and operation in operations):
+            supported = ", ".join(operations) or "only reads and writes"
+            accepts = f"a value only if `clients` support it; those of {name} support {supported}"
+            yield _problem(f"workload.{field}", getattr(load, field), accepts)
+    if load.delete_share and not scenario.policy_class.deletes(scenario.policy_settings):
+        accepts = f"only 0, because {name}'s clients cannot delete with these settings"
+        yield _problem("workload.delete_share", load.delete_share, accepts)
+    if scenario.keeps_logs and load.client_placement != "beside":
+        accepts = f"only beside; use `clients` to give {name} clients outside the partition"
+        yield _problem("workload.client_placement", load.client_placement, accepts)
+
+
+def _outlasts(scenario: Scenario, fault: Fault) -> Iterator[str]:
+    """Yield an error message if `fault` does not end before the workload does."""
+    end_us = scenario.load_us
+    if fault.at_us + fault.for_us > end_us or fault.at_us >= end_us:
+        timing = f"at {show_us(fault.at_us)} + for {show_us(fault.for_us)}"
+        accepts = f"a fault that ends within the trial, but {timing} is after {show_us(end_us)}"
+        yield _problem("for", show_us(fault.for_us), accepts)
 
 
 def _request_problems(scenario: Scenario) -> Iterator[str]:
     """Yield an error message for each mistake in the scheduled requests."""
-    policy, settings = scenario.policy_class, scenario.policy_settings
+    policy = scenario.policy_class
+    settings = scenario.policy_settings
     deletes = policy.deletes(settings)
-    known = (*scenario.answers, *([deletes] if deletes in ("delete", "remove") else ()))
-    named = "read or write, because other operations need a remote client from `clients`"
-    soon = f"a time up to {show_us(scenario.load_us)}, when clients stop sending requests"
+    operations = (*scenario.answers, *([deletes] if deletes in ("delete", "remove") else ()))
     for request in scenario.requests:
-        yield from request.problems(scenario.hosts, known, policy.levels(settings))
-        is_allowed = request.node >= scenario.nodes or request.f not in FOR_THE_NAMED
-        checks = [
-            ("f", request.f, is_allowed, named),
-            ("at", show_us(request.at_us), request.at_us <= scenario.load_us, soon),
-        ]
-        yield from describe_failed_checks(checks, "request.")
+        yield from request.problems(scenario.hosts, operations, policy.levels(settings))
+        if request.node < scenario.nodes and request.f in FOR_THE_NAMED:
+            accepts = "read or write, because other operations need a remote client from `clients`"
+            yield _problem("request.f", request.f, accepts)
+        if request.at_us > scenario.load_us:
+            accepts = (
+                f"a time up to {show_us(scenario.load_us)}, when clients stop sending requests"
+            )
+            yield _problem("request.at", show_us(request.at_us), accepts)
 
 
-def _too_long(scenario: Scenario) -> list[str]:
-    """Return an error message if the trial exceeds the limit on its duration or its
-    operations.
-    """
+def _too_long(scenario: Scenario) -> Iterator[str]:
+    """Yield an error message if the trial exceeds the limit on its duration or its operations."""
     rate = sum(scenario.rates)
-    most = min(MAX_US, int(MAX_OPERATIONS * 1_000_000 / rate)) if rate else MAX_US
-    load = f"{scenario.nodes} nodes x {scenario.workload.rate:g} per second"
-    accepts = f"at most {show_us(most)} (366 days, or {MAX_OPERATIONS:,} operations: {load})"
-    ends = scenario.load_us + scenario.quiet_us <= most
-    deadline_us = scenario.workload.deadline_us
-    waits = "at most 366 days, because the trial ends one client timeout after its final reads"
-    return describe_failed_checks(
-        [
-            ("duration", show_us(scenario.load_us), ends, accepts),
-            ("workload.deadline", show_us(deadline_us), deadline_us <= MAX_US, waits),
-        ]
-    )
+    most_us = min(MAX_US, int(MAX_OPERATIONS * 1_000_000 / rate)) if rate else MAX_US
+    if scenario.load_us + scenario.quiet_us > most_us:
+        load = f"{scenario.nodes} nodes x {scenario.workload.rate:g} per second"
+        accepts = f"at most {show_us(most_us)} (366 days, or {MAX_OPERATIONS:,} operations: {load})"
+        yield _problem("duration", show_us(scenario.load_us), accepts)
+    if scenario.workload.deadline_us > MAX_US:
+        accepts = (
+            "at most 366 days, because the trial ends one client timeout after its final reads"
+        )
+        yield _problem("workload.deadline", show_us(scenario.workload.deadline_us), accepts)
 
 
-def _too_many_copies(scenario: Scenario) -> list[str]:
-    """Return an error message if the trial's replicated writes would use too much memory."""
-    copies = len(scenario.policy_class.placement("k0", scenario.nodes, scenario.policy_settings))
-    written = copies * sum(scenario.rates) * (1 - scenario.workload.read_share)
-    most = int(MAX_COPIES * 1_000_000 / written) if written else MAX_US
-    all_of_it = (
-        f"{scenario.nodes} nodes x {scenario.workload.rate:g} per second x {copies} replicas"
-    )
-    accepts = f"at most {show_us(most)} ({MAX_COPIES:,} replicated writes: {all_of_it})"
-    return describe_failed_checks(
-        [("duration", show_us(scenario.load_us), scenario.load_us <= most, accepts)]
-    )
+def _too_many_copies(scenario: Scenario) -> Iterator[str]:
+    """Yield an error message if the trial's replicated writes would use too much memory."""
+    copies = len(scenario.placement("k0"))
+    copies_per_second = copies * sum(scenario.rates) * (1 - scenario.workload.read_share)
+    most_us = int(MAX_COPIES * 1_000_000 / copies_per_second) if copies_per_second else MAX_US
+    if scenario.load_us > most_us:
+        load = f"{scenario.nodes} nodes x {scenario.workload.rate:g} per second x {copies} replicas"
+        accepts = f"at most {show_us(most_us)} ({MAX_COPIES:,} replicated writes: {load})"
+        yield _problem("duration", show_us(scenario.load_us), accepts)

@@ -25,7 +25,7 @@ def test_racks_apply_if_every_broker_has_one(
     assert ("broker.rack" in config.not_modelled) != is_applied
 
 
-def test_the_racks_of_containers_leave_out_dedicated_controllers(tmp_path: Path) -> None:
+def test_the_racks_of_dedicated_controllers_follow_those_of_the_brokers(tmp_path: Path) -> None:
     services = [
         f"  k{node}:\n    image: apache/kafka:4.1.0\n"
         f"    environment: {{KAFKA_PROCESS_ROLES: {role}, KAFKA_BROKER_RACK: r{node}}}\n"
@@ -33,4 +33,4 @@ def test_the_racks_of_containers_leave_out_dedicated_controllers(tmp_path: Path)
     ]
     path = tmp_path / "compose.yaml"
     path.write_text("services:\n" + "".join(services))
-    assert read_config(path).settings["broker_rack"] == ["rack0", "rack1"]
+    assert read_config(path).settings["broker_rack"] == ["rack0", "rack1", "rack2"]

@@ -38,9 +38,20 @@ def read_config_under(
         # The files give no number of nodes, so the sizes of the zones replace the assumed number.
         config = read_cluster(files, raw.get("policy"), total, set_options, settings)
     require_readable(config)
-    if raw.get("zones") and config.lacks_racks:
-        return replace_fields(config, notes=[*config.notes, NO_RACKS])
-    return config
+    return _with_caveats_of_zones(config) if raw.get("zones") else config
+
+
+def _with_caveats_of_zones(config: ClusterConfig) -> ClusterConfig:
+    """Return the cluster with the note and the unsafe keys that apply only if it has zones."""
+    keys = config.unsafe_with_zones
+    needs_note = config.lacks_racks and NO_RACKS not in config.notes
+    return replace_fields(
+        config,
+        notes=[*config.notes, NO_RACKS] if needs_note else config.notes,
+        not_modelled=sorted({*config.not_modelled, *keys}),
+        unsafe=sorted({*config.unsafe, *keys}),
+        reasons=keys | config.reasons,
+    )
 
 
 def note_config(config: ClusterConfig) -> None:
@@ -80,10 +91,9 @@ def sweep_from_config(
     sizes = {size for nodes in listed for size in nodes if isinstance(size, int)}
     only_size = min(sizes) if len(sizes) == 1 and len(listed) == len(grids) else None
     config = read_config_under(files, {"nodes": only_size, "zones": zones}, [])
-    if config.lacks_racks and (zones or varies_zones or _mentions_zones(raw)):
-        settings = {**config.settings, "zones_as_racks": False}
-        notes = list(dict.fromkeys([*config.notes, NO_RACKS]))
-        config = replace_fields(config, settings=settings, notes=notes)
+    if zones or varies_zones or _mentions_zones(raw):
+        settings = config.settings | ({"zones_as_racks": False} if config.lacks_racks else {})
+        config = replace_fields(_with_caveats_of_zones(config), settings=settings)
     config = replace_fields(config, zones=[])  # A sweep has only the zones that it names.
     if only_size and config.external_nodes:  # The grids count only the cluster's own nodes.
         grids = [grid | {"nodes": [config.nodes]} for grid in grids]

@@ -19,6 +19,7 @@ from capray.policies import load
 from capray.scenario.faults import FIELD_DURATIONS
 from capray.scenario.validation import MAX_NODES
 from capray.scenario.workload import RATE_FIELDS, override_workload
+from capray.scenario.zones import nodes_in_zones, parse_zones
 from capray.sweep.grid import Grid, Sweep, Variant, points
 from capray.theme import policy_name
 
@@ -110,19 +111,28 @@ def replace_axes(raw: dict[str, Any], axes: SweepAxes) -> dict[str, Any]:
     return {**raw, "grids": [grid | fields for grid in grids]}
 
 
+def fit_to_zones(axes: SweepAxes, zones: str | None) -> SweepAxes:
+    """Return the axes with the cluster size that `--zones` implies, unless `--nodes` gives one."""
+    total = nodes_in_zones(parse_zones(zones))
+    if axes.nodes or not total:
+        return axes
+    return axes._replace(nodes=(total,), durations=axes.durations or DURATIONS)
+
+
 def is_zone_axis(name: str) -> bool:
     """Return whether the axis with this name varies the zones."""
     return name.rpartition(".")[2] == "zones"
 
 
-def with_zones(sweep: Sweep, zones: int | list[int] | None) -> Sweep:
+def with_zones(sweep: Sweep, zones: str | int | None) -> Sweep:
     """Return the sweep with the value of `--zones` in every trial, if that option was given."""
     if zones is None:
         return sweep
     if any(is_zone_axis(name) for grid in sweep.grids for name in grid.over):
         raise invalid_value("zones", zones, "no value if an axis of the sweep varies the zones")
     # A configuration's fields override those of its grid and of the sweep.
-    variants = tuple(replace(it, base={**it.base, "zones": zones}) for it in sweep.variants)
+    layout = parse_zones(zones)
+    variants = tuple(replace(it, base={**it.base, "zones": layout}) for it in sweep.variants)
     return replace(sweep, variants=variants)
 
 

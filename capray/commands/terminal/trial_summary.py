@@ -26,6 +26,7 @@ from capray.policies.profiles import profile_of
 from capray.record.record import Record
 from capray.rendering.fault_caveats import (
     describe_disk_stalls,
+    describe_lasting_effects,
     describe_untriggered_faults,
     extract_fault_details,
     fault_notes,
@@ -126,7 +127,8 @@ def _whole(
         if warning := describe_sampling(scenario):
             console.print(f"  {warning}", markup=False)
         profile = profile_of(scenario.policy_class)
-        for note in profile.describe_known_differences(scenario.policy_settings, record):
+        differences = profile.describe_known_differences(scenario.policy_settings, record)
+        for note in (*describe_lasting_effects(scenario, record), *differences):
             console.print(f"  {note}", markup=False)
     if len(record.history) <= MAX_SUMMARIZED_REQUESTS:
         fault_details = (

@@ -145,42 +145,54 @@ def _has_temporary_storage(value: Cursor) -> bool:
 
 
 def _pods(workload: Cursor, maps: dict[str, Cursor]) -> list[Section]:
-    is_pod = workload.resource == "Pod"
-    pod = workload["spec" if is_pod else "spec.template.spec"]
-    volumes = {volume["name"].text: volume for volume in pod["volumes"].children()}
+    """Return the sections of all containers in a workload's pods."""
+    pod = workload["spec" if workload.resource == "Pod" else "spec.template.spec"]
     sections = []
     for container in [*pod["initContainers"].children(), *pod["containers"].children()]:
         is_brief = workload.resource == "Job" or "initContainers" in container.path
-        sources = [item["configMapRef.name"] for item in container["envFrom"].children()]
-        known = [maps[source.text]["data"] for source in sources if source.text in maps]
-        inherited = [entry for data in known for entry in data.mapping()]
+        known = [maps[name.text] for name in _variable_sources(container) if name.text in maps]
+        inherited = [entry for source in known for entry in source["data"].mapping()]
         count = 0 if is_brief else workload["spec.replicas"]
-        own = container_sections(
+        main, *others = container_sections(
             container["name"].text, _with_values(container, maps), count, inherited
         )
-        own[0].pod = str(id(workload.tree))
-        sections += own
-        if own[0].nodes:
-            read_pod_stop(own[0], pod["terminationGracePeriodSeconds"])
-            read_stop_keys(own[0], *(c["lifecycle"] for c in pod["containers"].children()))
-            # An init container often copies and edits the server's configuration.
-            users = [container, *pod["initContainers"].children()]
-            if len(users) > 1:
-                own[0].deciding.append(UNSEEN_SETTINGS)
-            mounts = [mount for user in users for mount in user["volumeMounts"].children()]
-            mounted = [volumes.get(mount["name"].text) for mount in mounts]
-            for mount, volume in zip(mounts, mounted):
-                if volume:
-                    _inspect_mount(own[0], mount["mountPath"].text, volume)
-                    parts = [volume, *volume["projected.sources"].children()]
-                    sources += [part["configMap.name"] for part in parts]
-            if not (own[0].unsafe or any(map(_is_persistent, mounted))):
-                own[0].unsafe.append("volumeMounts")  # A restart of the container loses its data.
-            missing = [source for source in sources if source and source.text not in maps]
-            own[0].unread += [_word(source) or "ConfigMap" for source in missing]
-            if workload.resource == "DaemonSet":
-                own[0].nodes = 0  # The cluster's size is that of the Kubernetes cluster.
+        if main.nodes:
+            _read_server_pod(main, container, pod, maps)
+        # A DaemonSet has as many pods as the Kubernetes cluster has machines, which is unknown.
+        nodes = 0 if workload.resource == "DaemonSet" else main.nodes
+        sections += [replace(main, pod=str(id(workload.tree)), nodes=nodes), *others]
     return sections
+
+
+def _variable_sources(container: Cursor) -> list[Cursor]:
+    """Return the names of the ConfigMaps whose keys all become variables of a container."""
+    return [item["configMapRef.name"] for item in container["envFrom"].children()]
+
+
+def _read_server_pod(
+    server: Section, container: Cursor, pod: Cursor, maps: dict[str, Cursor]
+) -> None:
+    """Add the pod's way of stopping, its volumes and its missing ConfigMaps to `server`."""
+    read_pod_stop(server, pod["terminationGracePeriodSeconds"])
+    read_stop_keys(server, *(each["lifecycle"] for each in pod["containers"].children()))
+    init_containers = pod["initContainers"].children()
+    if init_containers:  # They often copy and edit the server's configuration.
+        server.deciding.append(UNSEEN_SETTINGS)
+    volumes = {volume["name"].text: volume for volume in pod["volumes"].children()}
+    mounts = [
+        it for user in (container, *init_containers) for it in user["volumeMounts"].children()
+    ]
+    mounted = [volumes.get(mount["name"].text) for mount in mounts]
+    sources = _variable_sources(container)
+    for mount, volume in zip(mounts, mounted):
+        if volume:
+            _inspect_mount(server, mount["mountPath"].text, volume)
+            parts = [volume, *volume["projected.sources"].children()]
+            sources += [part["configMap.name"] for part in parts]
+    if not (server.unsafe or any(map(_is_persistent, mounted))):
+        server.unsafe.append("volumeMounts")  # A restart of the container loses its data.
+    missing = [source for source in sources if source and source.text not in maps]
+    server.unread += [_word(source) or "ConfigMap" for source in missing]
 
 
 def _with_values(container: Cursor, maps: dict[str, Cursor]) -> Cursor:

@@ -59,6 +59,8 @@ def read_stop_keys(section: Section, *values: Cursor) -> None:
             section.stop_keys += read_stop_signal(value.key, value.text)
         elif _HOOK.fullmatch(value.key):
             section.stop_keys.append((value.key, ""))
+            words = [word.text.strip() for word in value["exec.command"].children()]
+            section.stop_commands.append((value.key, " ".join(words)))
         else:
             parts = [one for one in value.children() if one]
             read_stop_keys(
@@ -76,6 +78,7 @@ def read_other_stop_keys(sections: Sequence[Section], values: Cursor) -> None:
         return
     found = Section()
     read_stop_keys(found, values)
+    sections[0].stop_commands += found.stop_commands
     taken = {pair for section in sections for pair in section.stop_keys}
     for key, text in found.stop_keys:
         if not (taken and _GRACE.fullmatch(key)):

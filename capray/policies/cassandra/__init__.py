@@ -8,6 +8,7 @@ Start reading at `replica.py`, which dispatches requests and messages to these p
     snitch.py                      the order in which a read asks the replicas
     paxos.py, conditions.py        lightweight transactions
     hints.py                       hinted handoff
+    missed_writes.py               the writes that hints did not deliver in a finished trial
     gossip.py                      gossip and the failure detector
     repair.py                      anti-entropy repair
     bootstrap_and_decommission.py  nodes that join and leave

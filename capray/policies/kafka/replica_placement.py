@@ -42,6 +42,20 @@ def place_round(
     return tuple(assignments)
 
 
+@lru_cache(maxsize=256)
+def place_round_without_racks(
+    brokers: tuple[int, ...], replication_factor: int, number: int
+) -> tuple[tuple[int, ...], ...]:
+    """Return one round of placements for brokers that are in zones but have no rack.
+
+    The controller treats such brokers as one rack. Even the first round is shuffled here, because
+    the model's consecutive nodes are always in different zones, whereas real ones need not be.
+    """
+    assignments = place_round(brokers, ("",), replication_factor, number + 1)
+    first = [replicas[0] for replicas in assignments].index(brokers[0])
+    return assignments[first:] + assignments[:first]
+
+
 def _order_racks(
     brokers: tuple[int, ...], rack_of: tuple[str, ...], shuffles: int
 ) -> deque[deque[int]]:

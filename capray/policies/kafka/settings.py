@@ -13,10 +13,11 @@ from msgspec import Meta
 from msgspec.structs import replace
 
 from capray.errors import invalid_value
-from capray.policies.kafka.replica_placement import place_round
+from capray.policies.kafka.replica_placement import place_round, place_round_without_racks
 from capray.replica import Settings
 from capray.replica.sites import Layout, site_count, site_of, site_order
 
+NO_RACK = ("no-rack",)  # the broker_rack of brokers that are in zones but have no rack
 Count = Annotated[int, Meta(ge=1)]
 Time = Annotated[int, Meta(ge=1_000)]  # microseconds
 Pause = Annotated[int, Meta(ge=0)]  # microseconds, and 0 is allowed
@@ -189,7 +190,7 @@ class KafkaSettings(ClientSettings, frozen=True):
         Without `zones_as_racks`, the brokers that have no rack form one rack (StripedReplicaPlacer).
         """
         if not self.zones_as_racks:
-            return replace(self, broker_rack=self.broker_rack or ("no-rack",))
+            return replace(self, broker_rack=self.broker_rack or NO_RACK)
         count = site_count(zones)
         racks = self.broker_rack or tuple(f"zone-{zone}" for zone in range(count))
         follows_zones = all(rack == racks[site_of(node, zones)] for node, rack in enumerate(racks))
@@ -216,16 +217,18 @@ class KafkaSettings(ClientSettings, frozen=True):
     def replicas(self, name: str, nodes: int) -> tuple[int, ...]:
         """Return the brokers that hold a topic partition, with its preferred leader first.
 
-        The number at the end of `name` selects the brokers. Without racks, the replicas are on
-        consecutive brokers.
+        The number at the end of `name` selects the brokers. Without racks and zones, the replicas
+        are on consecutive brokers.
         """
         servers = self.servers(nodes)
         digits = name[len(name.rstrip("0123456789")) :]
         shuffles, first = divmod(int(digits or 0), len(servers))
+        factor = self.default_replication_factor
+        if self.broker_rack == NO_RACK:
+            return place_round_without_racks(servers, factor, shuffles)[first]
         if self.broker_rack:
-            factor = self.default_replication_factor
             return place_round(servers, self.broker_rack, factor, shuffles)[first]
-        return (servers[first:] + servers[:first])[: self.default_replication_factor]
+        return (servers[first:] + servers[:first])[:factor]
 
     def checks(self, nodes: int) -> Iterator[tuple[str, bool, str]]:
         yield from super().checks(nodes)

@@ -6,7 +6,6 @@ The resources are those of K8ssandra's operator 1.32, and the chart is Bitnami's
 from __future__ import annotations
 
 import re
-from collections import Counter
 from dataclasses import replace
 from typing import get_args
 
@@ -18,15 +17,21 @@ from capray.configs.parsing.comments import without_comments
 from capray.configs.parsing.stop_keys import CHART_HOOK, read_pod_stop
 from capray.configs.parsing.yaml_cursor import Cursor
 from capray.configs.parsing.yaml_files import as_mapping
-from capray.configs.topology import count_listed, drop_entries
+from capray.configs.topology import drop_entries
+from capray.policies.cassandra.integration.config_placement import (
+    GOSSIPING_SNITCH,
+    apply_placement,
+    shipped_tokens,
+)
 from capray.policies.cassandra.settings import ReadLevel, WriteLevel
 
 _KEYSPACE = re.compile(
     r"(?i)\bKEYSPACE\s+(?:IF NOT EXISTS\s+)?(\S{1,60})[^{};]{0,200}\{([^{}]{0,999})\}?([^;]{0,99})"
 )
 _FACTOR = re.compile(r"'([\w-]+)'\s*:\s*'?([\w$]+)")
-_SNITCH = {"endpoint_snitch": "GossipingPropertyFileSnitch"}
+_SNITCH = {"endpoint_snitch": GOSSIPING_SNITCH}
 _VARIABLES = "CASSANDRA_(?:ENDPOINT_SNITCH|NUM_TOKENS|RACK)"
+_DRAIN = re.compile(r"(?:[\w/]*sh -e?c )?(?:exec )?(?:[\w./-]*/)?nodetool drain;?")
 _DRAIN_NOTE = "The pods' preStop hook drains the node, which the simulated SIGTERM does too."
 _DRIVER_LEVEL = "request.consistency"
 
@@ -36,12 +41,12 @@ def parse_keyspaces(text: str) -> list[Entry]:
 
     If there are several keyspaces, the one with the fewest replicas is chosen.
 
-    With NetworkTopologyStrategy, the factor is the smallest of the data centers' factors. The
-    gc_grace_seconds of tables are returned too.
+    With NetworkTopologyStrategy, the factor is the smallest of the data centers' factors, and
+    `keyspace.factors` lists them if they differ. The gc_grace_seconds of tables are returned too.
     """
     text = re.sub(r"(?m)^[ \t]*--.*", "", without_comments(text))
     periods = re.findall(r"(?i)\b(?:WITH|AND) gc_grace_seconds ?= ?([\w$]+)", text)
-    keyspaces: dict[str, tuple[int, list[Entry]]] = {}  # A later ALTER replaces a CREATE.
+    keyspaces: dict[str, tuple[list[int], list[Entry]]] = {}  # An ALTER replaces a CREATE.
     for name, body, rest in _KEYSPACE.findall(text):
         factors = {
             key: value for key, value in _FACTOR.findall(body) if key != "class" and value != "0"
@@ -54,11 +59,12 @@ def parse_keyspaces(text: str) -> list[Entry]:
         named = "all" if "replication_factor" in factors else str(len(factors))
         own["keyspace.datacenters"] = "none" if is_simple else named
         if len(numbers) > 1:
-            own["NetworkTopologyStrategy"] = "unequal"
+            own["keyspace.factors"] = ",".join(f"{dc}:{numbers[n]}" for dc, n in factors.items())
         if re.search(r"(?i)durable_writes\s*=\s*'?false", rest):
             own["durable_writes"] = "false"
-        keyspaces[name] = min(numbers.values()), [Entry(key, value) for key, value in own.items()]
-    weakest = min(keyspaces.values(), key=lambda pair: pair[0], default=(0, []))[1]
+        strength = sorted(numbers[factor] for factor in factors.values())
+        keyspaces[name] = strength, [Entry(key, value) for key, value in own.items()]
+    weakest = min(keyspaces.values(), key=lambda pair: pair[0], default=([], []))[1]
     return [*(Entry("gc_grace_seconds", seconds) for seconds in periods), *weakest]
 
 
@@ -75,6 +81,7 @@ def _find_statements(text: str) -> list[Section]:
 
 def _read_datacenter(spec: Cursor, name: str, cluster: str, shared: list[Entry]) -> Section:
     options = spec["config.cassandraYaml"] or spec["config"].child("cassandra-yaml")
+    name = spec["datacenterName"].text or name
     entries = [*defaults("the operator", {**_SNITCH, "dc": name}), *shared, *options.mapping()]
     if racks := spec["racks"].children():
         entries += spec["racks"].entry("racks", str(len(racks)))
@@ -88,12 +95,16 @@ def _read_datacenter(spec: Cursor, name: str, cluster: str, shared: list[Entry])
 def _read_k8ssandra(resource: Cursor) -> list[Section]:
     cassandra, name = resource["spec.cassandra"], resource["metadata.name"].text
     options = cassandra["config.cassandraYaml"]
-    sections = [
-        _read_datacenter(
-            center, center["metadata.name"].text or center.key, name, options.mapping()
-        )
-        for center in cassandra["datacenters"].children()
-    ]
+    shared = options.mapping()
+    if racks := cassandra["racks"].children():  # A data center's own racks replace these.
+        shared += cassandra["racks"].entry("racks", str(len(racks)))
+    sections = []
+    for center in cassandra["datacenters"].children():
+        # See AddNumTokens of K8ssandra. cass-operator alone leaves each node with one token.
+        version = center["serverVersion"].text or cassandra["serverVersion"].text
+        tokens = defaults("the operator", {"num_tokens": shipped_tokens(version)})
+        own_name = center["metadata.name"].text or center.key
+        sections.append(_read_datacenter(center, own_name, name, [*tokens, *shared]))
     home = Section(
         kind="operator", cluster=name, homes={"cassandra.yaml": options.place("mapping")}
     )
@@ -120,6 +131,7 @@ def _read_cass_operator(resource: Cursor) -> list[Section]:
 
 def _read_chart(values: Cursor) -> list[Section]:
     entries = values["cluster.endpointSnitch"].entry("endpoint_snitch")
+    entries += values["cluster.numTokens"].entry("num_tokens")
     section = chart_section(values, "cassandra 12.3", entries, values["replicaCount"].count(1))
     if not values["lifecycleHooks"]:
         if values["persistence.enabled"].is_on(True):
@@ -140,9 +152,12 @@ def prepare_cassandra(draft: Draft) -> None:
     factors = [draft.value("replication_factor", section=section) for section in draft.sections]
     least = min(filter(None, factors), key=lambda text: text.zfill(9), default="")
     stronger = [one for one, factor in zip(draft.sections, factors) if factor not in ("", least)]
-    drop_entries(
-        stronger, lambda entry: entry.key in ("replication_factor", "keyspace.datacenters")
-    )
+    own_keys = ("replication_factor", "keyspace.datacenters", "keyspace.factors")
+    drop_entries(stronger, lambda entry: entry.key in own_keys)
+    weakest = [one for one, factor in zip(draft.sections, factors) if least and factor == least]
+    if len({draft.value("keyspace.factors", section=one) for one in weakest}) > 1:
+        reason = "the keyspaces differ in the factors of their data centers"
+        draft.report("NetworkTopologyStrategy", reason=reason)
 
 
 def complete_cassandra(draft: Draft) -> None:
@@ -151,35 +166,7 @@ def complete_cassandra(draft: Draft) -> None:
     `draft` is the scenario that is being built from those files. It receives the numbers of nodes
     and data centers, and the consistency levels that a driver's configuration sets.
     """
-    sizes = _datacenter_sizes(draft)
-    named = draft.value("keyspace.datacenters")
-    factor = draft.settings.get("replication_factor", 0)
-    centers = int(named) if named.isdecimal() else 1
-    if draft.value("dc", "datacenter"):
-        centers = len(sizes) or centers
-    elif sizes and centers > 1:  # The servers get their data centers from files that were not read.
-        draft.decide(f"the servers form the keyspace's {centers} data centers, of equal sizes")
-        if sum(sizes) % centers:
-            draft.report("size", reason=f"the servers do not divide into {centers} data centers")
-    at_least = max(count_listed(draft.value("seeds")), centers * max(factor, 3))
-    if not sizes and not draft.nodes and at_least > 3:
-        draft.decide(f"the cluster has {at_least} nodes")
-    fits = draft.set_nodes(sum(sizes) or (at_least if at_least > 3 else 0))
-    centers = min(centers, draft.nodes)
-    if centers > 1 and "datacenters" not in draft.overridden:
-        draft.settings["datacenters"] = centers
-        if named != "none":
-            draft.assume("Every data center holds replicas.", strategy="network_topology")
-        # The model assigns the nodes to the data centers in turn.
-        if fits and sizes and max(sizes) - min(sizes) > 1:
-            draft.report("size")
-            draft.nearest = (
-                "The data centers are simulated with equal sizes, which they do not have"
-            )
-    if named.isdecimal() and int(named) != centers:
-        draft.report("NetworkTopologyStrategy")
-    if named not in ("", "none") and centers == 1:
-        draft.assume("The keyspace has NetworkTopologyStrategy.", strategy="network_topology")
+    centers = apply_placement(draft)
     if not draft.is_set("replication_factor"):
         assumed = min(3, draft.nodes // centers)
         draft.decide(
@@ -190,38 +177,17 @@ def complete_cassandra(draft: Draft) -> None:
         )
     if draft.value("commit_failure_policy").lower() == "ignore":
         draft.report("commit_failure_policy")  # The node keeps serving without its commit log.
-    _apply_racks(draft)
+    _accept_drain_hooks(draft)
     _apply_driver_levels(draft)
 
 
-def _apply_racks(draft: Draft) -> None:
-    """Set the number of racks from the user's files, or report a layout that is not modelled."""
-    if not draft.value("rack", "racks") or draft.is_set("racks"):
-        return
-    count = _count_even_racks(draft)
-    snitch = draft.value("endpoint_snitch", "snitch")
-    is_rack_aware = snitch.endswith(_SNITCH["endpoint_snitch"])
-    if count > 1 and is_rack_aware and draft.value("keyspace.datacenters") != "none":
-        note = f"NetworkTopologyStrategy spreads the replicas over {count} racks."
-        draft.assume(note, racks=count, strategy="network_topology")
-    elif count != 1:
-        draft.report("rack", is_unsafe=False)
-
-
-def _count_even_racks(draft: Draft) -> int:
-    """Return the number of racks per data center, or 0 if the racks are unknown or uneven."""
-    centers: dict[str, Counter[str]] = {}
-    for server in draft.servers:
-        sizes = centers.setdefault(draft.value("dc", "datacenter", section=server), Counter())
-        rack = draft.value("rack", section=server)
-        listed = draft.value("racks", section=server)
-        if re.fullmatch(r"[1-9]\d{0,3}", listed):  # An operator fills its racks in turn.
-            rack = str(sizes.total() % int(listed))
-        sizes[rack] += 1
-    counts = {len(sizes) for sizes in centers.values()}
-    are_known = all("" not in sizes for sizes in centers.values())
-    are_even = all(max(sizes.values()) - min(sizes.values()) <= 1 for sizes in centers.values())
-    return counts.pop() if len(counts) == 1 and are_known and are_even else 0
+def _accept_drain_hooks(draft: Draft) -> None:
+    """Count the hooks that only run `nodetool drain` as simulated, because SIGTERM drains too."""
+    for section in draft.sections:
+        for key, command in section.stop_commands:
+            if _DRAIN.fullmatch(command) and (key, "") in section.stop_keys:
+                section.stop_keys.remove((key, ""))
+                draft.notes.append(_DRAIN_NOTE)
 
 
 def _apply_driver_levels(draft: Draft) -> None:
@@ -236,21 +202,6 @@ def _apply_driver_levels(draft: Draft) -> None:
                 draft.apply(f"{action}_consistency", level, entry, _DRIVER_LEVEL)
             else:
                 draft.report(_DRIVER_LEVEL)
-
-
-def _datacenter_sizes(draft: Draft) -> list[int]:
-    """Return the number of servers in each data center."""
-    sizes = Counter(draft.value("dc", "datacenter", section=server) for server in draft.servers)
-    snitch = draft.value("endpoint_snitch", "snitch")
-    if len(sizes) > 1 and (not snitch or snitch.endswith("SimpleSnitch")):
-        draft.report("CASSANDRA_DC", is_unsafe=False)
-        draft.decide(
-            "the nodes form one data center",
-            "CASSANDRA_DC has no effect with the default SimpleSnitch, so one data center is "
-            "simulated.",
-        )
-        return [sum(sizes.values())]
-    return list(sizes.values())
 
 
 FORMAT = ConfigFormat(

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import re
 
-from capray.configs.entries import DEFAULT_OF, Entry, Section
+from capray.configs.entries import DEFAULT_OF, Entry, Section, last_value
 from capray.configs.parsing.bitnami import (
     GRACE,
     chart_section,
@@ -23,6 +23,7 @@ from capray.configs.parsing.stop_keys import read_pod_stop
 from capray.configs.parsing.yaml_cursor import Cursor
 
 FACTOR = "default.replication.factor"
+RACK_IS_ZONE = "rack.is.zone"  # This entry says that the deployment sets broker.rack to the zone.
 TOPIC_KEYS = {  # The keys that a topic can override, with their settings.
     FACTOR: "default_replication_factor",
     "min.insync.replicas": "min_insync_replicas",
@@ -97,9 +98,13 @@ def read_strimzi_kafka(resource: Cursor) -> list[Section]:
     mode = resource["metadata.annotations"].child("strimzi.io/kraft").text
     if resource["spec.zookeeper.replicas"].count(0) and mode != "enabled":
         entries += resource["spec.zookeeper"].entry("zookeeper.connect", "managed")
+    if "zone" in kafka["rack.topologyKey"].text.lower():  # Another label may name hosts or regions.
+        entries.append(Entry(RACK_IS_ZONE, "true"))
     count, image = kafka["replicas"].count(0), f"kafka:{kafka['version'].text}"
     section = Section(entries, nodes=count, image=image, kind="strimzi")
     section.cluster = _strimzi_cluster(resource)
+    if kafka["rack"] and not last_value(entries, RACK_IS_ZONE):
+        section.notes.append("spec.kafka.rack is not applied, because it names no label of zones.")
     section.homes["server.properties"] = kafka["config"].place("mapping")
     read_pod_stop(section, kafka["template.pod"][GRACE])
     return [_storage(section, kafka)]
@@ -182,6 +187,8 @@ def read_bitnami_chart(values: Cursor) -> list[Section]:
             shared.entries.append(Entry("zookeeper.connect", "managed"))
     else:
         shared.homes["server.properties"] = values["overrideConfiguration"].place("mapping")
+    if values["brokerRackAwareness.enabled"].is_on():
+        shared.entries.append(Entry(RACK_IS_ZONE, "true"))
     sections = [shared]
     role = "controller" if controller["controllerOnly"].is_on() else "broker,controller"
     for block, own_role, usual in ((values["broker"], "broker", 0), (controller, role, 3)):

@@ -47,10 +47,15 @@ def _controller_settings(draft: Draft) -> tuple[str, ...]:
     return (*_CONTROLLER_SETTINGS, "min_insync_replicas")
 
 
+def _is_confluent(draft: Draft) -> bool:
+    """Return whether the image has the version numbers of Confluent Platform."""
+    return draft.has_image("cp-") or draft.has_image("confluent-local")
+
+
 def _is_before_4_1(draft: Draft) -> bool:
     """Return whether the image is older than Kafka 4.1, which Confluent numbers 8.1."""
     version = image_version(draft)
-    return len(version) > 1 and version < ((8, 1) if draft.has_image("cp-") else (4, 1))
+    return len(version) > 1 and version < ((8, 1) if _is_confluent(draft) else (4, 1))
 
 
 def _uses(draft: Draft, sections: Sequence[Section], setting: str) -> bool:
@@ -163,8 +168,7 @@ def complete_kafka(draft: Draft) -> None:
         draft.settings |= {"brokers": brokers, "controllers": controllers}
     elif not controllers and not draft.is_set("controllers"):
         _place_controllers(draft)
-    if fits:
-        _read_racks(draft, len(brokers))
+    _read_racks(draft, len(brokers) if fits else 0)
     _apply_version(draft)
     has_factor = draft.is_set("default_replication_factor")
     if not has_factor:
@@ -245,23 +249,59 @@ def _roles(draft: Draft) -> list[str]:
     return roles
 
 
-def _read_racks(draft: Draft, brokers: int) -> None:
-    """Apply broker.rack if the files name the rack of every broker, and the racks differ."""
+def _list_racks(draft: Draft) -> tuple[list[str], list[str]]:
+    """Return the broker.rack, or "", of each broker and of each dedicated controller."""
     files = {draft.value("node.id", "broker.id", section=file): file for file in draft.sections}
-    racks = []
+    of_brokers: list[str] = []
+    of_controllers: list[str] = []
     for server in draft.servers or [file for number, file in files.items() if number]:
         own = [entry for one in (*mounted_files(draft, server), server) for entry in one.entries]
-        rack = last_value(own, "broker.rack")
-        if rack and "$" not in rack and last_value(own, "process.roles").lower() != "controller":
-            racks.append(rack)
+        role = last_value(own, "process.roles").lower() or server.role
+        racks = of_controllers if role == "controller" else of_brokers
+        racks.append(last_value(own, "broker.rack"))
+    return of_brokers, of_controllers
+
+
+def _read_racks(draft: Draft, brokers: int) -> None:
+    """Apply broker.rack if the files name different racks for all `brokers`.
+
+    Otherwise decide whether a scenario's zones stand for racks that the files do not list.
+    """
+    racks, of_controllers = _list_racks(draft)
     entry = draft.entry("broker.rack")
-    if entry and len(racks) == brokers and len(set(racks)) > 1:
-        distinct = list(dict.fromkeys(racks))  # No text of the files may reach the output.
-        numbered = [f"rack{distinct.index(rack)}" for rack in racks]
-        draft.apply("broker_rack", numbered, entry, "broker.rack")
-        draft.not_modelled = [
-            key for key in draft.not_modelled if not key.startswith("broker.rack")
-        ]
+    follows_zones = bool(draft.value(deployments.RACK_IS_ZONE))
+    if draft.is_set("broker_rack"):
+        return
+    if entry and len(set(racks)) > 1:
+        if len(racks) == brokers and all(map(_is_rack_name, racks)):
+            racks += _controller_racks(draft, racks, of_controllers)
+            distinct = list(dict.fromkeys(racks))  # No text of the files may reach the output.
+            numbered = [f"rack{distinct.index(rack)}" for rack in racks]
+            draft.apply("broker_rack", numbered, entry, "broker.rack")
+            draft.not_modelled = [k for k in draft.not_modelled if not k.startswith("broker.rack")]
+        else:
+            draft.report("broker.rack", reason="the files do not give the rack of every broker")
+    elif follows_zones or (entry and (len(racks) < 2 or "$" in entry.value)):
+        draft.notes.append(
+            "Each broker's rack is taken to be its zone. The files do not list the zones, so the "
+            "racks apply only with --zones."
+        )
+    else:
+        draft.lacks_racks = not draft.is_set("zones_as_racks")
+
+
+def _is_rack_name(text: str) -> bool:
+    return bool(text) and "$" not in text
+
+
+def _controller_racks(draft: Draft, of_brokers: list[str], given: list[str]) -> list[str]:
+    """Return the racks of the dedicated controllers, whose quorum can be lost with a rack."""
+    nodes = range(len(of_brokers), draft.nodes - len(draft.external_nodes))
+    if len(given) == len(nodes) and all(map(_is_rack_name, given)):
+        return given
+    draft.decide("the controllers are spread evenly over the brokers' racks")
+    distinct = list(dict.fromkeys(of_brokers))
+    return [distinct[node % len(distinct)] for node in nodes]
 
 
 def _place_controllers(draft: Draft) -> None:
@@ -284,7 +324,7 @@ def _apply_version(draft: Draft) -> None:
     if has_zookeeper:
         session = draft.value("zookeeper.session.timeout.ms")
         # The upgrade notes of Kafka 2.5 raise the defaults of the session and of the lag time.
-        is_old = len(version) > 1 and version < ((5, 5) if draft.has_image("cp-") else (2, 5))
+        is_old = len(version) > 1 and version < ((5, 5) if _is_confluent(draft) else (2, 5))
         if is_old:
             draft.assume(
                 "Before Kafka 2.5, followers may lag for 10 s.", replica_lag_time_max="10s"
@@ -330,7 +370,7 @@ _HARMLESS = {
     "auto.leader.rebalance.enable": "true",
 }
 FORMAT = ConfigFormat(
-    names=r"kafka|^cp-server$|^(?:server|broker|controller|producer)[\w.-]*\.properties",
+    names=r"kafka|^cp-server$|^confluent-local$|^(?:server|broker|controller|producer)[\w.-]*\.properties",
     priority=80,
     server_keys=r"(?:process_roles|broker_id|advertised_listeners|quorum_voters|log_dirs|^acks)$",
     prefixes=r"kafka(?:_cfg)?",

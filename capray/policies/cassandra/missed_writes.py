@@ -1,0 +1,74 @@
+"""Find the acknowledged writes that hinted handoff did not deliver, so that a repair is needed.
+
+A workload with few keys soon overwrites such writes, and its replicas then agree again. A real table
+has rows that nobody writes again, so this module follows each write instead of each key.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, NamedTuple
+
+from capray.errors import show_us
+from capray.replica import SECOND
+
+if TYPE_CHECKING:
+    from capray.policies.cassandra.settings import CassandraSettings
+    from capray.replica.profile import Record
+
+# After a fault, gossip must mark a node as up, and the delivery of hints needs two periodic runs.
+DELIVERY_US = 25 * SECOND
+
+
+class MissedWrite(NamedTuple):
+    """An acknowledged write, with its start and the replicas that never received it."""
+
+    at: int
+    replicas: frozenset[int]
+
+
+def find_missed_writes(record: Record) -> list[MissedWrite]:
+    """Return the acknowledged writes that some replica never received, in the order of time."""
+    # A node that took over token ranges has received only the newest value of each key.
+    streamed = {event.node for event in record.members if event.what == "received"}
+    receivers: dict[tuple[str, str], set[int]] = {}
+    for version in record.versions or ():
+        receivers.setdefault((version.key, repr(version.value)), set()).add(version.node)
+    missed = []
+    for op in record.history:
+        if op.type != "ok" or op.key is None or op.f not in ("write", "write-for", "cas"):
+            continue
+        value = op.value if op.f == "write" else op.value[1 if op.f == "cas" else 0]
+        received = receivers.get((op.key, repr(value)))
+        if received and (lacking := frozenset(record.placement[op.key]) - received - streamed):
+            missed.append(MissedWrite(op.invoke, lacking))
+    return missed
+
+
+def describe_needed_repair(settings: CassandraSettings, record: Record) -> str:
+    """Return a note on why replicas lack acknowledged writes, or "" if hints can deliver them."""
+    missed = find_missed_writes(record) if record.faults else []
+    if not missed:
+        return ""
+    healed_at = max(fault.until or record.end for fault in record.faults)
+    may_hold_hints = settings.hinted_handoff and (
+        bool(record.unsettled) or record.end - healed_at < DELIVERY_US
+    )
+    expired = "may have expired" if may_hold_hints else "expired"
+    if not settings.hinted_handoff:
+        cause = "Hinted handoff is disabled"
+    elif missed[-1].at - min(fault.at for fault in record.faults) > settings.max_hint_window_us:
+        cause = f"The hint window of {show_us(settings.max_hint_window_us)} {expired}"
+    elif record.end - missed[0].at > settings.gc_grace_us:
+        cause = f"Hints {expired} after the gc_grace of {show_us(settings.gc_grace_us)}"
+    elif may_hold_hints or all(fault.groups or fault.blocked for fault in record.faults):
+        return ""
+    else:
+        cause = "Hints were lost when their coordinator went down"
+    writes = f"{len(missed):,} acknowledged {'write' if len(missed) == 1 else 'writes'}"
+    remedy = (
+        "the next scheduled repair" if settings.anti_entropy_interval_us else "`nodetool repair`"
+    )
+    return (
+        f"{cause}, and {writes} did not reach every replica. Without a hint, a row that is not "
+        f"written again needs {remedy}."
+    )

@@ -1,0 +1,42 @@
+"""The note that hints have expired or were lost, and that a repair is needed."""
+
+from typing import Any
+
+import pytest
+
+from capray import simulate
+from capray.policies.cassandra.missed_writes import find_missed_writes
+from capray.rendering.fault_caveats import describe_lasting_effects
+from capray.scenario.scenario import from_dict
+
+OUTAGE = {"kind": "stop", "nodes": [2], "at": "2s", "for": "40s"}
+COORDINATOR_CRASH = {"kind": "crash-host", "nodes": [0], "at": "30s", "for": "1s"}
+CLUSTER = {"policy": "cassandra", "nodes": 3, "workload": {"rate": 1, "keys": 1}}
+
+
+@pytest.mark.parametrize(
+    ("fields", "opening"),
+    [
+        ({}, ""),
+        ({"duration": "43s"}, ""),
+        ({"settings": {"max_hint_window": "10s"}}, "The hint window of 10s expired"),
+        ({"settings": {"max_hint_window": "10s"}, "duration": "43s"}, "The hint window of 10s may"),
+        ({"settings": {"gc_grace": "20s"}}, "Hints expired after the gc_grace"),
+        ({"settings": {"hinted_handoff": False}}, "Hinted handoff is disabled"),
+        ({"faults": [OUTAGE, COORDINATOR_CRASH]}, "Hints were lost"),
+    ],
+)
+def test_one_key_suffices_to_name_the_cause(fields: dict[str, Any], opening: str) -> None:
+    scenario = from_dict({**CLUSTER, "faults": [OUTAGE], **fields})
+    note = "".join(describe_lasting_effects(scenario, simulate(scenario, seed=0)))
+    assert note.startswith(opening)
+    assert ("nodetool repair" in note) == bool(opening)
+
+
+def test_only_the_writes_after_the_window_are_missed() -> None:
+    writes = [
+        {"at": f"{s}s", "node": 0, "f": "write", "key": "k0", "value": s} for s in (8, 30, 90)
+    ]
+    trial = {**CLUSTER, "workload": {"rate": 0}, "requests": writes, "duration": "100s"}
+    record = simulate({**trial, "faults": [OUTAGE], "settings": {"max_hint_window": "10s"}}, seed=0)
+    assert find_missed_writes(record) == [(30_000_000, {2})]
