@@ -151,7 +151,9 @@ def shared_ray() -> None:
     """Start one local Ray cluster for all tests, because a start takes longer than most tests."""
     # With their default low priority, Ray's workers took six times as long beside other tests.
     os.environ.setdefault("RAY_worker_niceness", "0")
-    pytest.importorskip("capray.engines.ray_cluster").start_ray()
+    from capray.engines.ray_cluster import start_ray
+
+    start_ray()
 
 
 @pytest.hookimpl(trylast=True)  # The test's own fixtures may still need Ray.

@@ -15,7 +15,7 @@ from support.layers import FILES, PACKAGE
 
 from capray import measure, simulate
 from capray.measures.measure import DEFINITIONS, current_name, definition_of
-from capray.real.stored_records import REAL_COLUMNS
+from capray.record.stored_records import REAL_COLUMNS
 
 # The layers that read result rows. The other layers use `row` for other things, such as SQL rows.
 READERS = ("sweep", "report", "studies", "rendering", "choose", "configs", "commands", "real")

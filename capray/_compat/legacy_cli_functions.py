@@ -6,12 +6,15 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from capray.commands.check import check
+from capray.checkers.linearizability.check import DEFAULT_BUDGET
+from capray.checkers.transactions.level_names import translate_level_name
+from capray.commands.check import CheckOptions, CheckReport, check, check_loaded_history
 from capray.errors import InputError
 from capray.play.animation import anomalies as judging
 from capray.play.animation.remote_clients import without_lock_notifications
 from capray.play.animation.verdict import verdict_of
-from capray.record.record import Record
+from capray.record.history_files import read_file
+from capray.record.record import Operation, Record
 from capray.rendering.results_directory import save_figures
 from capray.scenario.stories.story import Story
 from capray.sweep.study_registry import STUDIES
@@ -46,3 +49,27 @@ def format_story_verdict(record: Record, measurement: Mapping[str, Any]) -> str:
     return verdict_of(
         record, judging.find_trial_anomalies(without_lock_notifications(record)), names
     ).line
+
+
+def check_file(
+    file: str | Path,
+    model: str | None = None,
+    initial: str | None = None,
+    consistency: str = "linearizable",
+    budget: int = DEFAULT_BUDGET,
+    witness: bool = False,
+    nil_unknown: bool = False,
+) -> tuple[CheckReport, list[Operation]]:
+    """Check one history file, and return the report and the operations that were checked.
+
+    Raises InputError if the file or an option is invalid.
+    """
+    request = CheckOptions(
+        model=model,
+        initial=initial,
+        consistency=translate_level_name(consistency),
+        budget=budget,
+        witness=witness,
+        nil_unknown=nil_unknown,
+    )
+    return check_loaded_history(str(file), read_file(file), request)

@@ -3,9 +3,12 @@ read."""
 
 from __future__ import annotations
 
-from capray.studies.partition_sweep import GRIDS, VARIANTS
+from typing import Any
+
+from capray.studies.partition_sweep import GRIDS, VARIANTS, _script
 from capray.studies.policy_presets import ONE, QUORUM
 from capray.sweep.adaptive_seeds import SeedStoppingRule
+from capray.sweep.grid import Variant
 
 LEVEL = {"ONE": ONE, "QUORUM": QUORUM}
 SETTINGS = {
@@ -18,3 +21,12 @@ LARGE = ("rdbms", "zookeeper", "write-all", "cassandra")
 ALL_DURATIONS = GRIDS["full"][0].durations
 QUICK_TO_REACT, SLOW_TO_REACT = (grid.labels for grid in GRIDS["default"][:2])
 DENSE_EARLY, DENSE_LATE = (grid.durations for grid in GRIDS["default"][:2])
+
+FURTHER: tuple[Variant, ...] = _script.FURTHER
+EVERY_NODE: dict[str, Any] = {"replication_factor": "nodes"}
+MYSQL_FAILOVER: dict[str, Any] = _script.MYSQL.settings
+PATRONI: str = _script.POSTGRES.label
+STANDBY_IN_MAJORITY: str = _script.POSTGRES_SYNC.label
+CORE: tuple[str, ...] = _script.CORE
+# The labels of the configurations that have curves, and of those that also run on 25 nodes.
+PLOTTED = tuple(dict.fromkeys(label for grid in GRIDS["default"] for label in grid.labels))

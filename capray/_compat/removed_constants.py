@@ -214,6 +214,7 @@ VALUES: dict[str, dict[str, object]] = {
         "ENDED": {"partition": "healed", "crash-process": "up again", "crash-host": "up again"},
         "ACROSS": 2.7,
     },
+    "capray.report.figures.static.by_duration": {"LABEL": 34.0},
     "capray.report.figures.static.headline_dots": {
         "NO_BREAK": "\xa0",
         "HALF": 50,

@@ -41,11 +41,6 @@ READ_CPU_EVERY_S: Final = 0.5
 RATE: Final = 25.0  # Operations per second for the whole cluster, as in the sweep on 5 nodes.
 
 
-def processor_seconds() -> float:
-    """Return the CPU seconds used so far by this process and its descendants, including Ray's."""
-    return sum(map(sum, _read_cpu_seconds().values())) or time.process_time()
-
-
 def _read_cpu_seconds() -> dict[int, tuple[float, float]]:
     """Map this process and its descendants to their own CPU seconds and those of exited children.
 

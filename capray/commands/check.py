@@ -267,7 +267,7 @@ def _expand(file: str | Path) -> Sequence[str | Path]:
 
 def _read(files: Sequence[str | Path], request: CheckOptions) -> HistoryFile:
     if isinstance(trial := files[0], _RealTrialName):
-        from capray.real.stored_records import load_record
+        from capray.record.stored_records import load_record
 
         history = load_record(trial.directory, trial.digest).history
         return HistoryFile(history, lambda position: position + 1, {})
@@ -310,30 +310,6 @@ def _refusal(file: str | Path, error: Exception) -> str:
         return f"{file}: cannot be checked: there is not enough memory; {IN_PARTS}"
     message = " ".join(str(error).split())
     return f"{file}: cannot be checked: {type(error).__name__}: {message}"
-
-
-def check_file(
-    file: str | Path,
-    model: str | None = None,
-    initial: str | None = None,
-    consistency: str = "linearizable",
-    budget: int = DEFAULT_BUDGET,
-    witness: bool = False,
-    nil_unknown: bool = False,
-) -> tuple[CheckReport, list[Operation]]:
-    """Check one history file, and return the report and the operations that were checked.
-
-    Raises InputError if the file or an option is invalid.
-    """
-    request = CheckOptions(
-        model=model,
-        initial=initial,
-        consistency=translate_level_name(consistency),
-        budget=budget,
-        witness=witness,
-        nil_unknown=nil_unknown,
-    )
-    return check_loaded_history(str(file), read_file(file), request)
 
 
 def check_loaded_history(

@@ -15,9 +15,9 @@ from capray.commands.sweep_progress_and_report import RealProgress
 from capray.commands.terminal.stdout import print_table
 from capray.commands.terminal.wrap_and_progress import print_wrapped
 from capray.engines.engine import IGNORED_OPTIONS, REAL, Engine, EngineConfig, parse_fleet_count
-from capray.errors import TrialsFailed, invalid_value
+from capray.errors import TrialsFailed, invalid_value, print_note
 from capray.plain_data import Row
-from capray.real.stored_records import is_real
+from capray.record.stored_records import is_real
 from capray.studies.differential import accuracy
 from capray.studies.differential.judge import ScheduleVerdict, count_verdicts, judge_schedules
 from capray.studies.differential.predictions import (
@@ -111,7 +111,7 @@ def _run_real_trials(given: Namespace) -> None:
             sweep, given.out, where, progress=progress, command=command_line(), fresh=given.fresh
         )
     except TrialsFailed as failure:  # The other trials are still worth judging.
-        print(f"capray: note: {failure}", file=sys.stderr)
+        print_note(str(failure))
     finally:
         progress.close()
 

@@ -13,10 +13,10 @@ from pathlib import Path
 from capray import atomic_write
 from capray.errors import InputError, duration_us, invalid_value
 from capray.plain_data import Row
-from capray.real.stored_records import is_real, load_record
 from capray.record.history_files import write_history
 from capray.record.record import Record
 from capray.record.shiviz import format_shiviz_log
+from capray.record.stored_records import is_real, load_record
 from capray.scenario.scenario import Scenario
 from capray.scenario.validation import MAX_US
 from capray.sweep.import_runs import FOLDER, read_record_of_run, runs_listed_in_manifest

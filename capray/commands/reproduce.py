@@ -29,10 +29,9 @@ from capray.errors import InputError, invalid_value
 from capray.measures.corrections import describe_corrections, is_known_at_revision
 from capray.measures.measure import downgrade_row
 from capray.plain_data import Row
-from capray.real.stored_records import is_real
+from capray.record.stored_records import is_real
 from capray.sweep.extend_seeds import keep_stored_fixed_seed_count
 from capray.sweep.grid import Sweep, inline_sweep_sample_files, sweep_from_manifest
-from capray.sweep.import_runs import remeasure_runs
 from capray.sweep.provenance import (
     METRICS_REVISION,
     MODELS_REVISION,
@@ -241,13 +240,16 @@ def rerun(
     manifest: Manifest, directory: Path, engine: str, address: str | None
 ) -> Iterator[Sequence[Row]]:
     """Recompute the rows that a manifest describes, and provide them in key order."""
-    from capray.studies.pbs.study import rerun as rerun_batches
 
     if manifest["kind"] == "run":
         yield [_rerun_single_trial(manifest, engine, address)]
     elif manifest["kind"] == "recorded":
+        from capray.sweep.import_runs import remeasure_runs
+
         yield remeasure_runs(manifest, directory)
     elif manifest["kind"] == "pbs":
+        from capray.studies.pbs.study import rerun as rerun_batches
+
         yield sort_rows_by_key(rerun_batches(manifest, engine, address))
     else:
         # The stored rows already check every trial, so a sample on the slower actors is enough.

@@ -12,7 +12,7 @@ import typer
 from capray.commands.support import options
 from capray.commands.terminal.stdout import print_table
 from capray.commands.terminal.wrap_and_progress import show_progress_line
-from capray.errors import invalid_value, unknown_name
+from capray.errors import invalid_value, print_note, unknown_name
 
 if TYPE_CHECKING:
     from capray.real.database import Database
@@ -103,4 +103,4 @@ def _print_servers(
         notes = [f"install the missing servers with `capray servers install {' '.join(missing)}`"]
     sys.stdout.flush()
     for note in (*notes, *find_other_problems(list(databases.values()))):
-        print(f"capray: note: {note}", file=sys.stderr)
+        print_note(note)

@@ -111,8 +111,8 @@ def _load_sweep(
     spec: Path | None, config: list[Path], scale: str, seeds: int | None, axes: SweepAxes
 ) -> Sweep:
     """Return the sweep of a specification file and of `--config`, or else the built-in sweep."""
+    from capray.commands.support.options import drop_unset_options
     from capray.commands.support.sweep_axes import keep_policies, replace_axes, sweep_over_axes
-    from capray.commands.support.trial_options import drop_unset_options
     from capray.scenario.toml_format import read_toml
     from capray.studies.partition_sweep import build_partition_sweep
     from capray.sweep.grid import sweep_from_dict

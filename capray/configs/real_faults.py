@@ -40,8 +40,8 @@ from capray.real.database import Database
 from capray.real.database_lookup import find_database
 from capray.real.engine import RealEngine
 from capray.real.plan import find_unsupported
-from capray.real.stored_records import real_columns
 from capray.record.record import Record
+from capray.record.stored_records import real_columns
 from capray.scenario.fault_kinds import kind_named
 from capray.scenario.parse_settings import field_name
 from capray.scenario.scenario import Scenario

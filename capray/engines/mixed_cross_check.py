@@ -6,7 +6,7 @@ they need those runs' predictions. `mixed_engine.py` chooses the trials.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from functools import partial
 from typing import Any, Protocol
 
@@ -16,18 +16,14 @@ from capray.engines.cross_check import (
     PredictionStore,
     WithRecordHash,
     hash_record,
-    merge_results_of_repeated_jobs,
 )
-from capray.engines.tasks import TaskRun, drive_runs_and_yield_finished_jobs
+from capray.engines.driver_loop import drive_runs_and_yield_finished_jobs
+from capray.engines.tasks import TaskRun
 from capray.engines.trial_jobs import (
-    LOCAL,
     Job,
     JobResult,
-    JobTuple,
     Site,
     Then,
-    as_jobs,
-    pick_cross_checked_jobs,
     toggle_actor_copy_key,
 )
 
@@ -115,27 +111,3 @@ def run_in_tasks_and_on_actors(
             left_on_actors -= 1
             if not left_on_actors:
                 actors_finished()
-
-
-def run_in_tasks_with_actor_cross_check(
-    jobs: Sequence[JobTuple],
-    fleets: Fleets | HasFleets,
-    in_flight: int,
-    then: Then | None = None,
-    known: set[str] | None = None,
-    both: Sequence[JobTuple] | None = None,
-) -> Iterator[JobResult]:
-    """Run every job in a task and a sample on the given `fleets` too, and yield each job once.
-
-    Args:
-        known: The policies that earlier calls have compared. This call adds its own policies.
-        both: The jobs to compare, if the caller has already chosen them.
-    """
-    known = set() if known is None else known
-    sample = pick_cross_checked_jobs(jobs, known) if both is None else as_jobs(both)
-    known |= {scenario.policy for _, scenario, _ in jobs}
-    results = run_in_tasks_and_on_actors(as_jobs(jobs), sample, fleets, in_flight, then)
-    paired = merge_results_of_repeated_jobs(
-        ((result, LOCAL) for result in results), (job.key for job in sample)
-    )
-    return (result for result, site in paired if not site.awaits_actors)

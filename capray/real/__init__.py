@@ -10,7 +10,7 @@ implementation in `policies/NAME/integration/real_server.py`. A trial passes thr
 4. The network actor (`network_actor.py`) connects the nodes through `bridge.py` or `relay.py`,
    applies the faults (`real_fault.py`) and assembles the record.
 5. `comparison.py` compares the record with simulated trials by the rule in `agreement.py`, and
-   `stored_records.py` keeps the record in a results directory.
+   `record/stored_records.py` keeps the record in a results directory.
 
 `installation.py` installs missing servers. The simulated engines never import this package's
 Ray actors or client libraries.

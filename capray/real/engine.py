@@ -24,8 +24,8 @@ from capray.real import requirements
 from capray.real.database import Database
 from capray.real.database_lookup import registered_databases
 from capray.real.plan import TrialPlan, plan_trial
-from capray.real.stored_records import store_record, store_server_logs
 from capray.record.record import RealRun, Record
+from capray.record.stored_records import store_record, store_server_logs
 from capray.scenario.scenario import Scenario
 from capray.simulation.trial import resolve_scenario
 

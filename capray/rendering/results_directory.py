@@ -20,8 +20,8 @@ from msgspec.structs import asdict
 from capray.atomic_write import replace_file
 from capray.errors import InputError, invalid_value, warn_input
 from capray.plain_data import Row
-from capray.real.stored_records import is_real, load_record
 from capray.record.record import Record
+from capray.record.stored_records import is_real, load_record
 from capray.rendering.fault_caveats import extract_fault_details, fault_notes
 from capray.rendering.parallel_replays import replay_in_parallel
 from capray.rendering.placements import placement_notes
@@ -32,9 +32,7 @@ from capray.report.plot_series import normalize_rows
 from capray.report.summary_by_database import default_size_and_duration
 from capray.studies.framework.measured_vs_published import as_csv
 from capray.studies.framework.study import StudyResults, read_study_results, write_study_report
-from capray.studies.pbs import page as pbs
 from capray.sweep.grid import variant_display_names
-from capray.sweep.import_runs import iter_first_record_per_label
 from capray.sweep.results import LazyRows, Results, require_coordinate_columns
 from capray.sweep.run import message_trace_window
 from capray.sweep.storage.manifest import Manifest
@@ -160,7 +158,7 @@ def save_figures(
     Args:
         directory: A results directory, a `Results` object or what `run_sweep` returns.
         formats: Any of `svg`, `pdf` and `png`. Without a format, only the CSV files are written.
-            The line plots of the metrics and the dot chart of request outcomes can be written as
+            The line plots of the metrics and the bar chart of request outcomes can be written as
             SVG without further packages. All other images need capray's optional extra `png`. A
             note lists the SVG files that were skipped because the extra is missing.
         width: The width of each figure in points, for example the width of a column in a paper.
@@ -271,6 +269,8 @@ def _figures(
         study = read_study_results(results.path)
         return {**custom, **study.page.figures}, {"answers": as_csv(study.answers)}
     if manifest["kind"] == "pbs":
+        from capray.studies.pbs import page as pbs
+
         return {**custom, **pbs.figures(results)}, {}
     drawn, numbers = build_print_figures(results.rows(), manifest, round(width * POINT), x, by)
     drawn, numbers = (
@@ -387,6 +387,8 @@ def write_report(
         del rows  # A study reads the rows itself, as dictionaries.
         return draw_study(read_study_results(directory), directory)
     if manifest["kind"] == "pbs":
+        from capray.studies.pbs import page as pbs
+
         return pbs.draw(directory)
     keep_lesson(directory)
     has_trials = manifest["kind"] in ("run", "sweep")
@@ -410,6 +412,8 @@ def write_report(
         write_run(row, manifest, (name, record), page, notes[0], fault_details[0], story, why)
         return page
     if manifest["kind"] == "recorded":
+        from capray.sweep.import_runs import iter_first_record_per_label
+
         trials = list(iter_first_record_per_label(manifest, directory))
 
     def at_last() -> Manifest:

@@ -6,7 +6,7 @@ experiment. This module offers that definition to `capray sweep`, the benchmarks
 
 from __future__ import annotations
 
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from capray.errors import invalid_value
 from capray.studies.framework.scripts import load_script
@@ -30,18 +30,10 @@ NOTES = {label: Note(**texts) for label, texts in _script.NOTES.items()}
 RING = NOTES["cassandra ONE, RF 3"].as_built
 
 SET_UPS: tuple[Variant, ...] = _script.CONFIGURATIONS
-FURTHER: tuple[Variant, ...] = _script.FURTHER
 VARIANTS: tuple[Variant, ...] = _script.VARIANTS
-EVERY_NODE: dict[str, Any] = {"replication_factor": "nodes"}
-MYSQL_FAILOVER: dict[str, Any] = _script.MYSQL.settings
-PATRONI: str = _script.POSTGRES.label
-STANDBY_IN_MAJORITY: str = _script.POSTGRES_SYNC.label
 
 GRIDS: dict[str, tuple[Grid, ...]] = _script.GRIDS
 SEEDS: dict[str, int] = _script.SEEDS
-CORE: tuple[str, ...] = _script.CORE
-# The labels of the configurations that have curves, and of those that also run on 25 nodes.
-PLOTTED = tuple(dict.fromkeys(label for grid in GRIDS["default"] for label in grid.labels))
 AT_ALL_SIZES = tuple(GRIDS["full"][-1].labels)
 
 

@@ -27,17 +27,6 @@ CHOICES: tuple[tuple[str, str, str, dict[str, Any]], ...] = _script.CHOICES
 NAMES_OF: dict[str, str] = _script.NAMES_OF
 CHOSEN = {"C": "consistency", "A": "availability"}
 
-# Programs for released versions import these names from this module.
-NAMES = _script.NAMES
-PAUSE = _script.PAUSE
-Seen = _script.Seen
-format_client_view = _script.format_client_view
-options = _script.options
-print_stories = _script.print_stories
-record_client_view = _script.record_client_view
-story = _script.story
-summarize_story = _script.summarize_story
-sweep_of = _script.sweep_of
 values_held = _script.values_held
 
 

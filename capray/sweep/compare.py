@@ -18,7 +18,7 @@ from capray.measures.conditions import why_unsettled
 from capray.measures.directions import DECLARATION_SUFFIX, is_anomaly_total
 from capray.measures.measure import find_column
 from capray.plain_data import Row
-from capray.real.stored_records import is_real
+from capray.record.stored_records import is_real
 from capray.sweep.adaptive_seeds import standard_metric_names
 from capray.sweep.comparable_spec import describe_spec_differences, find_spec_differences
 from capray.sweep.comparison.point_differences import (

@@ -25,8 +25,13 @@ from capray.engines.trial_jobs import Job, Outcome, Site, run_local
 from capray.errors import TrialFailure, TrialsFailed, invalid_value
 from capray.measures.measure import find_column, measure
 from capray.plain_data import Row
-from capray.real.stored_records import is_real, load_record, real_columns, store_disturbed_attempts
 from capray.record.record import Record
+from capray.record.stored_records import (
+    is_real,
+    load_record,
+    real_columns,
+    store_disturbed_attempts,
+)
 from capray.scenario.faults import FIELD_DURATIONS
 from capray.scenario.scenario import Scenario
 from capray.sweep.grid import (

@@ -17,8 +17,8 @@ import tomli_w
 
 from capray.errors import InputError, invalid_value
 from capray.plain_data import Row
-from capray.real.stored_records import is_real
 from capray.record.record import Record
+from capray.record.stored_records import is_real
 from capray.scenario.scenario import Scenario
 from capray.sweep.grid import (
     Point,

@@ -160,10 +160,6 @@ def test_the_same_calls_leave_the_same_record() -> None:
 
 @pytest.mark.parametrize("policy", list(POLICIES))
 def test_every_policy_serves_a_write_and_a_read(policy: str) -> None:
-    try:
-        load(policy)
-    except InputError:
-        pytest.skip("not there yet")
     cluster = Cluster(policy, nodes=3, deadline="30s")
     assert cluster.write(1, "x", 7).type == "ok"
     cluster.advance("1s")

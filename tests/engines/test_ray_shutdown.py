@@ -12,10 +12,10 @@ from types import SimpleNamespace
 
 import pytest
 
+from capray.engines import ray_cluster
 from capray.errors import InputError
 
 ray = pytest.importorskip("ray")
-ray_cluster = pytest.importorskip("capray.engines.ray_cluster")
 PIPES = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "bufsize": 0}
 
 

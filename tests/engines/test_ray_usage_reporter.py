@@ -10,11 +10,10 @@ from pathlib import Path
 
 import pytest
 
+from capray.engines import ray_cluster, ray_internals
 from capray.errors import InputError
 
 ray = pytest.importorskip("ray")
-ray_cluster = pytest.importorskip("capray.engines.ray_cluster")
-ray_internals = pytest.importorskip("capray.engines.ray_internals")
 ROOT = Path(ray.__file__).parent
 CORE = ("_private", "_common", "dashboard")
 

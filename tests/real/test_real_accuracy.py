@@ -8,7 +8,7 @@ from generators.validation_tables import newest_draws, newest_schedules
 
 from capray.measures.measure import measure
 from capray.real.comparison import scenario_as_real_trial_began, with_fixed_length
-from capray.real.stored_records import load_record, read_disturbed_attempts
+from capray.record.stored_records import load_record, read_disturbed_attempts
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
 from capray.studies.differential import accuracy

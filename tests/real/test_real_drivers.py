@@ -12,7 +12,7 @@ from support.real_servers import assert_kill_9_leaves_nothing, successes_within
 import capray
 from capray.real.engine import run_plan
 from capray.real.plan import plan_trial
-from capray.real.stored_records import store_record, store_server_logs
+from capray.record.stored_records import store_record, store_server_logs
 from capray.scenario.scenario import from_dict
 
 pytestmark = [

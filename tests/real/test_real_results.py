@@ -12,9 +12,9 @@ import capray
 from capray.errors import InputError
 from capray.real import engine
 from capray.real.comparison import compare_with_simulation
-from capray.real.stored_records import load_record, store_record
 from capray.record.history_files import read_history
 from capray.record.record import RealRun
+from capray.record.stored_records import load_record, store_record
 from capray.sweep.grid import sweep_from_manifest
 from capray.sweep.results import Results
 

@@ -1,5 +1,4 @@
-"""The event queue's heap: as it is written (and so compiled), and as plain Python runs it, it gives
-events back in their total order."""
+"""The event queue returns events in order, both with our compilable heap and with `heapq`."""
 
 from __future__ import annotations
 
@@ -14,10 +13,10 @@ from capray.simulation import events as heap
 @pytest.mark.parametrize(
     "push, pop",
     [
-        heap.AS_WRITTEN,
+        heap.OWN_PUSH_AND_POP,
         (heap.push, heap.pop),
-        (heap.AS_WRITTEN[0], heapq.heappop),
-        (heapq.heappush, heap.AS_WRITTEN[1]),
+        (heap.OWN_PUSH_AND_POP[0], heapq.heappop),
+        (heapq.heappush, heap.OWN_PUSH_AND_POP[1]),
     ],
 )
 def test_events_are_popped_in_order_of_time_then_tie_breakers(push, pop):

@@ -12,7 +12,7 @@ import capray
 from capray.engines.engine import Engine, EngineConfig
 from capray.engines.trial_jobs import Job
 from capray.real.comparison import ComparedMetric, compared_metric_as_json
-from capray.real.stored_records import load_record
+from capray.record.stored_records import load_record
 from capray.studies.differential.partition_sides import (
     COLUMNS,
     agrees,

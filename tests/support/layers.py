@@ -33,7 +33,7 @@ MAY_IMPORT = {
     "why": "vocabulary errors atomic_write theme record replica scenario simulation measures sweep report",
     "searching": "vocabulary errors plain_data atomic_write record replica policies scenario simulation engines checkers measures guarantees sweep report",
     "play": "errors display_table atomic_write theme html_page record replica policies scenario simulation engines checkers measures",
-    "rendering": "errors plain_data atomic_write theme record replica policies scenario real sweep report studies why play",
+    "rendering": "errors plain_data atomic_write theme record replica policies scenario sweep report studies why play",
     "choose": "vocabulary errors plain_data display_table atomic_write theme html_page record replica policies scenario engines measures sweep report",
     "configs": "errors plain_data display_table text_files theme html_page record replica policies scenario simulation engines measures real choose",
     "browser": "vocabulary errors text_files atomic_write theme record replica policies scenario engines measures searching play",

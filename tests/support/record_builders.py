@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
+from capray.measures.measure import count_nodes, measure
 from capray.record.record import FaultWindow, Operation, Record, Version
+from capray.sweep.import_runs import _build_record
 from support.operations import operation
 
 S = 1_000_000
@@ -80,3 +82,9 @@ def read(value: int | None, node: int, invoke: int, final: bool = False) -> Oper
     return operation(
         900 + node, "read", invoke, invoke + 5, node=node, result=value, type="ok", final=final
     )
+
+
+def measure_history(history, faults=(), nodes=None, initial=None):
+    """Measure a history of client operations as `capray import` does."""
+    nodes = count_nodes(history, faults) if nodes is None else nodes
+    return measure(_build_record("imported", nodes, list(history), list(faults), {}), initial)

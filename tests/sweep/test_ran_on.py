@@ -171,7 +171,7 @@ def test_a_trial_fails_if_its_runs_with_and_without_actors_disagree(
 def test_a_sweep_finishes_locally_if_ray_does_not_start_in_time(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    ray_cluster = pytest.importorskip("capray.engines.ray_cluster")
+    from capray.engines import ray_cluster
 
     def time_out(*_: Any) -> None:
         raise ray_cluster.RayStartTimeout("timed out")

@@ -1,6 +1,8 @@
 """Renamed definitions of reports and figures."""
 
 RENAMED: dict[str, dict[str, str]] = {
+    "capray._compat.legacy_headline_dots": {"draw_cut": "draw_headline_dots"},
+    "capray._compat.legacy_trial_prose": {"one_truth": "describe_linearizability"},
     "capray.rendering.fault_caveats": {
         "asked_of": "extract_fault_details",
         "never_begun": "describe_untriggered_faults",
@@ -99,7 +101,6 @@ RENAMED: dict[str, dict[str, str]] = {
         "Block": "DotBlock",
         "Dots": "DotsDrawing",
         "Form": "DotLayout",
-        "draw_cut": "draw_headline_dots",
         "outcomes": "assign_dot_outcomes",
         "SAID": "AVAILABLE_LABEL_PX",
     },
@@ -118,7 +119,7 @@ RENAMED: dict[str, dict[str, str]] = {
         "draw_choice": "draw_settings_grid",
     },
     "capray.report.figures.static.transaction_cycle": {"draw_circle": "draw_transaction_cycle"},
-    "capray.report.figures.interactive.evidence_timeline": {"evidence_of": "plot_record_violation"},
+    "capray._compat.legacy_evidence_timeline": {"evidence_of": "plot_record_violation"},
     "capray.report.record_violation": {"told_of": "explain_record_violation"},
     "capray.report.figures.violation": {
         "draw_told": "draw_violation",
@@ -233,7 +234,6 @@ RENAMED: dict[str, dict[str, str]] = {
         "Met": "OutcomePhase",
         "Trial": "TrialSummary",
         "in_words": "describe_trial",
-        "one_truth": "describe_linearizability",
         "phases_of": "find_outcome_phases",
         "trial_of": "summarize_trial",
     },

@@ -319,7 +319,7 @@ RENAMED: dict[str, dict[str, str]] = {
         "on_call": "measure_on_call",
         "silence": "measure_unresponsive_client",
     },
-    "capray.studies.two_nodes": {
+    "capray._compat.legacy_two_nodes": {
         "line_of": "format_client_view",
         "moral": "summarize_story",
         "seen_by_a_client": "record_client_view",

@@ -25,7 +25,7 @@ from capray.checkers.linearizability.zones import build_value_clusters, check_zo
 from capray.checkers.specs.base import REGISTERS, Call, Model, State
 from capray.checkers.value_equality import canonical
 from capray.checkers.verdict import EXPLAINED, NEVER_US, Evidence, Verdict, end_of
-from capray.record.importers.jepsen_events import ASK_NOTHING
+from capray.record.importers.operation_aliases import ASK_NOTHING
 from capray.record.record import Operation
 
 # The number of states for each search in this module. If a search runs out of states, the window

@@ -30,8 +30,8 @@ from capray.real.comparison import (
 )
 from capray.real.engine import RealTrial, describe_unread_replicas, run_plan
 from capray.real.plan import plan_trial
-from capray.real.stored_records import store_record, store_server_logs
 from capray.record.record import Record
+from capray.record.stored_records import store_record, store_server_logs
 from capray.scenario.scenario import Scenario
 from capray.scenario.stories.story import Story
 

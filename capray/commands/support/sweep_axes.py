@@ -12,8 +12,8 @@ from typing import Any, NamedTuple
 import msgspec
 from msgspec.structs import replace
 
+from capray.commands.support.options import drop_unset_options
 from capray.commands.support.policy_file import resolve_policy_file
-from capray.commands.support.trial_options import drop_unset_options
 from capray.errors import duration_us, invalid_value
 from capray.policies import load
 from capray.scenario.faults import FIELD_DURATIONS

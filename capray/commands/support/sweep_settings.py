@@ -11,8 +11,6 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from capray.commands.support.trial_options import parse_settings
-from capray.configs.set_options import translate_set_options
 from capray.errors import refused_because, warn_input
 from capray.policies import load
 from capray.scenario.parse_settings import field_name, fields_of, unknown_setting
@@ -42,6 +40,8 @@ def parse_grid_options(sweep: Sweep, texts: Sequence[str]) -> dict[str, tuple[An
 
 def _translate_axis(policy: str, text: str) -> tuple[str, tuple[Any, ...]] | None:
     """Return the setting and the values that `--grid` means to a policy, or None if it has none."""
+    from capray.configs.set_options import translate_set_options
+
     typed, _, listed = (part.strip() for part in text.partition("="))
     # A policy's own setting, such as a lease's ttl, takes precedence over a field of the workload.
     plain = typed.replace("-", "_")
@@ -93,6 +93,9 @@ def apply_set_options(sweep: Sweep, pairs: Sequence[str]) -> Sweep:
 
 def _settings_for(policy: str, pairs: Sequence[str]) -> dict[str, Any]:
     """Return the settings among `KEY=VALUE` pairs that a policy has, in capray's terms."""
+    from capray.commands.support.trial_options import parse_settings
+    from capray.configs.set_options import translate_set_options
+
     struct = load(policy).Settings
     settings = parse_settings(translate_set_options(policy, pairs))
     return {

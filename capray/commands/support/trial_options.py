@@ -13,7 +13,7 @@ from typing import Any
 
 import msgspec
 
-from capray.commands.support.options import AT, FOR
+from capray.commands.support.options import AT, FOR, drop_unset_options
 from capray.commands.support.policy_file import is_policy_file, resolve_policy_file
 from capray.configs.cluster import ClusterConfig
 from capray.configs.set_options import translate_set_options
@@ -205,11 +205,6 @@ def parse_settings(pairs: list[str]) -> dict[str, Any]:
             raise invalid_value("--set", pair, "KEY=VALUE")
         settings[name.replace("-", "_")] = value
     return settings
-
-
-def drop_unset_options(**fields: object) -> dict[str, Any]:
-    """Return only the options whose value is not None."""
-    return {name: value for name, value in fields.items() if value is not None}
 
 
 def require_parent_option(option: str, given: object, **idle: str | None) -> None:

@@ -24,8 +24,8 @@ from capray.engines.actors.reservation import (
     plan_reservation,
 )
 from capray.engines.cluster_state import ClusterState, Machine, read_cluster, read_reserved_cpus
+from capray.engines.driver_loop import drive_runs_and_yield_finished_jobs
 from capray.engines.ray_cluster import cluster_can_grow, machine_of_calling_worker
-from capray.engines.tasks import drive_runs_and_yield_finished_jobs
 from capray.engines.trial_jobs import DEFAULT_IN_FLIGHT, Job, JobResult, JobTuple, Site, Then
 from capray.errors import InputError, print_note
 

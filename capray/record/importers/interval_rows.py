@@ -16,12 +16,12 @@ from capray.record.importers.column_mapping import normalize_nested_fields, requ
 from capray.record.importers.edn import key_text
 from capray.record.importers.history_columns import ColumnTable
 from capray.record.importers.jepsen_events import (
-    ASK_NOTHING,
     EventPairs,
     copy_optional_fields,
     keep_client_rows,
     numbered_processes,
 )
+from capray.record.importers.operation_aliases import ASK_NOTHING
 from capray.record.importers.outcome_aliases import outcome_of_error, parse_outcome
 from capray.record.importers.timestamps import NS, detect_epoch_unit, read_durations, read_times
 from capray.record.record import Operation, Outcome

@@ -30,14 +30,12 @@ from capray.record.importers.edn import dumps, key_text
 from capray.record.importers.field_aliases import EXTRAS
 from capray.record.importers.history_columns import ColumnTable, Numbers
 from capray.record.importers.jepsen_kafka import are_kafka_micro_ops, split_sends_and_polls
-from capray.record.importers.operation_aliases import expand_spellings
+from capray.record.importers.operation_aliases import ASK_NOTHING, expand_spellings
 from capray.record.importers.outcome_aliases import parse_outcome
 from capray.record.importers.timestamps import read_times
 from capray.record.record import Operation
 from capray.text_files import coerce_integer
 
-# These operations take no argument, so a value in their invocation is really their result.
-ASK_NOTHING = expand_spellings(("read", "dequeue", "generate"))
 # If the invocation of these operations has no value, the completion has the value that was written.
 WRITE_A_VALUE = expand_spellings(("write", "append", "enqueue", "add"))
 KINDS = ("invoke", "ok", "fail", "info")

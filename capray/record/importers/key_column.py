@@ -13,7 +13,7 @@ from typing import Any
 
 from capray.record.importers.field_aliases import LOG_LEVELS
 from capray.record.importers.history_columns import ColumnTable
-from capray.record.importers.jepsen_events import ASK_NOTHING
+from capray.record.importers.operation_aliases import ASK_NOTHING
 
 # Columns that describe the client, the server or the log entry, and are never keys.
 _NO_OBJECTS = LOG_LEVELS | frozenset(

@@ -105,3 +105,7 @@ def expand_spellings(words: Iterable[str]) -> frozenset[str]:
     return frozenset(
         form(synonym) for synonym in alike for form in (str.lower, str.capitalize, str.upper)
     )
+
+
+# These operations take no argument, so a value in their invocation is really their result.
+ASK_NOTHING = expand_spellings(("read", "dequeue", "generate"))

@@ -14,11 +14,6 @@ from capray.display_table import DisplayTable, TableCell
 from capray.plain_data import Row
 from capray.report.applicability import is_loss_measurable, stale_reads_apply
 from capray.report.figures.interactive.style import format_estimate_briefly, format_trial_coverage
-from capray.report.figures.static.headline_bars import (
-    NOT_MEASURED,
-    format_lost_writes,
-    format_stale_reads,
-)
 from capray.report.pages.labels_and_captions import (
     MeasureColumn,
     definition_of,
@@ -26,6 +21,7 @@ from capray.report.pages.labels_and_captions import (
 )
 from capray.report.plot_series import best_estimate, count_missing
 from capray.report.prose.headline import describe_conditions, format_mean_count
+from capray.report.prose.headline_cells import NOT_MEASURED, format_lost_writes, format_stale_reads
 from capray.report.summary_by_database import (
     DatabaseSummary,
     PartitionSummary,

@@ -24,8 +24,8 @@ from capray.real.comparison import (
     with_fixed_length,
 )
 from capray.real.plan import simulate_first_leader
-from capray.real.stored_records import load_record, read_disturbed_attempts
 from capray.record.record import Record
+from capray.record.stored_records import load_record, read_disturbed_attempts
 from capray.scenario.scenario import Scenario
 from capray.studies.differential.timeouts import WRONG_TIMEOUTS, with_scaled_timeout
 from capray.sweep.results import Results

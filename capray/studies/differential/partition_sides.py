@@ -19,8 +19,8 @@ from capray.real.comparison import (
     scenario_as_real_trial_began,
     simulate_rows,
 )
-from capray.real.stored_records import load_record
 from capray.record.record import Record
+from capray.record.stored_records import load_record
 from capray.scenario.scenario import Scenario
 from capray.sweep.results import Results
 from capray.sweep.trial_replay import scenario_of_row

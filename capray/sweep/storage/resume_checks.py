@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from capray.errors import InputError
-from capray.real.stored_records import is_real
+from capray.record.stored_records import is_real
 from capray.scenario.links import inline_sample_files
 from capray.sweep.comparable_spec import describe_first_difference, without_display_fields
 from capray.sweep.extend_seeds import spec_with_larger_seed_count

@@ -1,5 +1,6 @@
 """How a command ends: the status is the answer's, whoever reads it."""
 
+import gc
 import json
 import os
 import subprocess
@@ -65,3 +66,14 @@ def test_missing_optional_dependency_names_the_extra_to_install(monkeypatch, cap
         main()
     said = "simpy is missing. Install the extra `bench` with: pip install 'capray[bench]'\n"
     assert capsys.readouterr().err.endswith(f"capray: {said}")
+
+
+@pytest.mark.parametrize("command", ["run abd --nodes 3 --rate 1", "run --nodes 0"])
+def test_main_restores_the_settings_of_the_garbage_collector(monkeypatch, capsys, command):
+    original = gc.get_threshold()
+    gc.set_threshold(54_321, 7, 9)
+    try:
+        run_cli(monkeypatch, capsys, *command.split())
+        assert gc.get_threshold() == (54_321, 7, 9)
+    finally:
+        gc.set_threshold(*original)

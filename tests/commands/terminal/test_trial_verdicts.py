@@ -15,8 +15,8 @@ from capray.choose.constraints import parse_constraint
 from capray.commands.terminal.trial_text import list_key_metrics
 from capray.measures.measure import measure
 from capray.measures.story_expectations import MeasuredRecord, judge
-from capray.real.stored_records import load_record
 from capray.record.record import Record
+from capray.record.stored_records import load_record
 from capray.report.prose.trial import summarize_trial
 from capray.report.prose.trial_headline import describe_trial_outcome
 from capray.scenario.scenario import from_dict

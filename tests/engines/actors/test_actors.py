@@ -17,6 +17,10 @@ from typing import Any
 import msgspec
 import pytest
 
+from capray.engines import mixed_cross_check as mixed
+from capray.engines import ray_cluster as raycluster
+from capray.engines import tasks
+from capray.engines.actors import fleets
 from capray.engines.interactive_cluster import Cluster
 from capray.engines.trial_jobs import JobResult, run_local
 from capray.errors import InputError
@@ -29,11 +33,6 @@ from capray.scenario.workload import Workload
 from capray.simulation.trial import simulate
 
 ray = pytest.importorskip("ray")
-actors = pytest.importorskip("capray.engines.actors.network_actor")
-raycluster = pytest.importorskip("capray.engines.ray_cluster")
-fleets = pytest.importorskip("capray.engines.actors.fleets")
-mixed = pytest.importorskip("capray.engines.mixed_cross_check")
-tasks = pytest.importorskip("capray.engines.tasks")
 pytestmark = [
     pytest.mark.slow,
     pytest.mark.ray,

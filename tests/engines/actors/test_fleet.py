@@ -11,12 +11,10 @@ from typing import Any
 import msgspec
 import pytest
 
-from capray.engines.cluster_state import ClusterState
-
-fleet = pytest.importorskip("capray.engines.actors.fleets")
-
 from capray.engines import mixed_cross_check
 from capray.engines import ray_cluster as raycluster
+from capray.engines.actors import fleets as fleet
+from capray.engines.cluster_state import ClusterState
 from capray.engines.trial_jobs import RESULTS_DIFFER, JobResult
 from capray.errors import TrialFailure
 from capray.scenario.scenario import Scenario

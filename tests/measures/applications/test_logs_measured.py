@@ -6,10 +6,11 @@ import json
 
 import pytest
 from support.operations import operation
+from support.record_builders import measure_history
 from support.recordings import KAFKA
 
 from capray.measures.inputs.register_view import as_registers
-from capray.measures.measure import measure, measure_history
+from capray.measures.measure import measure
 from capray.record.history_files import read_history
 from capray.record.record import FaultWindow, Operation, Record
 from capray.report.prose.trial import describe_trial, summarize_trial

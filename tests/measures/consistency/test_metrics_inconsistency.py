@@ -9,10 +9,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from support.operations import operation
+from support.record_builders import measure_history
 
 from capray.measures.consistency.inconsistency import measure_staleness
 from capray.measures.inputs.phases import FaultTimeline
-from capray.measures.measure import measure_history
 from capray.record.record import FaultWindow, Operation
 
 CUT = FaultWindow(kind="partition", at=1_000, until=2_000, groups=((0,), (1, 2)))

@@ -8,6 +8,7 @@ from itertools import combinations, product
 from operator import itemgetter
 from typing import Any
 
+import numpy as np
 import pytest
 from support.record_builders import (
     S,
@@ -23,7 +24,12 @@ from support.record_builders import (
 from capray.checkers.verdict import NEVER_US
 from capray.measures.consistency import divergence as divergence_module
 from capray.measures.consistency import lost_writes as acknowledged_module
-from capray.measures.consistency.divergence import GRACE_US, SAMPLE_US, sampling_times
+from capray.measures.consistency.divergence import (
+    GRACE_US,
+    SAMPLE_US,
+    _count_differing_pairs,
+    sampling_times,
+)
 from capray.measures.inputs.replica_version_intervals import build_key_versions
 from capray.measures.measure import divergence_curve, measure
 from capray.record.record import FaultWindow, Record, Version
@@ -470,6 +476,19 @@ def test_persistent_lag_counts_as_divergence_under_continuous_writes() -> None:
     versions = [applied(i * 50 * MS, 0, i, i, *([i - 1] if i > 1 else [])) for i in range(1, 60)]
     points = divergence_curve(record(story, versions, nodes=2, end=2 * S))
     assert {point.differing for point in points if point.at >= 50 * MS + GRACE_US} == {1}
+
+
+def test_differing_pairs_of_many_replicas_match_a_count_of_every_pair() -> None:
+    dice = np.random.default_rng(0)
+    for replicas in range(2, 30):
+        samples = np.sort(dice.integers(0, 6, 10))  # Some samples repeat their predecessor.
+        newest, settled = dice.integers(-1, dice.integers(1, 6), (2, replicas, 6))[:, :, samples]
+        up = (dice.random((replicas, 6)) < 0.8)[:, samples]
+        expected = sum(
+            up[a] & up[b] & (newest[a] != newest[b]) & (settled[a] != settled[b])
+            for a, b in combinations(range(replicas), 2)
+        )
+        assert _count_differing_pairs(newest, settled, up).tolist() == expected.tolist()
 
 
 def test_partition_sides_that_both_keep_writing_count_as_diverged() -> None:

@@ -1,9 +1,7 @@
 """From heal to the first write that succeeded: worked out by hand."""
 
 import pytest
-from support.record_builders import partition_window, write
-
-from capray.measures.measure import measure_history
+from support.record_builders import measure_history, partition_window, write
 
 CUT = [partition_window(100, 200, (0,), (1, 2))]
 

@@ -7,9 +7,10 @@ from typing import Any
 
 import pytest
 from support.operations import operation
+from support.record_builders import measure_history
 
 from capray.measures.inputs.phases import FaultTimeline, metric_column_name, sides_of
-from capray.measures.measure import measure, measure_history
+from capray.measures.measure import measure
 from capray.measures.service.availability import availability_of_nodes, quantile
 from capray.record.record import FaultWindow, Operation, Record
 from capray.scenario.scenario import from_dict

@@ -1,10 +1,10 @@
 """The write outage under several faults, with shards, and when it never ends."""
 
 import pytest
+from support.record_builders import measure_history
 
 from capray import measure, simulate
 from capray.choose.constraints import parse_constraint
-from capray.measures.measure import measure_history
 from capray.record.record import FaultWindow, Operation
 from capray.sweep.stats import summarize_metric
 

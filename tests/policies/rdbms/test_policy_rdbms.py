@@ -1,7 +1,9 @@
-"""The one-server database: each test a sentence of its sources (quoted), told over the fake link."""
+"""Test each rule of the single-server database on a fake link. The docstrings cite the sources."""
 
 from __future__ import annotations
 
+from collections import deque
+from functools import partial
 from typing import Any
 
 import pytest
@@ -87,9 +89,10 @@ def test_crash_recovery_rebuilds_the_data_from_the_log_alone() -> None:
 
 
 def test_a_lost_connection_leaves_the_outcome_of_a_commit_unknown() -> None:
-    """Gray and Reuter, 10.4: what a restart finds in the log is committed, answered or not; so the
-    client is told `info`, whether the server died before its record was on the disk (2.25 ms after
-    it was asked) or after, with only the answer lost."""
+    """A restart commits whatever is in the log (Gray and Reuter, 10.4).
+
+    The outcome is therefore `info`, whether the server died before the flush at 2.25 ms or after it.
+    """
     for answer_lost_at, kept in ((1_000, None), (2_240, "a")):
         link = database()
         write = link.request(1, "write", "x", "a")
@@ -119,7 +122,7 @@ def test_concurrent_writes_commit_in_log_order_and_writers_of_a_row_are_serializ
 
 
 def test_only_the_servers_side_of_a_partition_stays_available() -> None:
-    """real_servers.toml, PostgreSQL: only the server's own side goes on."""
+    """On real PostgreSQL, only the server's side stays available (real_servers.toml)."""
     link = database(nodes=5)
     link.cut([[0, 1], [2, 3, 4]])
     near = [link.request(1, "write", "x", "a"), link.request(0, "read", "x")]
@@ -160,8 +163,7 @@ def test_a_write_sent_during_a_short_partition_succeeds_after_the_partition_heal
 
 
 def test_a_reset_with_a_query_in_flight_leaves_a_write_unknown_and_fails_a_read() -> None:
-    """tcp(7): a process that dies resets its connections at once; whether what was in flight was
-    done is not told."""
+    """A dying process resets its connections, so pending requests have no known outcome (tcp(7))."""
     link = database()
     write, read = link.request(1, "write", "x", "a"), link.request(1, "read", "x")
     link.run_for(1_600)
@@ -198,7 +200,7 @@ def test_acknowledged_writes_survive_a_process_or_host_crash() -> None:
 
 
 def test_a_host_crash_is_detected_only_by_the_drivers_timeouts() -> None:
-    """tcp(7): a host that dies tells nobody; the driver's own time-outs end the wait."""
+    """A crashed host sends no reset, so only the driver's timeouts end the wait (tcp(7))."""
     link = database()
     link.crash(0, host=True)
     write = link.request(1, "write", "x", "a")
@@ -249,8 +251,8 @@ def test_a_write_from_a_client_restarted_during_a_partition_fails_definitely() -
 def test_a_timed_out_write_can_still_commit_after_the_partition_heals(
     connection: int,
 ) -> None:
-    """A write that its client gave up can still take effect, because its system goes on
-    sending what a closed socket held, whichever of a pool it was."""
+    """An abandoned write can still take effect, because the kernel keeps sending the data of any
+    closed socket in the pool."""
     link = database(nodes=2)
     for one in [link.request(1, "write", key, "old") for key in "xy"]:
         link.wait(one)
@@ -276,7 +278,7 @@ def test_a_server_does_not_reconnect_to_a_client_that_closed_its_connection() ->
 
 
 def test_a_crash_of_another_client_node_does_not_affect_queries_in_flight() -> None:
-    """Each query has a connection for itself, whatever happens on those with other nodes."""
+    """Each query has its own connection, which other connections do not affect."""
     link = database(sync_us=300_000)
     first = link.request(1, "write", "x", "a")
     link.crash(2)
@@ -288,7 +290,7 @@ def test_a_crash_of_another_client_node_does_not_affect_queries_in_flight() -> N
 
 
 class WithoutNames(Rdbms):
-    """Of before connections had names: it answers on the one that two nodes have."""
+    """A policy in the style of early releases, which uses one unnamed connection for each peer."""
 
     def on_disconnected(self, peer: int) -> None:
         self.driver.on_disconnected(peer)
@@ -318,11 +320,10 @@ def test_the_driver_works_with_a_policy_that_uses_unnamed_connections(crashes: b
 
 
 class NoLock(Rdbms):
-    """Broken on purpose: the last to be flushed wins though it may not be the last in the log, and
-    none is superseded in order."""
+    """A broken policy that takes no row locks, so writes can apply out of log order."""
 
     def _lock(self, src: int, query: int, key: str, value: Any) -> None:
-        self.locks[key] = self.locks.get(key) or __import__("collections").deque()
+        self.locks[key] = self.locks.get(key) or deque()
         self._log(src, query, key, value)
 
 
@@ -341,7 +342,7 @@ def test_protocol_mutants_fail_the_scenario_tests(
     mutant: type[Rdbms], story: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(f"{__name__}.Rdbms", mutant)
-    monkeypatch.setattr(database, "__defaults__", (3, 2_000, mutant))
+    monkeypatch.setattr(f"{__name__}.database", partial(database, policy=mutant))
     with pytest.raises((AssertionError, KeyError)):
         story()
 

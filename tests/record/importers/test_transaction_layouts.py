@@ -5,10 +5,10 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
+from support.command_line import check_file
 from support.operations import operation
 
 from capray.checkers.check import check
-from capray.commands.check import check_file
 from capray.errors import InputError
 from capray.record.history_files import read_history, write_history
 

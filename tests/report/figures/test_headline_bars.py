@@ -8,15 +8,13 @@ from xml.etree import ElementTree
 
 import pytest
 
-from capray.report.figures.static.headline_bars import (
-    GAP,
-    WIDE,
-    draw_headline_bars,
+from capray.report.figures.static.headline_bars import GAP, WIDE, draw_headline_bars
+from capray.report.plot_series import normalize_rows
+from capray.report.prose.headline_cells import (
     format_lost_writes,
     format_stale_reads,
     format_verdict,
 )
-from capray.report.plot_series import normalize_rows
 from capray.report.summary_by_database import LOST, ONE, TWO, PartitionSummary, summarize_partition
 
 TRIAL = {

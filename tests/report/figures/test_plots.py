@@ -385,12 +385,12 @@ def test_the_theoretical_availability_bound_is_plotted_beside_the_measured_value
     assert said[3:] == [f"{n} s: 75% of reads succeeded, 4 trials" for n in (2, 20)]
 
 
-def test_a_line_with_a_single_duration_is_drawn_as_a_dash() -> None:
+def test_a_line_with_a_single_duration_is_drawn_as_a_marker() -> None:
     """A line of one point has no length, and would not be seen."""
     where = PanelSubject("PostgreSQL", "postgres", 5, ["2s", "20s"])
     served = PanelLine("answered", 4, "answered", {"20s": Estimate(0.5, 0.4, 0.6, 3)})
     drawn = draw_panel(where, [served], PAGE)
-    assert re.findall(r'd="M[\d.]+ [\d.]+(m-4 0h8)"', drawn) == ["m-4 0h8"]
+    assert re.findall(r'<circle [^>]*fill="([^"]+)"', drawn) == [PAGE["answered"], "transparent"]
 
 
 # ---- the signature and the triangle --------------------------------------------------------------

@@ -765,7 +765,7 @@ def test_a_thousand_trial_report_loads_within_three_times_plotlys_own_cpu_time(
 
 
 def test_only_a_non_linearizable_trial_gets_a_violation_figure() -> None:
-    from capray.report.figures.interactive.evidence_timeline import plot_record_violation
+    from capray._compat.legacy_evidence_timeline import plot_record_violation
     from capray.scenario.scenario import from_dict
     from capray.simulation.trial import simulate
 

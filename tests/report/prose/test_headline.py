@@ -7,30 +7,36 @@ import re
 from typing import Any
 
 import pytest
+from support.headline_rows import (
+    EAGER,
+    EAGER_QUORUM,
+    LOG,
+    LOSER,
+    MAGIC,
+    NEITHER,
+    SERVER,
+    SLOW,
+    S,
+    cut_of,
+    row,
+    uncut,
+)
 
 from capray.commands.terminal.sweep_table import format_sweep_table
 from capray.errors import duration_us
 from capray.policies.profiles import all_profiles
 from capray.report.figures.static.by_duration import draw_duration_panels
-from capray.report.figures.static.headline_dots import (
-    WIDE,
-    DotsDrawing,
-    assign_dot_outcomes,
-    draw_headline_dots,
-    draw_narrow,
-)
+from capray.report.figures.static.headline_bars import draw_headline_bars
+from capray.report.figures.static.headline_dots import WIDE, DotsDrawing, assign_dot_outcomes
 from capray.report.pages.first_screen import build_sweep_overview
 from capray.report.pages.sweep_page import summarize_default_and_sizes
 from capray.report.plot_series import normalize_rows, pick_size_and_duration
 from capray.report.prose.headline import headline, spell_out_duration
 from capray.report.summary_by_database import (
-    BOTH,
     LOST,
-    NONE_DID,
     ONE,
     TWO,
     OutcomeShares,
-    PartitionSummary,
     durations_by_size,
     summarize_partition,
 )
@@ -38,60 +44,6 @@ from capray.sweep.grid import Grid, Sweep, Variant, points
 from capray.sweep.run import build_sweep_manifest
 from capray.theme import LIGHT
 
-S = 1_000_000
-
-
-def row(name: str, small: float, large: float, old: float = 0.0, **more: Any) -> dict[str, Any]:
-    """A store's trial at five machines, cut 2 | 3 for 20 s: so much was answered on each side, and
-    so many of its reads were out of date."""
-    sides = {"minority": small, "majority": large}
-    return {
-        "label": name,
-        "policy": name.split()[0],
-        "nodes": 5,
-        "duration": "20s",
-        "duration_us": 20 * S,
-        "shape": "majority",
-        "seed": 0,
-        "availability_before": 1.0,
-        "availability_during": 0.4 * small + 0.6 * large,
-        **{f"availability_during_{side}": share for side, share in sides.items()},
-        **{
-            f"availability_during_{side}_{kind}": share
-            for side, share in sides.items()
-            for kind in ("read", "write")
-        },
-        "stale_share_ordered_during": old,
-        "linearizable": "invalid" if old else "valid",
-        **more,
-    }
-
-
-def uncut(name: str, served: float, old: float = 0.0) -> dict[str, Any]:
-    """A trial in which nothing was cut."""
-    return {
-        "label": name,
-        "nodes": 5,
-        "duration": "0s",
-        "duration_us": 0,
-        "shape": "none",
-        "availability": served,
-        "stale_share": old,
-        "linearizable": "invalid" if old else "valid",
-    }
-
-
-def cut_of(*rows: dict[str, Any]) -> PartitionSummary:
-    tidied = normalize_rows(rows)
-    return summarize_partition(tidied, 5, tidied[0]["duration"], S)
-
-
-EAGER = row("eager", 0.97, 1.0, 0.47)
-EAGER_QUORUM = row("eager quorum", 0.0, 0.9)
-SERVER = row("server", 0.0, 1.0)
-SLOW = row("slow", 0.5, 0.5)
-NEITHER = row("neither", 0.25, 1.0, 0.22)
-MAGIC = row("magic", 1.0, 1.0)
 BOTH_DURING = "stayed both available and linearizable during a 20 s network partition"
 DURING = "During a 20 s network partition,"
 PREDICTED = "None stayed both available and linearizable, as the CAP theorem predicts."
@@ -273,22 +225,6 @@ def test_the_default_view_uses_the_most_measured_size_and_its_longest_partition(
     assert durations_by_size(rows) == {3: ["20s"], 5: ["10s", "30s"]}
 
 
-# ---- the figure ----------------------------------------------------------------------------------
-def test_configurations_are_grouped_by_cap_tradeoff_with_the_stalest_first() -> None:
-    svg = draw_headline_dots(cut_of(SLOW, NEITHER, SERVER, EAGER))
-    places = [svg.index(f">{word}<") for word in (TWO, "eager", "neither", ONE, "server", "slow")]
-    assert places == sorted(places)
-    assert f"{BOTH}:" in svg and NONE_DID in svg and "partition for 20 s" in svg
-
-
-def test_the_cap_conclusion_appears_only_if_the_sweep_tested_the_theorem() -> None:
-    for rows in ([SLOW], [SLOW, SERVER], [MAGIC, SLOW], [uncut("a", 1.0), uncut("b", 1.0)]):
-        assert NONE_DID not in draw_headline_dots(cut_of(*rows))
-    short = [{**one, "duration": "1s", "duration_us": S} for one in (EAGER, SLOW)]
-    assert NONE_DID not in draw_headline_dots(cut_of(*short))
-    assert NONE_DID in draw_headline_dots(cut_of(EAGER, SLOW))
-
-
 def test_any_nonzero_stale_read_fraction_gets_a_stale_dot() -> None:
     assert assign_dot_outcomes(OutcomeShares(0.5), 4) == [
         "answered",
@@ -301,28 +237,6 @@ def test_any_nonzero_stale_read_fraction_gets_a_stale_dot() -> None:
         assign_dot_outcomes(OutcomeShares(0.9, 0.5), 20)
         == ["stale"] * 10 + ["answered"] * 8 + ["missing"] * 2
     )
-
-
-@pytest.mark.parametrize("wide", [True, False])
-@pytest.mark.parametrize("shape", ["majority", "0,1|2,3|4", "isolate", "bridge"])
-def test_all_dots_stay_within_the_figure_for_any_partition_shape(shape: str, wide: bool) -> None:
-    """Whatever the sides; of thirty stores each has half as many."""
-    bare = {
-        name: value
-        for name, value in SLOW.items()
-        if "minority" not in name and "majority" not in name
-    }
-    sides = ("n0n1", "n2n3", "n4") if "|" in shape else ("minority", "majority")
-    one = {**bare, **{f"availability_during_{side}": 0.5 for side in sides}, "shape": shape}
-    for many in (1, 30):
-        svg = draw_headline_dots(
-            cut_of(*({**one, "label": f"store {i}"} for i in range(many))), wide
-        )
-        width = float(re.findall(r'viewBox="0 0 (\S+)', svg)[0])
-        places = [float(x) for x in re.findall(r"M(\S+) \S+?(?:h0|a)", svg)]
-        assert 0 <= min(places) and max(places) < width
-        dots = 100 if many <= 12 and wide else 50
-        assert len(places) == (many + wide) * dots + 3  # the row before the cut, the legend
 
 
 @pytest.mark.parametrize(
@@ -349,7 +263,7 @@ def test_each_configuration_is_shown_with_an_explanation_of_its_behaviour(
         0
     ]
     assert store.why == says
-    assert says in draw_headline_dots(
+    assert says in draw_headline_bars(
         cut_of(row(policy, **{"small": 0.5, "large": 1.0, **more}) | {"policy": policy})
     ).replace("&#x27;", "'")
 
@@ -370,39 +284,6 @@ def test_partition_sides_of_equal_size_get_equal_numbers_of_dots() -> None:
     cut = summarize_partition(normalize_rows([two]), 2, "20s", S)
     assert [side.machines for side in cut.stores[0].sides] == [1, 1]
     assert [block.dots for block in DotsDrawing(cut, WIDE, LIGHT).common] == [24, 24]
-
-
-def test_markup_in_a_configuration_name_is_escaped() -> None:
-    svg = draw_headline_dots(cut_of({**EAGER, "label": '<b>"mine" & yours'}))
-    assert "&lt;b&gt;&quot;mine&quot; &amp; yours" in svg and "<b>" not in svg
-
-
-def test_lost_writes_appear_in_the_dot_chart_and_its_legend() -> None:
-    losing = row("redis", 1.0, 0.4, lost_writes_during=30, operations_during_write=100)
-    sides = {"lost_writes_during_minority": 30, "operations_during_minority_write": 40}
-    svg = draw_headline_dots(cut_of({**losing, **sides}))
-    assert "stale or lost" in svg and ">30 writes lost<" in svg
-    assert cut_of({**losing, **sides}).stores[0].sides[0].writes == OutcomeShares(1.0, 0.75)
-    assert "or lost" not in draw_headline_dots(cut_of(EAGER))
-
-
-def test_the_first_phone_screen_shows_two_databases_per_group_and_the_conclusion() -> None:
-    """Of each kind two databases, of different policies before others; the rest follows."""
-    eager = [row(f"eager {i}", 1.0, 1.0, 0.5 - i / 10) for i in range(3)]
-    first, others = draw_narrow(cut_of(*eager, NEITHER, SERVER, SLOW), LIGHT)
-    assert re.findall(r'font-size="14" [^>]*font-weight="600">([^<]+)', first) == [
-        *("eager 0", "neither", "server", "slow")
-    ]
-    assert NONE_DID in first and NONE_DID not in others
-    assert "eager 1" in others and "eager 2" in others and "server" not in others
-    assert draw_narrow(cut_of(EAGER, SERVER), LIGHT)[1] == ""
-
-
-LOSER = row("loser", 1.0, 0.5, 0.1, lost_writes_during=20, operations_during_write=100) | {
-    "availability_during_write": 0.8,
-    "lost_write_time_us": 8 * S,
-}
-LOG = row("log", 0.5, 0.9, 0.39) | {"linearizable": None}  # of which nobody asks for a verdict
 
 
 def test_configurations_are_ranked_by_the_number_of_writes_that_they_lost() -> None:
@@ -427,13 +308,7 @@ def test_the_summary_states_the_workload_and_the_other_cluster_sizes() -> None:
     text = "\n".join(line.plain for line in format_sweep_table(cut, sizes, 80, " |"))
     assert "Workload: 3 requests/s per node, 50% reads, 40 keys, 1 s timeout." in text
     assert "5 simulated nodes, split 2|3." in text and "also has results for 7 nodes" in text
-    assert "Workload: 3 requests/s per node" in draw_headline_dots(cut)
-
-
-def test_the_headline_and_figure_treat_an_unknown_verdict_consistently() -> None:
-    cut = cut_of(MAGIC | {"linearizable": "unknown"}, SLOW)
-    assert headline(cut)[0].endswith("magic showed no anomaly and remained available.")
-    assert cut.stores[-1].group == BOTH and NONE_DID not in draw_headline_dots(cut)
+    assert "Workload: 3 requests/s per node" in " ".join(draw_headline_bars(cut).split())
 
 
 @pytest.mark.parametrize("width", [80, 60])
@@ -443,7 +318,7 @@ def test_the_terminal_table_has_the_same_rows_and_headings_as_the_figure(width: 
     lines = [line.plain for line in format_sweep_table(cut, (), width, " |")]
     assert max(map(len, lines)) <= width and " ".join(lines).startswith(headline(cut)[0])
     words = [LOST, "loser", TWO, "eager", "log", ONE, "server", "A database whose"]
-    for text in ("\n".join(lines), draw_headline_dots(cut, titled=False)):
+    for text in ("\n".join(lines), draw_headline_bars(cut)):
         places = [text.index(word) for word in words]
         assert places == sorted(places)
     assert re.search(r"  loser\s+100% +50% +10% +20 +8 s +0 of 1\n", "\n".join(lines))

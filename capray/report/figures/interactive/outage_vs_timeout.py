@@ -1,27 +1,27 @@
 """Plot the failover time and the outage for a sweep over timeout settings.
 
 The report shows this figure if `is_timeout_sweep` finds that the configurations vary a timing
-setting of one policy. `report/curve_points.py` summarizes the trials of each marker.
+setting of one policy. The markers are those of `curves_plot.py`, turned sideways so that the names
+of the configurations fit.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from capray.plain_data import Row
-from capray.replica import SECOND as S
-from capray.report.curve_points import summarize_point
+from capray.report.curve_axes import CONFIGURATION, CurveAxis, Tick
+from capray.report.curves import CurveLine, build_panel, metric_for
+from capray.report.figures.interactive.curves_plot import line_traces
 from capray.report.figures.interactive.style import (
+    LineStyle,
     escape_for_plotly,
-    format_estimate,
     format_figure_title,
     make_annotation,
-    make_error_bars,
     make_line_shape,
     page_layout,
-    scatter,
 )
 from capray.report.metric_titles import title_of
 from capray.report.plot_series import (
@@ -106,9 +106,9 @@ def plot_outage_vs_timeout(
         return None
     longest = max(partitioned, key=lambda row: float(row["duration_us"]))["duration"]
     partitioned = [row for row in partitioned if row["duration"] == longest]
-    stores = names_by_label(partitioned)
-    names = list(stores)
-    data = [_marks(partitioned, names, nodes, longest, series) for series in SERIES]
+    display_names = names_by_label(partitioned)
+    names = list(display_names)
+    data = [_marks(partitioned, display_names, series) for series in SERIES]
     subtitle = f"{nodes} nodes, partition of {longest}, {len(partitioned)} trials"
     layout = page_layout(format_figure_title(title, subtitle), TOP + ROW * len(names) + BELOW)
     layout["margin"] = {"l": LEFT, "r": 34, "t": TOP, "b": BELOW}
@@ -117,7 +117,8 @@ def plot_outage_vs_timeout(
         "range": [len(names) - 0.5, -0.5],
         "tickvals": list(range(len(names))),
         "ticktext": [
-            f"<b>{i}</b> {escape_for_plotly(name)} " for i, name in enumerate(stores.values(), 1)
+            f"<b>{i}</b> {escape_for_plotly(name)} "
+            for i, name in enumerate(display_names.values(), 1)
         ],
         "showgrid": False,
     }
@@ -132,7 +133,10 @@ def plot_outage_vs_timeout(
         for series in SERIES
         if (note := _describe_gaps([row for row in partitioned if row["label"] == name], series))
     ]
-    return {"data": [trace for trace in data if trace["x"]], "layout": layout}
+    return {
+        "data": [trace for trace in data if any(x is not None for x in trace["x"])],
+        "layout": layout,
+    }
 
 
 def _describe_gaps(rows: Sequence[Row], series: Series) -> str:
@@ -141,34 +145,16 @@ def _describe_gaps(rows: Sequence[Row], series: Series) -> str:
     return counts.note(series.column) if counts.trials or counts.censored else ""
 
 
-def _marks(
-    rows: Sequence[Row], names: Sequence[str], nodes: int, length: str, series: Series
-) -> dict[str, Any]:
-    """Return the plotly trace of one metric for every configuration without censored trials."""
-    points = (
-        summarize_point([row for row in rows if row["label"] == name], series.column)
-        for name in names
-    )
-    marks = [
-        (i, name, value)
-        for i, (name, point) in enumerate(zip(names, points))
-        if (value := point.mean)
-    ]
-    values = [value for _, _, value in marks]
-    return scatter(
-        [value.mean / S for value in values],
-        [i + series.aside for i, *_ in marks],
-        error_x={
-            **make_error_bars(values, lambda us: us / S),
-            "color": series.colour,
-        },
-        mode="markers",
-        name=series.name,
-        marker={"symbol": series.marker, "size": 9, "color": series.colour},
-        customdata=[
-            [name, nodes, length, format_estimate(value, "us"), value.trials]
-            for _, name, value in marks
-        ],
-        hovertemplate=f"<b>%{{customdata[0]}}</b><br>{series.name}: %{{customdata[3]}}<br>"
-        "%{customdata[4]} trials<extra></extra>",
-    )
+def _marks(rows: Sequence[Row], names: Mapping[str, str], series: Series) -> dict[str, Any]:
+    """Return the plotly trace of one metric's means, with the configurations on the vertical axis."""
+    trials = {
+        Tick(number + series.aside, name): [row for row in rows if row["label"] == label]
+        for number, (label, name) in enumerate(names.items())
+    }
+    axis = CurveAxis(CONFIGURATION, "Configuration", (), False, {series.name: trials})
+    line = CurveLine(series.name, series.name, LineStyle(series.colour, series.marker, "solid"))
+    # The notes at the right edge count the censored trials.
+    panel = build_panel(axis, metric_for(series.column))._replace(censored={}, singles={})
+    [trace] = line_traces(panel, line, ())
+    trace["error_x"] = trace.pop("error_y")
+    return trace | {"x": trace["y"], "y": trace["x"], "mode": "markers"}

@@ -1,24 +1,26 @@
 """Draw one small SVG panel for each configuration, with the partition duration on the x axis.
 
 One kind of panel shows availability and anomalies. The other kind compares the measured
-availability with the highest availability that the replica placement allows. The points follow the
-rule of `report/curve_points.py`. In the report, each point has a tooltip with its interval, and a
-click lists its trials.
+availability with the highest availability that the replica placement allows. This module chooses
+the lines, and `plot_frame.py` draws them as it draws all curves. In the report, each point has a
+tooltip with its interval, and a click lists its trials.
 """
 
 from __future__ import annotations
 
 import json
-import math
 from collections.abc import Mapping, Sequence
 from html import escape
 from typing import NamedTuple
 
 from capray.errors import duration_us
 from capray.plain_data import Row
+from capray.report.curve_axes import DURATION, CurveAxis, Tick
 from capray.report.curve_points import summarize_point
-from capray.report.figures.interactive.style import format_estimate_briefly
+from capray.report.curves import AVAILABILITY, CurvePoint, Panel
+from capray.report.figures.interactive.style import LineStyle, format_estimate_briefly
 from capray.report.figures.static.canvas import PAGE, Drawing, wrap_evenly
+from capray.report.figures.static.plot_frame import Pen, PlotArea, PlotFrame
 from capray.report.plot_series import Estimate, names_by_label
 from capray.report.prose.headline import format_partition_duration
 from capray.report.summary_by_database import DatabaseSummary, PartitionSummary
@@ -26,8 +28,8 @@ from capray.theme import LIGHT, format_count
 
 WIDTH, HEIGHT = 246.0, 162.0
 LEFT, RIGHT, TOP, HIGH = 36.0, 234.0, 44.0, 96.0  # the plot area of a panel, in pixels
-LABEL = 34.0  # the least distance between two tick labels, in pixels
 ACROSS = 3  # panels per row in an exported figure
+SHARE_TICKS = [Tick(share, f"{share:.0%}") for share in (0.0, 0.5, 1.0)]
 DASHED = 'stroke-dasharray="4 3"'
 BOUND = 'stroke-opacity=".25"'
 
@@ -147,23 +149,24 @@ def draw_panel(place: PanelSubject, lines: Sequence[PanelLine], colours: Mapping
     figure = Drawing(WIDTH, dict(colours))
     for i, text in enumerate(wrap_evenly(place.name, 28)[:2]):
         figure.text(0, text, 13, weight=600, down=14 + 16 * i)
-    for share in (0.0, 0.5, 1.0):
-        y = _height(share)
-        figure.path(f"M{LEFT:g} {y:g}H{RIGHT:g}", "rule", 1)
-        figure.text(LEFT - 5, f"{share:.0%}", 10, "faint", anchor="end", down=y + 4)
-    places = _horizontal_places(place.lengths)
+    is_fixed = all(length[:1].isdigit() for length in place.lengths)  # Others are distributions.
+    ticks = {
+        length: Tick(duration_us(length) if is_fixed else number, length)
+        for number, length in enumerate(place.lengths)
+    }
+    axis = CurveAxis(DURATION, "", (), False, {"": {tick: [] for tick in ticks.values()}}, is_fixed)
+    frame = PlotFrame(figure, PlotArea(LEFT, TOP, RIGHT - LEFT, HIGH), axis, SHARE_TICKS)
+    frame.draw_axes(10)
     for line in lines:
-        spots = [(places[length], length, value) for length, value in line.points.items()]
-        path = "L".join(f"{x:.1f} {_height(value.mean):.1f}" for x, _, value in spots)
-        if len(spots) == 1:  # A single point is drawn as a short dash.
-            path += "m-4 0h8"
-        figure.path(
-            f"M{path}" if path else "",
-            line.colour,
-            line.width,
-            f'stroke-linejoin="round" {line.look}',
+        points = [CurvePoint(ticks[length], value, ()) for length, value in line.points.items()]
+        # Other configurations can have further durations, which must not interrupt this line.
+        panel = Panel(axis._replace(trials={"": {}}), AVAILABILITY, {"": points})
+        style = LineStyle(
+            colours[line.colour], "circle", "dash" if line.look == DASHED else "solid"
         )
-        figure.parts += [_spot(x, length, value, place, line) for x, length, value in spots]
+        pen = Pen(style, line.width, max(2, line.width / 2), 0.25 if line.look == BOUND else 1)
+        frame.draw_line(panel, "", line.tooltip, pen)
+        figure.parts += [_spot(frame, point, place, line) for point in points]
     measured = {length for line in lines for length in line.points}
     if len(measured) == 1 < len(place.lengths):
         text = f"only measured at {format_partition_duration(measured.pop())}"
@@ -171,21 +174,8 @@ def draw_panel(place: PanelSubject, lines: Sequence[PanelLine], colours: Mapping
     elif place.omitted:
         text = f"means omit up to {format_count(place.omitted, 'trial')}"
         figure.text(LEFT, text, 11, "faint", down=TOP - 5)
-    previous = math.inf
-    for length, x in reversed(places.items()):
-        if previous - x >= LABEL:
-            figure.text(x, length, 10, "faint", anchor="middle", down=TOP + HIGH + 16)
-            previous = x
     figure.y = HEIGHT
     return figure.svg(f"{place.name}, by partition duration")
-
-
-def _horizontal_places(lengths: Sequence[str]) -> dict[str, float]:
-    """Return the pixel of each duration: to scale, or evenly spaced if some are distributions."""
-    is_fixed = all(length[:1].isdigit() for length in lengths)
-    positions = list(map(duration_us, lengths)) if is_fixed else range(len(lengths))
-    scale = (RIGHT - LEFT - 8) / max([1, *positions])
-    return {length: round(LEFT + 4 + scale * at, 1) for length, at in zip(lengths, positions)}
 
 
 def tile_panels(panels: Sequence[str], key: str, most_across: int = ACROSS) -> str:
@@ -203,17 +193,15 @@ def tile_panels(panels: Sequence[str], key: str, most_across: int = ACROSS) -> s
     return sheet.svg(key)
 
 
-def _height(share: float) -> float:
-    return TOP + HIGH * (1 - share)
-
-
-def _spot(x: float, length: str, estimate: Estimate, place: PanelSubject, line: PanelLine) -> str:
+def _spot(frame: PlotFrame, point: CurvePoint, place: PanelSubject, line: PanelLine) -> str:
     """Return an invisible circle that gives a point its tooltip and its link to the trials."""
+    length, estimate = point.tick.text, point.estimate
+    x, y = frame.x(point.tick.position), frame.y(estimate.mean)
     wanted = {"pick": {"label": place.label, "nodes": str(place.nodes), "duration": length}}
     trials = f"{estimate.trials} trial{'s' if estimate.trials != 1 else ''}"
     value = format_estimate_briefly(estimate)
     tooltip = f"{format_partition_duration(length)}: {value} {line.tooltip}, {trials}"
     return (
-        f'<circle cx="{x:.1f}" cy="{_height(estimate.mean):.1f}" r="7" fill="transparent" '
+        f'<circle cx="{x:.1f}" cy="{y:.1f}" r="7" fill="transparent" '
         f'data-rows="{escape(json.dumps(wanted))}"><title>{escape(tooltip)}</title></circle>'
     )

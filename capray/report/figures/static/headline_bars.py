@@ -4,12 +4,12 @@ Each configuration has a row, and the rows are grouped by their worst result. Th
 the largest side is a bar to the right of the partition line, and that of each other side is a bar
 to the left. The parts of a bar that were stale reads or lost writes have their own fill. The wide
 layout has columns for the anomalies, and the narrow layout writes them below the bars. The numbers
-come from capray.report.summary_by_database.
+come from `report/summary_by_database.py`, and the texts from `report/prose/headline_cells.py`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from statistics import fmean
 from textwrap import wrap
 from typing import NamedTuple
@@ -17,14 +17,19 @@ from typing import NamedTuple
 from capray.report.figures.static.canvas import Drawing
 from capray.report.outcomes import has_distinct_outcomes
 from capray.report.prose.headline import (
-    describe_cluster_and_workload,
-    format_mean_count,
     format_partition_duration,
     headline,
 )
+from capray.report.prose.headline_cells import (
+    NOT_MEASURED,
+    describe_figure,
+    format_lost_writes,
+    format_stale_reads,
+    format_verdict,
+    list_results,
+)
 from capray.report.summary_by_database import (
     GROUPS,
-    SEEN,
     DatabaseSummary,
     PartitionSummary,
     SideSummary,
@@ -33,15 +38,14 @@ from capray.theme import (
     LIGHT,
     LINES,
     format_count,
-    format_duration,
     make_units_nonbreaking,
     percent,
 )
 
 TITLE = "Availability, stale reads and lost writes of each configuration"
-NOT_MEASURED, NOT_CHECKED = "not measured", "not checked"
 MARGIN, ROW, BAR_HEIGHT, GAP = 4, 21, 13, 5  # pixels; `GAP` lies beside the partition line
 BELOW_BAR = 19.5  # pixels from the top of a row to its single trials
+LEGEND_SAMPLE, LEGEND_LETTER = 34, 6.5  # pixels of a legend's sample, and of each letter after it
 MOST_EXPLAINED = 8  # With more configurations, the rows have no line that explains their behaviour.
 # The columns of the wide layout: the right end of the stale reads and of the lost writes, the bar
 # of the lost writes, and the centre of the verdict.
@@ -125,7 +129,7 @@ class BarsDrawing(Drawing):
         )
         x = float(self.width)
         for kind, name in ((kind, name) for kind, name, is_used in entries if is_used):
-            width = 34 + 6.5 * len(name)
+            width = LEGEND_SAMPLE + LEGEND_LETTER * len(name)
             if x + width > self.width:
                 x, self.y = MARGIN, self.y + 18
             if kind == "real":
@@ -181,7 +185,7 @@ class BarsDrawing(Drawing):
             self._draw_sides(store)
             self.y -= 4
             is_wrong = store.truth is False or store.overwrites
-            self._write_lines(wrap(_list_results(store), 52), 12, "said" if is_wrong else "faint")
+            self._write_lines(wrap(list_results(store), 52), 12, "said" if is_wrong else "faint")
         notes = [
             line for note in self._explain(store) for line in wrap(note, self.layout.width // 7)
         ]
@@ -191,7 +195,7 @@ class BarsDrawing(Drawing):
     def draw_caption(self) -> None:
         """State the conditions, and what the numbers and markers stand for."""
         has_trials = any(map(self._shows_trials, self.cut.stores))
-        sentences = _describe_figure(self.cut, bool(self.real), has_trials)
+        sentences = describe_figure(self.cut, bool(self.real), has_trials)
         text = make_units_nonbreaking(" ".join(sentences))
         self.y += 6
         self._write_lines(wrap(text, int(self.width / 6.3)), 11.5, "faint", MARGIN)
@@ -309,82 +313,3 @@ class BarsDrawing(Drawing):
 
 def _mean(values: Sequence[float]) -> float:
     return fmean(values) if values else 0.0
-
-
-def format_stale_reads(store: DatabaseSummary) -> str:
-    """Return the percentage of stale reads, or the consumer lag if the database is a log."""
-    if store.stale_shares:
-        return percent(fmean(store.stale_shares))
-    return f"{format_duration(store.consumer_lag_us)} lag" if store.consumer_lag_us else "n/a"
-
-
-def format_lost_writes(store: DatabaseSummary) -> str:
-    """Return the number of lost writes, or else of the writes that last-write-wins overwrote."""
-    if store.overwrites and not store.lost_writes:
-        return f"{_format_overwritten_count(store)} overwritten"
-    if not store.lost_counts:
-        return NOT_MEASURED
-    return format_mean_count(fmean(store.lost_counts))
-
-
-def _format_overwritten_count(store: DatabaseSummary) -> str:
-    counts = store.discarded_counts
-    return format_mean_count(fmean(counts)) if counts else "some"
-
-
-def format_verdict(store: DatabaseSummary) -> str:
-    """Return `yes` only if every trial was linearizable, and `no` if any trial was not."""
-    if store.linearizable < store.checked:
-        return "no"
-    if store.checked == store.trials:
-        return "yes"
-    return "unknown" if store.checked else NOT_CHECKED
-
-
-def _list_results(store: DatabaseSummary) -> str:
-    """Return the columns of the wide layout as one line."""
-    parts = []
-    lost = format_lost_writes(store)
-    if store.lost_writes:
-        parts.append(f"{lost} {'write' if lost == '1' else 'writes'} lost")
-    elif store.overwrites:
-        parts.append(f"{_format_overwritten_count(store)} writes overwritten")
-    if lost == NOT_MEASURED:
-        parts.append(f"loss {NOT_MEASURED}")
-    if store.stale:
-        parts.append(f"{format_stale_reads(store)} stale reads")
-    elif store.consumer_lag_us and not store.stale_shares:
-        parts.append(format_stale_reads(store))
-    if store.linearizable < store.checked:
-        parts.append("not linearizable")
-    elif store.checked == store.trials:
-        parts.append("linearizable")
-    else:
-        parts.append(f"linearizability {format_verdict(store)}")
-    return ", ".join(parts)
-
-
-def _describe_figure(cut: PartitionSummary, has_real: bool, has_trials: bool) -> Iterator[str]:
-    """Yield the sentences of the caption."""
-    stores = cut.stores
-    yield describe_cluster_and_workload(cut)
-    fewest, most = (pick(store.trials for store in stores) for pick in (min, max))
-    if most > 1:
-        trials = f"{most}" if fewest == most else f"{fewest} to {most}"
-        yield f"Values are means of {trials} trials."
-    if has_trials:
-        yield "Dots show the single trials if their outcomes are distinct."
-    if has_real:
-        yield "Each diamond is one trial on real servers."
-    if any(store.consumer_lag_us and not store.stale_shares for store in stores):
-        yield "The consumers of a log lag instead of reading stale values."
-    if any(store.overwrites and not store.lost_writes for store in stores):
-        yield "Overwritten writes lost a last-write-wins conflict."
-    if any(store.lost_writes and format_verdict(store) == "yes" for store in stores):
-        yield "A trial that loses writes is still linearizable if no read exposes the loss."
-    least = min(store.before.answered for store in stores)
-    stalest = max(store.before.wrong for store in stores)
-    if cut.length and least < 0.99:
-        yield f"Before the partition, availability was as low as {percent(least)}."
-    if cut.length and stalest >= SEEN:
-        yield f"Before the partition, up to {percent(stalest)} of reads were stale."

@@ -18,8 +18,6 @@ from capray.report.figures.static.canvas import Drawing
 from capray.report.prose.headline import (
     describe_cluster_and_workload,
     format_mean_count,
-    format_partition_duration,
-    headline,
 )
 from capray.report.summary_by_database import (
     BOTH,
@@ -32,19 +30,16 @@ from capray.report.summary_by_database import (
     PartitionSummary,
     SideSummary,
 )
-from capray.theme import LIGHT, percent
+from capray.theme import percent
 
 # dots for each kind of request; the first count that divides evenly among the sides is used
 HALVES = (50, 48)
 MANY = 14  # With more configurations than this, each gets half as many dots.
-FEW = 4  # configurations on the first screen of a phone
 FITS = 35  # characters of a name that fit at the normal font size
 LETTER = 8.0  # the width of a bold character, in pixels
 GAP = 8.0  # pixels between the dots and the partition line
 AVAILABLE_LABEL_PX = 104.0  # pixels that "available 100%" takes
 SHORT = "Available and consistent"
-TITLE_WITHOUT_PARTITION = "Outcomes of requests"
-TITLE = f"{TITLE_WITHOUT_PARTITION} during the network partition"
 
 
 class DotLayout(NamedTuple):
@@ -69,70 +64,6 @@ class DotBlock(NamedTuple):
     right: float
     dots: int
     leftwards: bool
-
-
-def draw_headline_dots(
-    cut: PartitionSummary,
-    wide: bool = True,
-    colours: Mapping[str, str] = LIGHT,
-    titled: bool = True,
-    clicks: bool = True,
-) -> str:
-    """Return the dot figure as SVG.
-
-    `titled` adds the headline, for a picture that is used alone. With `clicks`, a click on a
-    configuration in the report shows one of its trials.
-    """
-    figure = DotsDrawing(cut, WIDE if wide else NARROW, colours)
-    figure.clicks = clicks and figure.in_page
-    if titled:
-        figure.title(headline(cut)[0], wide)
-    figure.legend()
-    if cut.length:
-        figure.before()
-    top = figure.y - 4
-    if cut.length and wide:
-        x = figure.cut_at or figure.form.left
-        figure.text(
-            x + GAP,
-            f"network partition for {format_partition_duration(cut.length)}",
-            12,
-            "cut",
-            600,
-            down=10,
-        )
-    figure.draw_configurations()
-    if cut.length and wide and figure.cut_at:
-        figure.y -= 6
-        figure.line(figure.cut_at, top)
-    if cut.shows_theorem:
-        figure.last_line()
-    if cut.workload:
-        figure.caption()
-    return figure.svg(TITLE if cut.length else TITLE_WITHOUT_PARTITION)
-
-
-def draw_narrow(cut: PartitionSummary, colours: Mapping[str, str]) -> tuple[str, str]:
-    """Split the dot figure for phones into a short figure and a figure with the remaining rows.
-
-    If there are more than four configurations, the short figure has up to two of each group, from
-    different policies if possible. The second figure is "" if no configuration remains.
-    """
-    first = list(cut.stores)
-    if len(first) > FEW:
-        first = []
-        for heading in GROUPS:
-            members = [store for store in cut.stores if store.group == heading]
-            leaders = {store.policy: store for store in reversed(members)}.values()
-            first += sorted(members, key=lambda store: store not in leaders)[: FEW // 2]
-    # The second figure stands below the first, so it does not repeat the workload.
-    others = tuple(store._replace(workload="") for store in cut.stores if store not in first)
-    parts = cut._replace(stores=tuple(first)), cut._replace(stores=others, forced=False)
-    drawn = [
-        draw_headline_dots(part, False, colours, titled=False) if part.stores else ""
-        for part in parts
-    ]
-    return drawn[0], drawn[1]
 
 
 class DotsDrawing(Drawing):

@@ -245,8 +245,9 @@ class PlotFrame:
             self.figure.parts.append(f'<g stroke="{self.figure.colours["ink"]}">{marker}</g>')
         self._draw_censored(panel, label, name, pen)
         for point in points if self.figure.in_page else ():
-            value = format_point(point, panel.metric)
-            self._add_tooltip(*self._place(panel, point), panel, point.trials, f"{name}: {value}")
+            if point.trials:
+                text = f"{name}: {format_point(point, panel.metric)}"
+                self._add_tooltip(*self._place(panel, point), panel, point.trials, text)
 
     def _place(self, panel: Panel, point: CurvePoint) -> tuple[float, float]:
         return self.x(point.tick.position), self.y(point.estimate.mean / panel.metric.divisor)

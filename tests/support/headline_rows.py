@@ -1,0 +1,68 @@
+"""Result rows with chosen outcomes, for the tests of the headline and its figures."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from capray.report.plot_series import normalize_rows
+from capray.report.summary_by_database import PartitionSummary, summarize_partition
+
+S = 1_000_000
+
+
+def row(name: str, small: float, large: float, old: float = 0.0, **more: Any) -> dict[str, Any]:
+    """A store's trial at five machines, cut 2 | 3 for 20 s: so much was answered on each side, and
+    so many of its reads were out of date."""
+    sides = {"minority": small, "majority": large}
+    return {
+        "label": name,
+        "policy": name.split()[0],
+        "nodes": 5,
+        "duration": "20s",
+        "duration_us": 20 * S,
+        "shape": "majority",
+        "seed": 0,
+        "availability_before": 1.0,
+        "availability_during": 0.4 * small + 0.6 * large,
+        **{f"availability_during_{side}": share for side, share in sides.items()},
+        **{
+            f"availability_during_{side}_{kind}": share
+            for side, share in sides.items()
+            for kind in ("read", "write")
+        },
+        "stale_share_ordered_during": old,
+        "linearizable": "invalid" if old else "valid",
+        **more,
+    }
+
+
+def uncut(name: str, served: float, old: float = 0.0) -> dict[str, Any]:
+    """A trial in which nothing was cut."""
+    return {
+        "label": name,
+        "nodes": 5,
+        "duration": "0s",
+        "duration_us": 0,
+        "shape": "none",
+        "availability": served,
+        "stale_share": old,
+        "linearizable": "invalid" if old else "valid",
+    }
+
+
+def cut_of(*rows: dict[str, Any]) -> PartitionSummary:
+    tidied = normalize_rows(rows)
+    return summarize_partition(tidied, 5, tidied[0]["duration"], S)
+
+
+EAGER = row("eager", 0.97, 1.0, 0.47)
+EAGER_QUORUM = row("eager quorum", 0.0, 0.9)
+SERVER = row("server", 0.0, 1.0)
+SLOW = row("slow", 0.5, 0.5)
+NEITHER = row("neither", 0.25, 1.0, 0.22)
+MAGIC = row("magic", 1.0, 1.0)
+LOSER = row("loser", 1.0, 0.5, 0.1, lost_writes_during=20, operations_during_write=100) | {
+    "availability_during_write": 0.8,
+    "lost_write_time_us": 8 * S,
+}
+LOG = row("log", 0.5, 0.9, 0.39) | {"linearizable": None}  # of which nobody asks for a verdict
