@@ -117,6 +117,7 @@ def _load_sweep(
     grid: list[str],
 ) -> Sweep:
     """Return the sweep of a specification file and of `--config`, or else the built-in sweep."""
+    from capray.commands.support.options import drop_unset_options
     from capray.commands.support.sweep_axes import (
         fit_to_zones,
         is_zone_axis,
@@ -124,7 +125,6 @@ def _load_sweep(
         replace_axes,
         sweep_over_axes,
     )
-    from capray.commands.support.trial_options import drop_unset_options
     from capray.scenario.toml_format import read_toml
     from capray.scenario.zones import parse_zones
     from capray.studies.partition_sweep import build_partition_sweep

@@ -20,8 +20,9 @@ K8SSANDRA = (
 CASS_OPERATOR = (
     "apiVersion: cassandra.datastax.com/v1beta1\nkind: CassandraDatacenter\nspec: {size: 6}\n"
 )
+KAFKA_CHART = "controller: {replicaCount: 6}\nbroker: {replicaCount: 0}\n"
 STRIMZI = "apiVersion: kafka.strimzi.io/v1\nkind: Kafka\nspec:\n  kafka:\n    replicas: 6\n"
-CHART = "replicaCount: 4\ndbUser: {user: app}\n"
+CHART = "image: {repository: bitnami/cassandra}\nreplicaCount: 4\ndbUser: {user: app}\n"
 
 
 def compose(image: str, *environments: dict[str, str]) -> str:
@@ -109,7 +110,7 @@ def test_an_unknown_layout_is_unconfirmed(
         (STRIMZI, False),
         (STRIMZI + "    rack: {topologyKey: topology.kubernetes.io/zone}", True),
         (STRIMZI + "    rack: {topologyKey: kubernetes.io/hostname}", False),
-        ("controller: {replicaCount: 6}\nbrokerRackAwareness: {enabled: true}", True),
+        (KAFKA_CHART + "brokerRackAwareness: {enabled: true}", True),
     ],
 )
 def test_zones_are_racks_only_if_the_files_say_so(

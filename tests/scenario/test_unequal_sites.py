@@ -49,7 +49,7 @@ def test_the_latency_of_a_zone_covers_all_its_clients() -> None:
     cluster = {"policy": "abd", "zones": [1, 1, 3], "link": "three-zones"}
     record = simulate({**cluster, "workload": {"rate": 0}, "requests": [request]}, seed=0)
     measured = [k for k, us in measure(record).items() if us and k.startswith("region_latency_p50")]
-    assert measured == ["region_latency_p50_us_c_read"]
+    assert measured == ["region_latency_p50_c_read_us"]
 
 
 @pytest.mark.parametrize(

@@ -17,6 +17,8 @@ if TYPE_CHECKING:
 
 # After a fault, gossip must mark a node as up, and the delivery of hints needs two periodic runs.
 DELIVERY_US = 25 * SECOND
+# After these faults, the node itself keeps the trial unsettled until gossip has marked it as up.
+RESTARTS = ("crash-host", "crash-process", "stop", "rolling-restart")
 
 
 class MissedWrite(NamedTuple):
@@ -44,15 +46,21 @@ def find_missed_writes(record: Record) -> list[MissedWrite]:
     return missed
 
 
+def _may_hold_hints(record: Record) -> bool:
+    """Return whether the trial may have ended before all stored hints were delivered."""
+    return bool(record.unsettled) or any(
+        fault.until is None
+        or (fault.kind not in RESTARTS and record.end - fault.until < DELIVERY_US)
+        for fault in record.faults
+    )
+
+
 def describe_needed_repair(settings: CassandraSettings, record: Record) -> str:
     """Return a note on why replicas lack acknowledged writes, or "" if hints can deliver them."""
     missed = find_missed_writes(record) if record.faults else []
     if not missed:
         return ""
-    healed_at = max(fault.until or record.end for fault in record.faults)
-    may_hold_hints = settings.hinted_handoff and (
-        bool(record.unsettled) or record.end - healed_at < DELIVERY_US
-    )
+    may_hold_hints = _may_hold_hints(record)
     expired = "may have expired" if may_hold_hints else "expired"
     if not settings.hinted_handoff:
         cause = "Hinted handoff is disabled"
