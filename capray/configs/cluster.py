@@ -180,6 +180,7 @@ class Draft:
         others: The sections of other products, such as a consensus store beside the database.
         nodes: The number of nodes. It is 0 until the user or `set_nodes` has given it.
         overridden: The names of the settings that the user gives outside the files.
+        overrides: The values of those settings, as the user has written them.
         unread: The names of files that configure the servers but were not read.
         unread_settings: The settings whose keys the files mention at a place that was not read.
         disputed_settings: The settings in which the servers differ.
@@ -217,6 +218,7 @@ class Draft:
     only_after_failover: list[str] = field(default_factory=list)
     placed_elsewhere: set[str] = field(default_factory=set)
     composition: str = ""
+    overrides: Mapping[str, str] = field(default_factory=dict)
 
     @property
     def entries(self) -> list[Entry]:

@@ -58,6 +58,8 @@ class Image(NamedTuple):
         own_file: A pattern for the path of a file that, if it is mounted, replaces the file which
             the image would write from the variables.
         replaced: A pattern for the whole names of the variables that `own_file` replaces.
+        included: A pattern for the paths of the files, and for the chart's values, that the server
+            reads last, so that they override the variables.
     """
 
     names: str
@@ -65,6 +67,7 @@ class Image(NamedTuple):
     is_complete: bool = True
     own_file: str = NEVER
     replaced: str = ".*"
+    included: str = NEVER
 
 
 @dataclass(frozen=True)

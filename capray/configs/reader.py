@@ -203,7 +203,7 @@ def require_readable(config: ClusterConfig) -> None:
 
 
 def _start_draft(
-    policy: str, sections: list[Section], nodes: int, overrides: Collection[str]
+    policy: str, sections: list[Section], nodes: int, overrides: Mapping[str, str]
 ) -> Draft:
     """Separate the product's own sections from those of other products."""
     product = formats()[policy]
@@ -219,6 +219,7 @@ def _start_draft(
     for section in own:
         section.entries = list(map(product.mark_prefix, section.entries))
     draft = Draft(own, others, nodes, frozenset(name.removesuffix("_us") for name in overrides))
+    draft.overrides = overrides
     unrelated = sorted({s.product for s in others if not s.refused} - set(product.manages))
     if unrelated:
         draft.notes.append(

@@ -111,6 +111,14 @@ def drop_entries(sections: Sequence[Section], is_dropped: Callable[[Entry], obje
         section.entries = [entry for entry in section.entries if not is_dropped(entry)]
 
 
+def file_name(section: Section) -> str:
+    """Return the name of a section's file, which is its key if a ConfigMap holds the file."""
+    for entry in section.entries:
+        if entry.place and entry.place.form == "text" and entry.place.path:
+            return entry.place.path[-1]
+    return section.path.name if section.path else ""
+
+
 def mounted_files(draft: Draft, server: Section) -> list[Section]:
     """Return the given files that a container mounts, by their path or else by a unique name."""
     files = [(s, s.path) for s in draft.sections if s.kind == "file" and s.path and server.unread]

@@ -21,7 +21,7 @@ from capray.configs.parsing.texts import (
     text_sections,
     yaml_section,
 )
-from capray.configs.parsing.variables import apply_template_variables
+from capray.configs.parsing.variables import apply_template_variables, belongs_to_template
 from capray.configs.parsing.yaml_cursor import RENDER, Cursor
 from capray.configs.parsing.yaml_files import (
     InvalidYaml,
@@ -54,7 +54,8 @@ def parse_files(loaders: Sequence[Loader], policy: str = "") -> dict[Loader, lis
     """
     for loader in loaders:
         loader.policy = policy
-    texts, definers = apply_template_variables({one: one.read(one.path) for one in loaders})
+    templates = {loader: loader.read(loader.path) for loader in loaders}
+    texts, definers = apply_template_variables(templates)
     found: dict[Loader, list[Section]] = {loader: [] for loader in loaders}
     projects, resources, values = [], [], []
     for loader, text in texts.items():
@@ -87,7 +88,7 @@ def parse_files(loaders: Sequence[Loader], policy: str = "") -> dict[Loader, lis
     if projects:
         _add_project(projects, texts, found)
     for loader, sections in found.items():
-        if loader in definers:
+        if loader in definers or belongs_to_template(loader, sections, templates):
             sections.append(Section(kind="definitions"))
         is_conditional = _CONDITION.search(texts[loader])
         for section in sections:

@@ -8,8 +8,9 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
+from capray.configs.entries import Section
 from capray.configs.parsing.loader import Loader
 from capray.configs.parsing.yaml_files import InvalidYaml, as_mapping, load_documents
 
@@ -18,6 +19,8 @@ _ASSIGNMENT = re.compile(r"""(?m)^(?:export |readonly )?(\w+)=(["']?)([\w.-]{1,6
 _CHANGE = re.compile(r"(?<![\w$])(\w+)(?:[-+*]?=|\+\+|--)|\b(?:for|read(?: -\w)*|unset) (\w+)")
 _SHELL_VARIABLE = re.compile(r"\$(?:\{(\w+)\}|(\w+))")
 _TEMPLATE_VARIABLE = re.compile(r"\{\{ *(\w+) *\}\}")
+_TEMPLATE_CODE = re.compile(r"\{[{%]([^{}\n]{1,500})[%}]\}")
+_ANSIBLE_FOLDERS = {"group_vars", "host_vars", "defaults", "vars"}
 
 
 def apply_shell_constants(script: str, loader: Loader) -> str:
@@ -43,6 +46,21 @@ def apply_shell_constants(script: str, loader: Loader) -> str:
     script = _SHELL_VARIABLE.sub(substitute, script)
     loader.inactive += sorted(used)
     return script
+
+
+def belongs_to_template(
+    loader: Loader, sections: Sequence[Section], texts: Mapping[Loader, str]
+) -> bool:
+    """Return whether a file holds the variables of a template among the other `texts`.
+
+    The template must mention one of the variables, or the file must lie where Ansible looks for them.
+    """
+    others = "\n".join(text for other, text in texts.items() if other is not loader)
+    words = set(re.findall(r"\w+", " ".join(_TEMPLATE_CODE.findall(others))))
+    entries = [entry for one in sections if one.kind == "variables" for entry in one.entries]
+    names = {(*entry.parents, entry.key)[0] for entry in entries}
+    is_in_folder = _ANSIBLE_FOLDERS.intersection(loader.path.absolute().parts[-3:-1])
+    return bool(words & names or (words and names and is_in_folder))
 
 
 def apply_template_variables(texts: Mapping[Loader, str]) -> tuple[dict[Loader, str], set[Loader]]:

@@ -14,7 +14,7 @@ from capray.configs.entries import Entry, Section, normalize
 from capray.configs.format import Image
 from capray.configs.parsing.embedded import holds_flags
 from capray.configs.products import formats
-from capray.configs.topology import drop_variable
+from capray.configs.topology import drop_variable, file_name, mounted_files
 from capray.configs.values import keys_by_name
 from capray.theme import join_names
 
@@ -34,10 +34,15 @@ def drop_ignored_variables(policy: str, draft: Draft) -> None:
         has_file = _mounts_own_file(policy, draft, section, image)
         if has_file:
             section.homes = {}
+        included = _included_keys(policy, draft, section, image) if variables else set()
         for entry, variable, key in variables:
             is_listed = re.fullmatch(image.variables, variable)
             is_in_command = re.search(rf"(?i)\$[{{(]?{re.escape(variable)}\b", section.role)
             is_replaced = has_file and re.fullmatch(image.replaced, variable)
+            if is_listed and key in included and not (is_in_command or holds_flags(variable)):
+                drop_variable(draft, section, entry)
+                ignored.setdefault("an included file overrides them", []).append(key)
+                continue
             if is_in_command or (is_listed and (not is_replaced or holds_flags(variable))):
                 continue
             if not is_listed and _SCRIPT.search(section.hints):
@@ -81,6 +86,25 @@ def _variables(policy: str, section: Section) -> Iterator[tuple[Entry, str, str]
             variable = entry.place.key
         if entry.value and (key := names.get(entry.names[0]) or names.get(entry.names[1])):
             yield entry, variable, key
+
+
+def _included_keys(policy: str, draft: Draft, server: Section, image: Image) -> set[str]:
+    """Return the keys in the files that a server reads after those that its image writes."""
+    is_included = re.compile(image.included).search
+    entries = [e for e in server.entries if e.place and any(map(is_included, e.place.path))]
+    files = mounted_files(draft, server)
+    if server.pod:  # A pod's files come from ConfigMaps.
+        main = formats()[policy].server_files
+        files = [s for s in draft.sections if s.kind == "file" and file_name(s) not in main]
+    has_mount = any(map(is_included, server.mounts))
+    elsewhere = {mount.rpartition("/")[2] for mount in server.mounts if not is_included(mount)}
+    for file in files:
+        name = file_name(file)
+        folder = file.path.parent.name if file.path else ""
+        if is_included(f"{folder}/{name}") or (has_mount and name not in elsewhere):
+            entries += [entry for entry in file.entries if not entry.prefix]
+    index = keys_by_name(policy)
+    return {index[entry.names[0]][0].name for entry in entries if entry.names[0] in index}
 
 
 def _mounts_own_file(policy: str, draft: Draft, section: Section, image: Image) -> bool:

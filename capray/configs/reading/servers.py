@@ -14,7 +14,7 @@ from typing import NamedTuple
 from capray.configs.cluster import Draft
 from capray.configs.entries import Entry, Place, Section, last_entry, normalize
 from capray.configs.products import formats
-from capray.configs.topology import drop_entries, mounted_files
+from capray.configs.topology import drop_entries, file_name, mounted_files
 from capray.configs.values import UnmodelledValue, UnreadableValue, convert_value, keys_by_name
 from capray.errors import InputError
 from capray.policies import load
@@ -83,12 +83,56 @@ def _by_file(policy: str, draft: Draft) -> list[Server]:
     product = formats()[policy]
     main = product.server_files[:1]
     files = [s for s in draft.sections if s.kind == "file" and any(f in s.homes for f in main)]
-    servers = [_server(policy, [file]) for file in files]
-    names = [last_entry(file.entries, *product.identity) for file in files]
+    groups = _join_overrides(files)
+    servers = [_server(policy, group) for group in groups]
+    names = [last_entry(group[0].entries, *product.identity) for group in groups]
     if len({name.value for name in names if name}) > 1:
         return [server for server, name in zip(servers, names) if name]
     has_both_roles = len({server.is_replica for server in servers}) > 1
-    return servers if has_both_roles or (len(files) == 1 and not draft.servers) else []
+    has_own_overrides = len(groups) < len(files) and len({file_name(g[0]) for g in groups}) == 1
+    if len(groups) == 1:
+        return [] if draft.servers else servers
+    return servers if has_both_roles or has_own_overrides else []
+
+
+def _join_overrides(files: Sequence[Section]) -> list[list[Section]]:
+    """Group each file with the file beside it that overrides it, such as a.conf and a.auto.conf."""
+
+    def location(file: Section) -> tuple[object, ...]:
+        resources = {entry.place.name for entry in file.entries if entry.place}
+        folder = file.path and file.path.absolute().parent
+        return folder, resources, file_name(file).partition(".")[0]
+
+    groups: list[list[Section]] = []
+    for file in files:
+        beside = (group for group in groups if location(group[0]) == location(file))
+        if file.role == "override" and (group := next(beside, None)):
+            group.append(file)
+        else:
+            groups.append([file])
+    return groups
+
+
+def _is_layer(section: Section) -> bool:
+    """Return whether a section is a file that servers read in addition to their main file."""
+    is_included = section.path is not None and section.path.parent.suffix == ".d"
+    return section.kind == "file" and (section.role == "override" or is_included)
+
+
+def _are_roles_certain(policy: str, servers: Sequence[Server]) -> bool:
+    """Return whether the files that make replicas cannot belong to the primary instead.
+
+    A promoted replica can keep such a layer, so the layer proves a role only if the primary has a
+    layer of its own.
+    """
+    for server in servers:
+        if not server.is_replica and any(map(_is_layer, server.sections)):
+            return True
+    return all(
+        _server(policy, [one for one in server.sections if not _is_layer(one)]).is_replica
+        for server in servers
+        if server.is_replica
+    )
 
 
 def _entries_by_section(draft: Draft, names: Sequence[str]) -> list[tuple[Section, Entry]]:
@@ -163,7 +207,7 @@ def _compare_key(
         draft.decide(f"{whose} of {name} applies to every server")
         if name not in formats()[policy].harmless.split():
             draft.report(name, reason=f"the servers do not all have the same {name}")
-            if is_known:
+            if is_known and _are_roles_certain(policy, users):
                 draft.only_after_failover.append(name)
         users = primaries if is_known else users
     unused = owned - {id(section) for server in users for section in server.sections}

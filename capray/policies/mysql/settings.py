@@ -69,6 +69,9 @@ class MySqlSettings(SessionSettings, frozen=True, kw_only=True):
     failover_tool_node: The node on which the operator or failover tool runs. It promotes a replica
         only if it reaches at least half of the servers but not the source. The default, -1, selects
         the last node, and was chosen for capray.
+    failover_asks_replicas: Whether the failover tool promotes a replica only if no reachable replica
+        is still connected to the source, as Orchestrator does (analysis_dao.go). The default, false,
+        was chosen for capray.
     errant_transactions: What the operator does with transactions that the promoted replica lacks.
         With `keep`, the old source stays writable and replicas keep such transactions. With
         `discard`, these servers are rebuilt from the new source as soon as they are reachable. The
@@ -121,6 +124,7 @@ class MySqlSettings(SessionSettings, frozen=True, kw_only=True):
     source_retry_count: Annotated[int, Meta(ge=0)] = 10
     promote_after_us: Pause = 0
     failover_tool_node: int = -1
+    failover_asks_replicas: bool = False
     errant_transactions: Literal["keep", "discard"] = "keep"
     group_replication_consistency: Literal[
         "EVENTUAL", "BEFORE_ON_PRIMARY_FAILOVER", "BEFORE", "AFTER", "BEFORE_AND_AFTER"

@@ -33,6 +33,39 @@ def test_only_a_tool_that_cannot_reach_the_source_promotes(tool: int, loses_writ
     assert bool(measure(record)["lost_writes"]) == loses_writes
 
 
+@pytest.mark.parametrize(
+    ("fault", "nodes", "earliest_s", "latest_s"),
+    [
+        ({"kind": "crash-process", "nodes": [0]}, 3, 3, 6),  # The connections close at once.
+        ({"shape": "0|rest"}, 3, 8, 11),  # All replicas lag, so the tool makes them reconnect.
+        ({"shape": "0,1|rest"}, 5, 17, 23),  # The replicas wait for their own timeout.
+    ],
+)
+def test_orchestrator_promotes_once_the_replicas_have_lost_the_source(
+    fault: dict[str, Any], nodes: int, earliest_s: int, latest_s: int
+) -> None:
+    settings = {"promote_after": "3s", "failover_asks_replicas": True, "replica_net_timeout": "20s"}
+    record = run({**fault, "at": "2s", "for": "25s"}, nodes, **settings)
+    [promoted_at] = [at for at, node, role in record.roles or () if role == "leader" and node]
+    assert earliest_s <= (promoted_at - record.faults[0].at) / 1e6 <= latest_s
+
+
+@pytest.mark.parametrize("asks", [False, True])
+@pytest.mark.parametrize("read_share", [0, 1])  # Without writes, the replicas seem to lag.
+def test_a_connected_replica_keeps_only_orchestrator_from_promoting(
+    asks: bool, read_share: int
+) -> None:
+    scenario = {
+        "policy": "mysql",
+        "nodes": 3,
+        "workload": {"rate": 1, "read_share": read_share},
+        "faults": [{"shape": "0-2", "at": "2s", "for": "15s"}],
+        "settings": {"promote_after": "3s", "failover_asks_replicas": asks},
+    }
+    sources = {node for _, node, role in simulate(scenario, 0).roles or () if role == "leader"}
+    assert (sources == {0}) == asks
+
+
 @pytest.mark.parametrize("tool", [0, 1])
 def test_a_switchover_finds_the_tool(tool: int) -> None:
     record = run({"kind": "switchover", "at": "2s"}, failover_tool_node=tool)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from capray.configs.cluster import Draft
+from capray.configs.contradictions import report_different_lists, report_unlisted_servers
 from capray.configs.entries import Section
 from capray.configs.format import Chart, ConfigFormat, Image
 from capray.configs.parsing.bitnami import GRACE, VARIABLES, chart_section
@@ -34,13 +35,25 @@ def _ignore_flags_and_variables(draft: Draft, section: Section) -> None:
         draft.notes.append("Flags and variables have no effect on a member with a config-file.")
 
 
+def _count_members(members: str) -> int:
+    """Count the members in initial-cluster, which lists a member once for each of its URLs."""
+    names = {member.partition("=")[0].strip() for member in members.split(",")}
+    return count_listed(members) if "$" in "".join(names) else len(names - {""})
+
+
 def complete_etcd(draft: Draft) -> None:
     """Count the members, and take the version from the image, because it decides pre-vote."""
     members = draft.value("initial-cluster")
-    # A member with several URLs is listed once for each of them.
-    names = {member.partition("=")[0].strip() for member in members.split(",")}
-    listed = count_listed(members) if "$" in "".join(names) else len(names - {""})
+    sizes = [_count_members(draft.value("initial-cluster", section=s)) for s in draft.sections]
+    listed = max(sizes, default=0)  # A member that joined later has a longer list.
     containers = count_servers(draft, members)
+    report_unlisted_servers(draft, containers, listed, "initial-cluster")
+    founders = [
+        size
+        for section, size in zip(draft.sections, sizes)
+        if size and draft.value("initial-cluster-state", section=section) != "existing"
+    ]
+    report_different_lists(draft, founders, "the number of members in initial-cluster")
     is_joining = draft.value("initial-cluster-state") == "existing"
     if not draft.nodes and listed and (is_joining or listed == 1) and containers <= listed:
         draft.decide(

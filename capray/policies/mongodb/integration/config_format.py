@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 
 from capray.configs.cluster import Draft
+from capray.configs.contradictions import report_unlisted_servers
 from capray.configs.entries import DEFAULT_OF, Entry, Section, as_running, normalize
 from capray.configs.format import Chart, ConfigFormat, Image
 from capray.configs.topology import (
@@ -111,6 +112,7 @@ def complete_mongodb(draft: Draft) -> None:
         )
     elif listed and len(draft.servers) > len(listed) and not draft.nearest:
         draft.decide("the servers that the replica set's configuration lacks are not members")
+        report_unlisted_servers(draft, len(draft.servers), len(listed), "the replica set")
     seeds = count_listed(draft.value("seeds"))
     if not members and seeds > 1 and not draft.nodes:
         draft.decide("the connection string lists all members")

@@ -6,6 +6,7 @@ import re
 from collections.abc import Sequence
 
 from capray.configs.cluster import Draft
+from capray.configs.contradictions import find_tools, report_failover_tools
 from capray.configs.entries import Entry, Section, last_value
 from capray.configs.format import Chart, ConfigFormat, Image
 from capray.configs.topology import (
@@ -23,9 +24,15 @@ from capray.policies.mysql.integration.config_syntax import (
     without_modifiers,
 )
 
-_REPLICATION = r"replica|slave|secondary|server.id|relay.log|gtid|semi.sync|router"
+_REPLICATION = r"replica|slave|secondary|server.id|relay.log|gtid|semi.sync|router|source_host"
 _MARIADB_KEY = re.compile(r"(?i)aria_|gtid.(?:domain.id|strict.mode)|mariadb")
-_FAILOVER_TOOLS = {"Orchestrator": "orchestrator", "MHA": r"(?<![a-z])mha(?![a-z])|masterha"}
+_FAILOVER_TOOLS = {
+    "Orchestrator": "orchestrator",
+    "MHA": r"(?<![a-z])mha(?![a-z])|masterha",
+    "replication-manager": "replication.manager",
+    "mysqlfailover": "mysqlfailover",
+    "Pacemaker": "pacemaker",
+}
 ORCHESTRATOR_DELAY = "10s"  # Two polls of the operator's InstancePollSeconds.
 
 
@@ -52,7 +59,7 @@ def prepare_mysql(draft: Draft) -> None:
     """Resolve the prefixes of options, and drop the options that do not select a mode."""
     for section in draft.sections:
         section.entries = list(map(without_modifiers, section.entries))
-    separate_unlinked_servers(draft, _REPLICATION)
+    separate_unlinked_servers(draft, "|".join([_REPLICATION, *_FAILOVER_TOOLS.values()]))
     # A group needs a name. If only the plugin is loaded, a script may set the name later.
     if not _has_group_plugin(draft):
         drop_entries(draft.sections, lambda e: e.names[0] == "groupreplicationsingleprimarymode")
@@ -69,34 +76,70 @@ def complete_mysql(draft: Draft) -> None:
     seeds = count_listed(draft.value("group_replication_group_seeds")) if name else 0
     ids = {draft.value("server_id", section=section) for section in draft.sections} - {""}
     draft.set_nodes(max(len(draft.servers), seeds) or (len(ids) if len(ids) > 1 else 0))
-    has_router = any(re.search("mysql.?router", section.hints) for section in draft.sections)
     if "replication" not in draft.overridden:
-        if name and draft.settings.get("replication") == "semisync":
-            draft.decide(
-                "the servers use semisynchronous replication, and the group is not started"
-            )
-            reason = "the files configure both a replication group and semisynchronous replication"
-            draft.report("group_replication_group_name", reason=reason)
-        elif name:
-            draft.apply("replication", "group", name, "group_replication_group_name")
-        elif draft.nodes > 1 and (has_router or _has_group_plugin(draft)):
-            draft.settings["replication"] = "group"
-            draft.decide("the servers form a single-primary replication group")
-    is_group = draft.settings.get("replication") == "group"
+        _decide_replication(draft, name)
+    is_group = draft.overrides.get("replication", draft.settings.get("replication")) == "group"
     _apply_version(draft, is_group)
     if draft.value("innodb_flush_method").lower() in ("nosync", "littlesync"):
         draft.report("innodb_flush_method")
     if draft.value("sync_relay_log") == "1":  # This is safer than the default.
         draft.unsafe = [key for key in draft.unsafe if key != "sync_relay_log"]
     if draft.has_kind("orchestrator") and draft.nodes > 1:
-        note = "Orchestrator is assumed to rebuild servers that have errant transactions."
-        draft.assume(note, promote_after=ORCHESTRATOR_DELAY, errant_transactions="discard")
-        draft.nearest = (
-            f"Orchestrator is simulated as a tool that promotes a replica after "
-            f"{ORCHESTRATOR_DELAY[:-1]} s, which is two of its polls, and never fences the source"
-        )
+        _assume_orchestrator(draft)
     if draft.nodes > 1 and not is_group and not draft.is_set("promote_after"):
         _decide_no_failover(draft)
+
+
+def _decide_replication(draft: Draft, name: Entry | None) -> None:
+    """Choose between a group and a source with replicas, and report signs of both.
+
+    `name` is the entry with the group's name, if the files have one.
+    """
+    has_router = any(re.search("mysql.?router", section.hints) for section in draft.sections)
+    if not (name or (draft.nodes > 1 and (has_router or _has_group_plugin(draft)))):
+        return
+    switch = draft.entry("rpl_semi_sync_source_enabled", "rpl_semi_sync_master_enabled")
+    is_semisync = switch and parse_boolean(switch.value)
+    signs = ["semisynchronous replication"] if is_semisync else _signs_of_a_source(draft)
+    if signs:
+        reason = f"the files mention both a replication group and {signs[0]}"
+        draft.report("group_replication_group_name", reason=reason)
+    is_idle = parse_boolean(draft.value("group_replication_start_on_boot")) is False
+    if switch and is_semisync:
+        if draft.settings.get("replication") != "semisync":
+            draft.apply("replication", "semisync", switch, "rpl_semi_sync_source_enabled")
+        draft.decide("the servers use semisynchronous replication, and the group is not started")
+    elif signs and (is_idle or not name):
+        draft.unset("replication")
+        draft.decide("the servers use asynchronous replication, and the group is not started")
+    elif name:
+        draft.apply("replication", "group", name, "group_replication_group_name")
+    else:
+        draft.settings["replication"] = "group"
+        draft.decide("the servers form a single-primary replication group")
+
+
+def _signs_of_a_source(draft: Draft) -> list[str]:
+    """Return what suggests that the servers replicate from a source, and not in a group."""
+    if draft.has_kind("operator"):  # The operator starts the group itself.
+        return []
+    has_source = draft.value("source_host", "master_host", "replication_mode")
+    return ["asynchronous replication"] if has_source else find_tools(draft, _FAILOVER_TOOLS)
+
+
+def _assume_orchestrator(draft: Draft) -> None:
+    """Simulate the Orchestrator of Percona's operator, unless the user has given a plain delay."""
+    note = "Orchestrator is assumed to rebuild servers that have errant transactions."
+    draft.assume(note, errant_transactions="discard")
+    if draft.is_set("promote_after"):
+        draft.nearest = "Orchestrator is simulated as the tool that promote_after describes"
+        return
+    draft.settings |= {"promote_after": ORCHESTRATOR_DELAY, "failover_asks_replicas": True}
+    draft.nearest = (
+        f"Orchestrator is simulated as a tool that waits for {ORCHESTRATOR_DELAY[:-1]} s, promotes "
+        "a replica once the replicas have lost the source too, and never fences the source"
+    )
+    draft.report("Orchestrator", reason="the time at which Orchestrator fails over is an estimate")
 
 
 def _decide_no_failover(draft: Draft) -> None:
@@ -106,12 +149,7 @@ def _decide_no_failover(draft: Draft) -> None:
         "MySQL promotes no replica by itself. If you run a failover tool, add "
         "--set promote_after=15s.",
     )
-    hints = " ".join(section.hints for section in draft.sections)
-    tools = [tool for tool, sign in _FAILOVER_TOOLS.items() if re.search(sign, hints)]
-    for tool in tools:
-        draft.report(tool, reason=f"a container runs {tool}, which may promote a replica")
-    if not tools:
-        draft.ignore_replicas()
+    report_failover_tools(draft, find_tools(draft, _FAILOVER_TOOLS), "replica")
 
 
 def _is_replica(entries: Sequence[Entry]) -> bool:
@@ -180,6 +218,7 @@ FORMAT = ConfigFormat(
         "sync_relay_log": "10000",
         "default_storage_engine": "innodb",
         "relay_log_recovery": "off",
+        **dict.fromkeys(("source_delay", "master_delay"), "0"),
         **dict.fromkeys(("replica_skip_errors", "slave_skip_errors"), "off"),
         **dict.fromkeys(("binlog_do_db", "binlog_ignore_db")),
         **dict.fromkeys(("replicate_do_db", "replicate_ignore_db")),

@@ -24,6 +24,10 @@ _STATEMENT = re.compile(
     r"(?i)\bSET\s+(?:GLOBAL\s+|PERSIST(?:_ONLY)?\s+|@@(?:GLOBAL|PERSIST)\.)(\w+)\s*=\s*"
     r"""\\?["']?([^;"'\\\s]*)"""
 )
+# A group's recovery channel is configured with the same statement, but without a host.
+_CHANGE_SOURCE = re.compile(
+    r"(?i)\bCHANGE\s+(?:MASTER|REPLICATION\s+SOURCE)\s+TO\b[^;]{0,1000}?\b(?:MASTER|SOURCE)_HOST\b"
+)
 
 
 class _Variable(msgspec.Struct):
@@ -93,8 +97,10 @@ def _persisted_variables(text: str) -> list[Entry]:
 
 
 def find_statements(text: str) -> list[Section]:
-    """Return the variables that a script sets, and the group that MySQL Shell creates."""
+    """Return the variables that a script sets, and the kind of replication that it starts."""
     entries = [Entry(key, value) for key, value in _STATEMENT.findall(text)]
+    if _CHANGE_SOURCE.search(text):
+        entries.append(Entry("source_host", "given"))
     if re.search(r"\bdba\.create_?[cC]luster\(", text):
         entries.append(Entry("group_replication_group_name", "generated"))
         if re.search(r"multiPrimary\W{1,5}[tT]rue", text):

@@ -6,13 +6,20 @@ import re
 from collections.abc import Sequence
 
 from capray.configs.cluster import Draft
+from capray.configs.contradictions import find_tools, report_failover_tools, report_unlisted_servers
 from capray.configs.entries import Entry, Section, defaults, last_value
 from capray.configs.format import Chart, ConfigFormat, Image
 from capray.configs.parsing.bitnami import chart_section
 from capray.configs.parsing.stop_keys import CHART_HOOK
 from capray.configs.parsing.yaml_cursor import Cursor
-from capray.configs.topology import count_listed, drop_variable, separate_unlinked_servers
+from capray.configs.topology import (
+    count_listed,
+    drop_variable,
+    file_name,
+    separate_unlinked_servers,
+)
 from capray.configs.values import parse_boolean
+from capray.policies.postgres.integration.config_keys import NO_STANDBYS
 from capray.policies.postgres.integration.config_syntax import (
     find_short_options,
     parse_conf,
@@ -52,13 +59,24 @@ _PLAIN_VARIABLES = "POSTGRESQL_(?:EXTRA_FLAGS|DEFAULT_TRANSACTION_ISOLATION)"
 _REPMGR_VARIABLES = "REPMGR_(?:FAILOVER|RECONNECT_(?:ATTEMPTS|INTERVAL)|USE_REPLICATION_SLOTS|MONITOR_INTERVAL_SECS)"
 _MOUNTED_CONF = "/bitnami/postgresql/conf"
 _REPLICATION = r"replica|repmgr|slave|standby|secondary|basebackup|primary_conninfo|wal_senders"
+# Bitnami's postgresql.conf includes conf.d near its end, and the charts mount their blocks there.
+_INCLUDED = r"\bconf\.d\b|\.auto\.conf|extendedConf"
+_FAILOVER_TOOLS = {
+    "repmgr": "repmgr",
+    "Patroni": "patroni",
+    "Pgpool": r"failover_command|pgpool\.conf",
+    "pg_auto_failover": "pg.?auto.?(?:failover|ctl)",
+    "Stolon": "stolon",
+    "EFM": "(?<![a-z])efm(?![a-z])",
+    "Pacemaker": "pacemaker",
+}
 
 
 def prepare_servers(draft: Draft) -> None:
     """Read postgresql.auto.conf after the other files, and leave out repmgr's witnesses."""
     files = [section for section in draft.sections if section.kind == "file"]
     for section in files:
-        if any(entry.file.endswith(".auto.conf") for entry in section.entries):
+        if file_name(section).endswith(".auto.conf"):
             section.role = "override"
     files.sort(key=lambda section: section.role == "override")
     draft.sections = [*files, *(section for section in draft.sections if section.kind != "file")]
@@ -66,9 +84,21 @@ def prepare_servers(draft: Draft) -> None:
         if section.nodes and draft.value("node_type", section=section) == "witness":
             section.nodes = 0
             draft.report("witness")
-        if "bitnami" in section.image and not section.has_own_image:
+        if section.kind == "bitnami" or ("bitnami" in section.image and not section.has_own_image):
             _check_bitnami_conditions(draft, section)
-    separate_unlinked_servers(draft, _REPLICATION)
+    _keep_empty_standby_names(draft)
+    separate_unlinked_servers(draft, "|".join([_REPLICATION, *_FAILOVER_TOOLS.values()]))
+
+
+def _keep_empty_standby_names(draft: Draft) -> None:
+    """Let an empty synchronous_standby_names override others, although empty values are skipped."""
+    key = "synchronous_standby_names"
+    if last_value(draft.entries, key, "num_synchronous_replicas"):
+        for section in draft.sections:
+            section.entries = [
+                entry._replace(value=entry.value or NO_STANDBYS) if entry.key == key else entry
+                for entry in section.entries
+            ]
 
 
 def _check_bitnami_conditions(draft: Draft, server: Section) -> None:
@@ -113,7 +143,7 @@ def complete_postgres(draft: Draft) -> None:
     if needed > MOST_IMPLIED_NODES and not (draft.nodes or draft.servers):
         draft.unreadable.append("synchronous_standby_names")
         needed = 0
-    count = len(draft.servers) or count_listed(draft.value("partner_nodes"))
+    count = _count_servers(draft)
     if not count and not draft.nodes and needed > 3:
         draft.decide("synchronous_standby_names lists all standbys")
     draft.set_nodes(count or (needed if needed > 3 else 0))
@@ -143,7 +173,25 @@ def complete_postgres(draft: Draft) -> None:
             "run repmgr or Patroni, pass its configuration too.",
             lacking=["promotion"],
         )
-        draft.ignore_replicas()
+        report_failover_tools(draft, _find_failover_tools(draft), "standby")
+
+
+def _count_servers(draft: Draft) -> int:
+    """Count the containers, or repmgr's partners if some of them run on other hosts."""
+    started = len(draft.servers)
+    partners = count_listed(draft.value("partner_nodes"))
+    report_unlisted_servers(draft, started, partners, "REPMGR_PARTNER_NODES")
+    if started and "witness" in draft.unsafe:  # The partners may include the witness.
+        return started
+    return max(started, partners)
+
+
+def _find_failover_tools(draft: Draft) -> list[str]:
+    """Return the failover tools in the files, without repmgr if it is known to promote nobody."""
+    tools = find_tools(draft, _FAILOVER_TOOLS, draft.value("shared_preload_libraries"))
+    # Every repmgr.conf has a conninfo, and its failover is manual by default.
+    is_manual = draft.is_set("promotion") or draft.value("conninfo")
+    return [tool for tool in tools if not (tool == "repmgr" and is_manual)]
 
 
 def _apply_connect_timeout(draft: Draft) -> None:
@@ -177,16 +225,24 @@ def _read_chart(values: Cursor) -> list[Section]:
     is_replicated = values["architecture"].text == "replication"
     standbys = values["readReplicas.replicaCount"].count(1) if is_replicated else 0
     extended = primary["extendedConfiguration"]
-    entries = [*primary["configuration"].lines(parse_conf), *extended.lines(parse_conf)]
-    # The chart passes neither value to the server while the level is off.
-    if standbys and replication["synchronousCommit"].text not in ("", "off"):
+    entries = primary["configuration"].lines(parse_conf)
+    # The chart passes neither value to the image while the level is off, and the image writes the
+    # level only if there are synchronous replicas (libpostgresql.sh).
+    has_level = standbys and replication["synchronousCommit"].text not in ("", "off")
+    is_synchronous = replication["numSynchronousReplicas"].text not in ("", "0")
+    if has_level and is_synchronous:
         entries += replication["synchronousCommit"].entry("synchronous_commit")
         entries += replication["numSynchronousReplicas"].entry("num_synchronous_replicas")
     else:
         replication.mark_inactive()
     if not standbys:
         values["readReplicas"].mark_inactive()
+    entries += extended.lines(parse_conf)
     section = chart_section(values, "postgresql 17.1", entries, 1 + standbys, primary)
+    if has_level and not is_synchronous:
+        section.notes.append("synchronousCommit has no effect without numSynchronousReplicas.")
+    if primary["configuration"]:
+        section.mounts.append(f"{_MOUNTED_CONF}/postgresql.conf")
     section.homes["postgresql.conf"] = extended.place("text")
     return [section]
 
@@ -292,8 +348,18 @@ FORMAT = ConfigFormat(
     spell=spell_value,
     images=(
         # See postgresql-env.sh of Bitnami's images postgresql 17 and postgresql-repmgr 15.
-        Image("bitnami.*repmgr", f"{_BITNAMI_VARIABLES}|{_REPMGR_VARIABLES}", is_complete=False),
-        Image("bitnami", f"{_BITNAMI_VARIABLES}|{_PLAIN_VARIABLES}", is_complete=False),
+        Image(
+            "bitnami.*repmgr",
+            f"{_BITNAMI_VARIABLES}|{_REPMGR_VARIABLES}",
+            is_complete=False,
+            included=_INCLUDED,
+        ),
+        Image(
+            "bitnami",
+            f"{_BITNAMI_VARIABLES}|{_PLAIN_VARIABLES}",
+            is_complete=False,
+            included=_INCLUDED,
+        ),
         Image("", "POSTGRES_INITDB_ARGS"),
     ),
     image_keys=("num_synchronous_replicas", "replication_mode"),

@@ -6,11 +6,14 @@ import re
 
 from capray.policies.common.render_config_files import Files, Line
 
+NO_STANDBYS = "''"  # This stands for an empty synchronous_standby_names that overrides another.
 _STANDBY_NAMES = re.compile(r"(?i)(?:(first|any)? ?([0-9]{1,3}) ?\()?([^()${}]*)\)?")
 
 
 def _number_standbys(text: str) -> str | None:
     """Replace the names in synchronous_standby_names with the nodes 1, 2 and so on."""
+    if text == NO_STANDBYS:
+        return ""
     match = _STANDBY_NAMES.fullmatch(" ".join(text.split()))
     if match is None:
         return None

@@ -6,6 +6,7 @@ import re
 from collections.abc import Sequence
 
 from capray.configs.cluster import Draft
+from capray.configs.contradictions import find_tools, report_failover_tools, report_unlisted_servers
 from capray.configs.entries import Entry, Section, last_value
 from capray.configs.format import Chart, ConfigFormat, Image
 from capray.configs.topology import drop_entries, report_other_clusters, separate_unlinked_servers
@@ -19,6 +20,7 @@ from capray.policies.redis.integration.config_syntax import (
 )
 
 NO_FAILOVER = "24h"  # No fault in a trial lasts this long.
+_FAILOVER_TOOLS = {"Sentinel": "sentinel", "Pacemaker": "pacemaker"}
 _BITNAMI_SERVER = re.compile(r"bitnami\w*/(redis|valkey)(?:[:@]|$)")
 _BOTH_COMMAND = re.compile(r"(?:-sentinel|-server)[^&\n]{0,300}&\s+\S{0,40}(?:redis|valkey)-se")
 _SENTINEL_COMMAND = re.compile(
@@ -133,6 +135,7 @@ def _count(draft: Draft) -> tuple[int, int]:
         and draft.value("replicaof", "slaveof", section=section)
     )
     if 0 < replicas < servers - 1:
+        report_unlisted_servers(draft, servers, replicas + 1, "the group that replicaof links")
         servers = replicas + 1
         draft.notes.append("Only one primary and the servers with --replicaof are simulated.")
 
@@ -161,7 +164,7 @@ def _decide_failover(draft: Draft, servers: int, sentinels: int) -> None:
         draft.settings["down_after"] = NO_FAILOVER
         note = "capray found no Sentinel in the files, so no replica is promoted."
         draft.decide("nothing promotes a replica", note, lacking=["quorum", "down_after"])
-        draft.ignore_replicas()
+        report_failover_tools(draft, find_tools(draft, _FAILOVER_TOOLS), "replica")
         draft.fixed += ["down_after", "quorum", "failover_timeout"]
         if draft.has_kind("opstree"):
             draft.report("RedisReplication")  # The operator itself may choose another primary.
@@ -202,6 +205,7 @@ def _bitnami_images(product: str) -> tuple[Image, Image]:
         f"bitnami.*{product}",
         f"{product.upper()}_(?:AOF_ENABLED|EXTRA_FLAGS|REPLICATION_MODE)",
         own_file=rf".*/mounted-etc/{product}\.conf",
+        included=r"\boverrides\.conf",  # See redis_append_include_conf in libredis.sh.
     )
     return sentinel, server
 

@@ -7,9 +7,11 @@ zookeeper 13.8 (values.yaml).
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from pathlib import Path
 
 from capray.configs.cluster import Draft
+from capray.configs.contradictions import report_different_lists, report_unlisted_servers
 from capray.configs.entries import Entry, Section, defaults, last_value
 from capray.configs.format import Chart, ConfigFormat, Image
 from capray.configs.parsing.bitnami import GRACE, VARIABLES, chart_section, report_no_effect
@@ -23,6 +25,9 @@ _TIMES = {"tickTime": "tick_time", "initLimit": "init_limit", "syncLimit": "sync
 _VARIABLES = "ZOO_(?:TICK_TIME|INIT_LIMIT|SYNC_LIMIT)|(?:SERVER_)?JVMFLAGS"
 _FILE_ONLY_KEYS = "tickTime|initLimit|syncLimit|connectToLearnerMasterLimit|reconfigEnabled"
 _OBSERVER = re.compile(r":observer\b", re.IGNORECASE)
+# A semicolon precedes either the next server, which has two ports, or a server's client address.
+_SEPARATOR = re.compile(r"[,\s]+|;(?=(?:\[[\w:.%]*\]|[^\s,;:\[])+:[^\s,;:]+:[^:])")
+_SERVER_KEY = re.compile(r"server\.\d+")
 _OFFICIAL_IMAGE = r"^(?:(?:[\w.]+/)*library/|docker\.io/)?zookeeper(?:[:@]|$)"
 
 
@@ -65,17 +70,26 @@ def _prepare(draft: Draft) -> None:
             ]
 
 
+def _count_members(entries: Sequence[Entry]) -> tuple[int, int]:
+    """Return the number of servers that the entries list, and how many of them are observers."""
+    lines = {entry.key: entry.value for entry in entries if _SERVER_KEY.fullmatch(entry.key)}
+    items = lines.values() or _SEPARATOR.split(last_value(entries, "servers"))
+    listed = [server for server in items if ":" in server]
+    return len(listed), sum(bool(_OBSERVER.search(server)) for server in listed)
+
+
 def complete_zookeeper(draft: Draft) -> None:
     """Derive the simulation's cluster size and voters from a user's ZooKeeper configuration.
 
     `draft` holds the parsed configuration and receives the settings. The function also applies the
     defaults of the official Docker image if it is used, and the bug fixes of the given version.
     """
-    lines = {e.key: e.value for e in draft.entries if re.fullmatch(r"server\.\d+", e.key)}
-    draft.consulted.update(lines)
-    listed = list(lines.values()) or re.split(r"[,\s]+|;(?=[A-Za-z])", draft.value("servers"))
-    listed = [server for server in listed if ":" in server]
-    observers = sum(bool(_OBSERVER.search(server)) for server in listed)
+    draft.consulted.update(e.key for e in draft.entries if _SERVER_KEY.fullmatch(e.key))
+    listed, observers = _count_members(draft.entries)
+    started = count_servers(draft, draft.value("servers"))
+    report_unlisted_servers(draft, started, listed, "the list of servers")
+    lists = {_count_members(section.entries) for section in draft.sections} - {(0, 0)}
+    report_different_lists(draft, lists, "the numbers of voters and observers")
     for entry in draft.entries:
         # Confluent's image writes these keys from ZOOKEEPER_GROUPS and ZOOKEEPER_WEIGHTS.
         key = entry.key[entry.prefix :].lower()
@@ -83,10 +97,10 @@ def complete_zookeeper(draft: Draft) -> None:
         if entry.value and (weighted := re.fullmatch(f"(group|weight)(?:{ending})", key)):
             draft.report(weighted[1])
             draft.nearest = "The hierarchical quorum is simulated as a plain majority"
-    has_listed_size = draft.set_nodes(len(listed) or count_servers(draft, draft.value("servers")))
-    voters = len(listed) - observers
+    has_listed_size = draft.set_nodes(listed or started)
+    voters = listed - observers
     if observers and voters and has_listed_size:
-        note = f"The observers are simulated as the last {observers} of the {len(listed)} nodes."
+        note = f"The observers are simulated as the last {observers} of the {listed} nodes."
         draft.assume(note, voters=voters)
     elif observers or draft.value("peerType") == "observer":
         draft.report("observers", is_unsafe=False)
@@ -181,8 +195,11 @@ FORMAT = ConfigFormat(
             f"{_VARIABLES}|ZOO_RECONFIG_ENABLED|ZOO_CFG_(?:{_FILE_ONLY_KEYS}|cnxTimeout)",
             own_file=r"/opt/bitnami/zookeeper/conf/zoo\.cfg",
         ),
-        # zookeeper.properties.template (confluentinc/kafka-images 1066d956) lacks reconfigEnabled.
-        Image("cp-zookeeper", r"ZOOKEEPER_(?!RECONFIG)\w+|KAFKA_OPTS", is_complete=False),
+        # zookeeper.properties.template (confluentinc/kafka-images 1066d956) lacks reconfigEnabled
+        # and connectToLearnerMasterLimit.
+        Image(
+            "cp-zookeeper", r"ZOOKEEPER_(?!RECONFIG|CONNECT_TO)\w+|KAFKA_OPTS", is_complete=False
+        ),
         Image("", is_complete=False),
     ),
     complete=complete_zookeeper,
