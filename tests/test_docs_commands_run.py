@@ -53,7 +53,7 @@ SHORTENED = {
     r"--trials 100,1000,3000": "--trials 10,30",
 }
 # These commands answer "no" with exit code 1, as their pages say.
-ANSWERS_NO = r"capray check |capray run --config .*--require|--claim (linear|no-lost)"
+ANSWERS_NO = r"capray check |capray run --config .*--require|--claim (linear|no-lost)|compare \S+ results/fast"
 # Real servers are not deterministic, and other tests may keep the machine too busy for a verdict.
 ANSWERS_EITHER = r"differential|(redis-short-outage|by_cluster_size\.py) --engine real|compare results/my-simulated"
 
@@ -129,14 +129,6 @@ class Reader:
         return self.ray_address
 
 
-def prepare_results(reader: Reader) -> None:
-    if (reader.folder / "DIR").exists():
-        return  # An earlier command of the page needed the same results.
-    reader.prepare(f"{SMALL_SWEEP} --engine local --out results/partition-sweep")
-    shutil.copytree(reader.folder / "results/partition-sweep", reader.folder / "DIR")
-    reader.prepare("capray sweep mine.toml --engine local --out results/before")
-
-
 def prepare_submissions(reader: Reader) -> None:
     exercise = reader.folder / "mine/1-majority"
     right = tomllib.loads((exercise / "answers.toml").read_text())["right"]
@@ -152,8 +144,6 @@ def prepare_storms(reader: Reader) -> None:
 
 # The steps that a reader has taken before the command that begins with these words.
 PREPARATIONS = {
-    "capray report results/partition-sweep --figures pdf": prepare_results,
-    "capray reproduce results/partition-sweep": prepare_results,
     "capray course mine --grade ann.txt": prepare_submissions,
     "python -m zipfile -c storms.zip": prepare_storms,
 }

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 from generators.doc_pages import DOCS, PAGES
+from generators.guide_outputs import OUTPUT
 from generators.marked_parts import BETWEEN, MARKS, generate_part
 from generators.pictures import COPIED, draw_pictures
 from generators.reference_pages import reference_pages
@@ -26,6 +27,8 @@ MARKED = [(page, *found) for page in PAGES[1:] for found in BETWEEN.findall(page
 SKIPPED = ("capray choose",)
 if not os.environ.get("CAPRAY_FULL"):
     SKIPPED += ("capray run --config", "configurations of")  # These take 20 s of CPU time.
+    # The sweeps of researchers.md take longer still, and test_docs_python.py checks python.md.
+    SKIPPED += (OUTPUT,)
 CHECKED = [one for one in MARKED if not one[1].startswith(SKIPPED)]
 
 

@@ -153,7 +153,7 @@ class SimpyCallbacksLeanest(SimpyCluster):
         self.registers[node].ask(number, key, read)
 
     def send(self, peer: int, message: Message) -> None:
-        """Send a message to the register of node `peer`."""
+        """Send a message to the replica on node `peer`."""
         self.carry(self.registers[peer].receive, message)
 
 

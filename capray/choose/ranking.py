@@ -79,7 +79,8 @@ class Findings:
     def _as_good(self, candidate: int, other: int) -> bool:
         """Return whether a candidate is known to be no worse than `other` on every criterion.
 
-        That is not known if a larger fraction of the candidate's trials have no value.
+        The answer is False if a criterion's metric is missing from a larger fraction of the
+        candidate's trials than of the trials of `other`.
         """
         ours, theirs = self.summaries[candidate], self.summaries[other]
         return all(

@@ -65,7 +65,7 @@ def list_or_install(
 
 
 def _install(database: type[Database], server_path: Sequence[str], count: str) -> FoundServer:
-    """Install one server with a display of progress, and return what a trial would now find."""
+    """Install one server while showing progress, and return the server or why it is unusable."""
     from capray.real import installation, requirements
 
     directory = requirements.installation_directory(database)

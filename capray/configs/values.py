@@ -64,7 +64,10 @@ def keys_by_name(policy: str) -> dict[str, list[ConfigKey]]:
 
 
 def find_keys(policy: str, name: str) -> list[ConfigKey] | None:
-    """Return the table's entries for a key in any spelling, also with the prefix of a variable."""
+    """Return the lines in a policy's config_keys.py that define a key, or None.
+
+    `name` may be the key in any spelling, or an image's environment variable for the key.
+    """
     index = keys_by_name(policy)
     if normalize(name) in index or not name.isupper():
         return index.get(normalize(name))

@@ -138,7 +138,10 @@ def _measured_period_us(column: str, scenario: Scenario) -> int:
 
 
 def value_or_never(row: Mapping[str, Any], column: str) -> Any:
-    """Return a trial's value of a metric, `NEVER` if its event did not happen, or else None."""
+    """Return a trial's value of a metric, which is None if the trial did not measure it.
+
+    If the metric times an event that never happened, such as a recovery, return `NEVER`.
+    """
     censoring = censoring_of(column)
     return NEVER if censoring and row.get(censoring.flag) else row.get(column)
 

@@ -137,7 +137,11 @@ class RealFault:
         self._await_milestone(step, stop)
 
     def _await_milestone(self, step: ProcedureStep, stop: RealFault) -> None:
-        """Schedule the next step if the stopped node has reached its milestone, or else ask again."""
+        """Schedule the next step of a rolling restart once the stopped node is ready.
+
+        `step.milestone` says whether the node must have started, opened its port or caught up.
+        Until then, this method polls the node.
+        """
         network = self.network
         times = network.report_stop(stop.struck[0], stop.index).times
         # The start command comes when the stop's duration is over and the servers have exited.

@@ -84,8 +84,9 @@ def tabulate_configurations(database: str, page: Path) -> str:
     isolated = "one" if database == "cassandra" else "the leader"
     introduction = textwrap.fill(
         f"Each row is one trial that isolates {isolated} of three nodes for {seconds} s. Availability "
-        "and stale reads cover the partition, and an outage includes the usual second or two between "
-        "writes. To run a row, add its options to the command below.",
+        "and stale reads are measured during the partition. Clients write only now and then, so "
+        "even a healthy cluster shows an outage of a second or two. To run a row, add its options "
+        "to the command below.",
         100,
     )
     return f"{introduction}\n\n{markdown_table(HEADING, body)}\n```sh\n{command}\n```\n"

@@ -1,6 +1,6 @@
 """Fill in the parts of the manual that stand between `<!-- mark -->` and `<!-- end -->`.
 
-A mark is a command whose output is shown, or a key of MARKS.
+A mark is a command whose output is shown, an output of a guide (guide_outputs.py), or a key of MARKS.
 """
 
 import re
@@ -13,6 +13,7 @@ from generators import tables
 from generators.command_outputs import incidents, output
 from generators.database_tables import CONFIGURATIONS, tabulate_configurations
 from generators.doc_pages import DOCS
+from generators.guide_outputs import OUTPUT, guide_outputs
 from generators.validation_tables import TABLES as VALIDATION_TABLES
 
 # A mark and the text under it.
@@ -39,6 +40,8 @@ MARKS: dict[str, Callable[[], str]] = {
 
 def generate_part(mark: str, page: Path) -> str:
     """Return the text that belongs under a mark."""
+    if mark.startswith(OUTPUT):
+        return guide_outputs(page)[mark]
     return output(mark, page) if mark.startswith("capray ") else MARKS[mark]()
 
 

@@ -65,8 +65,6 @@ def prepare_folder_like_a_clone(page: Path, folder: Path) -> None:
         for experiment in (ROOT / "experiments").glob(pattern):
             shutil.copy(experiment, folder / "experiments")
     files = SHARED_FILES | {block.file: block.text for block in code_blocks(page) if block.file}
-    if page.name == "researchers.md":  # This page calls the reader's own sweep file `mine.toml`.
-        files["mine.toml"] = files["sweep.toml"]
     for name, text in files.items():
         if "/" not in name:  # The others are excerpts from tests/sample_database.
             (folder / name).write_text(text)

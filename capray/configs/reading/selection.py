@@ -81,7 +81,7 @@ def _refuse_unknown_file(loader: Loader, sections: list[Section], policy: str) -
 
 
 def _next_step(section: Section) -> str:
-    """Return what the user can pass in place of a chart or a resource that capray cannot read."""
+    """Suggest a command whose output can replace an unknown Helm chart or Kubernetes resource."""
     dump = formats()[section.product].dump if section.product else ""
     commands = ["`helm template`"] if section.role == "chart" else []
     if dump:

@@ -91,7 +91,11 @@ class Handover:
             server.reply(request, "fail", None, CANCELLED)
 
     def _transfer(self, target: int, timeout_us: int, action: Action | None) -> None:
-        """Start a transfer for the command `action`, or for SIGTERM if `action` is None."""
+        """Start to transfer the leadership to the node `target`.
+
+        `action` is the operator's command that asked for the transfer. It is None if the leader
+        hands over because it has received SIGTERM.
+        """
         self.raft.transfer_leadership(target)
         self._await_leader(target, self.server.elapsed + timeout_us, action)
 

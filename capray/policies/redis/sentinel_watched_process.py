@@ -172,8 +172,10 @@ class Watched(msgspec.Struct, eq=False):
             self.due = LONG_AGO_US
 
     def hears(self, now: int) -> bool:
-        """Return whether the subscription can receive a relayed hello, and if so record the
-        time.
+        """Return whether this Sentinel is subscribed to the watched server's hello channel.
+
+        Sentinels announce themselves to each other on that channel. If the subscription is open,
+        `now` is recorded as the time of its latest message.
         """
         if self.subscription is None or not self.subscription.open:
             return False

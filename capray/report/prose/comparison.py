@@ -225,29 +225,42 @@ def _describe_configuration(name: str, changes: Sequence[ConfigurationChange]) -
     decided = [change for change in changes if change.evidence > Evidence.UNDECIDED]
     in_full = (decided or changes)[:MOST_NAMED]
     first, *clauses = map(_describe_over_points, in_full)
-    rest: dict[str, list[str]] = {
-        "also worse": [],
-        "also changed": [],
-        "also better": [],
-        "undecided": [],
-    }
-    for change in changes[len(in_full) :]:
-        verdict = {True: "also worse", None: "also changed", False: "also better"}[
-            change.line["worse"]
-        ]
-        metrics = rest[verdict if change in decided else "undecided"]
-        metrics.append(_short_subject(change.line["measure"]).removeprefix("the "))
-    rest["mixed"] = [metric for metric in rest["also worse"] if metric in rest["also better"]]
-    for verdict in ("also worse", "also better"):
-        rest[verdict] = [metric for metric in rest[verdict] if metric not in rest["mixed"]]
-    lists = [
-        f"{verdict.capitalize()}: {', '.join(dict.fromkeys(metrics))}"
-        for verdict, metrics in rest.items()
-        if metrics
-    ]
+    lists = _list_further_changes(in_full, changes[len(in_full) :])
     clauses += [". ".join(lists)] if lists else []
     capitalized = (it if it[1].isdigit() else it[0].upper() + it[1:] for it in clauses)
     return [f"{name}: {first}.", *(f"{clause}." for clause in capitalized)]
+
+
+def _list_further_changes(
+    described: Sequence[ConfigurationChange], further: Sequence[ConfigurationChange]
+) -> list[str]:
+    """Return lists such as `Also worse: RPO` for the changes that get no sentence of their own.
+
+    A metric can change differently at different points. If a sentence or an earlier list has named
+    the metric, the heading therefore says that other points are meant.
+    """
+    words = {True: "worse", None: "changed", False: "better"}
+    metrics: dict[str, list[str]] = {word: [] for word in (*words.values(), "mixed", "undecided")}
+    for change in further:
+        is_decided_change = change.evidence > Evidence.UNDECIDED
+        verdict = words[change.line["worse"]] if is_decided_change else "undecided"
+        metrics[verdict].append(_listed_name(change))
+    metrics["mixed"] = [metric for metric in metrics["worse"] if metric in metrics["better"]]
+    for verdict in ("worse", "better"):
+        metrics[verdict] = [metric for metric in metrics[verdict] if metric not in metrics["mixed"]]
+    named = set(map(_listed_name, described))
+    lists: dict[str, list[str]] = {}
+    for verdict, own in metrics.items():
+        usual = f"also {verdict}" if verdict in words.values() else verdict
+        for metric in dict.fromkeys(own):
+            heading = f"{verdict} at other points" if metric in named else usual
+            lists.setdefault(heading, []).append(metric)
+        named.update(own)
+    return [f"{heading.capitalize()}: {', '.join(names)}" for heading, names in lists.items()]
+
+
+def _listed_name(change: ConfigurationChange) -> str:
+    return _short_subject(change.line["measure"]).removeprefix("the ")
 
 
 def _describe_over_points(change: ConfigurationChange) -> str:

@@ -301,8 +301,9 @@ def cell_label(cell: LadderCell, letters: int = COLUMN // LETTER) -> str:
 
 
 def is_mostly_unavailable(cell: LadderCell) -> bool:
-    """Return whether at most half of the requests succeeded, which makes a cell's level weak
-    evidence.
+    """Return whether at most half of a configuration's requests succeeded under a fault.
+
+    So few responses say little about the consistency level that the configuration provides.
     """
     return cell.answered is not None and cell.answered <= 0.5
 

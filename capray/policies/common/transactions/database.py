@@ -257,10 +257,12 @@ class Database(SessionServer):
         return ["r", row, seen.value, seen.writer]
 
     def _obstacle(self, session: Session, own: Transaction, statement: Statement) -> str:
-        """Return the error that keeps `own` from locking the statement's row, or an empty string.
+        """Return the error that keeps the transaction `own` from locking a row, or else "".
 
-        A statement that has waited for its row does not scan again, so it reports a concurrent
-        update even if its transaction was doomed meanwhile (nodeModifyTable.c, ExecUpdate)."""
+        While the statement waited for the row, its transaction may have been marked for a
+        serialization failure. PostgreSQL does not scan the row again after the wait, so it still
+        reports the concurrent update (nodeModifyTable.c, ExecUpdate).
+        """
         if self.full_disk_error and self.owner.is_disk_full and statement.does != sql.FOR_UPDATE:
             return self.full_disk_error
         [(row, first)] = statement.rows.items()

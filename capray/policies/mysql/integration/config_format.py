@@ -134,10 +134,12 @@ def _assume_orchestrator(draft: Draft) -> None:
     if draft.is_set("promote_after"):
         draft.nearest = "Orchestrator is simulated as the tool that promote_after describes"
         return
-    draft.settings |= {"promote_after": ORCHESTRATOR_DELAY, "failover_asks_replicas": True}
+    draft.settings["promote_after"] = ORCHESTRATOR_DELAY
+    note = "Orchestrator promotes a replica only if the replicas have lost the source too."
+    draft.assume(note, failover_asks_replicas=True)
     draft.nearest = (
-        f"Orchestrator is simulated as a tool that waits for {ORCHESTRATOR_DELAY[:-1]} s, promotes "
-        "a replica once the replicas have lost the source too, and never fences the source"
+        f"Orchestrator is simulated as a tool that waits for at least {ORCHESTRATOR_DELAY[:-1]} s, "
+        "which is two of its polls, and never fences the source"
     )
     draft.report("Orchestrator", reason="the time at which Orchestrator fails over is an estimate")
 

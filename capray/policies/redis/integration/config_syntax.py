@@ -57,7 +57,10 @@ def parse_sentinel_directives(text: str) -> list[Entry]:
 
 
 def find_directives(text: str) -> list[Section]:
-    """Return the directives that a script writes for Sentinel, and a cluster that it creates."""
+    """Return the Sentinel directives in a shell script or in a container's command.
+
+    If the text runs `redis-cli --cluster create`, the result also has `cluster-enabled yes`.
+    """
     entries = parse_sentinel_directives(text)
     if re.search(r"(?:redis|valkey)-cli .{0,200}--cluster create", text):
         entries.append(Entry("cluster-enabled", "yes"))
