@@ -209,6 +209,7 @@ class Draft:
         others: The sections of other products, such as a consensus store beside the database.
         nodes: The number of nodes. It is 0 until the user or `set_nodes` has given it.
         overridden: The names of the settings that the user gives outside the files.
+        overrides: The values of those settings, as the user has written them.
         unread: The names of files that configure the servers but were not read.
         unread_settings: The settings whose keys the files mention at a place that was not read.
         disputed_settings: The settings in which the servers differ.
@@ -249,6 +250,7 @@ class Draft:
     lacks_racks: bool = False
     zones: list[int] = field(default_factory=list)
     unsafe_with_zones: dict[str, str] = field(default_factory=dict)
+    overrides: Mapping[str, str] = field(default_factory=dict)
 
     @property
     def entries(self) -> list[Entry]:
