@@ -113,9 +113,7 @@ def _read(
     names = [*scenario_settings, *(pair.partition("=")[0] for pair in set_options)]
     if is_detected and (former := policy_for_settings(policy, names)) != policy:
         return _read(paths, former, nodes, set_options, scenario_settings, overlay)
-    given = [*scenario_settings_as_pairs(policy, scenario_settings), *set_options]
-    pairs = [pair.partition("=") for pair in translate_set_options(policy, given)]
-    overrides = {name.replace("-", "_"): value for name, _, value in pairs if "." not in name}
+    overrides = _parse_overrides(policy, set_options, scenario_settings)
     draft = _start_draft(policy, sections, nodes or 0, overrides)
     others = _complete_draft(policy, draft, loaders)
     stop_settings, unread_stop_keys = read_planned_stops(draft)
@@ -156,6 +154,15 @@ def _read(
     unread, disputed = frozenset(draft.unread_settings), frozenset(draft.disputed_settings)
     source = Source(list(paths), texts, nodes, overrides, unread, disputed, read_for_settings)
     return with_source(config, source)
+
+
+def _parse_overrides(
+    policy: str, set_options: Sequence[str], scenario_settings: Mapping[str, Any]
+) -> dict[str, str]:
+    """Return the settings that the user gives outside the files, under capray's names."""
+    given = [*scenario_settings_as_pairs(policy, scenario_settings), *set_options]
+    pairs = [pair.partition("=") for pair in translate_set_options(policy, given)]
+    return {name.replace("-", "_"): value for name, _, value in pairs if "." not in name}
 
 
 def read_edited(policy: str, source: Source) -> ClusterConfig:

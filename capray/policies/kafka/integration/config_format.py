@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from itertools import compress
 
 from capray.configs.cluster import Draft
+from capray.configs.contradictions import report_unlisted_servers
 from capray.configs.entries import Entry, Section, last_value
 from capray.configs.format import Chart, ConfigFormat, Image
 from capray.configs.parsing.line_files import parse_properties
@@ -163,6 +164,8 @@ def complete_kafka(draft: Draft) -> None:
     roles = sorted(_roles(draft), key=lambda role: "broker" not in role)
     controllers = [node for node, role in enumerate(roles) if "controller" in role]
     brokers = [node for node, role in enumerate(roles) if "broker" in role]
+    voters = count_listed(draft.value("controller.quorum.voters"))
+    report_unlisted_servers(draft, len(controllers), voters, "controller.quorum.voters")
     fits = draft.set_nodes(len(roles))
     if fits and controllers and brokers and controllers != brokers:
         draft.settings |= {"brokers": brokers, "controllers": controllers}
