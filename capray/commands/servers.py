@@ -12,7 +12,7 @@ import typer
 from capray.commands.support import options
 from capray.commands.terminal.stdout import print_table
 from capray.commands.terminal.wrap_and_progress import show_progress_line
-from capray.errors import invalid_value, unknown_name
+from capray.errors import invalid_value, print_note, unknown_name
 
 if TYPE_CHECKING:
     from capray.real.database import Database
@@ -65,7 +65,7 @@ def list_or_install(
 
 
 def _install(database: type[Database], server_path: Sequence[str], count: str) -> FoundServer:
-    """Install one server with a display of progress, and return what a trial would now find."""
+    """Install one server while showing progress, and return the server or why it is unusable."""
     from capray.real import installation, requirements
 
     directory = requirements.installation_directory(database)
@@ -103,4 +103,4 @@ def _print_servers(
         notes = [f"install the missing servers with `capray servers install {' '.join(missing)}`"]
     sys.stdout.flush()
     for note in (*notes, *find_other_problems(list(databases.values()))):
-        print(f"capray: note: {note}", file=sys.stderr)
+        print_note(note)

@@ -68,6 +68,8 @@ class ClusterConfig(msgspec.Struct, frozen=True, kw_only=True, dict=True):
         lacks_racks: Whether the database could spread its replicas over racks, but the files give
             it none. A scenario's zones then do not become racks.
         zones: The sizes of the sites that the files name but that the database ignores.
+        unsafe_with_zones: The keys that leave the answer unconfirmed only in a cluster with zones,
+            each with a clause as in `reasons`.
 
     >>> config = ClusterConfig(policy="etcd", nodes=3, settings={"election_timeout": "2s"})
     >>> simulate(config.scenario(duration="1s"), seed=1).nodes
@@ -100,6 +102,7 @@ class ClusterConfig(msgspec.Struct, frozen=True, kw_only=True, dict=True):
     composition: str = ""
     lacks_racks: bool = False
     zones: list[int] = []
+    unsafe_with_zones: dict[str, str] = {}
 
     def scenario(self, **fields: Any) -> dict[str, Any]:
         """Return a scenario for this cluster, as plain data that `simulate` takes.
@@ -206,6 +209,7 @@ class Draft:
         others: The sections of other products, such as a consensus store beside the database.
         nodes: The number of nodes. It is 0 until the user or `set_nodes` has given it.
         overridden: The names of the settings that the user gives outside the files.
+        overrides: The values of those settings, as the user has written them.
         unread: The names of files that configure the servers but were not read.
         unread_settings: The settings whose keys the files mention at a place that was not read.
         disputed_settings: The settings in which the servers differ.
@@ -245,6 +249,8 @@ class Draft:
     composition: str = ""
     lacks_racks: bool = False
     zones: list[int] = field(default_factory=list)
+    unsafe_with_zones: dict[str, str] = field(default_factory=dict)
+    overrides: Mapping[str, str] = field(default_factory=dict)
 
     @property
     def entries(self) -> list[Entry]:
