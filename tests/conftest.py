@@ -4,8 +4,9 @@ pytest-xdist runs all tests of one file on the same worker, because they share t
 have simulated. All tests that need Ray share one worker too, and run first because they take
 longest. There is one more worker than CPU cores, because many tests wait for Ray or for a browser.
 
-Plain `pytest` leaves out the tests that are marked `extended`, so that it ends within five minutes.
-They run in CI, with CAPRAY_FULL=1, and whenever the command selects tests by path, marker or keyword.
+Plain `pytest` gives a quick answer, so it leaves out the tests that are marked `extended`, and all
+cases but the first of those that are marked `repeats`. They run in CI, with CAPRAY_FULL=1, and
+whenever the command selects tests by path, marker or keyword.
 
 Property tests draw the same examples in every run and have no deadline. With CAPRAY_FULL=1, they
 draw many more examples at random.
@@ -70,6 +71,18 @@ settings.load_profile("full" if os.environ.get("CAPRAY_FULL") else "quick")
 gc.disable()
 
 
+def parse_part(text: str) -> slice:
+    """Return the tests that `--part K/N` selects, which are every Nth from the Kth on."""
+    number, _, count = text.partition("/")
+    if not (number.isdecimal() and count.isdecimal() and 1 <= int(number) <= int(count)):
+        raise pytest.UsageError(f"--part: {text!r} is not accepted; it takes a part such as 2/5")
+    return slice(int(number) - 1, None, int(count))
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--part", default="1/1", metavar="K/N", help="Run part K of N equal parts.")
+
+
 def pytest_xdist_auto_num_workers() -> int:
     return len(os.sched_getaffinity(0)) + 1 if sys.platform == "linux" else os.cpu_count() or 1
 
@@ -108,12 +121,19 @@ def pytest_make_collect_report(
 @pytest.hookimpl(tryfirst=True)  # The groups must exist before xdist reads them.
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     """Select and order the tests, group those that must share a worker, and mark the slow ones."""
+    first_cases: dict[str, pytest.Item] = {}
+    for item in items:
+        if item.get_closest_marker("repeats") and not item.get_closest_marker("extended"):
+            first = first_cases.setdefault(item.nodeid.partition("[")[0], item)
+            if item is not first:
+                item.add_marker(pytest.mark.extended)
     if is_plain_run(config):
         items[:] = [item for item in items if not item.get_closest_marker("extended")]
     items.sort(
         key=lambda item: item.path, reverse=True
     )  # This leaves many short files for the end.
     items.sort(key=lambda item: item.get_closest_marker("ray") is None)
+    items[:] = items[parse_part(config.option.part)]
     for item in items:
         if item.get_closest_marker("ray") or item.get_closest_marker("extended"):
             item.add_marker(pytest.mark.slow)

@@ -67,6 +67,7 @@ def test_documented_commands_are_valid_in_bash_and_zsh(page, folder):
         assert one.language != "sh" or "#" not in one.text, one.text
 
 
+@pytest.mark.repeats
 @pytest.mark.slow
 @each_page
 def test_capray_accepts_the_arguments_of_every_documented_command(
@@ -139,4 +140,5 @@ def test_every_extra_that_the_manual_installs_is_installed_in_ci():
         }
 
     documented = extras("".join(page.read_text() for page in PAGES))
-    assert "real" in documented and documented <= extras((ROOT / ".ci/run").read_text())
+    installed = re.findall(r"extras\+?=([\w,]+)", (ROOT / ".ci/run").read_text())
+    assert "real" in documented and documented <= set(",".join(installed).split(","))

@@ -1,0 +1,65 @@
+"""`.ci/run` reports every failed step, and the parts of its long tests omit nothing."""
+
+import re
+import subprocess
+import sys
+
+import pytest
+import yaml
+from generators.doc_pages import ROOT
+
+SCRIPT = (ROOT / ".ci/run").read_text()
+
+
+def run_with_stubs(folder, failing_command, *steps):
+    """Run the script with programs that do nothing, and of which one command fails."""
+    programs = folder / ".venv/bin"
+    programs.mkdir(parents=True)
+    for name in ("python3", "python", "pip", "ruff", "mypy"):
+        (programs / name).write_text(f'#!/bin/sh\ntest "{name} $*" != "{failing_command}"\n')
+        (programs / name).chmod(0o755)
+    (folder / ".ci").mkdir()
+    (folder / ".ci/run").write_text(SCRIPT)
+    command, environment = (
+        ["bash", folder / ".ci/run", *steps],
+        {"PATH": f"{programs}:/usr/bin:/bin"},
+    )
+    return subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="the script needs a recent bash")
+@pytest.mark.parametrize(
+    ("failing_command", "steps", "status", "last_line"),
+    [
+        ("", "lint types tests", 0, "All steps passed"),
+        ("ruff check", "lint types tests", 1, "These steps failed: lint"),
+        ("mypy ", "lint types tests", 1, "These steps failed: types"),
+        ("ruff check", "lint", 1, "These steps failed: lint"),
+        ("", "package cluster", 1, "These steps failed: package cluster"),  # Nothing is installed.
+        ("", "full 99", 2, "'99' is not accepted"),
+    ],
+)
+def test_a_failure_of_any_command_fails_the_run(
+    tmp_path, failing_command, steps, status, last_line
+):
+    done = run_with_stubs(tmp_path, failing_command, *steps.split())
+    assert done.returncode == status
+    assert last_line in (done.stdout or done.stderr).splitlines()[-1]
+
+
+def test_the_workflow_runs_every_step_and_every_part():
+    jobs = yaml.safe_load((ROOT / ".github/workflows/ci.yml").read_text())["jobs"]
+    steps = " ".join(jobs["checks"]["strategy"]["matrix"]["steps"]).split()
+    assert sorted([*steps, "full"]) == sorted(re.findall(r"(?m)^step_(\w+)", SCRIPT))
+    assert sorted(steps) == sorted(re.search(r"ALL_STEPS=\((.*)\)", SCRIPT)[1].split())
+    count = int(re.search(r"FULL_PARTS=(\d+)", SCRIPT)[1])
+    assert jobs["full"]["strategy"]["matrix"]["part"] == list(range(1, count + 1))
+
+
+@pytest.mark.extended
+def test_every_test_is_in_exactly_one_part():
+    def collect(part):
+        command = [sys.executable, "-m", "pytest", "-n0", "--collect-only", "-q", "--part", part]
+        return re.findall(r".*::.*", subprocess.check_output([*command, __file__], text=True))
+
+    assert sorted(collect("1/2") + collect("2/2")) == sorted(collect("1/1"))
