@@ -50,6 +50,7 @@ def trial(bug: Bug, broken: bool, seed: int) -> Record:
     return simulate(scenario(bug, broken), seed)
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(
     "bug", first_of_each(TRIED, lambda bug: (bug.policy, bug.keeps)), ids=lambda bug: bug.mutant
 )
@@ -61,6 +62,7 @@ def test_checkers_detect_every_deliberately_broken_policy(bug: Bug) -> None:
     assert all(exposed) if FULL else any(exposed)
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(
     "schedule", first_of_each(BY_SCHEDULE, lambda name: BY_SCHEDULE[name][0].policy)
 )
@@ -82,6 +84,7 @@ def test_every_policy_has_at_least_three_seeded_bugs_with_matching_schedules() -
     assert {path.stem for path in SCHEDULES.iterdir()} == {bug.schedule for bug in BUGS}
 
 
+@pytest.mark.extended
 def test_every_seeded_bug_documents_the_violated_rule() -> None:
     for bug in BUGS:
         assert "Violates" in (load(f"broken.{bug.mutant}").__doc__ or ""), bug.mutant

@@ -31,6 +31,7 @@ def results(tmp_path_factory):
     return folder
 
 
+@pytest.mark.repeats
 @pytest.mark.slow
 @pytest.mark.parametrize("name", OFFERED)
 def test_every_public_name_has_a_passing_doctest(name, results, monkeypatch):

@@ -39,6 +39,7 @@ def answer(paused) -> Recommendation:
     return build_recommendation(*paused)
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_choose_recommends_a_long_or_short_down_after_but_not_the_middle_value(answer):
     """A patient Sentinel loses nothing, a quick one little; what lies between loses most."""

@@ -85,6 +85,7 @@ def margin(record: Any) -> dict[str, int]:
     return {"margin": -3, "longest_wait_us": 5_000}
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(
     ("condition", "status"),
     [("margin>=-5", 0), ("margin>=0", 1), ("longest_wait<=1ms", 1), ("margins>=0", 2)],

@@ -13,6 +13,7 @@ def choose(monkeypatch, capsys):
     return lambda line: " ".join(run_cli(monkeypatch, capsys, "choose", *line.split())[1].split())
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_a_loss_that_all_options_share_is_stated(choose):
     out = choose(REDIS + "down_after=2s,3s")
@@ -29,6 +30,7 @@ def test_the_first_sentence_says_that_a_limit_costs_writes(choose):
     assert "To meet write_outage<=9s, set down_after=2s, which loses acknowledged writes." in out
 
 
+@pytest.mark.extended
 def test_a_policy_that_cannot_be_pickled_runs_in_this_process(choose, tmp_path):
     (tmp_path / "locked_policy.py").write_text(
         "import threading\n"

@@ -153,6 +153,7 @@ def trial(fault: dict[str, Any], seed: int, **more: Any) -> Any:
     return measure(simulate(from_dict({**scenario, **more}), seed))
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize("seed", [11, 12])
 def test_clients_that_share_a_coordinator_stay_linearizable_during_a_partition(
     seed: int,

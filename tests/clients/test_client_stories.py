@@ -169,6 +169,7 @@ def test_conditional_write_succeeds_only_if_its_condition_holds():
     assert answers["ann reads x"] == "3"
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_clients_fail_over_to_the_next_server_during_a_rolling_restart():
     story = {"policy": "zookeeper", "nodes": 3, "workload": {"rate": 10, "keys": 1}}

@@ -35,6 +35,7 @@ UNPLUGGED = {"shape": "unplug", "at": "5s", "for": "30s"}
 BLOCKING = {"arrivals": "blocking", "deadline": "60s"}
 
 
+@pytest.mark.repeats
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("fault", "least", "most"),

@@ -54,6 +54,7 @@ def test_client_skips_a_sentinel_that_considers_the_primary_down() -> None:
     assert len(back(record, 25)) == 8 and max(back(record, 25)) < 30
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(
     ("version", "least", "most"),
     [("5", 5, 12), ("7", 36, 60), ("8", 580, 630)],

@@ -54,6 +54,7 @@ def test_outside_clients_succeed_during_a_partition_and_minority_side_clients_fa
     assert asked == {"out": {1, 2, 3}, "near": set()}
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize("policy", ["abd", "cassandra", "etcd", "redis", "zookeeper"])
 def test_remote_clients_give_the_same_digest_with_lookahead_windows(policy):
     scenario = from_dict(trial(policy, workload={"rate": 5}))

@@ -125,6 +125,7 @@ def test_run_writes_a_history_that_reads_back(monkeypatch, capsys, tmp_path):
     assert len(read_history(tmp_path / "h.jsonl.gz")) >= answer["measurement"]["operations"]
 
 
+@pytest.mark.extended
 def test_run_keeps_a_results_directory_that_can_be_reported_and_reproduced(
     monkeypatch, capsys, tmp_path
 ):
@@ -447,6 +448,7 @@ def test_version_option_prints_the_version(monkeypatch, capsys):
     assert run_cli(monkeypatch, capsys, "--version") == (0, f"capray {capray.__version__}\n", "")
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_help_starts_without_the_heavy_libraries():
     import subprocess

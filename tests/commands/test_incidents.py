@@ -29,6 +29,7 @@ FIRST_OF_POLICY = {
 }
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(
     ("file", "variant"),
     [case if case in FIRST_OF_POLICY.values() else extended(*case) for case in TOLD],

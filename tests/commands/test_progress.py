@@ -6,6 +6,8 @@ import pty
 import subprocess
 import sys
 
+import pytest
+
 from capray.commands.sweep_progress_and_report import Progress, format_time_left, point_table
 from capray.commands.terminal.wrap_and_progress import WIPE
 
@@ -72,6 +74,7 @@ def test_progress_lines_are_rate_limited_but_the_last_is_always_printed(monkeypa
     ]
 
 
+@pytest.mark.extended
 def test_terminal_shows_a_progress_bar_that_is_erased_on_close():
     program = (
         "from capray.commands.sweep_progress_and_report import Progress\np = Progress()\n"

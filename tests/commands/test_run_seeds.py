@@ -23,6 +23,7 @@ def run(monkeypatch, capsys):
     return lambda line: run_cli(monkeypatch, capsys, "run", *shlex.split(line))
 
 
+@pytest.mark.extended
 def test_the_summary_has_the_numbers_of_the_single_trials(run):
     singles = [json.loads(run(f"{REDIS} --seed {seed} --json")[1]) for seed in (4, 5, 6)]
     status, out, _ = run(f"{REDIS} --seed 4 --seeds 3 --json")
@@ -37,6 +38,7 @@ def test_the_summary_has_the_numbers_of_the_single_trials(run):
         assert found["worst_seed"] == 4 + values.index(worst(values))
 
 
+@pytest.mark.extended
 def test_a_limit_that_the_median_meets_fails_because_of_the_worst_trial(run):
     outage = json.loads(run(f"{REDIS} --seeds 3 --json")[1])["metrics"]["write_outage"]
     limit = f"{REDIS} --seeds 3 --require 'write_outage<={{:.0f}}us'"
@@ -101,6 +103,7 @@ def test_options_that_cannot_apply_are_refused(run, tmp_path, monkeypatch, optio
     assert [file.name for file in tmp_path.iterdir()] == ["zoo.cfg"]
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize("seeds", ["", "--seeds 2"])
 def test_an_outage_that_never_ends_violates_every_limit(run, tmp_path, seeds):
     file = tmp_path / "quorum-lost.toml"

@@ -39,6 +39,7 @@ def test_every_import_of_the_released_version_still_works(line):
     run(line)
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(
     "text", [text for text in PROGRAMS if text != BY_HAND], ids=lambda text: text.split()[1]
 )

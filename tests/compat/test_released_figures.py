@@ -15,6 +15,7 @@ from capray.simulation.trial import simulate
 RESULTS = Path(__file__).parents[2] / "results" / "ci-partition-sweep"
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize("name", ["availability", "inconsistency", "heatmap", "allowed"])
 def test_legacy_plot_functions_still_return_figures(name):
     from capray import plots
@@ -52,6 +53,7 @@ def test_the_legacy_sides_figure_has_a_menu_for_majority_and_minority_side():
     ]
 
 
+@pytest.mark.extended
 def test_legacy_figure_helpers_still_import_from_their_old_paths():
     import plotly.graph_objects as go
     from capray.report.figures.png import write_pngs

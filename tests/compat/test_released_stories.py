@@ -44,6 +44,7 @@ CHANGED_SINCE = {
 }
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize("name", CHANGED_SINCE)
 def test_a_released_incident_scenario_still_meets_its_expectations(name):
     story = story_from_dict(CHANGED_SINCE[name])

@@ -60,6 +60,7 @@ def scenario(tmp_path, monkeypatch):
     load.cache_clear()
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_pickled_policy_gives_the_same_digest_in_a_process_without_its_source(scenario):
     there = subprocess.run(

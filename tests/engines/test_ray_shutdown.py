@@ -185,6 +185,7 @@ main()
 """
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_a_sweep_leaves_the_environment_alone_while_ray_shuts_down(tmp_path: Path) -> None:
     """The C library's `getenv` can crash in one thread while another thread calls `setenv`."""

@@ -96,6 +96,7 @@ def assert_shared_like_separate(
     assert run_in_batch(jobs, may_restart)[0] == {key: outcome for key, outcome, _ in separate}
 
 
+@pytest.mark.repeats
 @pytest.mark.slow
 @pytest.mark.parametrize("policy", POLICIES)
 def test_sharing_a_prefix_keeps_the_records_of_every_policy(
@@ -108,6 +109,7 @@ def test_sharing_a_prefix_keeps_the_records_of_every_policy(
     assert_shared_like_separate(jobs, monkeypatch, may_restart)
 
 
+@pytest.mark.repeats
 @pytest.mark.slow
 @pytest.mark.parametrize(
     "fields",
@@ -155,6 +157,7 @@ class FailsAfterTwoSeconds(Abd):
         super().on_request(request)
 
 
+@pytest.mark.extended
 def test_error_after_the_shared_prefix_fails_only_the_longer_trials() -> None:
     jobs = family((3000, 300, 1200), policy=f"{__name__}:FailsAfterTwoSeconds")
     forked = run_forked(jobs)
@@ -176,6 +179,7 @@ def test_on_actors_a_trial_with_wrongly_predicted_arrivals_starts_again() -> Non
     assert run_in_batch(jobs)[0] == {key: one for key, one, _ in run_local(jobs, digest)}
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_trials_run_during_ray_startup_share_their_prefix(monkeypatch: pytest.MonkeyPatch) -> None:
     jobs = family(tuple(range(100, 900, 100)))
@@ -221,6 +225,7 @@ def test_predicted_message_arrivals_hold_under_every_kind_of_fault(
     )
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize("error", ["late", "missing", "body"])
 def test_wrongly_predicted_arrival_is_detected_and_does_not_change_the_result(error: str) -> None:
     [job] = family((300,))

@@ -34,6 +34,7 @@ def impatient(monkeypatch):
     monkeypatch.setattr(watchdog, "LIMIT_S", 0.2)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "policy", ["support.failing_policy:Endless", "support.failing_policy:Storm"]
 )
@@ -54,6 +55,7 @@ def test_later_trials_still_run_after_an_endless_trial():
     assert isinstance(outcomes[0], TrialFailure) and isinstance(outcomes[1], Record)
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_long_trial_is_not_stopped_while_simulated_time_advances(monkeypatch):
     """It takes several times the limit; how long that is in seconds is the engine's speed and no

@@ -57,6 +57,7 @@ def test_the_sent_sources_have_the_drivers_digest_and_spare_the_fields_of_a_job(
         assert not list(Path(sent).rglob("*.pyc"))
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("file", "used"),
     [

@@ -27,6 +27,7 @@ def test_repair_by_the_final_reads_is_not_convergence():
     assert (row["convergence_us"], row["convergence_censored"]) == (None, True)
 
 
+@pytest.mark.extended
 def test_primary_showing_writes_that_a_later_failover_discards_has_not_converged():
     partition = {"shape": "leader-minority", "at": "5s", "for": "28s"}
     scenario = {"policy": "redis", "nodes": 5, "duration": "55s", "faults": [partition]}
@@ -81,6 +82,7 @@ def old_results(tmp_path):
     return tmp_path
 
 
+@pytest.mark.extended
 def test_reproduce_names_the_metric_that_was_corrected(old_results, capsys):
     assert reproduce_directory(old_results, "local", None, True) == 1
     correction, *_ = json.loads(capsys.readouterr().out)["corrections"]

@@ -51,6 +51,7 @@ def history(seed: int) -> list[Operation]:
     return sorted(ops, key=lambda op: op.invoke)
 
 
+@pytest.mark.extended
 def test_linearizable_history_has_no_stale_reads_lost_writes_or_session_violations() -> None:
     valid = sound = 0
     for seed in range(1_500 * TIMES):
@@ -75,6 +76,7 @@ def test_timestamp_ties_allow_session_violations_in_a_linearizable_history() -> 
     )
 
 
+@pytest.mark.extended
 def test_fast_path_gives_the_same_inconsistency_metrics_as_the_slow_path() -> None:
     calendar = FaultTimeline((), 3)
     for seed in range(500 * TIMES):
@@ -125,6 +127,7 @@ def told(hat: Stream) -> list[Version]:
     return versions
 
 
+@pytest.mark.extended
 def test_fast_path_for_version_tracking_matches_the_slow_path(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

@@ -77,6 +77,7 @@ def trial(policy):
     return record, row, {name: it for name, it in names.items() if type(row[it]) in (int, float)}
 
 
+@pytest.mark.repeats
 @each_policy
 def test_conditions_summaries_and_comparisons_use_the_column_of_a_name(policy):
     record, row, names = trial(policy)
@@ -129,6 +130,7 @@ def test_a_frame_has_a_column_under_each_name_and_keeps_the_stored_one(policy, t
     assert frame["gap_write_us"][0] == frame["write_outage"][0]
 
 
+@pytest.mark.repeats
 @each_policy
 def test_plots_and_compare_use_the_column_of_a_name(policy):
     _, row, names = trial(policy)

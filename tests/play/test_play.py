@@ -59,6 +59,7 @@ def test_saved_interactive_session_replays_with_the_same_digest(tmp_path: Path) 
         ]
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_editing_the_steps_gives_the_same_animation_as_a_fresh_session() -> None:
     """What a camera takes over from the one before is what it would have seen itself."""
@@ -89,6 +90,7 @@ def test_kafka_session_starts_with_an_empty_cluster_instead_of_the_lesson() -> N
     assert (sent.f, sent.type) == ("append", "ok")
 
 
+@pytest.mark.repeats
 @pytest.mark.slow
 @pytest.mark.parametrize("policy", [one for one in POLICIES if not load(one).keeps_logs(None)])
 def test_lesson_can_be_animated_with_every_policy(policy: str) -> None:
@@ -410,6 +412,7 @@ def test_the_details_of_a_status_come_from_its_fields_and_not_from_its_words(
     assert explanation.is_hindered == is_hindered
 
 
+@pytest.mark.extended
 def test_step_comments_are_saved_with_the_story(tmp_path: Path) -> None:
     session = build_session_from_file(None, [], [], {})
     (tmp_path / "lesson.toml").write_text(session.save(session.lines).toml)

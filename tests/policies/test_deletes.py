@@ -104,6 +104,7 @@ def test_a_policy_without_deletes_rejects_delete_share(policy: str) -> None:
         from_dict({**DELETE, "policy": policy})
 
 
+@pytest.mark.repeats
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("policy", "settings"),

@@ -34,6 +34,7 @@ def servers(tmp_path, monkeypatch):
     return state
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_the_output_and_report_compare_real_values_with_simulated_values(
     servers, monkeypatch, capsys
@@ -46,6 +47,7 @@ def test_the_output_and_report_compare_real_values_with_simulated_values(
     assert len(list(Path("table/records").iterdir())) == servers.trials == 1
 
 
+@pytest.mark.extended
 def test_writes_lost_only_on_real_servers_fail_a_requirement_with_exit_code_1(
     servers, monkeypatch, capsys
 ):

@@ -60,12 +60,14 @@ def test_random_schedules_are_supported_on_real_servers_and_have_seeds_of_their_
     assert len(long) >= 104
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("policy", [it if it == "redis" else extended(it) for it in LOSSY_SETTINGS])
 def test_a_third_of_the_schedules_lose_writes_in_the_simulation(policy):
     rows = [measure(simulate(*trial)) for _, *trial in trials_of([policy], range(6))]
     assert sum(bool(row["lost_writes"]) for row in rows) >= 2
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("policy", [it if it == "etcd" else extended(it) for it in LONG_TIMEOUTS])
 def test_a_long_timeout_separates_the_outages_of_a_halved_and_a_doubled_one(policy):
     scenario = next(it for _, it, seed in trials_of([policy], range(1)) if seed % 1000)
@@ -87,6 +89,7 @@ def test_a_wrong_timeout_stays_within_the_range_that_the_product_accepts():
     assert ttl_s({"ttl": "20s", "retry_timeout": "4s"}, 0.5) is None
 
 
+@pytest.mark.extended
 def test_a_schedule_that_agrees_exits_with_0_and_is_not_run_again(servers, monkeypatch, capsys):
     assert run_cli(monkeypatch, capsys, *ONE_SCHEDULE)[0] == 0
     code, out, _ = run_cli(monkeypatch, capsys, *COMMAND, "--stored", "--json")
@@ -107,6 +110,7 @@ def test_a_disagreement_is_written_as_a_scenario_file(servers, monkeypatch, caps
     assert written.digest() == build_trial_scenario(sweep, points(sweep)[0], 0).digest()
 
 
+@pytest.mark.extended
 def test_a_trial_on_a_busy_machine_is_undecided_and_is_kept_when_it_is_repeated(
     servers, monkeypatch, capsys
 ):
@@ -120,6 +124,7 @@ def test_a_trial_on_a_busy_machine_is_undecided_and_is_kept_when_it_is_repeated(
     assert [(it["machine_busy"], it["is_repeated"]) for it in attempts] == [(0, 0), (1, 1)]
 
 
+@pytest.mark.extended
 def test_a_changed_model_loses_its_evidence_and_a_wrong_timeout_is_rejected(
     servers, monkeypatch, capsys
 ):
@@ -148,6 +153,7 @@ def test_a_comparison_keeps_the_phases_of_a_crash():
     )
 
 
+@pytest.mark.extended
 def test_simulated_seeds_are_chosen_to_elect_the_same_leader_as_the_real_trial(monkeypatch):
     monkeypatch.setattr(judge, "SIMULATED_SEEDS", 3)
     fault = {"kind": "pause", "nodes": [0], "at": "2s", "for": "1s"}
@@ -169,6 +175,7 @@ def test_kafka_is_simulated_with_the_active_controller_of_the_real_trial():
     assert scenario_as_real_trial_began(scenario, record).policy_settings.first_controller(3) == 1
 
 
+@pytest.mark.extended
 def test_a_sentinel_misses_its_first_ping_at_any_point_of_a_second():
     fault = {"kind": "pause", "nodes": [0], "at": "1s"}
     fields = {"nodes": 3, "faults": [fault], "duration": "5s", "workload": {"rate": 0}}

@@ -108,6 +108,7 @@ def summarize(window):
     return window.kind, window.nodes, window.note, seconds(window.at, window.until), *stages
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(
     "faults",
     [

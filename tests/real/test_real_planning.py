@@ -193,6 +193,7 @@ def test_a_custom_database_class_overrides_the_built_in_class_and_must_be_comple
         find_database("redis", ["forks:Draft"])
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [

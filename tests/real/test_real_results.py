@@ -114,6 +114,7 @@ def test_a_failed_server_start_keeps_its_logs_and_can_be_retried(servers, capray
     assert code == 0 and "the log of node 1 (timeout) could not be read" in out
 
 
+@pytest.mark.extended
 def test_a_real_sweep_resumes_and_its_directory_works_with_every_command(servers, capray_command):
     sweep, real = "sweep small.toml --engine real", "results/small-real"
     servers.lags = [900_000, None]

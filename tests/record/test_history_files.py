@@ -52,6 +52,7 @@ def refusal(path: Path) -> str:
 # ---- round trips ---------------------------------------------------------------------------------
 
 
+@pytest.mark.repeats
 @pytest.mark.slow
 @pytest.mark.parametrize("name", FORMS)
 @pytest.mark.parametrize("model", KINDS)

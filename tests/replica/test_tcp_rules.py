@@ -112,6 +112,7 @@ def test_a_closed_socket_retransmits_its_data_for_102_seconds(length: str, seen:
     assert [what for _, node, what, _ in events if node == 1] == seen
 
 
+@pytest.mark.extended
 def test_data_of_a_closed_connection_never_arrives_after_a_reconnect() -> None:
     delivered_after_close = 0
     for seed in range(300):

@@ -23,6 +23,7 @@ DURATIONS = [
 ]
 
 
+@pytest.mark.repeats
 @pytest.mark.filterwarnings("ignore::capray.errors.InputWarning")
 @pytest.mark.parametrize("policy", sorted({policy for policy, _ in DURATIONS}))
 def test_every_endless_timeout_fits_the_compiled_event_queue(policy):

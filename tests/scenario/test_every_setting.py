@@ -81,6 +81,7 @@ def test_every_no_effect_note_has_a_scenario_that_demonstrates_the_note() -> Non
     assert sorted(named - set(listed_settings("unused"))) == []
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize("name", witnesses_with("changes"))
 def test_each_setting_changes_the_history_and_produces_no_note(name: str) -> None:
     raw = scenario_of(name)

@@ -32,6 +32,7 @@ def test_the_lan_preset_has_a_mean_round_trip_of_550_us() -> None:
     assert 2 * statistics.mean(sample(LINKS["lan"], WRITE)) == pytest.approx(550, rel=0.02)
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(
     "a, b, round_trip_ms", [(0, 1, 82.9), (0, 2, 107.9), (1, 2, 170.6), (3, 4, 82.9), (0, 3, 0.55)]
 )
@@ -43,6 +44,7 @@ def test_the_wan_3dc_preset_matches_the_measured_round_trip_times(
     )
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(
     "name, kind, low_ms, high_ms",
     [

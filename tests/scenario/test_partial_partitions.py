@@ -162,6 +162,7 @@ def test_leader_relative_shapes_give_the_expected_reachability(
     assert NAMED[shape].by_leader
 
 
+@pytest.mark.extended
 def test_the_constrained_election_shape_first_separates_the_hub_from_the_leader() -> None:
     """So its log is behind when the other links go: half an election time-out, as in the
     artifact."""

@@ -26,6 +26,7 @@ def arrivals(client: Client, until: int) -> list[int]:
     return out
 
 
+@pytest.mark.extended
 def test_poisson_arrivals_have_the_rate_and_exponential_gaps() -> None:
     times = arrivals(Client(Workload(rate=50), 1, 5, 3), 200 * S)
     gaps = [b - a for a, b in pairwise(times)]

@@ -57,6 +57,7 @@ class NeverComesBack(Abd):
             super().on_request(request)
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("policy", "faults", "claim", "complaint"),
@@ -75,6 +76,7 @@ def test_each_injected_bug_violates_the_corresponding_property(
     assert len(broken.value.find.scenario["faults"]) <= 2
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(
     ("incident", "claim", "complaint", "mended"),
     [

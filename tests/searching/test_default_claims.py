@@ -91,6 +91,7 @@ def test_patroni_may_diverge_if_two_promotions_get_the_same_timeline_number() ->
     assert "x is 1 on node 0, nothing on node 1" in named and not promised
 
 
+@pytest.mark.extended
 def test_any_other_patroni_divergence_is_a_violation_unless_it_needs_an_operator(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

@@ -26,6 +26,7 @@ from capray.searching.shrink import shrink
 from capray.searching.story_conversion import story_of
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(
     "policy", ["etcd", "crdt", *map(extended, ("rdbms", "patroni", "mongodb"))]
 )

@@ -100,6 +100,7 @@ def test_a_broken_policy_violates_its_invariants(row: Violation) -> None:
         assert "node " in sentence and "could not be checked" not in sentence
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_every_invariant_of_every_policy_has_a_broken_policy() -> None:
     violated = defaultdict(set)

@@ -45,6 +45,7 @@ class Stumbles(Abd):
     transport = "tcp"
 
 
+@pytest.mark.extended
 def test_a_counterexample_is_saved_as_a_short_script_that_reproduces_the_violation(
     tmp_path: Path,
 ) -> None:
@@ -66,6 +67,7 @@ class CountsTwice(Abd):
         self.signature = (0, 0)
 
 
+@pytest.mark.extended
 def test_running_a_saved_counterexample_exits_with_1_unless_the_policy_is_correct(
     run_in_folder: Typed, tmp_path: Path
 ) -> None:
@@ -111,6 +113,7 @@ def test_a_property_on_an_unknown_or_unmeasured_metric_is_rejected() -> None:
         capray.search("abd", ["leader_changes < 2"], schedules=1, duration="1s")
 
 
+@pytest.mark.extended
 def test_rechecking_reports_whether_saved_counterexamples_still_fail(tmp_path: Path) -> None:
     [find] = capray.search(AnswersAlone, ["linearizable"], schedules=40, out=tmp_path)
     file = Path(find.story)
@@ -119,11 +122,13 @@ def test_rechecking_reports_whether_saved_counterexamples_still_fail(tmp_path: P
     assert list(recheck_counterexamples(tmp_path)) == [(file, "now passes.")]
 
 
+@pytest.mark.extended
 def test_the_same_seed_finds_the_same_counterexamples() -> None:
     first, second = (capray.search(AnswersAlone, ["regular"], schedules=20) for _ in "ab")
     assert first == second and first
 
 
+@pytest.mark.extended
 def test_an_exception_in_the_policy_is_reported_as_a_counterexample(tmp_path: Path) -> None:
     finds = capray.search(Stumbles, faults=["crash"], schedules=10, out=tmp_path)
     assert [find.claim for find in finds] == ["runs"]
@@ -137,6 +142,7 @@ def test_a_violation_shared_with_the_baseline_policy_is_not_reported() -> None:
     assert not capray.search(AnswersAlone, ["linearizable"], against=other, schedules=8)
 
 
+@pytest.mark.extended
 def test_the_withstands_helper_fails_with_the_minimized_schedule() -> None:
     withstands("abd", schedules=3, duration="5s", quiet="1s")
     with pytest.raises(AssertionError, match="not linearizable: .*\n.*\nThe smallest schedule"):
@@ -151,6 +157,7 @@ def somebody_holds_x(replicas: Sequence[Any]) -> str:
     return "x is there" if any(one and one.peek("k0") for one in replicas) else ""
 
 
+@pytest.mark.extended
 def test_a_property_may_be_a_custom_function_or_a_metric_expression() -> None:
     names = [f"{__name__}:no_operations", f"{__name__}:somebody_holds_x", "messages < 10"]
     finds = capray.search("abd", names, schedules=40, duration="3s", quiet="1s")

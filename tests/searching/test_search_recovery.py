@@ -140,6 +140,7 @@ def has_no_wipe(trial):
     assert all(fault.kind != "wipe" for fault in trial.scenario.faults), "a disk was wiped"
 
 
+@pytest.mark.extended
 def test_an_added_property_must_survive_a_wiped_disk_only_if_the_user_asks_for_that_fault():
     up_to_first_wipe = modelled_kinds("zookeeper").index("wipe") + 1
     options = {"also": [has_no_wipe], "until_settled": True, "nodes": 3}

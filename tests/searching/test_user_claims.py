@@ -30,6 +30,7 @@ class NodeLimit:
         return limit_nodes(record, 1)
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(
     "given",
     [

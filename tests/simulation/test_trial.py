@@ -97,6 +97,7 @@ def test_the_record_round_trips_through_messagepack(record: Record) -> None:
     assert there.digest() == record.digest()
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize("cut_mode", ["tcp", "drop"])
 def test_tracing_records_messages_without_changing_the_trial(cut_mode: str) -> None:
     plain, traced = (
@@ -153,6 +154,7 @@ def begun(scenario: Scenario, seed: int) -> Record:
     return trial.build_record(5 * S)
 
 
+@pytest.mark.extended
 def test_the_same_seed_gives_the_same_requests_across_policies_faults_and_links() -> None:
     def asked(scenario: Scenario) -> list[tuple[object, ...]]:
         return [

@@ -57,6 +57,7 @@ def test_omnipaxos_stays_available_under_every_partial_partition() -> None:
     assert len(own) == 2 * len(SHAPES) and {cell.outcome for cell in own} == {SERVES.name}
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("policy", "shape", "outcome"),
@@ -92,6 +93,7 @@ def test_outcomes_are_classified_by_nodes_served_leader_changes_and_lost_writes(
         assert outcome_of({**row, **changed}, 5, CUT_US) == outcome
 
 
+@pytest.mark.extended
 def test_the_report_is_rendered_from_the_stored_trials(tmp_path: Path) -> None:
     for name in ("manifest.json", "trials.jsonl"):
         (tmp_path / name).write_bytes((STORED / name).read_bytes())

@@ -35,6 +35,7 @@ def test_the_reference_values_are_the_medians_and_ranges_of_the_real_runs() -> N
             assert found == pytest.approx((typical, least, most), abs=EXACT), (real.name, measure)
 
 
+@pytest.mark.extended
 def test_an_isolated_leader_with_acks_1_loses_as_many_writes_as_real_kafka() -> None:
     """One trial, and the numbers of the study's own table."""
     _, sweep, _ = parse_request("kafka_cuts", ["--only", "leader_10", "--seeds", "1"])

@@ -31,6 +31,7 @@ def rows() -> dict[str, dict[str, Any]]:
     return measured
 
 
+@pytest.mark.extended
 def test_unclean_leader_election_delivers_more_messages_but_loses_some(
     rows: dict[str, Any],
 ) -> None:

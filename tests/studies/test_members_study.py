@@ -42,6 +42,7 @@ def table(store: str) -> dict[str, Answer]:
     return {one["order"]: one for one in answers(sweep, rows)}
 
 
+@pytest.mark.repeats
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("store", "added_first"),

@@ -54,6 +54,7 @@ def width(rows):
     return interval.high - interval.low
 
 
+@pytest.mark.extended
 def test_each_point_stops_adding_seeds_once_its_interval_is_narrow_or_at_the_limit(done):
     looks = [5, 7, 10, 15]  # half as many again each time
     points = by_label(done[2])
@@ -64,6 +65,7 @@ def test_each_point_stops_adding_seeds_once_its_interval_is_narrow_or_at_the_lim
     assert len({len(rows) for rows in points.values()}) > 1  # they differ: the test shows something
 
 
+@pytest.mark.extended
 def test_killing_and_resuming_changes_neither_seeds_nor_digest(done, tmp_path):
     class Killed(Exception):
         pass
@@ -81,6 +83,7 @@ def test_killing_and_resuming_changes_neither_seeds_nor_digest(done, tmp_path):
     assert run_sweep(WANTED, tmp_path / "b", "local")[0] == done[1]
 
 
+@pytest.mark.extended
 def test_the_completion_order_of_trials_does_not_change_the_digest(done, tmp_path, monkeypatch):
     from capray.engines import engine as engines
 
@@ -90,6 +93,7 @@ def test_the_completion_order_of_trials_does_not_change_the_digest(done, tmp_pat
     assert run_sweep(WANTED, tmp_path / "b", "local")[0] == done[1]
 
 
+@pytest.mark.extended
 def test_the_manifest_records_the_stopping_rule_and_reproduce_runs_the_same_seeds(done, capsys):
     directory, digest, _ = done
     manifest = Results(directory).manifest()

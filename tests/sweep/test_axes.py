@@ -135,6 +135,7 @@ def minority_sweep(shape, *sizes):
     return msgspec.structs.replace(SWEEP, variants=(variant,), grids=(grid,), at_us=4_000_000)
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize("shape", ["majority", "leader-minority"])
 def test_the_minority_axis_isolates_that_many_nodes_around_the_current_leader(shape):
     sweep = minority_sweep(shape, 1, 2)

@@ -54,6 +54,7 @@ def test_a_row_never_takes_the_values_of_another_trial(tmp_path):
             row.get("lost_writes")
 
 
+@pytest.mark.extended
 def test_a_large_report_and_the_summary_load_every_column_that_they_read(tmp_path, monkeypatch):
     """If this test fails, the report is right but slow. Add the columns to `DRAWN_FROM`."""
     late = set()

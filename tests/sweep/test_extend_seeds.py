@@ -41,6 +41,7 @@ def counted(directory, seeds):
     return digest, len(told) - 1
 
 
+@pytest.mark.extended
 def test_extending_a_finished_sweep_runs_only_the_new_seeds(tmp_path):
     whole, _ = counted(tmp_path / "whole", 3)
     assert counted(tmp_path / "grown", 1)[1] == 2
@@ -50,6 +51,7 @@ def test_extending_a_finished_sweep_runs_only_the_new_seeds(tmp_path):
         counted(tmp_path / "grown", 2)
 
 
+@pytest.mark.extended
 def test_a_new_directory_reuses_trials_of_the_same_sweep_with_fewer_seeds(tmp_path):
     whole, _ = counted(tmp_path / "elsewhere" / "whole", 3)
     counted(tmp_path / "a", 1)
@@ -71,6 +73,7 @@ AS_NEEDED = msgspec.structs.replace(
 )
 
 
+@pytest.mark.extended
 def test_an_adaptive_sweep_resumes_a_directory_started_with_the_maximum_seed_count(tmp_path):
     """With as many seeds for every point as it could add: so did earlier versions."""
     counted(tmp_path / "a", 4)
@@ -83,6 +86,7 @@ def test_an_adaptive_sweep_resumes_a_directory_started_with_the_maximum_seed_cou
     )
 
 
+@pytest.mark.extended
 def test_a_fixed_seed_sweep_reuses_the_trials_of_an_adaptive_sweep(tmp_path):
     whole, _ = counted(tmp_path / "elsewhere" / "whole", 4)
     _, rows = run_sweep(AS_NEEDED, tmp_path / "a", "local")

@@ -61,6 +61,7 @@ def folder(recorded: Path, tmp_path: Path) -> Path:
     return Path(shutil.copytree(recorded, tmp_path / "recorded"))
 
 
+@pytest.mark.extended
 def test_imported_histories_can_be_reproduced_reported_and_compared(
     folder: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -136,6 +137,7 @@ def test_an_invalid_runs_file_gives_a_single_line_error_and_writes_nothing(
     assert not (folder / "out").exists()
 
 
+@pytest.mark.extended
 def test_imported_real_server_runs_have_the_metrics_in_their_index(tmp_path: Path) -> None:
     known = json.loads((REAL_SERVERS / "index.json").read_text())
     name = "redis_leader_cut_D10"
@@ -188,6 +190,7 @@ def one_run(folder: Path, history: str, more: str = "") -> dict[str, object]:
     return row
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(
     ("error", "availability"),
     [
@@ -239,6 +242,7 @@ VERSIONED = """{:time 1000000 :type :invoke :process 0 :f :write :value [0 [nil 
 """
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(
     ("history", "linearizable"),
     [

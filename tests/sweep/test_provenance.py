@@ -53,6 +53,7 @@ durations = ["0s"]
 """
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_stored_trials_are_not_reused_after_a_custom_policy_changes(tmp_path, run_in_folder):
     (tmp_path / "mine.py").write_text(POLICY)

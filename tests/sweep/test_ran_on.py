@@ -92,6 +92,7 @@ def test_the_first_seed_of_every_point_runs_on_actors_without_changing_the_diges
     assert counts(tmp_path / "sample") == (1, 5, 0, 2, 1)
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(
     ("nodes_per_actor", "on_actors", "ending"),
     [

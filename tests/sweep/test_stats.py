@@ -114,6 +114,7 @@ def skewed(seed: int, n: int) -> list[float]:
     return [drawn.expovariate(1.0) for _ in range(n)]
 
 
+@pytest.mark.extended
 def test_t_critical_values_match_scipy() -> None:
     from scipy.special import stdtrit
 

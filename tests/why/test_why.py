@@ -115,6 +115,7 @@ def test_reseeding_a_trial_keeps_its_past_and_changes_its_future() -> None:
     assert not set(late[0]) & set(late[1]) and late[0]
 
 
+@pytest.mark.extended
 def test_a_failure_caused_by_chance_is_traced_to_the_decisive_event() -> None:
     found = answer()
     assert found.by_luck and found.end == "old" and found.turn is not None
@@ -213,6 +214,7 @@ steps = '''
 """
 
 
+@pytest.mark.extended
 def test_an_interactive_session_shows_the_decisive_moment_only_for_the_analysed_steps(
     tmp_path: Path,
 ) -> None:
@@ -235,6 +237,7 @@ def test_the_figure_labels_the_decisive_event() -> None:
     assert "decisive event at 2.5 s" in section and "<Coin>" not in section
 
 
+@pytest.mark.extended
 def test_the_report_in_the_output_directory_shows_the_cause_of_the_failure(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:

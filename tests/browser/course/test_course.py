@@ -48,6 +48,7 @@ def folder(tmp_path):
     return tmp_path / "majority"
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("ours", folders_in(OURS), ids=lambda one: one.name)
 def test_correct_answer_passes_the_bundled_checks_and_the_starter_code_fails(ours):
     exercise, answers = built_in(ours.name), read_toml(ours / "answers.toml")
@@ -69,6 +70,7 @@ def test_missing_check_is_generated_from_a_wrong_answer_and_saved(folder, monkey
     assert run_cli(monkeypatch, capsys, "course", folder)[1:] == (out, "")
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(
     ("file", "text", "said"),
     [
@@ -115,6 +117,7 @@ ANSWER = "self.send(src, Answer(ask.id, None))"
 TIMER = "self.later(250_000, self.send, src, Answer(ask.id, None))"
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(
     ("name", "answer", "schedules", "reason"),
     [

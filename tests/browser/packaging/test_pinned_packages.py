@@ -30,6 +30,7 @@ def install(tmp_path, monkeypatch):
     return install
 
 
+@pytest.mark.extended
 def test_without_nodejs_the_gallery_warns_and_the_course_build_fails(
     install, tmp_path, monkeypatch, capsys
 ):

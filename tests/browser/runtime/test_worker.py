@@ -73,6 +73,7 @@ def test_invalid_url_parameters_give_status_400_and_a_one_line_error(ask, cast, 
     assert status == 400 and said in body and "\n" not in body
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(
     ("old", "new", "said"),
     [
@@ -169,6 +170,7 @@ def test_incomplete_policy_code_gets_an_error_that_names_the_missing_part(ask):
     assert lacking == {"line": line_of("class Copies"), "says": "Copies has no on_request"}
 
 
+@pytest.mark.extended
 def test_search_breaks_the_sample_policy_and_the_fixed_policy_passes_the_same_steps(ask):
     _, found = ask("/break", {"code": SAMPLE}, faults=["cut"], seconds=200)
     assert found["says"].startswith("1 is written at A, but ")

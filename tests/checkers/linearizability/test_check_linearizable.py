@@ -43,6 +43,7 @@ HISTORIES = 20_000 if os.environ.get("CAPRAY_FULL") == "1" else 250
 # ---- the definition, by trying everything --------------------------------------------------------
 
 
+@pytest.mark.repeats
 @pytest.mark.slow
 @pytest.mark.parametrize("model", KINDS)
 def test_checker_matches_brute_force_on_random_histories(model: str) -> None:
@@ -64,6 +65,7 @@ def test_checker_matches_brute_force_on_random_histories(model: str) -> None:
     assert min(answers.values()) > HISTORIES // 20, "the histories must ask both questions"
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize("model", ["register", "cas-register", "kv", "queue"])
 def test_optimized_search_matches_the_search_without_reductions(model: str) -> None:
     for seed in range(HISTORIES):

@@ -231,6 +231,7 @@ MUTANTS: list[tuple[str, str, Any, str, list[tuple[str, str]]]] = [
 ]
 
 
+@pytest.mark.repeats
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "file", "ask", "model", "changes"), MUTANTS, ids=[m[0] for m in MUTANTS]
@@ -241,6 +242,7 @@ def test_random_histories_detect_each_checker_mutant(
     assert first_wrong(ask, mutant(file, changes), model, 2500) is not None
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(
     ("file", "ask", "model"),
     [

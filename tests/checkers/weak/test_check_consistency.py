@@ -82,6 +82,7 @@ def _some_order(model: str, left: list[Operation], states: dict[str | None, Any]
     return False
 
 
+@pytest.mark.repeats
 @pytest.mark.slow
 @pytest.mark.parametrize("model", KINDS)
 def test_sequential_agrees_with_the_definition(model: str) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
 from generators.doc_pages import ROOT
 from support.tiny_sweep import TINY_SWEEP
 
@@ -18,6 +19,7 @@ from capray.commands.maintenance.results_index import (
 )
 
 
+@pytest.mark.extended
 def test_the_index_and_its_plots_are_up_to_date() -> None:
     folder, advice = ROOT / "results", f"run: {COMMAND}"
     assert (folder / "README.md").read_text() == render_index(folder), advice

@@ -35,6 +35,7 @@ def test_stored_mitigation_results_match_a_fresh_run(name: str) -> None:
     assert run_mitigations.main([name, "--check"]) == 0, f"{AGAIN} {name}"
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_results_are_stored_beside_the_incident_and_check_fails_if_they_are_missing(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch

@@ -108,6 +108,7 @@ def test_preview_runs_a_trial_per_policy_whose_rows_match_the_sweeps(
     assert {key: there.rows[key] for key in ahead} == ahead
 
 
+@pytest.mark.extended
 def test_final_page_equals_the_static_report_and_stops_refreshing(
     whole: Path, tmp_path: Path
 ) -> None:
@@ -119,6 +120,7 @@ def test_final_page_equals_the_static_report_and_stops_refreshing(
     assert "<html lang=en >" in last and not status_of(drawer.page)
 
 
+@pytest.mark.extended
 def test_page_reports_a_stopped_sweep_if_the_sweep_process_exits_early(half: Path) -> None:
     where = json.dumps({"done": 4, "total": 8, "failed": 0}) + "\n"
     command = [sys.executable, "-m", "capray.commands.support.live_page_process", str(half)]
@@ -173,6 +175,7 @@ def test_resumed_sweep_records_its_command_in_the_manifest_before_completing(
     assert seen[-1] == "capray sweep --fresh"
 
 
+@pytest.mark.extended
 def test_a_longer_sweep_leaves_its_final_page_to_the_renderer_process(
     whole: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -557,6 +557,7 @@ def test_failure_message_states_the_expectation_only_once(
     assert narrate_story(story, record, measure(record)).complaint() == f"not as expected: {said}"
 
 
+@pytest.mark.extended
 def test_html_report_of_an_incident_shows_its_steps(monkeypatch, capsys, tmp_path):
     """Drawn again, too: the directory has the story."""
     out = tmp_path / "it"

@@ -30,6 +30,7 @@ def unread(*words: str) -> tuple[int, str]:
     return done.returncode, done.stderr
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_closed_output_pipe_does_not_change_the_exit_code(tmp_path):
     history = tmp_path / "h.jsonl"
@@ -40,6 +41,7 @@ def test_closed_output_pipe_does_not_change_the_exit_code(tmp_path):
     assert status == 1 and "Traceback" not in said and "Broken pipe" not in said
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_a_closed_pipe_does_not_hide_a_failed_expectation(tmp_path):
     story = tmp_path / "story.toml"

@@ -62,6 +62,7 @@ def interrupt(command: subprocess.Popen[str], number: int) -> list[str]:
     return [line for line in lines if not re.match(r"Live report|\d+/\d+ trials", line)]
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 @pytest.mark.parametrize("number", [signal.SIGINT, extended(signal.SIGTERM)])
 def test_an_interrupted_sweep_says_how_to_resume(tmp_path: Path, number: int) -> None:

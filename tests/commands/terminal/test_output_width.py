@@ -9,6 +9,7 @@ from capray.commands.policies import policy_source_note, summarize_policy
 from capray.policies import POLICIES, load
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(
     "line",
     ["policies", "policies redis", "experiment", "run redis-short-outage", "run --help"],

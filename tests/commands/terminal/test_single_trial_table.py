@@ -35,6 +35,7 @@ def printed(
     return out.read()
 
 
+@pytest.mark.repeats
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("given", "said", "rows"),
@@ -126,6 +127,7 @@ def test_a_fault_that_never_began_is_noted(monkeypatch: pytest.MonkeyPatch) -> N
 LEADER_CUT = {"shape": "leader-minority", "at": "3s", "for": "6s"}
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(
     ("given", "said"),
     [
@@ -151,6 +153,7 @@ def test_write_outage_line_names_the_affected_side(
     assert re.search(rf"^Write outage +[\d.]+ s {said}$", text, re.MULTILINE)
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize("policy", ["redis", "etcd"])
 def test_narrow_terminal_shows_the_same_numbers_within_its_width(
     monkeypatch: pytest.MonkeyPatch, policy: str

@@ -50,6 +50,7 @@ def test_writes_on_both_sides_are_reported_without_any_loss() -> None:
     assert "on the minority side and" in said["Both sides"]
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(
     ("policy", "begins"),
     [("cassandra", "unknown, because on these"), ("etcd", "no acknowledged write was lost")],
@@ -65,6 +66,7 @@ def real_cassandra() -> Record:
     return load_record(REAL, row["record"])
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(
     "limit", ["lost_writes=0", "lost_writes<=5", "lost_write_time<=1s", "never_visible_writes=0"]
 )
@@ -153,6 +155,7 @@ def test_summary_mentions_the_slow_disk_fault(monkeypatch: pytest.MonkeyPatch, c
     assert "1 fsync in 500 stalls for 3 s" in said and "without faults" not in said
 
 
+@pytest.mark.extended
 def test_unacknowledged_write_that_disappears_is_explained(monkeypatch, capsys) -> None:
     options = ("--policy", "patroni", "--set", "synchronous_mode=true", "--rate", "5")
     fault = ("--partition", "leader,2|rest", "--at", "5s", "--for", "35s")

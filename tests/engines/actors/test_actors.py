@@ -1,7 +1,6 @@
-"""The network and every node as Ray actors: the same bytes as in one process, also where actors die
-on the way.
+"""Trials on Ray actors give the same records as in one process, even if actors die.
 
-One fleet, an actor a node, serves the whole module: to start it is what costs time.
+Most tests share one fleet, because starting its actors takes longer than the trials.
 """
 
 from __future__ import annotations
@@ -16,21 +15,24 @@ from typing import Any
 
 import msgspec
 import pytest
+from support.tiny_sweep import TINY_SWEEP
 
 from capray.engines import mixed_cross_check as mixed
 from capray.engines import ray_cluster as raycluster
 from capray.engines import tasks
 from capray.engines.actors import fleets
+from capray.engines.engine import EngineConfig
 from capray.engines.interactive_cluster import Cluster
 from capray.engines.trial_jobs import JobResult, run_local
 from capray.errors import InputError
-from capray.policies import POLICIES, load
+from capray.policies import POLICIES
 from capray.record.record import Record
 from capray.scenario.faults import Fault
 from capray.scenario.remote_clients import ClientGroup
 from capray.scenario.scenario import Scenario
 from capray.scenario.workload import Workload
 from capray.simulation.trial import simulate
+from capray.sweep.run import run_sweep
 
 ray = pytest.importorskip("ray")
 pytestmark = [
@@ -50,14 +52,6 @@ FAULTS = (
     Fault(kind="slow", nodes=(0,), at_us=S, for_us=S, service_us=300),
     Fault(kind="skew", nodes=(1,), at_us=S, for_us=S, offset_us=-40_000),
 )
-
-
-def there(policy: str) -> bool:
-    try:
-        load(policy)
-    except InputError:
-        return False
-    return True
 
 
 def short(policy: str, nodes: int = 3, duration_us: int = 5 * S, link: str = "lan") -> Scenario:
@@ -87,13 +81,18 @@ def fleet(shared_ray: None) -> Iterator[object]:
     fleet.close()
 
 
+def test_a_sweep_on_actors_stores_the_same_results_as_a_local_sweep(tmp_path) -> None:
+    digest, rows = run_sweep(
+        TINY_SWEEP, tmp_path / "actors", EngineConfig(engine="actors", fleets=1)
+    )
+    assert len(rows) == 8
+    assert digest == run_sweep(TINY_SWEEP, tmp_path / "local", "local")[0]
+
+
 def test_actors_tasks_and_local_engines_give_the_same_digest_for_every_policy(
     fleet: object,
 ) -> None:
-    jobs = [
-        (number, short(policy), number)
-        for number, policy in enumerate(p for p in POLICIES if there(p))
-    ]
+    jobs = [(number, short(policy), number) for number, policy in enumerate(POLICIES)]
     wanted = expected(jobs)
     assert digests(fleet.run(jobs)) == wanted  # type: ignore[attr-defined]
     assert digests(tasks.run_tasks(jobs)) == wanted
@@ -247,6 +246,7 @@ def test_finished_call_is_matched_if_ray_wait_returns_an_equal_reference(
     assert list(tasks.drive_runs_and_yield_finished_jobs(Calls())) == [(0, "ended", 1)]
 
 
+@pytest.mark.extended
 def test_ray_startup_error_message_is_included_in_the_error(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

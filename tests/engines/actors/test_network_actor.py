@@ -97,6 +97,7 @@ def run(network: Any, some: list[Any]) -> None:
     assert found == {key: simulate(scenario, seed).digest() for key, scenario, seed in some}
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 @pytest.mark.parametrize("carrier", [channels.UnixSockets, channels.RayCallChannel])
 @pytest.mark.parametrize("nodes_per_actor", [1, 2])
@@ -110,6 +111,7 @@ def test_network_actor_batches_trials_and_adds_node_actors_for_larger_clusters(
     assert network.state() == {"hosts": -(-5 // nodes_per_actor), "replaced": 0}
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize("carrier", [channels.UnixSockets, channels.RayCallChannel])
 def test_a_node_actor_that_dies_is_replaced_and_its_trials_begin_again(
     carrier: Any, monkeypatch: pytest.MonkeyPatch

@@ -24,6 +24,7 @@ def row(policy, updates="checked", **more):
     return measure(simulate(from_dict({**scenario, "clients": [{"count": 3}]}), 1))
 
 
+@pytest.mark.repeats
 @pytest.mark.slow
 @pytest.mark.parametrize("policy", ["etcd", "zookeeper", "cassandra"])
 def test_conditional_updates_are_never_lost(policy):
@@ -71,6 +72,7 @@ def test_redis_loses_the_increments_of_a_primary_that_was_replaced():
     assert found["lost_updates"] > 50 and found["linearizable"] == "invalid"
 
 
+@pytest.mark.extended
 def test_kazoo_counter_increments_twice_after_a_lost_response():
     """KazooRetry begins again after ConnectionLoss, whether or not the write took effect."""
     load = {"keys": 500, "increments": True, "read_share": 0.0, "rate": 150, "deadline": "20s"}

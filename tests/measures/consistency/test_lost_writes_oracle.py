@@ -192,6 +192,7 @@ def shards_of(record):
     return lambda key: frozenset(record.placement[key])
 
 
+@pytest.mark.repeats
 @pytest.mark.slow
 @pytest.mark.parametrize(("policy", "settings"), CONFIGURATIONS)
 @pytest.mark.parametrize("seed", [extended(seed) if seed else seed for seed in SEEDS])
@@ -231,6 +232,7 @@ def test_the_clean_restart_of_a_deposed_source_does_not_make_it_the_survivor():
     assert compare_with_oracle(record)["lost_writes"] > 5
 
 
+@pytest.mark.extended
 def test_rejected_writes_of_the_majority_do_not_shorten_the_loss_of_the_minority():
     """Sentinel fails over after the partition, so the majority's clients then lose writes too."""
     partition = {"shape": "leader-minority", "at": "5s", "for": "29s"}
@@ -238,6 +240,7 @@ def test_rejected_writes_of_the_majority_do_not_shorten_the_loss_of_the_minority
     assert compare_with_oracle(record)["lost_write_time_us"] >= 29 * S
 
 
+@pytest.mark.extended
 def test_deletes_on_a_deposed_primary_do_not_shorten_the_loss():
     partition = {"shape": "isolate-leader", "at": "5s", "for": "20s"}
     settings = {"down_after": "3s", "failover_timeout": "6s"}
@@ -309,6 +312,7 @@ def test_replicas_have_converged_only_if_the_final_reads_agree(retries):
     assert measure(record)["convergence_censored"] == bool(retries)
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(
     ("policy", "kind", "survives"),
     [

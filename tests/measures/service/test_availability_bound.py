@@ -130,6 +130,7 @@ def test_single_server_is_available_only_on_its_own_side() -> None:
     assert share(3, {"x": (0,), "y": (0,)}, blocked_links(((0,), (1, 2))), 1) == {0: 1, 1: 0, 2: 0}
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize("level", ["ONE", "QUORUM", "ALL"])
 @pytest.mark.parametrize("shape", ["majority", "bridge", "0|1,2|3,4"])
 def test_simulated_availability_never_exceeds_the_bound(level: str, shape: str) -> None:

@@ -105,6 +105,7 @@ def test_whole_trial_is_leaderless_if_no_leader_is_ever_elected() -> None:
     assert set(measure_leaders(none, FaultTimeline([], 5)).values()) == {None}
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 @pytest.mark.parametrize("policy", ["etcd", "zookeeper", "omnipaxos", "redis", "rdbms"])
 def test_leader_based_policies_report_leader_changes_and_leaderless_time(policy: str) -> None:

@@ -161,6 +161,7 @@ def test_an_idle_shard_recovers_with_the_cluster(failures, successes, expected):
     assert outage([poll, *busy, *rare], crash(1, 10, 2)) == expected
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize("beside", ["majority", "minority", None])
 def test_a_remote_client_counts_only_for_its_own_side(beside):
     row = trial(REDIS | {"clients": [{"name": "app", "beside": beside}]}, ISOLATE)

@@ -87,6 +87,7 @@ def filmed(raw: dict[str, Any]) -> Animation:
     return animations_of(presentation_from_dict(raw, Path("mine.toml")).sides[0].shown)[0]
 
 
+@pytest.mark.repeats
 @pytest.mark.slow
 @pytest.mark.parametrize("case", ENDS)
 def test_terminal_table_and_animation_give_the_same_verdict(case: str) -> None:

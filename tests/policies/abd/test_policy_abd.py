@@ -210,6 +210,7 @@ def test_history_stays_linearizable_through_a_network_partition_and_host_crashes
         ) == ("valid", 0, 0, 0)
 
 
+@pytest.mark.extended
 def test_duplicated_replies_do_not_count_twice_towards_a_majority() -> None:
     """Datagrams may come twice."""
     link = Link(latency=Exponential(20_000), duplication=0.9, transport="datagram")

@@ -88,6 +88,7 @@ def skewed(offset: str, **settings: Any) -> Record:
     return simulate(from_dict(scenario), 4)
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize("offset", ["9s", "-9s"])
 def test_clock_skew_does_not_expire_requests_in_flight(offset: str) -> None:
     """RequestCallbacks.expire: "long start = preciseTime.now()", a monotonic clock."""

@@ -69,6 +69,7 @@ LEVELS = {
 }
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize("level", LEVELS)
 def test_a_request_succeeds_only_if_enough_replicas_for_its_level_are_reachable(level: Any) -> None:
     """Coordinator 4 holds no replica of k0, whose replicas 2, 1, 0 are cut off one after the other;

@@ -101,6 +101,7 @@ def test_a_node_that_is_not_allowed_to_join_exits_with_the_reason(
     assert (node, why[: len(refusal[1])]) == refusal
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("at", "refused"), [(290, True), (330, False)])
 def test_a_failed_bootstrap_blocks_other_joins_for_five_minutes(at: int, refused: bool) -> None:
     """Gossiper.getFatClientTimeoutForEndpoint: a node that was bootstrapping is kept for

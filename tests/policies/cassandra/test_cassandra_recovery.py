@@ -26,6 +26,7 @@ def final_members(record: Record) -> tuple[int, ...]:
     return [event.voters for event in record.members if event.what == "counts"][-1]
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(
     "crashes",
     [

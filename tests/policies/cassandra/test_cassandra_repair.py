@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from support.random_strings import strings
@@ -19,6 +20,7 @@ row = st.tuples(st.integers(0, 1000), st.one_of(st.none(), st.integers(0, 9)), s
 rows = st.dictionaries(strings("abcdé", min_size=1, max_size=3), row, max_size=25)
 
 
+@pytest.mark.extended
 @given(rows, rows)
 def test_merkle_trees_differ_in_exactly_the_leaves_with_differing_rows(
     one: dict[str, Cell], other: dict[str, Cell]

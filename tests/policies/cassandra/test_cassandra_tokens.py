@@ -48,6 +48,7 @@ def test_a_setting_that_contradicts_the_zones_is_refused(setting: str) -> None:
         cluster(6, zones=3, strategy="network_topology", **{setting: 2})
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(
     ("fault", "settings"),
     [

@@ -225,6 +225,7 @@ def test_snitch_latency_samples_include_the_wait_before_a_speculative_retry(
     assert waited_ms >= 5 and waited_ms - 2 <= sample <= waited_ms + 1
 
 
+@pytest.mark.extended
 def test_snitch_scores_from_a_partition_keep_majority_reads_available_in_a_repeat() -> None:
     """Our own run of 5.0.4 (RF 5, QUORUM, three cuts of 10 s, 42 s apart): .45, 1 and 1 of the
     majority's reads. Whoever timed out is asked last, so never again where enough others answer,

@@ -45,6 +45,7 @@ def isolate(shape="0|rest", **fields):
     return {"shape": shape, **fields}
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(
     ("settings", "earliest", "latest"),
     [
@@ -97,6 +98,7 @@ def test_open_connections_write_to_an_isolated_primary_until_its_smart_shutdown_
     assert run.metrics["divergence_final"] == 0  # The old primary was rewound.
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(
     ("shape", "settings", "stops_by"),
     [
@@ -118,6 +120,7 @@ def test_a_primary_that_learns_of_its_replacement_makes_a_fast_shutdown():
     assert 80 <= run.changes("down")[0][0] <= 80 + 4
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize("has_quorum_check", [False, True])
 def test_only_the_quorum_check_keeps_the_commits_of_a_minority(has_quorum_check):
     settings = {**SYNCHRONOUS, "failover_quorum": has_quorum_check, "smart_shutdown_timeout": "0s"}
@@ -169,6 +172,7 @@ def test_an_impossible_switchover_is_refused(faults, note):
     assert any(note in fault.note for fault in run.record.faults) and not run.changes("leader")
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(("switchover_first", "leaders"), [(False, [0]), (True, [1])])
 def test_a_rolling_update_restarts_the_primary_in_place_or_switches_over(switchover_first, leaders):
     fault = {"kind": "rolling-restart", "nodes": [0, 1, 2]}

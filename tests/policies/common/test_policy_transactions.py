@@ -207,6 +207,7 @@ def test_a_read_only_transaction_causes_an_abort_only_if_its_snapshot_has_the_la
     assert conflicts.may_write(middle, "y") != refused
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize("seed", range(40 if FULL else 2))
 @pytest.mark.parametrize(
     ("isolation", "work", "holds"),
@@ -244,6 +245,7 @@ def test_lock_timeout_applies_separately_to_each_lock_acquisition() -> None:
     assert came(record)[1:] == [sql.LOCK_TIMEOUT] * 2 and waits == [5, 9.5]
 
 
+@pytest.mark.extended
 def test_a_lock_queue_of_300_transactions_does_not_overflow_the_stack() -> None:
     how = {"style": "for_update", "think": "1s"}
     asks = [{"at": "1s", "node": n, "f": "pay", "key": "a,b", "value": 1} for n in range(1, 301)]
@@ -328,6 +330,7 @@ def test_a_commit_cancelled_while_waiting_for_the_standby_stays_committed_locall
     assert [ledger_at(record, node, record.end).now for node in (0, 1)] == [{"a": 70, "b": 130}, {}]
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize("seed", range(20 if FULL else 1))
 @pytest.mark.parametrize("synchronous", [False, True])
 def test_an_async_failover_loses_only_whole_transfers_and_the_replicas_converge(

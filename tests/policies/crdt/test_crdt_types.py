@@ -44,6 +44,7 @@ def reached(name: str, script: list[tuple[int, int, int]]) -> list[Any]:
     return seen
 
 
+@pytest.mark.repeats
 @by_type
 @given(script=steps, picks=st.tuples(st.integers(0, 99), st.integers(0, 99), st.integers(0, 99)))
 def test_a_join_is_commutative_associative_idempotent_and_an_upper_bound(

@@ -333,6 +333,7 @@ def scenario(
     ).resolved()
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(("type", "replication"), [*zip(LATTICES, cycle(["delta", "state"]))])
 def test_digests_are_identical_with_and_without_lookahead_windows(
     type: Any, replication: Any
@@ -383,6 +384,7 @@ def test_a_restarted_counter_reports_its_durable_increments_without_gaps() -> No
     )
 
 
+@pytest.mark.extended
 def test_availability_is_100_percent_under_overlapping_network_partitions() -> None:
     """Always available: with nodes that are up, links alone take nothing away."""
     cuts = (

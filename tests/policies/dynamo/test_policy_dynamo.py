@@ -452,6 +452,7 @@ def scenario(
     ).resolved()
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize("seed", range(3))
 def test_two_nodes_that_suspect_each_other_stop_reconnecting_and_converge(seed: int) -> None:
     """Section 4.8.3: a node that does not respond is tried again "to check for the latter's
@@ -474,6 +475,7 @@ def test_two_nodes_that_suspect_each_other_stop_reconnecting_and_converge(seed: 
     replicas_agree(Trial(one, seed))
 
 
+@pytest.mark.repeats
 @clients
 def test_digests_are_identical_with_and_without_lookahead_windows(client: str) -> None:
     one = scenario(DYNAMO, overlapping_faults(5), 2 * S, client=client)

@@ -118,6 +118,7 @@ def test_move_leader_refuses_a_learner() -> None:
     assert (ACTION, action, BAD_TRANSFEREE) in member.effects
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(
     ("fields", "down", "note", "led"),
     [
@@ -133,6 +134,7 @@ def test_move_leader(fields: Any, down: tuple[int, ...], note: str, led: list[in
     assert (0.9 < longest_gap_s(record, 3) < 1.1) == bool(down)  # The leader dropped proposals.
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize("order", ["leader-last", "highest-first"])
 @pytest.mark.parametrize("wait", ["caught-up", "port", "500ms"])
 def test_rolling_restart_finishes(order: str, wait: str) -> None:

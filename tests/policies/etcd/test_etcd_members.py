@@ -39,6 +39,7 @@ def test_member_add_is_rejected_as_unhealthy_while_a_member_is_down() -> None:
     assert not write_outages(record) and not events(record, "received")
 
 
+@pytest.mark.extended
 def test_without_strict_reconfig_check_member_add_loses_quorum_until_the_member_starts() -> None:
     """From `member add` until the new one runs: 2 of 4 are no quorum. A second one meanwhile ends in
     "context deadline exceeded" after 5 s."""
@@ -106,6 +107,7 @@ def test_a_wiped_member_counts_towards_quorum_after_being_removed_and_re_added()
 
 
 # ---- sentences of the source ---------------------------------------------------------------------
+@pytest.mark.repeats
 @pytest.mark.parametrize(
     ("steps", "why"),
     [
@@ -157,6 +159,7 @@ def test_replacing_the_leader_is_retried_until_the_change_succeeds() -> None:
     assert events(record, "taken") and len(events(record, "counts", 3)[-1][1][0]) == 3
 
 
+@pytest.mark.extended
 def test_a_restarted_member_recovers_the_membership_from_its_log_or_a_snapshot() -> None:
     """raft.go, Restart: conf changes come with the log, ConfState with a snapshot."""
     for settings in ({}, {"snapshot_count": 50, "snapshot_catchup_entries": 5}):
@@ -187,6 +190,7 @@ def test_adding_a_node_in_a_later_step_invalidates_the_shared_scenario_prefix() 
     assert identical_until_us(one, other) == -1
 
 
+@pytest.mark.extended
 def test_membership_changes_are_identical_with_and_without_lookahead_windows() -> None:
     steps = ["2s crash C", "8s replace C by D", "12s wipe D for 1s"]
     plain = {"policy": "etcd", "nodes": 4, "duration": "15s", "workload": {"rate": 10, "keys": 2}}

@@ -18,6 +18,7 @@ def run(*faults: dict[str, Any], **fields: Any) -> Record:
     )
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(
     ("kind", "at"),
     [("crash-process", "2001ms"), ("crash-host", "2000010us"), ("disk-full", "1999ms")],

@@ -606,6 +606,7 @@ def test_a_new_leader_persists_queued_proposals_in_log_order() -> None:
         assert starts == sorted(starts) and (node != leader(link) or len(starts) > 8)
 
 
+@pytest.mark.extended
 def test_digests_are_identical_with_and_without_lookahead_windows() -> None:
     chosen = scenario(faults=TROUBLE, duration="18s")
     assert simulate(chosen, 5).digest() == simulate_in_windows(chosen, 5).digest()
@@ -651,6 +652,7 @@ class AppliesBeforeCommit(Etcd):
             self.commit_to(self.log.last)
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize("mutant", [CommitsOnTwo, ReadsOnItsWord, AppliesBeforeCommit])
 def test_the_linearizability_checker_catches_raft_mutants_under_a_network_partition(
     mutant: type[Etcd],

@@ -59,6 +59,7 @@ def test_a_broker_that_leads_nothing_waits_for_no_heartbeat() -> None:
     assert replicas[0].image.partitions["k0"].isr == (0, 2)
 
 
+@pytest.mark.extended
 def test_a_broker_without_a_controller_stops_after_five_minutes() -> None:
     down = {"kind": "crash-process", "at": "1s", "nodes": [2]}
     record, _ = run("303s", down, stop("2s", 0), controllers=[2], delivery_timeout="31s")

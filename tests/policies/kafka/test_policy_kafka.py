@@ -108,6 +108,7 @@ def test_an_unconnected_follower_retries_about_every_ten_seconds() -> None:
     )
 
 
+@pytest.mark.extended
 def test_with_timer_slack_a_producer_keeps_retrying_the_isolated_leader() -> None:
     """Linux, select.c, select_estimate_accuracy: a thousandth. So the broker's REQUEST_TIMED_OUT comes
     before the client has closed the connection, each time: seen at 16 of 16 real producers."""
@@ -392,6 +393,7 @@ def keeps_what_it_acknowledged(record: Record) -> None:
     assert not gone, f"lost: {', '.join(gone)}"
 
 
+@pytest.mark.extended
 def test_acks_all_keeps_acknowledged_writes_and_recovers_under_random_faults() -> None:
     """With acks=all and a minimum of two; hosts that lose power lose what their disks did not have. A
     start takes up to 6.5 s here, and a silent connection 30 s."""

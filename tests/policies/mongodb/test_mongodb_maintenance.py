@@ -62,6 +62,7 @@ def test_a_switchover_refuses_a_member_that_cannot_lead(to: int, why: str) -> No
     assert why in run([CRASH, named], 4, priorities=[1, 0, 1]).faults[1].note
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize("order", ["leader-last", "highest-first"])
 @pytest.mark.parametrize("wait", ["caught-up", "port", "1s"])
 def test_a_rolling_restart_finishes_and_loses_nothing(order: str, wait: str) -> None:
@@ -95,6 +96,7 @@ def test_a_secondary_whose_source_crashes_finds_another_before_its_next_heartbea
     assert max(version.at for version in record.versions if version.node == 2) > 3.5 * S
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(("seconds", "waiting"), [(20, [0]), (75, [])])
 def test_a_priority_takeover_is_pending_until_it_happens(seconds: int, waiting: list[int]) -> None:
     record = run(

@@ -406,6 +406,7 @@ def test_max_staleness_excludes_a_lagging_secondary_from_reads(staleness, values
 PATIENT = {"workload": {"deadline": "60s"}, "duration": "70s"}
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(
     ("settings", "least", "most"),
     [

@@ -51,6 +51,7 @@ def test_the_display_name_has_the_promotion_delay(delay: dict[str, Any]) -> None
     assert Profile().display_name({**delay, "replication": "group"}, 3) == "MySQL Group Replication"
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(
     ("fault", "settings", "node", "remedy"),
     [

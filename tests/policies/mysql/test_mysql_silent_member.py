@@ -121,6 +121,7 @@ def test_an_expulsion_takes_two_paxos_slot_timeouts(monkeypatch: pytest.MonkeyPa
     assert 5 + 6 <= seconds_until(link, 1, "leader") <= 5 + 6 + 1.1
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(("rate", "is_late"), [(5, False), (30, True)])
 def test_with_consistency_before_a_busy_group_fails_over_much_later(
     rate: int, is_late: bool
@@ -183,6 +184,7 @@ def test_reconnecting_to_an_expelled_member_stalls_commits_only_if_its_host_is_d
     assert bool(stalls(link, 12)) == host
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(("rate", "stops"), [(2, False), (10, True)])
 def test_a_member_that_rejoins_after_a_crash_stops_a_busy_group(rate: int, stops: bool) -> None:
     """Real groups stopped for 5.7 and 10.8 s at 30 writes per second, and not at half that rate."""

@@ -34,6 +34,7 @@ def test_a_new_member_bootstraps_from_the_primary_automatically() -> None:
     assert row["moved_bytes"] > 1_000_000_000 and row["spare_members"] == 1
 
 
+@pytest.mark.extended
 def test_a_new_member_can_be_promoted_after_catching_up() -> None:
     record = trial(
         "10s add D",
@@ -64,6 +65,7 @@ def test_a_wiped_primary_releases_the_leader_key_for_an_immediate_failover() -> 
     assert took < 20 * S, "its lease lasts until 30 s"
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize("leaves", ["A", "B"])
 def test_removing_a_member_loses_no_write_and_fails_over_only_for_the_primary(leaves: str) -> None:
     """shutdown: the leader key is free as soon as the old primary is down, and nothing is lost."""

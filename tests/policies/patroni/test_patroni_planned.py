@@ -75,6 +75,7 @@ def test_key_is_released_while_the_shutdown_waits_for_a_silent_standby() -> None
     assert record.faults[1].stops[0].exited is None
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(("options", "last"), [({"to": 2}, {2}), ({"to": 1}, {1}), ({}, {1, 2})])
 def test_switchover_promotes_the_candidate(options: dict[str, int], last: set[int]) -> None:
     record = run({"kind": "switchover", "settings": options}, seconds=6)
@@ -82,6 +83,7 @@ def test_switchover_promotes_the_candidate(options: dict[str, int], last: set[in
     assert record.faults[0].until and not record.faults[0].note
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(
     ("to", "settings", "why"),
     [
@@ -97,6 +99,7 @@ def test_switchover_is_refused(to: int, settings: dict[str, Any], why: str) -> N
     assert record.faults[1].note == why and primaries(record) == [0]
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(
     "options",
     [{}, {"order": "highest-first", "wait": "port", "switchover_first": True}, {"wait": "4s"}],

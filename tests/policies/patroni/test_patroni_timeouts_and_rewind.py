@@ -72,6 +72,7 @@ def test_the_common_ancestor_is_where_the_histories_first_differ(
     assert log.common_ancestor(other_forks, other) == shared
 
 
+@pytest.mark.extended
 def test_a_server_on_a_newer_timeline_is_rewound_and_the_rewind_survives_a_crash() -> None:
     """rewind.py, _check_timeline_and_lsn: a local timeline above the primary's needs a rewind."""
     quick = {"ttl": "20s", "loop_wait": "2s", "retry_timeout": "3s"}

@@ -74,6 +74,7 @@ def test_stopping_a_server_closes_its_pooled_client_connections(node: int) -> No
     assert it.read(node, "x").result == "on a connection that stays"
 
 
+@pytest.mark.extended
 def test_a_watch_moves_to_the_next_running_etcd_member_after_a_crash() -> None:
     """KVCache._build_cache: when the watch ends the copy is not ready, and is made anew. Else a
     standby, which writes nothing, would never hear of another leader."""
@@ -94,6 +95,7 @@ def test_a_primary_without_etcd_demotes_itself_within_loop_wait_plus_retry_timeo
     assert 9 <= until(it, lambda: 0 not in primaries(it)) <= 20
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(("leader_is_cut_off", "least", "most"), [(False, 22, 33), (True, 33, 37)])
 def test_a_standby_is_promoted_after_the_lease_of_the_leader_key_expires(
     leader_is_cut_off: bool, least: int, most: int
@@ -118,6 +120,7 @@ def test_a_fast_shutdown_waits_for_unreachable_standbys_until_wal_sender_timeout
     assert replica(it, 0).instance.upstream == -1
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(("rewinds", "in_the_end"), [(True, "after"), (False, "lost")])
 def test_an_old_primary_discards_diverged_writes_only_with_pg_rewind(
     rewinds: bool, in_the_end: str
@@ -133,6 +136,7 @@ def test_an_old_primary_discards_diverged_writes_only_with_pg_rewind(
     assert it.advance("10s").data("x") == {0: in_the_end, 1: "after", 2: "after"}
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(("version", "kept"), [("3.0.2", False), ("4.1.5", True)])
 def test_an_old_primary_retakes_the_leader_key_after_a_partition_in_3_0_2_but_not_4_1_5(
     version: str, kept: bool
@@ -167,6 +171,7 @@ def test_a_standby_beyond_maximum_lag_on_failover_is_not_promoted(
 
 
 # ---- etcd ----------------------------------------------------------------------------------------
+@pytest.mark.repeats
 @pytest.mark.parametrize("failsafe", [False, True])
 def test_without_an_etcd_quorum_the_primary_stays_writable_only_in_failsafe_mode(
     failsafe: bool,
@@ -185,6 +190,7 @@ def apart(**settings: Any) -> Cluster:
     return Cluster("patroni", 6, standbys=(1, 2), etcd=(3, 4, 5), **settings).advance("25s")
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(("dead_for", "goes_on"), [("10s", False), ("45s", True)])
 def test_failsafe_mode_stops_requiring_a_dead_member_once_its_lease_expires(
     dead_for: str, goes_on: bool
@@ -212,6 +218,7 @@ def test_failsafe_mode_prevents_failover_from_a_reachable_primary_that_lost_etcd
     assert {replica(it, node).instance.upstream for node in followers} == {leader}
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(
     ("version", "wal_kept", "returns"),
     [("3.0.2", "10s", False), ("3.0.2", "0s", True), ("4.1.5", "10s", True)],
@@ -389,6 +396,7 @@ def test_reloading_the_member_list_can_delay_a_demotion_beyond_retry_timeout() -
     assert failing_cycle_s([2, 0, 1, 3, 4]) == pytest.approx(11, abs=0.11)
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize("seed", range(12))
 def test_the_first_standby_is_synchronous_soon_after_the_start_with_every_seed(seed: int) -> None:
     scenario = {"policy": "patroni", "nodes": 5, "settings": {"synchronous_mode": True}}

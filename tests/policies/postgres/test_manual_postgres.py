@@ -271,6 +271,7 @@ def test_writers_blocked_on_a_row_race_for_the_lock_when_the_holder_finishes() -
     }
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(("rate", "committed"), [(1, 0.92), (3, 0.64), (10, 0.25)])
 def test_the_fraction_of_cancelled_writes_that_commit_matches_a_real_server(
     rate: int, committed: float

@@ -423,6 +423,7 @@ def test_roles_and_timelines_survive_a_crash_of_either_server(node: int) -> None
     assert link.values("x")[0] == link.values("x")[1] == link.requests[len(link.requests)][1].value
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(
     ("mutant", "story"),
     [
@@ -480,6 +481,7 @@ def trouble(seed: int, settings: PostgresSettings, steps: int = 60) -> FakeLink:
     return link
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(
     "settings",
     [

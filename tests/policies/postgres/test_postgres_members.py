@@ -48,6 +48,7 @@ def test_a_base_backup_restarts_after_the_primary_crashes() -> None:
     assert 27 <= at <= 30
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize("names", ["FIRST 1 (1, 2)", "FIRST 2 (1, 2)"])
 def test_a_new_standby_counts_for_synchronous_commits_once_streaming(names: str) -> None:
     """27.2.8: "only standbys directly connected"; FIRST 2 waits for it from the beginning."""
@@ -70,6 +71,7 @@ def test_a_wiped_primary_does_not_lead_again_and_the_standby_is_promoted() -> No
     assert [node for _, node, role in record.roles or () if role == "leader"] == [0, 1]
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(("kept", "slots", "back"), [("5s", False, False), ("5s", True, True)])
 def test_a_standby_cannot_catch_up_after_its_wal_is_removed_unless_a_slot_keeps_the_wal(
     kept: str, slots: bool, back: bool

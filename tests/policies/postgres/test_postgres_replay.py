@@ -16,6 +16,7 @@ from capray.replica import Stream
 S = 1_000_000
 
 
+@pytest.mark.extended
 def test_remote_apply_prevents_stale_standby_reads_but_commits_more_slowly_than_on() -> None:
     """20.5.1: `on` waits until the standby has "flushed it to disk", `remote_apply` until it has
     "applied it, so that it has become visible to queries"."""

@@ -246,6 +246,7 @@ def test_a_replica_persists_the_rdb_file_received_in_a_full_sync() -> None:
     )
 
 
+@pytest.mark.extended
 def test_a_replica_resyncs_partially_after_an_rdb_restart_and_fully_after_an_aof_restart() -> None:
     """Replication, "Partial sync after restarts and failovers": replicas "are able to store in the
     RDB file the information needed to resync with their master"; "It is not possible to partially

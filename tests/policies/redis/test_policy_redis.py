@@ -122,6 +122,7 @@ def test_a_diskless_sync_delay_of_5_s_starts_the_full_sync_after_4_to_6_s() -> N
     assert 4 < min(waits) < 4.7 and 5.3 < max(waits) < 6, waits
 
 
+@pytest.mark.extended
 def test_unresponsive_replication_links_are_closed_after_repl_timeout() -> None:
     """redis.conf, repl-timeout: "Master timeout from the point of view of replicas (data, pings)";
     "Replica timeout from the point of view of masters (REPLCONF ACK pings)"."""
@@ -233,6 +234,7 @@ def acknowledged(link: FakeLink, node: int, after_us: int) -> set[str]:
     }
 
 
+@pytest.mark.extended
 def test_split_brain_the_majority_fails_over_and_the_deposed_primary_loses_its_writes() -> None:
     """Sentinel, example 2: "This data will be lost forever since when the partition will heal, the
     master will be reconfigured as a replica of the new master, discarding its data set"."""
@@ -268,6 +270,7 @@ def test_split_brain_the_majority_fails_over_and_the_deposed_primary_loses_its_w
     assert {link.replica(node).sentinel.master for node in range(5)} == {new}
 
 
+@pytest.mark.extended
 def test_no_failover_happens_if_the_primary_is_on_the_majority_side() -> None:
     """Sentinel: "aka no failover in the minority partition"."""
     link = cluster()
@@ -357,6 +360,7 @@ def test_the_elected_sentinel_matches_a_brute_force_vote_count() -> None:
         assert [found] == (winners or [NOBODY])
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(
     ("priorities", "ahead", "chosen"),
     [((100, 100, 100, 50, 100), 4, 3), ((), 4, 4), ((100, 0, 0, 0, 9), 2, 4), ((), 0, None)],
@@ -426,6 +430,7 @@ def test_a_partitioned_replica_holds_its_parallel_syncs_slot_and_leaves_others_s
     assert stale == [2, 1], "it was first in the table of one Sentinel, second in that of another"
 
 
+@pytest.mark.extended
 def test_a_failed_failover_is_retried_only_after_twice_the_failover_timeout() -> None:
     """sentinel.conf: "The time needed to re-start a failover after a previous failover was already
     tried against the same master by a given Sentinel, is two times the failover timeout"."""
@@ -456,6 +461,7 @@ def test_a_restarted_sentinel_keeps_its_configuration() -> None:
             )
 
 
+@pytest.mark.extended
 def test_redis_2_6_adds_a_random_delay_before_a_failover() -> None:
     """sentinel.c 2.6: a failover start delay of 5000 + U(0, 10000) ms."""
     seen = []

@@ -92,6 +92,7 @@ def only_writes(placement: str) -> Record:
     return simulate(trial(cut_s=20, workload={**WRITES, "client_placement": placement}), 0)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("placement", "own"), [("beside", 0), ("outside", 3)])
 def test_the_number_of_lost_writes_matches_the_formula_for_jepsens_2013_test(
     placement: str, own: int
@@ -114,6 +115,7 @@ def test_the_number_of_lost_writes_matches_the_formula_for_jepsens_2013_test(
     assert 0.9 * expected < lost < 1.15 * expected
 
 
+@pytest.mark.extended
 def test_min_replicas_to_write_limits_data_loss_to_about_max_lag() -> None:
     """Replication: "at least the time window for data loss is restricted to a given number of
     seconds.\"
@@ -135,11 +137,13 @@ def test_min_replicas_to_write_limits_data_loss_to_about_max_lag() -> None:
     } >= {"NOREPLICAS"}
 
 
+@pytest.mark.extended
 def test_digests_are_identical_with_and_without_lookahead_windows() -> None:
     scenario = trial(cut_s=8, after_s=5, workload={"rate": 4})
     assert simulate_in_windows(scenario, 3).digest() == simulate(scenario, 3).digest()
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize("kind", ["crash-process", "crash-host", "pause", "slow"])
 def test_a_crashed_paused_or_slow_primary_is_replaced(kind: str) -> None:
     fault: dict[str, Any] = {

@@ -43,6 +43,7 @@ def test_a_clean_stop_still_waits_for_down_after() -> None:
     assert "leader" in roles(record, 1) + roles(record, 2)
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(
     ("settings", "loses"),
     [({}, False), ({"save": False}, True), ({"save": False, "appendonly": "everysec"}, False)],
@@ -78,6 +79,7 @@ def test_sentinel_refuses_a_failover(faults: list[Any], settings: Any, why: str)
     assert why in run(switchovers, 2, **settings).faults[-1].note
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize("order", ["leader-last", "highest-first"])
 @pytest.mark.parametrize("wait", ["caught-up", "port", "1s"])
 def test_a_rolling_restart_finishes_and_loses_nothing(order: str, wait: str) -> None:
@@ -102,6 +104,7 @@ def test_a_primary_with_a_full_disk_serves_reads_and_keeps_its_old_data() -> Non
     assert [version.value for version in record.versions if version.node == 0] == [1, 2]
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(("node", "appendonly"), [(0, "always"), (1, "always"), (1, "everysec")])
 def test_a_fatal_disk_error_ends_redis_until_the_disk_has_room(node: int, appendonly: str) -> None:
     full = {"kind": "disk-full", "nodes": [node], "at": "1s", "for": "1s"}

@@ -55,6 +55,7 @@ def test_a_wiped_primary_empties_its_replicas() -> None:
     assert primaries(record) == [0, 0] and row["lost_writes"] == row["forgotten_writes"] > 0
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(
     "steps",
     [

@@ -400,6 +400,7 @@ def test_timeouts_and_intervals_must_be_positive(name: str) -> None:
 # ---- linearizable at all times -------------------------------------------------------------------
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(8 if FULL else 1))
 def test_history_stays_linearizable_under_varied_partition_topologies_and_crashes(
     seed: int,

@@ -186,6 +186,7 @@ def test_the_last_vote_is_sent_again_on_a_new_connection() -> None:
     ]
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("cut_s", "least", "most"), [(20, 2.9, 4.6), extended(30, 6.5, 8.2), extended(60, 4.6, 4.9)]
@@ -785,6 +786,7 @@ def share(record: Record, nodes: tuple[int, ...], f: str, since: int, until: int
     return sum(o.type == "ok" for o in asked) / len(asked)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("variant", ["leader_cut", "follower_cut"])
 def test_availability_in_a_ten_second_partition_matches_real_zookeeper(variant: str) -> None:
     entry = json.loads((REAL_SERVERS / "index.json").read_text())[f"zookeeper_{variant}_D10"]
@@ -824,6 +826,7 @@ def test_the_recorded_real_zookeeper_history_never_reads_a_failed_write() -> Non
     assert failed and not failed & {o["result"] for o in history if o["f"] == "read"}
 
 
+@pytest.mark.extended
 def test_rerunning_a_trial_gives_the_same_digest() -> None:
     assert (
         run("leader-minority", 12 * SECOND, 4).digest()

@@ -47,6 +47,7 @@ def test_a_new_server_becomes_a_voter_once_synchronized() -> None:
     assert record.faults[0].touched == {"taken": 1}
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(
     ("steps", "survives"),
     [

@@ -43,6 +43,7 @@ def test_port_opens_before_the_server_can_vote() -> None:
     assert LOAD_US <= stop.caught_up - stop.port_open <= LOAD_US + 100_000
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize("order", ["leader-last", "highest-first"])
 @pytest.mark.parametrize(("wait", "loses_quorum"), [("caught-up", 0), ("4s", 0), ("port", 1)])
 def test_rolling_restart_needs_more_than_an_open_port(

@@ -339,6 +339,7 @@ def test_the_together_option_checks_several_files_as_a_single_history(tmp_path: 
         read_merged_history(files)
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 @pytest.mark.parametrize("encoding", ["ascii", extended("utf-8"), extended("latin-1")])
 def test_json_output_is_valid_in_any_terminal_encoding(tmp_path: Path, encoding: str) -> None:

@@ -438,6 +438,7 @@ def test_a_bad_file_or_model_gives_no_traceback_and_later_files_are_still_checke
     assert status == 2 and "h.jsonl: cannot be checked: KeyError: 'write'" in said
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_an_ascii_terminal_gets_the_verdict_with_unicode_escaped(tmp_path: Path) -> None:
     (tmp_path / "h.jsonl").write_text(rows({"value": "é"}, {"f": "read"}), encoding="utf-8")

@@ -91,6 +91,7 @@ VALUES = st.recursive(
 )
 
 
+@pytest.mark.extended
 @example([(":ok", ["nil", 1], False)])  # words that look like none
 @example([(":ok", ["null", None], False)])
 @given(st.lists(st.tuples(st.sampled_from([":ok", ":info"]), VALUES, st.booleans()), min_size=1))

@@ -162,6 +162,7 @@ def test_a_corrupted_file_is_either_parsed_or_rejected_with_a_single_line_error(
         assert history is None or len(history.operations) == len(history.lines)
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize("name", WRITERS)
 def test_parsing_cost_grows_linearly_with_the_number_of_transactions(
     tmp_path: Path, name: str

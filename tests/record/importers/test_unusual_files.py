@@ -88,6 +88,7 @@ def test_a_stale_read_is_detected_in_every_unusual_file_format(tmp_path: Path, f
     assert status == 1 and "stale read returned 30" in said, said
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 @given(st.lists(st.lists(strings("ab1.", max_size=5), min_size=3, max_size=3), max_size=5))
 def test_stripping_table_borders_preserves_cells_and_rows(rows: list[list[str]]) -> None:

@@ -187,6 +187,7 @@ def test_an_unknown_or_contradictory_role_is_refused(
     assert not list(tmp_path.iterdir())
 
 
+@pytest.mark.extended
 def test_the_report_takes_the_roles_and_the_api_takes_what_run_sweep_returns(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:

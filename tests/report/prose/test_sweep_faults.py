@@ -74,6 +74,7 @@ def test_the_terminal_and_report_describe_the_faults_for_every_cluster_size(
         assert "nothing cut" not in said
 
 
+@pytest.mark.extended
 def test_the_summary_mentions_both_the_partition_and_the_other_faults(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -164,6 +164,7 @@ def test_the_trial_figure_shades_and_labels_every_fault() -> None:
     ]
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(
     ("policy", "settings"),
     [("cassandra", {"replication_factor": 5}), ("zookeeper", {}), ("redis", {})],

@@ -153,6 +153,7 @@ def test_toml_with_smart_quotes_is_accepted_and_a_history_file_is_rejected(tmp_p
         read_toml(tmp_path / "s.toml")
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(
     "at", ['"2026-05-04T12:00:01.5+02:00"', "2026-05-04T10:00:01.5Z", '"10:00:01.5"', "10:00:01.5"]
 )

@@ -75,6 +75,7 @@ def bits_at(share: float) -> int:
     return min(int(share * 2**64), 2**64 - 1)
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize("ours, theirs, arguments", CLOSED, ids=[str(ours) for ours, *_ in CLOSED])
 def test_quantiles_agree_with_scipy(
     ours: AnyDistribution, theirs: str, arguments: tuple[float, ...]
@@ -86,6 +87,7 @@ def test_quantiles_agree_with_scipy(
         assert drawn.draw(bits_at(share)) == pytest.approx(expected, rel=4e-3, abs=1.5), share
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize("ours, theirs, arguments", CLOSED, ids=[str(ours) for ours, *_ in CLOSED])
 def test_draws_pass_kolmogorov_smirnov(
     ours: AnyDistribution, theirs: str, arguments: tuple[float, ...]
@@ -120,6 +122,7 @@ def test_every_entry_is_the_smallest_integer_that_reaches_its_quantile(
                 assert t == 0 or distribution.survival_exact(t - 1) > tail, (level, i)
 
 
+@pytest.mark.repeats
 @pytest.mark.slow
 @pytest.mark.parametrize("distribution", EVERY, ids=lambda d: type(d).__name__)
 def test_inverse_cdf_tables_are_monotonic_continuous_and_start_at_the_minimum(
@@ -518,6 +521,7 @@ def test_interpolation_keeps_the_pareto_tail_mean_within_1_percent() -> None:
         assert mean == pytest.approx(true, rel=0.01), (low, high)
 
 
+@pytest.mark.extended
 def test_running_a_trial_does_not_import_scipy() -> None:
     """Its import takes each process that runs trials longer than many of them."""
     code = (

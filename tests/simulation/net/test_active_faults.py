@@ -77,6 +77,7 @@ SLOWER = [
 ]
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize("fault", SLOWER, ids=str)
 def test_latency_rises_during_a_slowdown_fault_and_recovers_afterwards(fault):
     record, found = run(trial(**fault))
@@ -88,6 +89,7 @@ def test_latency_rises_during_a_slowdown_fault_and_recovers_afterwards(fault):
 PHASES = ("before", "during", "after")
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize("policy", ["abd", "etcd", "zookeeper", "dynamo"])
 def test_a_process_exits_on_a_full_disk_and_restarts_when_space_returns(policy):
     record, found = run(trial(policy, kind="disk-full", nodes=[1, 2], period="2s"))
@@ -153,6 +155,7 @@ def test_duplicated_datagrams_do_not_cross_a_partition():
         assert ("doubled" in touched) == doubled
 
 
+@pytest.mark.repeats
 @pytest.mark.slow
 @pytest.mark.parametrize("kind", ["partition", "crash-process", "pause"])
 def test_a_fault_with_a_period_is_intermittent(kind):

@@ -118,6 +118,7 @@ class Feeder(Caller):
         self.applied(f"k{src}", message.text, (self.now,))
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize("link", ["lan", "wan-3dc"])
 @pytest.mark.parametrize("placement", ["beside", "outside"])
 def test_named_connections_give_the_same_digest_on_sequential_and_windowed_engines(
@@ -207,6 +208,7 @@ def test_data_sent_on_a_stale_connection_after_a_pause_is_lost() -> None:
     assert trial.nodes[1].replica.got[:2] == ["all", "more"]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("seed", [0, 3, 7] if os.environ.get("CAPRAY_FULL") else [3])
 def test_retransmissions_inside_a_lookahead_window_keep_the_sequential_digest(seed: int) -> None:
     """A client's closed socket sends again at once where the path is open: before what others send
