@@ -451,7 +451,7 @@ def _describe_cases(table: FaultTable) -> Iterator[str]:
 
 
 def _describe_other_lengths(table: FaultTable) -> Iterator[str]:
-    """Yield a sentence on the shorter partitions, if any were tried."""
+    """Yield a sentence on whether partitions shorter than those in the rows did more harm."""
     if lengths_us := {us for row in table.rows for us in row.fault.other_lengths_us}:
         count = f"{len(lengths_us)} shorter lengths" if len(lengths_us) > 1 else "a shorter length"
         is_shown = any(row.fault.shortened_from for row in table.rows)

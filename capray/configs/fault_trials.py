@@ -20,7 +20,7 @@ from capray.measures.conditions import never_ended
 from capray.measures.measure import measure
 from capray.plain_data import Raw
 from capray.policies.profiles import profile_of
-from capray.record.record import Record
+from capray.record.record import Operation, Record
 from capray.replica import SECOND
 from capray.scenario.fault_kinds.planned import ALLOWANCE_US
 from capray.scenario.scenario import Scenario, from_dict
@@ -200,7 +200,7 @@ def measure_fault_trial(scenario: Scenario, record: Record) -> dict[str, Any]:
       longer may lose more.
     - `writes_resume`: the largest side acknowledged a write in the last quarter of the fault. Of two
       nodes, that is the one without the isolated leader. No shard or data centre stalled.
-    - `both_sides_acknowledge`: several sides acknowledged writes during the fault.
+    - `both_sides_acknowledge`: several sides acknowledged writes to one shard during the fault.
     - `both_sides_write`: they did so in the same period.
     - `write_time_by_side_us`: for how much of the fault each side went on acknowledging writes.
     - `unfinished_restart`: a sentence on a rolling restart that did not finish, or "".
@@ -218,7 +218,9 @@ def measure_fault_trial(scenario: Scenario, record: Record) -> dict[str, Any]:
     largest = max(reversed(groups), key=len)
     serving = sides[groups.index(largest)]
     inside = [[at for at in times if at < end_us] for times in sides]
-    during = list(filter(None, inside))
+    contested = _contested_shards(
+        scenario, [op for op in later if (op.complete or 0) < end_us], groups
+    )
     earlier = sum((op.complete or 0) < window.at for op in writes)
     stalls = find_partial_stalls(record, metrics, end_us)
     return metrics | {
@@ -234,11 +236,24 @@ def measure_fault_trial(scenario: Scenario, record: Record) -> dict[str, Any]:
         "loses_all_writes": not window.groups and 0 < earlier <= (metrics["lost_writes"] or 0),
         "writes_resume": any(late_us <= at < end_us for at in serving)
         and "writes_stall" not in stalls,
-        "both_sides_acknowledge": len(during) > 1,
-        "both_sides_write": len(during) > 1
-        and max(times[0] for times in during) < min(times[-1] for times in during),
+        "both_sides_acknowledge": bool(contested),
+        "both_sides_write": any(max(map(min, it)) < min(map(max, it)) for it in contested),
         "write_time_by_side_us": [max([window.at, *times]) - window.at for times in inside],
     }
+
+
+def _contested_shards(
+    scenario: Scenario, writes: Sequence[Operation], groups: Sequence[Sequence[int]]
+) -> list[list[list[int]]]:
+    """Return the times of the writes on each side, for each shard to which several sides wrote."""
+    shard_of = {key: scenario.placement(str(key)) for key in {op.key for op in writes}}
+    side_of = {node: side for side, group in enumerate(groups) for node in group}
+    times: dict[tuple[int, ...], dict[int, list[int]]] = {}
+    for op in writes:
+        if op.node in side_of:
+            by_side = times.setdefault(shard_of[op.key], {})
+            by_side.setdefault(side_of[op.node], []).append(op.complete or 0)
+    return [list(by_side.values()) for by_side in times.values() if len(by_side) > 1]
 
 
 class FaultRunner(NamedTuple):

@@ -11,6 +11,7 @@ from capray.configs.advice import LONGEST_DETECTION_US, advice_of
 from capray.configs.cluster import as_deployed
 from capray.configs.worst_cases import (
     FaultCase,
+    is_sharded,
     minority_cases,
     replicas_by_datacenter,
     site_cases,
@@ -182,7 +183,7 @@ def usual_faults(scenario: Scenario, external_nodes: Collection[int] = ()) -> li
     if followers:
         crashes = [_crash([node]) for node in followers]
         faults[f"a {advice.follower} crashes"] = (
-            crashes[0] if len(crashes) > 1 else _crash(["follower"])
+            crashes[0] if len(crashes) > 1 or is_sharded(scenario) else _crash(["follower"])
         )
         variants[f"a {advice.follower} crashes"] = crashes
     if scenario.nodes > 1:
@@ -305,7 +306,7 @@ def _last_write(scenario: Scenario, node: int, fault: dict[str, Any]) -> tuple[d
 
 
 def _distinct_followers(scenario: Scenario, holders: Sequence[int]) -> list[int]:
-    """Return the last follower of each role, such as a synchronous and an asynchronous standby."""
+    """Return the last follower in `holders` for each role, such as that of synchronous standby."""
     advice, settings = advice_of(scenario.policy), scenario.policy_settings
     roles = {
         node: (

@@ -55,6 +55,11 @@ def replica_sets(scenario: Scenario) -> dict[Nodes, int]:
     return counts
 
 
+def is_sharded(scenario: Scenario) -> bool:
+    """Return whether the keys differ in the nodes that store them."""
+    return len(set(map(frozenset, replica_sets(scenario)))) > 1
+
+
 def site_cases(scenario: Scenario, sites: Sequence[Nodes]) -> list[FaultCase]:
     """Return a case for each site, and another if a role can be placed badly in that site."""
     advice = advice_of(scenario.policy)

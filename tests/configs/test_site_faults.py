@@ -8,10 +8,12 @@ import random
 import pytest
 from support.command_line import run_cli
 
+import capray
 from capray.choose.constraints import parse_constraint
 from capray.configs import describe, fault_table
 from capray.configs.cluster import ClusterConfig
 from capray.configs.fault_table import FaultTable, build_fault_table, plan_fault_rows
+from capray.configs.fault_trials import measure_fault_trial
 from capray.configs.usual_faults import site_faults, usual_faults
 from capray.engines.engine import Engine, EngineConfig
 from capray.engines.trial_jobs import run_local
@@ -90,7 +92,8 @@ def test_the_verdict_on_random_zones_agrees_with_quorum_arithmetic(simulate, pol
     table = simulate("zone is lost", "zone is isolated", **cluster)
     zones = [set(zone) for zone in table.scenario.sites["zone"]]
     survivors = [set(range(sum(sizes))) - zone for zone in zones]
-    larger_sides = [max(pair, key=len) for pair in zip(survivors, zones)]
+    # The larger side of a partition must serve its clients, and so must both of two equal sides.
+    larger_sides = [side for side in (*survivors, *zones) if 2 * len(side) >= sum(sizes)]
     for row, sides in zip(table.rows, (survivors, larger_sides), strict=True):
         survives = all(has_every_quorum(table.scenario, side) for side in sides)
         violations = table._replace(rows=[row]).violations(ANY_FAILOVER)
@@ -145,6 +148,25 @@ def test_trials_include_keys_with_each_number_of_replicas_in_a_zone_or_minority(
         assert counts >= {1, 2, 3}
 
 
+def test_the_follower_that_crashes_holds_the_key():
+    scenario = from_dict(
+        {"policy": "kafka", "nodes": 9, "zones": 3, "settings": {"zones_as_racks": False}}
+    )
+    [crash] = [it for it in usual_faults(scenario) if it.name == "a follower crashes"]
+    assert crash.fault["nodes"][0] in scenario.placement("k0")[1:]
+
+
+def test_sides_that_write_different_keys_are_no_split_brain():
+    fault = {"shape": "0|1", "at": "1s", "for": "2s"}
+    raw = {"policy": "cassandra", "nodes": 2, "duration": "3s", "quiet": "0s", "faults": [fault]}
+    for factor in (1, 2):
+        scenario = from_dict(raw | {"settings": {"replication_factor": factor}})
+        trial = measure_fault_trial(scenario, capray.simulate(scenario))
+        assert all(trial["write_time_by_side_us"])
+        assert trial["both_sides_write"] == (factor == 2)
+
+
+@pytest.mark.extended
 def test_two_racks_confirm_no_limit_although_some_keys_keep_working(simulate):
     table = simulate("rack is lost", policy="cassandra", nodes=4, settings=RING | {"racks": 2})
     assert any(0.2 < trial["availability_during"] for trial in table.worst.all_trials)
@@ -190,6 +212,7 @@ def test_a_synchronous_standby_in_the_primarys_zone_makes_a_manual_promotion_los
     assert table._replace(rows=table.rows[:1]).manual_promotion_loss_us == 0
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(
     ("options", "message"),
     [

@@ -22,7 +22,7 @@ from capray.configs.fault_trials import (
     worst_row,
 )
 from capray.configs.usual_faults import UsualFault, site_faults, usual_faults
-from capray.configs.worst_cases import replica_sets
+from capray.configs.worst_cases import is_sharded
 from capray.errors import InputError, duration_us
 from capray.replica import SECOND
 from capray.scenario.scenario import Scenario
@@ -129,7 +129,7 @@ def try_racks(
     scenario = runner.scenario({})
     settings = advice_of(config.policy).missing_racks(scenario.policy_settings)
     sites = [row for row in rows if row.fault.site]
-    if not (settings and sites) or len(set(map(frozenset, replica_sets(scenario)))) == 1:
+    if not (settings and sites and is_sharded(scenario)):
         return []
     try:
         faults = site_faults(runner.scenario(settings), config.external_nodes)
