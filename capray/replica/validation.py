@@ -54,7 +54,7 @@ def describe_accepted_values(kind: Any) -> str:
     if type(None) in choices:
         return describe_accepted_values(choices[0]) + ", or none"
     if any(get_origin(choice) is tuple for choice in choices):
-        return "a whole number, or a list such as 3,2"
+        return "a list such as 3,2 or a whole number"
     return {int: "a whole number", float: "a number", bool: "true or false"}.get(kind, "text")
 
 

@@ -74,8 +74,9 @@ def zone_problems(scenario: Scenario) -> Iterator[str]:
     """Yield an error message if the zones do not fit the nodes, link, settings or faults."""
     zones = site_count(scenario.zones)
     if not zones:
-        for fault in () if scenario.has_zones else scenario.faults:
-            yield from missing_zone_problems(fault)
+        missing = [text for fault in scenario.faults for text in missing_zone_problems(fault)]
+        if missing and not scenario.has_zones:
+            yield from missing
         return
     if isinstance(scenario.zones, tuple):
         yield from _size_problems(list(scenario.zones), scenario.nodes)

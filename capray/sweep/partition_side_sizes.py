@@ -14,14 +14,17 @@ from capray.scenario.partition_shapes import needs_zones as needs_zones  # noqa:
 from capray.scenario.zones import ZONE_NAMES
 
 
-def _resolve_with_first_leader(shape: str, nodes: int, zones: Layout) -> ResolvedPartition:
-    """Compute the sides and blocked links of a partition topology, assuming that node 0 leads.
+def _resolve_by_leader(shape: str, nodes: int, zones: Layout) -> dict[int, ResolvedPartition]:
+    """Compute the sides and blocked links of a partition topology for each leader that matters.
 
-    The result is empty if the topology `shape` refers to availability zones and `zones` is 0.
+    That is node 0, or the first node of each zone if the zones differ in size. The partition is
+    empty if the topology `shape` refers to availability zones and `zones` is 0.
     """
     if needs_zones(shape) and not zones:
-        return ResolvedPartition((), ())
-    return resolve(shape, nodes, 0, regions=tuple(ZONE_NAMES[zone] for zone in site_order(zones)))
+        return {0: ResolvedPartition((), ())}
+    regions = tuple(ZONE_NAMES[zone] for zone in site_order(zones))
+    leaders = range(len(zones) if isinstance(zones, tuple) and needs_zones(shape) else 1)
+    return {leader: resolve(shape, nodes, leader, regions=regions) for leader in leaders}
 
 
 def describe_zones(zones: Layout) -> str:
@@ -35,12 +38,15 @@ def side_sizes(shape: str, nodes: int, zones: Layout = 0) -> tuple[int, ...]:
     """Return the number of nodes on each side of a partition, smallest side first.
 
     The result is empty for a partial partition, in which nodes of different sides are still
-    connected.
+    connected, and if the sizes depend on which zone has the leader.
 
     >>> side_sizes("majority", 5), side_sizes("0,1|2,3|4,5", 6), side_sizes("bridge", 5)
     ((2, 3), (2, 2, 2), ())
     """
-    cut = _resolve_with_first_leader(shape, nodes, zones)
+    cut, *others = _resolve_by_leader(shape, nodes, zones).values()
+    sizes = sorted(map(len, cut.groups))
+    if any(sorted(map(len, other.groups)) != sizes for other in others):
+        return ()
     blocked = {frozenset(link) for link in cut.blocked}
     apart = all(
         frozenset((a, b)) in blocked
@@ -48,7 +54,7 @@ def side_sizes(shape: str, nodes: int, zones: Layout = 0) -> tuple[int, ...]:
         for a in group
         for b in other
     )
-    return tuple(sorted(map(len, cut.groups))) if apart else ()
+    return tuple(sizes) if apart else ()
 
 
 def puts_leader_in_minority(shape: str, nodes: int, zones: Layout = 0) -> bool:
@@ -57,7 +63,7 @@ def puts_leader_in_minority(shape: str, nodes: int, zones: Layout = 0) -> bool:
     >>> puts_leader_in_minority("leader,2|rest", 5), puts_leader_in_minority("0|rest", 5)
     (True, False)
     """
-    sides = (
-        _resolve_with_first_leader(shape, nodes, zones).groups if placed_by_leader(shape) else ()
+    return placed_by_leader(shape) and all(
+        any(leader in side and 2 * len(side) < nodes for side in partition.groups)
+        for leader, partition in _resolve_by_leader(shape, nodes, zones).items()
     )
-    return any(0 in side and 2 * len(side) < nodes for side in sides)

@@ -12,7 +12,7 @@ from capray.real.relay import PacketPath
 from capray.replica import Settings
 from capray.scenario.partition_shapes import resolve
 from capray.scenario.scenario import from_dict
-from capray.sweep.partition_side_sizes import side_sizes
+from capray.sweep.partition_side_sizes import puts_leader_in_minority, side_sizes
 
 BY_RACK = {"strategy": "network_topology", "num_tokens": 4}
 KEYS = [f"k{number}" for number in range(10)]
@@ -23,7 +23,13 @@ def test_nodes_take_the_zones_in_turn_until_a_zone_is_full() -> None:
     assert scenario.sites == {"zone": ((0,), (1, 3, 5), (2, 4))}
     for shape, side in {"leader-zone": (1, 3, 5), "zone": (2, 4), "zone:a|rest": (0,)}.items():
         assert resolve(shape, 6, 5, regions=scenario.regions).groups[0] == side
+
+
+def test_a_report_does_not_assume_which_zone_has_the_leader() -> None:
     assert side_sizes("leader-zone", 6, (4, 2)) == (2, 4)
+    assert side_sizes("leader-zone", 6, (1, 1, 4)) == ()
+    assert not puts_leader_in_minority("leader-zone", 6, (2, 4))
+    assert puts_leader_in_minority("leader-zone", 7, (1, 3, 3))
 
 
 def test_even_sizes_are_the_same_scenario_as_their_number() -> None:
