@@ -133,6 +133,9 @@ class DatabaseSummary(NamedTuple):
     availabilities: tuple[float, ...] = ()  # The availability of all clients in each trial.
     lost_during: float | None = None  # The part of `lost_writes` from during the partition.
     has_remote_clients: bool = False  # If so, `sides` has a single entry for all clients.
+    has_varying_sides: bool = (
+        False  # Whether it has one because the leader's zone decides the sizes.
+    )
 
     @property
     def stale(self) -> float:
@@ -381,6 +384,7 @@ def _summarize_configuration(rows: Sequence[Row], name: str) -> DatabaseSummary:
         broke=str(rows[0].get(BROKE, "")),
         lost_writes=lost_writes,
         has_remote_clients=has_remote_clients(rows[0]),
+        has_varying_sides=len(sides) == 1 and rows[0]["shape"] in ("zone", "leader-zone"),
         lost_during=_mean(rows, "lost_writes_during"),
         lost_time_us=_mean(rows, "lost_write_time_us"),
         trials=len(rows),

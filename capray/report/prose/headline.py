@@ -75,7 +75,10 @@ def describe_conditions(cut: PartitionSummary) -> str:
 
 def _is_partial(cut: PartitionSummary) -> bool:
     """Return whether the partition is known to have left the cluster without separate sides."""
-    return all(len(store.sides) == 1 and not store.has_remote_clients for store in cut.stores)
+    return all(
+        len(store.sides) == 1 and not (store.has_remote_clients or store.has_varying_sides)
+        for store in cut.stores
+    )
 
 
 def describe_cluster_and_workload(cut: PartitionSummary, separator: str = " ") -> str:
