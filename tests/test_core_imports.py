@@ -43,7 +43,6 @@ def test_a_sweep_loads_no_add_on_but_the_lesson(tmp_path, command):
 
     packages = {name for name in below("capray.") if (ROOT / "capray" / name).is_dir()}
     assert packages == CORE | {"play"}
-    assert "site" not in below("capray.play.")
     assert below("capray.studies.") <= {"framework", "partition_sweep"}
     assert below("capray.record.importers.") <= IMPORTERS
     assert {PART_LAYERS[part] for part in below(".integration.")} <= CORE

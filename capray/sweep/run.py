@@ -49,6 +49,7 @@ from capray.sweep.provenance import build_provenance
 from capray.sweep.ran_on import RanOnLog
 from capray.sweep.results import FinishedSweep, LazyRows, ResultsWriter, new_manifest
 from capray.sweep.storage.manifest import Manifest
+from capray.sweep.storage.trials_file import stored_file
 from capray.sweep.study_registry import load_study
 from capray.sweep.trial_replay import replay_command
 from capray.sweep.user_measures import (
@@ -212,7 +213,7 @@ def run_sweep(
     with ExitStack() as engine_scope:
         runner = _create_sweep_engine(sweep, where, stage, results, progress)
         engine_scope.enter_context(runner)
-        if isinstance(runner, Engine) and (fresh or not results.trials_path.exists()):
+        if isinstance(runner, Engine) and (fresh or not stored_file(results.trials_path).exists()):
             runner.require_memory_for(stage.jobs)  # This refuses before anything is written.
         rerun = partial(rerun_row, sweep)
         if is_real(manifest):

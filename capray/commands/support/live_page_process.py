@@ -53,6 +53,7 @@ from capray.sweep.results import Results, parse_json_line
 from capray.sweep.run import run_one_trial
 from capray.sweep.storage.compact_rows import compact_row
 from capray.sweep.storage.manifest import Manifest
+from capray.sweep.storage.trials_file import open_trials, stored_file
 
 ALONE_S = 10.0  # a trial that takes longer is left to the sweep's engine
 # With more configurations, no trials run here, because they would take half of the sweep's time.
@@ -127,9 +128,9 @@ class LivePageRenderer:
 
     def look(self) -> None:
         """Read newly stored trials, up to `MOST_ROWS` in total."""
-        if not self.results.trials_path.exists():
+        if not stored_file(self.results.trials_path).exists():
             return
-        with self.results.trials_path.open("rb") as file:
+        with open_trials(self.results.trials_path) as file:
             file.seek(self.read_to)
             for line in file:
                 if not line.endswith(b"\n") or len(self.rows) >= MOST_ROWS:

@@ -14,6 +14,7 @@ from capray.sweep.extend_seeds import spec_with_larger_seed_count
 from capray.sweep.growth import describe_obstacle_to_growth
 from capray.sweep.provenance import changed_sources
 from capray.sweep.storage.manifest import SOURCES, Manifest, read_manifest, source_digests
+from capray.sweep.storage.trials_file import stored_file
 from capray.sweep.user_sources import MAIN_FILE
 
 
@@ -22,7 +23,7 @@ def describe_why_sweep_cannot_resume(directory: Path, manifest: Manifest) -> str
     stored = read_manifest(directory)
     if difference := describe_spec_change(stored, manifest, may_grow=True):
         return difference
-    if not (directory / "trials.jsonl").exists() or not stored.get("capray"):
+    if not stored_file(directory / "trials.jsonl").exists() or not stored.get("capray"):
         return ""  # Without provenance, `ResultsWriter` reruns some trials to check them instead.
     stored_sources = stored.get(SOURCES, {})
     changed = changed_sources(stored_sources, source_digests(manifest))

@@ -1,0 +1,60 @@
+"""Open trials.jsonl, or trials.jsonl.gz if somebody has compressed the file with gzip.
+
+Every function takes the path of the plain file, which is the one that counts if both exist. Byte
+offsets refer to the plain text, so they stay valid when a resumed sweep decompresses the file.
+"""
+
+from __future__ import annotations
+
+import gzip
+import zlib
+from functools import lru_cache
+from io import BytesIO
+from pathlib import Path
+from typing import BinaryIO
+
+from capray.atomic_write import replace_file
+from capray.errors import invalid_value
+
+BUFFER_BYTES = 32_768  # A usual line fits, so that reading it takes one system call.
+# Readers jump between rows, which gzip cannot do, so the decompressed text stays in memory.
+MOST_DECOMPRESSED_MB = 500
+
+
+def stored_file(path: Path) -> Path:
+    """Return the compressed file if only that one exists, and otherwise `path`."""
+    compressed = path.with_name(f"{path.name}.gz")
+    return compressed if not path.exists() and compressed.exists() else path
+
+
+def open_trials(path: Path) -> BinaryIO:
+    """Open the trials as plain text. Raises InputError if a compressed file is damaged or too large."""
+    stored = stored_file(path)
+    if stored == path:
+        return path.open("rb", BUFFER_BYTES)
+    status = stored.stat()
+    return BytesIO(_decompress(stored, (status.st_ino, status.st_ctime_ns, status.st_size)))
+
+
+def decompress_for_writing(path: Path) -> None:
+    """Replace a compressed file by a plain one, to which a sweep can append."""
+    if (stored := stored_file(path)) != path:
+        replace_file(path, open_trials(path).read())
+        stored.unlink()
+
+
+@lru_cache(maxsize=2)  # A comparison reads two results.
+def _decompress(path: Path, version: tuple[int, ...]) -> bytes:
+    """Return the text of a gzip file. `version` only keeps a changed file out of the cache."""
+    text = BytesIO()
+    try:
+        with gzip.open(path) as file:
+            while text.write(file.read(1_000_000)):
+                if text.tell() > MOST_DECOMPRESSED_MB * 1_000_000:
+                    accepts = (
+                        f"at most {MOST_DECOMPRESSED_MB} MB of text, so run gunzip on this file"
+                    )
+                    raise invalid_value("file", str(path), accepts)
+    except (OSError, EOFError, zlib.error) as error:
+        raise invalid_value("file", str(path), f"a complete gzip file ({error})") from None
+    return text.getvalue()
