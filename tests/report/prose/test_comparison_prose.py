@@ -201,3 +201,15 @@ def test_results_of_different_databases_are_named_after_the_databases() -> None:
     assert name_compared_results((runs[0], runs[1]), ("old", "new")) == ("etcd", "ZooKeeper")
     other = [row | {"policy": "zookeeper"} for row in rows(stale_share_ordered_during=0.1)]
     assert narrate(rows(), other).scope.startswith("This compares 5 nodes with a partition of 9 s")
+
+
+def test_a_metric_that_is_named_again_is_said_to_change_at_other_points() -> None:
+    first = [*rows(), *rows(duration="20s", lost_writes=17)]
+    worse = rows(lost_writes=8, availability_during_minority=0, stale_share_ordered_during=0.9)
+    second = [*worse, *rows(duration="20s", lost_writes=15, latency_p99_us=1800)]
+    sentences = narrate(first, second).configurations[0].sentences
+    assert "lost writes rose" in sentences[0]
+    assert set(sentences[-1].removesuffix(".").split(". ")) == {
+        "Also better: p99 latency",
+        "Better at other points: lost writes",
+    }
