@@ -12,10 +12,10 @@ from types import SimpleNamespace
 
 import pytest
 
+from capray.engines import ray_cluster
 from capray.errors import InputError
 
 ray = pytest.importorskip("ray")
-ray_cluster = pytest.importorskip("capray.engines.ray_cluster")
 PIPES = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "bufsize": 0}
 
 
@@ -185,6 +185,7 @@ main()
 """
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_a_sweep_leaves_the_environment_alone_while_ray_shuts_down(tmp_path: Path) -> None:
     """The C library's `getenv` can crash in one thread while another thread calls `setenv`."""

@@ -1,5 +1,6 @@
 """How a command ends: the status is the answer's, whoever reads it."""
 
+import gc
 import json
 import os
 import subprocess
@@ -29,6 +30,7 @@ def unread(*words: str) -> tuple[int, str]:
     return done.returncode, done.stderr
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_closed_output_pipe_does_not_change_the_exit_code(tmp_path):
     history = tmp_path / "h.jsonl"
@@ -39,6 +41,7 @@ def test_closed_output_pipe_does_not_change_the_exit_code(tmp_path):
     assert status == 1 and "Traceback" not in said and "Broken pipe" not in said
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_a_closed_pipe_does_not_hide_a_failed_expectation(tmp_path):
     story = tmp_path / "story.toml"
@@ -65,3 +68,14 @@ def test_missing_optional_dependency_names_the_extra_to_install(monkeypatch, cap
         main()
     said = "simpy is missing. Install the extra `bench` with: pip install 'capray[bench]'\n"
     assert capsys.readouterr().err.endswith(f"capray: {said}")
+
+
+@pytest.mark.parametrize("command", ["run abd --nodes 3 --rate 1", "run --nodes 0"])
+def test_main_restores_the_settings_of_the_garbage_collector(monkeypatch, capsys, command):
+    original = gc.get_threshold()
+    gc.set_threshold(54_321, 7, 9)
+    try:
+        run_cli(monkeypatch, capsys, *command.split())
+        assert gc.get_threshold() == (54_321, 7, 9)
+    finally:
+        gc.set_threshold(*original)
