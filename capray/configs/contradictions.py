@@ -35,6 +35,16 @@ def report_failover_tools(draft: Draft, tools: Collection[str], follower: str) -
         draft.ignore_replicas()
 
 
+def report_tools_beside_one_server(draft: Draft, count: int, signs: Mapping[str, str]) -> None:
+    """Report a failover tool beside a single container, whose replicas may run on other hosts.
+
+    `count` is the number of servers in the files. Call this function before `Draft.set_nodes`.
+    """
+    if count == 1 and not draft.nodes and any(one.kind == "container" for one in draft.servers):
+        for tool in find_tools(draft, signs):
+            draft.report(tool, reason=f"the files mention {tool}, but start only one server")
+
+
 def report_unlisted_servers(draft: Draft, started: int, listed: int, source: str) -> None:
     """Report that the files start more servers than the list of members in `source` has.
 

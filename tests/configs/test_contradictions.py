@@ -92,6 +92,15 @@ READ: dict[str, tuple[dict[str, str], tuple[int, dict[str, Any], list[str]]]] = 
         compose("image: mysql", "image: mysql", "image: orchestrator"),
         (2, {}, ["Orchestrator"]),
     ),
+    "Orchestrator beside one server": (
+        compose("image: mysql", "image: orchestrator"),
+        (1, {}, ["Orchestrator"]),
+    ),
+    "repmgr beside one server": (compose(repmgr("$ALL")), (1, {}, ["repmgr"])),
+    "Sentinel beside one server": (
+        compose("image: redis", "image: redis, command: redis-sentinel"),
+        (1, {}, ["Sentinel"]),
+    ),
     "Percona's Orchestrator": (PERCONA, (3, {"failover_asks_replicas": True}, ["Orchestrator"])),
     "repmgr's variables in another image": (
         compose(*[repmgr("a,b", "x/db")] * 2),
@@ -254,6 +263,7 @@ def test_the_user_can_settle_a_doubt(name: str, options: dict[str, Any], tmp_pat
     assert "failover_asks_replicas" not in config.settings
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize("host", ["z{}", "192.0.2.{}", "[2001:db8::{}]", "{}z", "$HOST{}"])
 @pytest.mark.parametrize("separator", [";", ",", ";2181 ", ";0.0.0.0:2181 ", ";localhost:2181 "])
 def test_zookeeper_servers_are_counted_in_every_spelling(

@@ -6,7 +6,11 @@ import re
 from collections.abc import Sequence
 
 from capray.configs.cluster import Draft
-from capray.configs.contradictions import find_tools, report_failover_tools
+from capray.configs.contradictions import (
+    find_tools,
+    report_failover_tools,
+    report_tools_beside_one_server,
+)
 from capray.configs.entries import Entry, Section, last_value
 from capray.configs.format import Chart, ConfigFormat, Image
 from capray.configs.topology import (
@@ -75,7 +79,9 @@ def complete_mysql(draft: Draft) -> None:
     name = draft.entry("group_replication_group_name")
     seeds = count_listed(draft.value("group_replication_group_seeds")) if name else 0
     ids = {draft.value("server_id", section=section) for section in draft.sections} - {""}
-    draft.set_nodes(max(len(draft.servers), seeds) or (len(ids) if len(ids) > 1 else 0))
+    count = max(len(draft.servers), seeds) or (len(ids) if len(ids) > 1 else 0)
+    report_tools_beside_one_server(draft, count, _FAILOVER_TOOLS)
+    draft.set_nodes(count)
     if "replication" not in draft.overridden:
         _decide_replication(draft, name)
     is_group = draft.overrides.get("replication", draft.settings.get("replication")) == "group"

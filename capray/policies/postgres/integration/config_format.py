@@ -6,7 +6,12 @@ import re
 from collections.abc import Sequence
 
 from capray.configs.cluster import Draft
-from capray.configs.contradictions import find_tools, report_failover_tools, report_unlisted_servers
+from capray.configs.contradictions import (
+    find_tools,
+    report_failover_tools,
+    report_tools_beside_one_server,
+    report_unlisted_servers,
+)
 from capray.configs.entries import Entry, Section, defaults, last_value
 from capray.configs.format import Chart, ConfigFormat, Image
 from capray.configs.parsing.bitnami import chart_section
@@ -144,6 +149,7 @@ def complete_postgres(draft: Draft) -> None:
         draft.unreadable.append("synchronous_standby_names")
         needed = 0
     count = _count_servers(draft)
+    report_tools_beside_one_server(draft, count, _FAILOVER_TOOLS)
     if not count and not draft.nodes and needed > 3:
         draft.decide("synchronous_standby_names lists all standbys")
     draft.set_nodes(count or (needed if needed > 3 else 0))

@@ -6,7 +6,12 @@ import re
 from collections.abc import Sequence
 
 from capray.configs.cluster import Draft
-from capray.configs.contradictions import find_tools, report_failover_tools, report_unlisted_servers
+from capray.configs.contradictions import (
+    find_tools,
+    report_failover_tools,
+    report_tools_beside_one_server,
+    report_unlisted_servers,
+)
 from capray.configs.entries import Entry, Section, last_value
 from capray.configs.format import Chart, ConfigFormat, Image
 from capray.configs.topology import drop_entries, report_other_clusters, separate_unlinked_servers
@@ -98,6 +103,7 @@ def _lacks_snapshots(draft: Draft, server: Section) -> bool:
 def complete_redis(draft: Draft) -> None:
     """Put one Sentinel on each node, and give surplus Sentinels nodes of their own."""
     servers, sentinels = _count(draft)
+    report_tools_beside_one_server(draft, servers, _FAILOVER_TOOLS)
     if draft.set_nodes(max(servers, sentinels) if servers else 0) and sentinels > servers:
         draft.settings["sentinel_only"] = list(range(servers, sentinels))
     if draft.value("appendfsync").lower() == "no" and parse_boolean(draft.value("appendonly")):
