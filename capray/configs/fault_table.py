@@ -59,7 +59,7 @@ class FaultTable(NamedTuple):
             reduced the worst harm when the faults were rerun.
         config: What was read from the cluster's files, if the cluster came from files.
         has_advice: False if the user has asked for the table alone, so that no change was tried.
-        rows_with_racks: If the placement of replicas ignores the sites, their rows without that flaw.
+        rows_with_racks: If racks are missing, the rows of the sites in a rerun with racks.
     """
 
     scenario: Scenario
@@ -77,8 +77,9 @@ class FaultTable(NamedTuple):
     def manual_promotion_loss_us(self) -> int | None:
         """The period whose writes are lost if an operator replaces an isolated leader by hand.
 
-        These are the writes that the leader acknowledges in isolation, because no follower outside its
-        site has them. The result is None if the cluster fails over by itself or has nothing to promote.
+        These are the writes that the leader acknowledges in isolation, because no follower outside
+        its site has them. The result is None if the cluster fails over by itself or has nothing to
+        promote.
         """
         row = next((row for row in self.rows if row.fault.fault.get("shape") == LEADER_ALONE), None)
         has_follower = len(self.scenario.placement("k0")) > 1

@@ -53,13 +53,13 @@ def simulate(monkeypatch):
     monkeypatch.setattr(fault_table, "seed_count", lambda nodes: 1)
     monkeypatch.setattr(fault_table, "planned_faults", lambda *_: [])
 
-    def build(*endings: str, with_advice: bool = False, zones=0, **cluster) -> FaultTable:
+    def build(*endings: str, with_advice: bool = False, zones=0, keys=1, **cluster) -> FaultTable:
         def selected(*arguments):
             return [fault for fault in usual_faults(*arguments) if fault.name.endswith(endings)]
 
         monkeypatch.setattr(fault_table, "usual_faults", selected)
         config = ClusterConfig(**cluster)
-        raw = config.scenario(zones=zones)
+        raw = config.scenario(zones=zones, workload={"keys": keys})
         with Engine(EngineConfig(engine="local"), "config") as engine:
             return build_fault_table(
                 raw, 0, engine, lambda *_: None, config, with_advice=with_advice
@@ -168,8 +168,10 @@ def test_sides_that_write_different_keys_are_no_split_brain():
 
 @pytest.mark.extended
 def test_two_racks_confirm_no_limit_although_some_keys_keep_working(simulate):
-    table = simulate("rack is lost", policy="cassandra", nodes=4, settings=RING | {"racks": 2})
-    assert any(0.2 < trial["availability_during"] for trial in table.worst.all_trials)
+    table = simulate(
+        "rack is lost", keys=8, policy="cassandra", nodes=4, settings=RING | {"racks": 2}
+    )
+    assert all(trial["availability_during"] > 0.05 for trial in table.worst.all_trials)
     [violation] = table.violations(ANY_FAILOVER)
     assert "writes fail for as long as the fault lasts when a rack is lost" in violation
     assert "Use three" in describe.remedies(table._replace(has_advice=True))[0]
