@@ -142,6 +142,7 @@ def caveats(table: FaultTable) -> list[str]:
         )
     sentences.append(max(row.unfinished_restart for row in table.rows))
     sentences += _describe_unsettled_trials(table.rows)
+    sentences.append(_describe_first_trial_notes(table.rows))
     sentences += [_describe_manual_promotion(table), _describe_risk(table, UNEXPIRED_TIMEOUT)]
     if not table.worst.outcome.lost_us:
         sentences.append(_describe_risk(table, POWER_FAILURE))
@@ -166,6 +167,15 @@ def _describe_worst_case(row: FaultRow) -> str:
         return ""
     condition = case.condition and f", if {case.condition}"
     return f"The worst {row.fault.site} to lose has {_name_nodes(case.nodes)}{condition}."
+
+
+def _describe_first_trial_notes(rows: Sequence[FaultRow]) -> str:
+    """Return the database's notes on the first trial that has any, such as on expired hints."""
+    for row in rows:
+        for trial in row.all_trials:
+            if notes := trial.get("trial_notes"):
+                return f"In a trial in which {row.fault.name}: {' '.join(notes)}"
+    return ""
 
 
 def _name_nodes(nodes: Sequence[int]) -> str:
@@ -492,9 +502,11 @@ def used_settings(config: ClusterConfig) -> list[tuple[str, str]]:
 
 def _format_setting(name: str, value: object) -> str:
     """Format a value so that the numbers of nodes do not read as a count."""
-    if (
-        not (isinstance(value, list) and value and isinstance(value[0], int))
-        or name == "priorities"
+    if not (isinstance(value, list) and value and isinstance(value[0], int)) or name in (
+        "priorities",
+        "replication_factor",
+        "datacenters",
+        "racks",
     ):
         return format_value(value)
     return _name_nodes(value)

@@ -205,6 +205,7 @@ def measure_fault_trial(scenario: Scenario, record: Record) -> dict[str, Any]:
     - `write_time_by_side_us`: for how much of the fault each side went on acknowledging writes.
     - `unfinished_restart`: a sentence on a rolling restart that did not finish, or "".
     - `known_differences`: notes on the cases in which real servers differ from this trial.
+    - `trial_notes`: the database's own notes, such as that a repair is needed.
     - The flags of `find_lasting_harms`.
     """
     metrics, window = measure(record), record.faults[0]
@@ -232,6 +233,7 @@ def measure_fault_trial(scenario: Scenario, record: Record) -> dict[str, Any]:
         "known_differences": profile_of(scenario.policy_class).describe_known_differences(
             scenario.policy_settings, record
         ),
+        "trial_notes": scenario.profile.trial_notes(scenario.policy_settings, record),
         "writes_before": earlier > 0,
         "loses_all_writes": not window.groups and 0 < earlier <= (metrics["lost_writes"] or 0),
         "writes_resume": any(late_us <= at < end_us for at in serving)

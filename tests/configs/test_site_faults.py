@@ -156,6 +156,13 @@ def test_the_follower_that_crashes_holds_the_key():
     assert crash.fault["nodes"][0] in scenario.placement("k0")[1:]
 
 
+def test_the_table_asks_for_a_repair_if_a_replica_gets_no_hints(simulate):
+    table = simulate(
+        "replica crashes", policy="cassandra", nodes=2, settings={"hinted_handoff": False}
+    )
+    assert "repair" in " ".join(describe.caveats(table))
+
+
 def test_sides_that_write_different_keys_are_no_split_brain():
     fault = {"shape": "0|1", "at": "1s", "for": "2s"}
     raw = {"policy": "cassandra", "nodes": 2, "duration": "3s", "quiet": "0s", "faults": [fault]}
