@@ -15,5 +15,5 @@ NODE_CLIENT_SETTINGS = {
     if (settings := getattr(profile.part("unused_settings"), "NODE_CLIENT_SETTINGS", ()))
 }
 POSTGRES_SERVER_RULES = SERVER_RULES
-(IDEMPOTENCE_RULE,) = POLICY_RULES["kafka"]
+(IDEMPOTENCE_RULE,) = LIBRARY_RULES["kafka"]
 (NEAREST_MEMBER_RULE,) = POLICY_RULES["mongodb"]
