@@ -161,8 +161,10 @@ def test_a_trial_loses_no_further_write_if_it_runs_until_it_has_settled() -> Non
 
 def test_cassandra_with_three_replicas_is_near_the_value_for_random_placement() -> None:
     """Two of five nodes hold two of a key's three replicas in 3 of the 10 possible placements."""
-    [store] = [store for store in summary().stores if store.label == CASSANDRA_RF3]
-    assert [side.answered for side in store.sides] == pytest.approx([0.3, 0.7], abs=0.05)
+    [configuration] = [
+        configuration for configuration in summary().stores if configuration.label == CASSANDRA_RF3
+    ]
+    assert [side.answered for side in configuration.sides] == pytest.approx([0.3, 0.7], abs=0.05)
 
 
 def test_synchronous_patroni_serves_a_commit_that_timed_out_and_then_discards_it() -> None:

@@ -146,8 +146,8 @@ def _summarize_sides(answer: Recommendation, trials: CandidateTrials) -> Partiti
             "shape": fault.shape,
         }
         row = {**trials.rows[line.number][answer.seed], **place}
-        cut = summarize_partition(
+        summary = summarize_partition(
             [row], scenario.nodes, str(place["duration"]), scenario.workload.deadline_us
         )
-        stores += cut.stores
-    return cut._replace(stores=tuple(stores))
+        stores += summary.stores
+    return summary._replace(stores=tuple(stores))

@@ -55,7 +55,7 @@ class RecommendationText:
         areas = "zones" if all(item.has_zones for item in scenarios) else "regions"
         where = f" in {_join_with_or(regions)} {areas}" if max(regions) > 1 else ""
         has_leader = scenarios[0].policy_class.has_leader
-        faults = [fear.describe(has_leader) for fear in self.found.trials.question.fears]
+        faults = [fault.describe(has_leader) for fault in self.found.trials.question.fears]
         faults = faults or ["the faults in the scenario file occur"]
         return f"{join_names(list(stores))} on {sizes} simulated nodes{where}. In each trial, {join_names(faults)}"
 
@@ -249,8 +249,8 @@ class RecommendationText:
         ]
         more = [f"{len(values) - MOST_SAME} more"] if len(values) > MOST_SAME + 1 else []
         some = join_names([*values[:MOST_SAME], *more] if more else values)
-        fears = len(self.found.trials.question.fears)
-        faults = "this fault" if fears == 1 else "these faults"
+        count = len(self.found.trials.question.fears)
+        faults = "this fault" if count == 1 else "these faults"
         sentence = f"For {' / '.join(names)}, the values {some} performed equally under {faults}."
         safer = any(is_safer(first, candidate) for candidate in same)
         return (

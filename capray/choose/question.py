@@ -129,24 +129,24 @@ def fill_question_defaults(question: TuningQuestion) -> TuningQuestion:
     calm = [
         _baseline_scenario(cluster._replace(fears=()), cluster.stores[0]) for cluster in singles
     ]
-    fears = question.fears
+    faults = question.fears
     zones = all(cluster.zones for cluster in calm)
     regions = all(cluster.regions and not cluster.has_zones for cluster in calm)
-    if not fears and not any(cluster.raw.get("faults") for cluster in singles):
+    if not faults and not any(cluster.raw.get("faults") for cluster in singles):
         sizes = {cluster.nodes for cluster in calm}
-        fears = tuple(default_fault_profiles(regions, bool(question.beside), sizes, zones))
-    if not regions and (fear := next((it for it in fears if "region" in it.name), None)):
+        faults = tuple(default_fault_profiles(regions, bool(question.beside), sizes, zones))
+    if not regions and (fault := next((it for it in faults if "region" in it.name), None)):
         raise invalid_value(
             "fault",
-            fear.name,
+            fault.name,
             "a cluster with regions, from --link wan-3dc or from a scenario file",
         )
     plain = [
-        _baseline_scenario(cluster._replace(fears=fears), cluster.stores[0]) for cluster in singles
+        _baseline_scenario(cluster._replace(fears=faults), cluster.stores[0]) for cluster in singles
     ]
     rate = REQUESTS * 1e6 / max(cluster.nodes * cluster.load_us for cluster in plain)
     first, *beside = (
-        _at_rate(cluster._replace(fears=fears), rate) for cluster in (question, *question.beside)
+        _at_rate(cluster._replace(fears=faults), rate) for cluster in (question, *question.beside)
     )
     return first._replace(beside=tuple(beside))
 
@@ -475,5 +475,5 @@ def format_run_command(question: TuningQuestion, setting: Candidate, seed: int) 
     words = ["capray", "run", *question.typed]
     words += ["--policy", setting.policy] if setting.policy != question.raw.get("policy") else []
     words += [word for pair in setting.typed for word in ("--set", pair)]
-    words += [word for fear in question.fears for word in ("--fault", fear.typed)]
+    words += [word for fault in question.fears for word in ("--fault", fault.typed)]
     return shlex.join([*words, "--seed", str(seed)])

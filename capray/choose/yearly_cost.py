@@ -27,14 +27,14 @@ LOST_NEAR = "lost_writes_near_{}"  # The column of the writes lost around a faul
 
 def validate_frequencies(fears: Sequence[FaultProfile]) -> None:
     """Raise InputError if only some faults have a frequency, or if `slow-disk` has one."""
-    with_frequency = [fear for fear in fears if fear.a_year]
-    continuous = next((fear for fear in with_frequency if fear.name == "slow-disk"), None)
+    with_frequency = [fault for fault in fears if fault.a_year]
+    continuous = next((fault for fault in with_frequency if fault.name == "slow-disk"), None)
     if continuous is not None:
         raise invalid_value(
             "fault", continuous.name, "no frequency, because its disks stall throughout the trial"
         )
     if 0 < len(with_frequency) < len(fears):
-        missing = next(fear.name for fear in fears if not fear.a_year)
+        missing = next(fault.name for fault in fears if not fault.a_year)
         raise invalid_value(
             "fault",
             missing,
@@ -61,12 +61,12 @@ def add_yearly_cost(row: Row, fears: Sequence[FaultProfile]) -> Row:
     row is returned unchanged. A single fault gets no weighted fraction, because its frequency cannot
     change which configuration is best.
     """
-    if not fears or not all(fear.a_year for fear in fears):
+    if not fears or not all(fault.a_year for fault in fears):
         return row
     downtime_us = correct_us = total_us = 0.0
-    for number, fear in enumerate(fears, 1):
+    for number, fault in enumerate(fears, 1):
         phase = f"during_{number}" if len(fears) > 1 else "during"
-        weight = fear.a_year * fear.us
+        weight = fault.a_year * fault.us
         answered, reads = (row[f"availability_{phase}{kind}"] or 0.0 for kind in ("", "_read"))
         read_share = row[f"operations_{phase}_read"] / max(1, row[f"operations_{phase}"])
         stale = (row.get(f"stale_share_ordered_{phase}") or 0.0) * reads * read_share

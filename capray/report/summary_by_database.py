@@ -183,13 +183,15 @@ class PartitionSummary(NamedTuple):
     @property
     def workload(self) -> str:
         """The workload, or an empty string if it is unknown or differs between configurations."""
-        workloads = {store.workload for store in self.stores}
+        workloads = {configuration.workload for configuration in self.stores}
         return workloads.pop() if len(workloads) == 1 else ""
 
     @property
     def sides(self) -> tuple[int, ...]:
         """The node count of each side, or an empty tuple if the configurations' sides differ."""
-        sizes = {tuple(side.machines for side in store.sides) for store in self.stores}
+        sizes = {
+            tuple(side.machines for side in configuration.sides) for configuration in self.stores
+        }
         return sizes.pop() if len(sizes) == 1 else ()
 
     @property
@@ -198,7 +200,7 @@ class PartitionSummary(NamedTuple):
 
         If the configurations have different faults, the phrase says only that.
         """
-        own = {store.broke for store in self.stores}
+        own = {configuration.broke for configuration in self.stores}
         return own.pop() if len(own) == 1 else "different faults for each configuration"
 
     @property
@@ -207,9 +209,9 @@ class PartitionSummary(NamedTuple):
 
         The partition must have outlasted the clients' timeout. Some configurations must have given
         up consistency and others availability, so variations of one choice are not enough."""
-        both_choices = len({store.truth is False for store in self.stores}) == 2
+        both_choices = len({configuration.truth is False for configuration in self.stores}) == 2
         tested = self.forced and both_choices and self.sides != (self.nodes,)
-        return tested and not any(store.group == BOTH for store in self.stores)
+        return tested and not any(configuration.group == BOTH for configuration in self.stores)
 
 
 def rows_of_point(rows: Sequence[Row], nodes: int, length: str) -> list[Row]:
@@ -241,17 +243,21 @@ def summarize_partition(
         row["label"]: row["duration_us"]
         for row in sorted(lossy, key=lambda row: -row["duration_us"])
     }
-    stores = [
+    configurations = [
         _summarize_configuration(
             [row for row in point_rows if row["label"] == label], name
         )._replace(first_loss_us=first_losses.get(label))
         for label, name in names_by_label(point_rows).items()
     ]
     if any(row.get(f"{AXIS_PREFIX}label") for row in point_rows):
-        stores.sort(key=lambda store: GROUPS.index(store.group))  # Swept values keep their order.
+        configurations.sort(
+            key=lambda configuration: GROUPS.index(configuration.group)
+        )  # Swept values keep their order.
     else:
-        stores.sort(key=worst_first)
-    shown_losses = {store.label for store in stores if store.group == LOST}
+        configurations.sort(key=worst_first)
+    shown_losses = {
+        configuration.label for configuration in configurations if configuration.group == LOST
+    }
     other_losses = (
         row for row in filter(has_lost_writes, rows) if row["label"] not in shown_losses
     )
@@ -261,7 +267,7 @@ def summarize_partition(
         nodes,
         length if lasted else "",
         lasted > deadline_us,
-        tuple(stores),
+        tuple(configurations),
         tuple(sorted({row["nodes"] for row in rows} - {nodes})),
         any(row.get("real_server") for row in point_rows),
         any(row["duration"] != length for row in partitioned),
@@ -370,7 +376,7 @@ def _summarize_configuration(rows: Sequence[Row], name: str) -> DatabaseSummary:
         stale_shares = ()
     if not any(map(is_loss_measurable, rows)):
         lost_counts = lost_times_us = ()
-    store = DatabaseSummary(
+    configuration = DatabaseSummary(
         label=str(rows[0]["label"]),
         name=name,
         policy=str(rows[0].get("policy", "")),
@@ -400,18 +406,18 @@ def _summarize_configuration(rows: Sequence[Row], name: str) -> DatabaseSummary:
         discarded_counts=_values(rows, "discarded_writes"),
         availabilities=_values(rows, "availability_during"),
     )
-    return store._replace(missing=_describe_omitted_trials(store))
+    return configuration._replace(missing=_describe_omitted_trials(configuration))
 
 
-def _describe_omitted_trials(store: DatabaseSummary) -> tuple[tuple[str, str], ...]:
+def _describe_omitted_trials(configuration: DatabaseSummary) -> tuple[tuple[str, str], ...]:
     """Return each metric that only some trials have, with a clause that says how many lack it."""
     averaged = {
-        "availability": min((side.values for side in store.sides), key=len),
-        "stale reads": store.stale_shares,
-        "lost writes": store.lost_counts,
-        "RPO": store.lost_times_us,
+        "availability": min((side.values for side in configuration.sides), key=len),
+        "stale reads": configuration.stale_shares,
+        "lost writes": configuration.lost_counts,
+        "RPO": configuration.lost_times_us,
     }
-    trials = store.trials
+    trials = configuration.trials
     return tuple(
         (metric, f"the mean omits {trials - len(own)} of {trials} trials without a value")
         for metric, own in averaged.items()

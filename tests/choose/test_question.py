@@ -32,11 +32,11 @@ from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
 
 
-def asked(store: str, fear: str = "crash", **raw: object) -> TuningQuestion:
-    return TuningQuestion((store,), {"nodes": 3, **raw}, fears=(parse_fault_profile(fear),))
+def asked(store: str, fault: str = "crash", **raw: object) -> TuningQuestion:
+    return TuningQuestion((store,), {"nodes": 3, **raw}, fears=(parse_fault_profile(fault),))
 
 
-# ---- fears ---------------------------------------------------------------------------------------
+# ---- faults --------------------------------------------------------------------------------------
 def test_faults_are_scheduled_in_sequence_and_the_trial_outlasts_them():
     raw = apply_fault_profiles(
         {"nodes": 3, "duration": "1s"},
@@ -50,10 +50,10 @@ def test_faults_are_scheduled_in_sequence_and_the_trial_outlasts_them():
 
 @pytest.mark.parametrize("name", [name for name, it in KINDS.items() if it.usual_us])
 def test_every_fault_profile_builds_a_valid_scenario(name):
-    fear = parse_fault_profile(f"{name}=2s/month")
-    assert fear.a_year == 12 and fear.typed == f"{name}=2s" and "2 s" in fear.said(True)
+    fault = parse_fault_profile(f"{name}=2s/month")
+    assert fault.a_year == 12 and fault.typed == f"{name}=2s" and "2 s" in fault.said(True)
     areas = {"zones": 3} if "zone" in name else {"link": "wan-3dc"}
-    scenario = from_dict(apply_fault_profiles({"policy": "redis", "nodes": 3, **areas}, [fear]))
+    scenario = from_dict(apply_fault_profiles({"policy": "redis", "nodes": 3, **areas}, [fault]))
     assert bool(scenario.faults) != (name == "slow-disk")
 
 
@@ -74,15 +74,15 @@ def test_slow_disk_fault_keeps_an_explicit_client_deadline():
 
 
 def test_yearly_cost_weights_each_fault_by_its_frequency():
-    fears = [parse_fault_profile("region-cut=10min/year"), parse_fault_profile("pause=10s/month")]
+    faults = [parse_fault_profile("region-cut=10min/year"), parse_fault_profile("pause=10s/month")]
     row = {"availability_during_1": 0.5, "availability_during_2": 1.0}
     row |= {f"availability_during_{i}_read": 1.0 for i in (1, 2)}
     row |= {f"operations_during_{i}": 10 for i in (1, 2)}
     row |= {f"operations_during_{i}_read": 5 for i in (1, 2)}
-    found = add_yearly_cost(row | {"stale_share_ordered_during_2": 0.4}, fears)
+    found = add_yearly_cost(row | {"stale_share_ordered_during_2": 0.4}, faults)
     assert found["no_answer_a_year_us"] == 300e6  # half of ten minutes, once
     assert found["right_a_year"] == pytest.approx((600 * 0.5 + 120 * 0.8) / 720)
-    assert add_yearly_cost(row, fears[:1] + [parse_fault_profile("pause")]) is row
+    assert add_yearly_cost(row, faults[:1] + [parse_fault_profile("pause")]) is row
 
 
 # ---- settings ------------------------------------------------------------------------------------
@@ -191,7 +191,7 @@ def test_large_cluster_gets_a_lower_request_rate_shown_in_the_run_command():
 
 def test_default_faults_are_leader_isolation_host_crash_and_pause():
     question = TuningQuestion(("etcd",), {"nodes": 3})
-    assert [fear.name for fear in fill_question_defaults(question).fears] == [
+    assert [fault.name for fault in fill_question_defaults(question).fears] == [
         "isolate-leader",
         "crash-host",
         "pause",
@@ -288,11 +288,11 @@ def test_the_frequency_of_a_single_fault_does_not_change_the_score():
 
 
 def test_lost_writes_count_with_the_frequency_of_their_own_fault():
-    fears = [parse_fault_profile("pause=1s/day"), parse_fault_profile("leader-cut=10s/year")]
+    faults = [parse_fault_profile("pause=1s/day"), parse_fault_profile("leader-cut=10s/year")]
     raw = {"policy": "redis", "nodes": 3, "settings": {"down_after": "2s"}, "workload": {"rate": 3}}
-    scenario = from_dict(apply_fault_profiles(raw, fears))
+    scenario = from_dict(apply_fault_profiles(raw, faults))
     row = measure_candidate_trial(scenario, simulate(scenario))
     assert row["lost_writes_near_2"] == row["lost_writes"] > 0
-    harmless = add_yearly_cost({**row, "lost_writes_near_2": 0}, fears)
-    cost = correct_answer_share(harmless) - correct_answer_share(add_yearly_cost(row, fears))
+    harmless = add_yearly_cost({**row, "lost_writes_near_2": 0}, faults)
+    cost = correct_answer_share(harmless) - correct_answer_share(add_yearly_cost(row, faults))
     assert cost == pytest.approx(row["lost_writes"] / row["operations_during_2"] * 10 / 375.25)

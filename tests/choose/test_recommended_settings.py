@@ -81,7 +81,7 @@ def test_scenario_files_with_fixed_latencies_are_also_compared_under_jitter(tmp_
         link = f'link = {{ regions = [["0ms", "{far}"], ["{far}", "0ms"]] }}'
         (tmp_path / f"{name}.toml").write_text(f'policy = "zookeeper"\n{link}\n')
     question = ask(str(tmp_path / "near.toml"), str(tmp_path / "far.toml"))
-    assert [fear.name for fear in question.fears] == ["crash-region"]
+    assert [fault.name for fault in question.fears] == ["crash-region"]
     calm = raced(question, lambda own: candidate_row(0.9 if own["cluster"] == "near" else 0.5))
     answer = build_recommendation(*calm)
     assert (

@@ -206,12 +206,12 @@ class LessonAnimation:
 
     def _store(self, picture: LessonFrame, number: int) -> str:
         """Draw the nodes of one database in a row, grouped by their side of the partition."""
-        store = self.stores[number]
-        animation, out = store["film"], Drawing(self.panel, self.colours)
+        configuration = self.stores[number]
+        animation, out = configuration["film"], Drawing(self.panel, self.colours)
         xs, cut = _places(animation, self.panel)
         if not any(fault["groups"] and fault["at"] <= picture.at for fault in animation["faults"]):
             cut = None
-        out.text(0, store["title"], 17 if self.wide else 15.5, weight=700, down=20)
+        out.text(0, configuration["title"], 17 if self.wide else 15.5, weight=700, down=20)
         if cut is None:
             out.path(f"M{xs[0]:.0f} {LINE}H{xs[-1]:.0f}", "missing", 3)
         else:

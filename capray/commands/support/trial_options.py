@@ -230,15 +230,18 @@ def _table(raw: dict[str, Any], name: str) -> dict[str, Any]:
     return table
 
 
-def _faults(shape: str, cut: FaultOptions, seed: int) -> list[dict[str, Any]]:
+def _faults(shape: str, fault_options: FaultOptions, seed: int) -> list[dict[str, Any]]:
     """Translate `--partition` and its related options into a scenario's list of faults."""
     if shape == "none":
         return []
-    at, length = AT if cut.at is None else cut.at, FOR if cut.lasts is None else cut.lasts
+    at, length = (
+        AT if fault_options.at is None else fault_options.at,
+        FOR if fault_options.lasts is None else fault_options.lasts,
+    )
     us = _length_us(length, seed)
     if us == 0:
         raise invalid_value("for", length, "a duration above 0, or --partition none")
-    when = {"at_us": duration_us(at, "at"), "for_us": us, "on": cut.on or ""}
+    when = {"at_us": duration_us(at, "at"), "for_us": us, "on": fault_options.on or ""}
     return [{"kind": "partition", "shape": shape, **when}]
 
 
@@ -261,30 +264,38 @@ def _require_regions(raw: dict[str, Any], fault: str) -> None:
         raise invalid_value("fault", fault, "a cluster with regions, so add --link wan-3dc")
 
 
-def _with_named_faults(raw: dict[str, Any], cut: FaultOptions, seed: int) -> dict[str, Any]:
+def _with_named_faults(
+    raw: dict[str, Any], fault_options: FaultOptions, seed: int
+) -> dict[str, Any]:
     """Return scenario data with the faults of `--fault`, timed by `--at` and `--for`.
 
     `--for` applies to each fault that has no duration of its own.
     """
-    if cut.shape is not None:
-        raise invalid_value("fault", " ".join(cut.fears), "no --partition at the same time")
-    faults = [parse_fault_profile(text) for text in cut.fears]
+    if fault_options.shape is not None:
+        raise invalid_value(
+            "fault", " ".join(fault_options.fears), "no --partition at the same time"
+        )
+    faults = [parse_fault_profile(text) for text in fault_options.fears]
     if regional := next((fault.name for fault in faults if "region" in fault.name), None):
         _require_regions(raw, regional)
-    if cut.lasts is not None:
-        us = _length_us(cut.lasts, seed)
+    if fault_options.lasts is not None:
+        us = _length_us(fault_options.lasts, seed)
         if us == 0:
-            raise invalid_value("for", cut.lasts, "a duration above 0")
+            raise invalid_value("for", fault_options.lasts, "a duration above 0")
         timed = [
             position
-            for position, text in enumerate(cut.fears)
+            for position, text in enumerate(fault_options.fears)
             if "=" not in text.partition(",")[0] and not faults[position].own_timing
         ]
         if not timed:
             reason = faults[0].own_timing or "every --fault has its own duration"
-            raise invalid_value("for", cut.lasts, f"no value here, because {reason}")
+            raise invalid_value("for", fault_options.lasts, f"no value here, because {reason}")
         for position in timed:
             faults[position] = faults[position]._replace(us=us)
-    if cut.at is not None and all(fault.name == "slow-disk" for fault in faults):
-        raise invalid_value("at", cut.at, f"no value here, because {faults[0].own_timing}")
-    return apply_fault_profiles(raw, faults, duration_us(AT if cut.at is None else cut.at, "at"))
+    if fault_options.at is not None and all(fault.name == "slow-disk" for fault in faults):
+        raise invalid_value(
+            "at", fault_options.at, f"no value here, because {faults[0].own_timing}"
+        )
+    return apply_fault_profiles(
+        raw, faults, duration_us(AT if fault_options.at is None else fault_options.at, "at")
+    )

@@ -96,32 +96,36 @@ def build_sweep_columns(cut: PartitionSummary, between: str = " |") -> list[Swee
     return [*_availability_columns(cut, between), *_consistency_columns(cut)]
 
 
-def _listed(cut: PartitionSummary) -> list[DatabaseSummary]:
+def _listed(summary: PartitionSummary) -> list[DatabaseSummary]:
     """Return the configurations that the table has room for."""
-    groups = ([store for store in cut.stores if store.group == group] for group in GROUPS)
-    return [store for members in groups for store in members[:MOST]]
+    groups = (
+        [configuration for configuration in summary.stores if configuration.group == group]
+        for group in GROUPS
+    )
+    return [configuration for members in groups for configuration in members[:MOST]]
 
 
-def _availability_columns(cut: PartitionSummary, between: str) -> list[SweepColumn]:
+def _availability_columns(summary: PartitionSummary, between: str) -> list[SweepColumn]:
     """Return a column for each side, or a single column if the configurations' sides differ."""
     shares = {
-        store.label: [_format_share(side.values) for side in store.sides] for store in cut.stores
+        configuration.label: [_format_share(side.values) for side in configuration.sides]
+        for configuration in summary.stores
     }
     ranges = {
-        store.label: [format_share_range(side.values) for side in store.sides]
-        for store in cut.stores
+        configuration.label: [format_share_range(side.values) for side in configuration.sides]
+        for configuration in summary.stores
     }
-    if len(cut.sides) < 2:
+    if len(summary.sides) < 2:
         cells = {label: f"{between} ".join(own) for label, own in shares.items()}
         spreads = {
             label: f"{between} ".join(text or mean for text, mean in zip(own, shares[label]))
             for label, own in ranges.items()
             if any(own)
         }
-        below = "overall" if cut.sides else "by side"
+        below = "overall" if summary.sides else "by side"
         return [SweepColumn("Availability", below, cells, ranges=spreads)]
-    names = [format_count(nodes, "node") for nodes in cut.sides]
-    if len(names) == 2 and cut.sides[0] < cut.sides[1]:
+    names = [format_count(nodes, "node") for nodes in summary.sides]
+    if len(names) == 2 and summary.sides[0] < summary.sides[1]:
         names = ["minority", "majority"]
     return [
         SweepColumn(
@@ -134,15 +138,15 @@ def _availability_columns(cut: PartitionSummary, between: str) -> list[SweepColu
     ]
 
 
-def _consistency_columns(cut: PartitionSummary) -> list[SweepColumn]:
-    stores = cut.stores
+def _consistency_columns(summary: PartitionSummary) -> list[SweepColumn]:
+    configurations = summary.stores
 
     def column(
         below: str,
         values: Callable[[DatabaseSummary], Sequence[float]],
         show: Callable[[float], str],
     ) -> SweepColumn:
-        by_label = {store.label: values(store) for store in stores}
+        by_label = {configuration.label: values(configuration) for configuration in configurations}
         cells = {label: show(fmean(own)) if own else UNKNOWN for label, own in by_label.items()}
         ranges = {
             label: format_share_range(own) if show is percent else format_range(own, show)
@@ -150,18 +154,30 @@ def _consistency_columns(cut: PartitionSummary) -> list[SweepColumn]:
         }
         return SweepColumn("", below, cells, True, ranges)
 
-    table = [column("reads", lambda store: store.stale_shares, percent)._replace(above="Stale")]
-    if any(store.lost_writes or store.overwrites for store in stores):
-        lost = [column("count", lambda store: store.lost_counts, format_mean_count)]
-        for store in stores:
-            if store.overwrites:
-                lost[0].cells[store.label] += "*"
-        if any(store.lost_time_us for store in stores):  # Earlier releases stored only the count.
-            lost.append(column("RPO", lambda store: store.lost_times_us, _format_lost_time))
+    table = [
+        column("reads", lambda configuration: configuration.stale_shares, percent)._replace(
+            above="Stale"
+        )
+    ]
+    if any(
+        configuration.lost_writes or configuration.overwrites for configuration in configurations
+    ):
+        lost = [column("count", lambda configuration: configuration.lost_counts, format_mean_count)]
+        for configuration in configurations:
+            if configuration.overwrites:
+                lost[0].cells[configuration.label] += "*"
+        if any(
+            configuration.lost_time_us for configuration in configurations
+        ):  # Earlier releases stored only the count.
+            lost.append(
+                column("RPO", lambda configuration: configuration.lost_times_us, _format_lost_time)
+            )
         table += [*lost[:-1], lost[-1]._replace(above="Lost writes")]
     verdicts = {
-        store.label: f"{store.linearizable} of {store.checked}" if store.checked else UNKNOWN
-        for store in stores
+        configuration.label: f"{configuration.linearizable} of {configuration.checked}"
+        if configuration.checked
+        else UNKNOWN
+        for configuration in configurations
     }
     return [*table, SweepColumn("Linearizable", "trials", verdicts)]
 
@@ -186,10 +202,12 @@ def _column_widths(table: Sequence[SweepColumn]) -> list[int]:
     return widths
 
 
-def _format_rows(cut: PartitionSummary, table: Sequence[SweepColumn], width: int) -> Iterator[Text]:
+def _format_rows(
+    summary: PartitionSummary, table: Sequence[SweepColumn], width: int
+) -> Iterator[Text]:
     """Yield the table. A long name continues beside the ranges, or else gets a line of its own."""
     widths = _column_widths(table)
-    longest = max(len(store.name) for store in cut.stores) + 2
+    longest = max(len(configuration.name) for configuration in summary.stores) + 2
     named = max(0, min(longest, width - sum(widths)))
     above = below = ""
     for index, column in enumerate(table):
@@ -198,39 +216,43 @@ def _format_rows(cut: PartitionSummary, table: Sequence[SweepColumn], width: int
         below += column.below.rjust(end - len(below))
     yield from (Text(line, TERMINAL["faint"]) for line in (above, below))
     for heading_text in GROUPS:
-        stores = [store for store in cut.stores if store.group == heading_text]
-        if stores:
+        configurations = [
+            configuration for configuration in summary.stores if configuration.group == heading_text
+        ]
+        if configurations:
             yield Text(heading_text, TERMINAL["answer"])
-        for store in stores[:MOST]:
-            first, *rest = wrap_line(f"  {store.name}", named)
+        for configuration in configurations[:MOST]:
+            first, *rest = wrap_line(f"  {configuration.name}", named)
             names = [first, *(f"  {line}" for line in rest), ""]
             if len(rest) > 1 or max(map(len, names)) > named:
-                yield from map(Text, wrap_line(f"  {store.name}", width))
+                yield from map(Text, wrap_line(f"  {configuration.name}", width))
                 names = ["", ""]
             cells = [TableCell(names[0])]
             for column in table:
-                cell = column.cells[store.label]
+                cell = column.cells[configuration.label]
                 stands_out = column.is_anomaly and cell not in ("0", "0%", "0 s", UNKNOWN)
                 cells.append(TableCell(cell, TERMINAL["stale"] if stands_out else ""))
-            ranges = [TableCell(it.ranges.get(store.label, ""), TERMINAL["faint"]) for it in table]
+            ranges = [
+                TableCell(it.ranges.get(configuration.label, ""), TERMINAL["faint"]) for it in table
+            ]
             second = [TableCell(names[1]), *ranges]
             rows = [cells, second] if any(it.text for it in second) else [cells]
             # The widths include the gaps, because they must also fit the headings.
             yield from DisplayTable(
                 rows, align="<>", gaps=[0] * len(cells), min_widths=(named, *widths)
             ).styled_lines()
-        if len(stores) > MOST:
-            yield Text(f"  and {len(stores) - MOST:,} more", TERMINAL["faint"])
+        if len(configurations) > MOST:
+            yield Text(f"  and {len(configurations) - MOST:,} more", TERMINAL["faint"])
 
 
-def _describe_shortest_losses(cut: PartitionSummary) -> Iterator[str]:
+def _describe_shortest_losses(summary: PartitionSummary) -> Iterator[str]:
     """Yield a sentence about the shortest partitions that lost writes, if the sweep has several."""
     firsts = [
-        f"{format_duration(store.first_loss_us)} for {store.name}"
-        for store in _listed(cut)
-        if store.first_loss_us
+        f"{format_duration(configuration.first_loss_us)} for {configuration.name}"
+        for configuration in _listed(summary)
+        if configuration.first_loss_us
     ]
-    if firsts and cut.has_other_durations:
+    if firsts and summary.has_other_durations:
         yield f"The shortest of this sweep's partitions that lost a write: {'; '.join(firsts)}."
 
 
@@ -239,34 +261,36 @@ def _has_ranges(table: Sequence[SweepColumn]) -> bool:
 
 
 def _footnotes(
-    cut: PartitionSummary, table: Sequence[SweepColumn], hides_ranges: bool
+    summary: PartitionSummary, table: Sequence[SweepColumn], hides_ranges: bool
 ) -> Iterator[str]:
-    fewest, most = (pick(store.trials for store in cut.stores) for pick in (min, max))
+    fewest, most = (
+        pick(configuration.trials for configuration in summary.stores) for pick in (min, max)
+    )
     trials = format_count(most, "trial") if fewest == most else f"{fewest} to {most} trials"
     sentences = [f"{'Means' if most > 1 else 'Results'} of {trials}"]
     if hides_ranges:
         sentences[0] += " (--all adds their ranges)"
     elif _has_ranges(table):
         sentences[0] += ", with their range below"
-    if cut.length:
+    if summary.length:
         sentences.append("Availability and stale reads are measured during the partition")
-        if any(store.lost_writes for store in cut.stores):
+        if any(configuration.lost_writes for configuration in summary.stores):
             sentences[-1] += ", and lost writes over the whole trial"
-    if any(store.lost_time_us for store in cut.stores):
+    if any(configuration.lost_time_us for configuration in summary.stores):
         sentences.append("The RPO is the time that the lost writes span")
-    if not all(store.checked for store in cut.stores):
+    if not all(configuration.checked for configuration in summary.stores):
         sentences.append(f"A value of {UNKNOWN} was not measured or checked")
     yield ". ".join(sentences) + "."
-    for store in _listed(cut):
-        if store.overwrites:
-            counts = store.discarded_counts
+    for configuration in _listed(summary):
+        if configuration.overwrites:
+            counts = configuration.discarded_counts
             count = format_mean_count(fmean(counts)) if counts else "some"
-            yield f"* {store.name}: last-write-wins also discarded {count} acknowledged writes."
-    for store in _listed(cut):
-        if 0 < store.checked < store.trials:
-            yield f"{store.name}: {store.trials - store.checked} of {store.trials} trials have no verdict."
+            yield f"* {configuration.name}: last-write-wins also discarded {count} acknowledged writes."
+    for configuration in _listed(summary):
+        if 0 < configuration.checked < configuration.trials:
+            yield f"{configuration.name}: {configuration.trials - configuration.checked} of {configuration.trials} trials have no verdict."
     # Results of earlier releases have no lost_time_us, and count empty polls as stale reads.
-    lagging = [s for s in cut.stores if s.consumer_lag_us and s.lost_time_us is not None]
+    lagging = [s for s in summary.stores if s.consumer_lag_us and s.lost_time_us is not None]
     if lagging:
-        lag = format_duration(max(store.consumer_lag_us for store in lagging))
+        lag = format_duration(max(configuration.consumer_lag_us for configuration in lagging))
         yield f"An empty poll of a log is not a stale read. Consumer lag reached {lag}."

@@ -41,11 +41,6 @@ _PROVISIONING = {
 }
 
 
-def parse_file(loader: Loader) -> list[Section]:
-    """Return the sections of the loader's file. Raises InputError if the file cannot be parsed."""
-    return parse_files([loader])[loader]
-
-
 def parse_files(loaders: Sequence[Loader], policy: str = "") -> dict[Loader, list[Section]]:
     """Return the sections of each file. Raises InputError if a file cannot be parsed.
 

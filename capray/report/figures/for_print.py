@@ -97,23 +97,26 @@ def build_print_figures(
     deadline_us, names = deadline_of(manifest), variants_of(manifest)
     normalized = normalize_rows(add_display_names(sort_rows(rows, names), manifest))
     nodes, length = default_size_and_duration(manifest, normalized)
-    cut = summarize_partition(normalized, nodes, length, deadline_us)
+    summary = summarize_partition(normalized, nodes, length, deadline_us)
     svgs = {
         name.removesuffix(".svg"): svg
         for name, svg in render_svg_versions(
-            "headline", lambda wide, colours: draw_headline_bars(cut, wide, colours, titled=True)
+            "headline",
+            lambda wide, colours: draw_headline_bars(summary, wide, colours, titled=True),
         ).items()
     }
     if width:  # In a paper, the caption replaces the headline.
-        svgs = {"headline": draw_headline_bars(cut, width >= NARROW_PX)}
+        svgs = {"headline": draw_headline_bars(summary, width >= NARROW_PX)}
     drawn: dict[str, Any] = plot_sweep_figures(normalized, deadline_us, names, width)
     lengths = durations_by_size(normalized)[nodes]
-    cuts = [summarize_partition(normalized, nodes, duration, deadline_us) for duration in lengths]
+    summaries = [
+        summarize_partition(normalized, nodes, duration, deadline_us) for duration in lengths
+    ]
     rows_of_size = [row for row in normalized if row["nodes"] == nodes]
     # The panels are scaled to the width, so a narrow column needs fewer side by side.
     across = max(1, round(width / PANEL_WIDTH)) if width else ACROSS
     for name, panels in (
-        ("answered", draw_duration_panels(cuts, LIGHT) if len(cuts) > 1 else []),
+        ("answered", draw_duration_panels(summaries, LIGHT) if len(summaries) > 1 else []),
         ("allowed", draw_bound_panels(rows_of_size, lengths, LIGHT)),
     ):
         drawn |= {name: tile_panels(panels, KEYS[name], across)} if panels else {}
@@ -153,8 +156,8 @@ def as_csv(rows: Sequence[Row], columns: Sequence[str]) -> str:
     """
     table: list[Sequence[object]] = [HEAD]
     for nodes in sizes(rows):
-        stores = names_by_label(row for row in rows if row["nodes"] == nodes)
-        for label, name in stores.items():
+        configurations = names_by_label(row for row in rows if row["nodes"] == nodes)
+        for label, name in configurations.items():
             for point in build_series(rows, label, nodes):
                 for column in columns:
                     estimate = best_estimate(point.rows, column) or (None, None, None, 0)

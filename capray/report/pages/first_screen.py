@@ -96,7 +96,7 @@ class SweepOverview(NamedTuple):
                 for duration in merge_durations(every)
             ),
             sizes="".join(_option(str(size), f"{size} nodes", size == nodes) for size in sizes),
-            uncut="" if any(cut.length for cut in self.cuts.values()) else " hidden",
+            uncut="" if any(summary.length for summary in self.cuts.values()) else " hidden",
             hidden=" hidden" if len(sizes) < 2 else "",
         )
 
@@ -161,14 +161,14 @@ def build_sweep_overview(rows: Sequence[Row], manifest: Manifest) -> SweepOvervi
     return SweepOverview(cuts, pieces, shown)
 
 
-def _pieces_of(cut: PartitionSummary, sizes: Sequence[PartitionSummary]) -> dict[str, str]:
+def _pieces_of(summary: PartitionSummary, sizes: Sequence[PartitionSummary]) -> dict[str, str]:
     """Return the HTML of the headline, the bar figure and their notes, keyed by element id."""
-    bold, proof = headline(cut, sizes)
-    notes = [*describe_hidden_results(cut.stores), cut.unsettled_note, DOTS_HINT]
+    bold, proof = headline(summary, sizes)
+    notes = [*describe_hidden_results(summary.stores), summary.unsettled_note, DOTS_HINT]
     return {
         "heading": escape(bold),
         "proof": "".join(f"<span>{escape(line)}</span>" for line in proof.splitlines()),
         "dots-notes": escape(" ".join(filter(None, notes))),
-        "dots": draw_headline_bars(cut, True, PAGE),
-        "dots-narrow": draw_headline_bars(cut, False, PAGE),
+        "dots": draw_headline_bars(summary, True, PAGE),
+        "dots-narrow": draw_headline_bars(summary, False, PAGE),
     }

@@ -58,7 +58,7 @@ def render_summary_table(rows: Sequence[Row], cut: PartitionSummary) -> str:
 
 
 def _table(
-    rows: Sequence[Row], cut: PartitionSummary, columns: Sequence[MeasureColumn], truth: bool
+    rows: Sequence[Row], summary: PartitionSummary, columns: Sequence[MeasureColumn], truth: bool
 ) -> str:
     """Return an HTML table of `columns` by configuration.
 
@@ -67,12 +67,16 @@ def _table(
     head: list[str | TableCell] = ["configuration", *([LINEARIZABLE] if truth else [])]
     head += [TableCell(html=_heading(column)) for column in columns]
     lines = []
-    for store in cut.stores:
-        trials = [row for row in rows if row["label"] == store.label]
-        cells = [_truth(store, cut, trials)] if truth else []
-        cells += [_cell(store, column, trials) for column in columns]
-        exact = f"<small>{escape(store.label)}</small>" if store.label != store.name else ""
-        name = TableCell(html=escape(store.name) + exact, attributes={"class": "w"})
+    for configuration in summary.stores:
+        trials = [row for row in rows if row["label"] == configuration.label]
+        cells = [_truth(configuration, summary, trials)] if truth else []
+        cells += [_cell(configuration, column, trials) for column in columns]
+        exact = (
+            f"<small>{escape(configuration.label)}</small>"
+            if configuration.label != configuration.name
+            else ""
+        )
+        name = TableCell(html=escape(configuration.name) + exact, attributes={"class": "w"})
         lines.append([name, *(TableCell(html=cell) for cell in cells)])
     return DisplayTable(lines, [head], align="<>").html("summary")
 
@@ -85,7 +89,7 @@ def _heading(column: MeasureColumn) -> str:
     return f"<a href='#def-{definition.measure}'>{escape(column.title)}</a>"
 
 
-def _truth(store: DatabaseSummary, cut: PartitionSummary, trials: Sequence[Row]) -> str:
+def _truth(configuration: DatabaseSummary, summary: PartitionSummary, trials: Sequence[Row]) -> str:
     """Return a link to the trials that says how many checked trials were linearizable.
 
     The link's text is, for example, `8 of 8 trials`, or `not checked` if no trial has a verdict.
@@ -96,16 +100,22 @@ def _truth(store: DatabaseSummary, cut: PartitionSummary, trials: Sequence[Row])
     if 0 < checked < len(trials):
         text += f", {len(trials) - checked} unknown"
     length = str(trials[0]["duration"])
-    wanted = {"pick": {"label": store.label, "nodes": str(cut.nodes), "duration": length}}
+    wanted = {
+        "pick": {"label": configuration.label, "nodes": str(summary.nodes), "duration": length}
+    }
     return f"<a href='#trials' data-rows='{escape(json.dumps(wanted))}'>{text}</a>"
 
 
-def _cell(store: DatabaseSummary, column: MeasureColumn, rows: Sequence[Row]) -> str:
+def _cell(configuration: DatabaseSummary, column: MeasureColumn, rows: Sequence[Row]) -> str:
     """Return a cell's content. It repeats the bar figure's words where a zero would mislead."""
     if column.column.startswith("stale_share") and not stale_reads_apply(rows):
-        return escape(format_stale_reads(store))
-    if column.column == "lost_writes" and store.overwrites and not store.lost_writes:
-        return escape(format_lost_writes(store))
+        return escape(format_stale_reads(configuration))
+    if (
+        column.column == "lost_writes"
+        and configuration.overwrites
+        and not configuration.lost_writes
+    ):
+        return escape(format_lost_writes(configuration))
     if column.column.startswith("lost_write") and not any(map(is_loss_measurable, rows)):
         return NOT_MEASURED
     return _estimated(column, rows)

@@ -436,15 +436,15 @@ def _summarize_both(rows: Both, place: Place, names: tuple[str, str]) -> Partiti
 
     Return None if a result lacks that point or the columns that the figure needs.
     """
-    stores = []
+    configurations = []
     for own, name in zip(rows, names):
         at = [row for row in own if (row["nodes"], row["duration"]) == place[1:]]
         there = [row for row in at if row["label"] == place[0]] or at
         if not there or not {"shape", "duration_us", "availability_during"} <= there[0].keys():
             return None
-        cut = summarize_partition(there, place[1], place[2], DEFAULT_DEADLINE_US)
-        stores.append(cut.stores[0]._replace(name=name, label=name))
-    return cut._replace(stores=tuple(stores))
+        summary = summarize_partition(there, place[1], place[2], DEFAULT_DEADLINE_US)
+        configurations.append(summary.stores[0]._replace(name=name, label=name))
+    return summary._replace(stores=tuple(configurations))
 
 
 # ---- the sentence --------------------------------------------------------------------------------

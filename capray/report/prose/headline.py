@@ -45,22 +45,22 @@ def headline(cut: PartitionSummary, sizes: Sequence[PartitionSummary] = ()) -> t
     bold, proof = _headline(cut)
     if len(cut.stores) == 1:
         proof = "\n".join(
-            f"On {format_count(other.nodes, 'node')}: {_describe_outcome(store)}."
+            f"On {format_count(other.nodes, 'node')}: {_describe_outcome(configuration)}."
             for other in sizes
-            for store in other.stores
-            if other.nodes != cut.nodes and store.label == cut.stores[0].label
+            for configuration in other.stores
+            if other.nodes != cut.nodes and configuration.label == cut.stores[0].label
         )
     proof = "\n".join(filter(None, (_describe_other_losses(cut), proof, cut.unsettled)))
     return _spell_out_bounds(bold), _spell_out_bounds(proof)
 
 
-def _describe_other_losses(cut: PartitionSummary) -> str:
+def _describe_other_losses(summary: PartitionSummary) -> str:
     """Name the configurations whose lost writes the summarized point does not show."""
-    if not cut.other_losses:
+    if not summary.other_losses:
         return ""
-    subject = join_names(cut.other_losses)
-    if len(cut.other_losses) > MOST_NAMED:
-        subject = f"{len(cut.other_losses)} configurations"
+    subject = join_names(summary.other_losses)
+    if len(summary.other_losses) > MOST_NAMED:
+        subject = f"{len(summary.other_losses)} configurations"
     return f"In this sweep, {subject} lost acknowledged writes that are not counted below."
 
 
@@ -73,11 +73,12 @@ def describe_conditions(cut: PartitionSummary) -> str:
     return f"{partition}, and {cut.broke}" if cut.broke else partition
 
 
-def _is_partial(cut: PartitionSummary) -> bool:
+def _is_partial(summary: PartitionSummary) -> bool:
     """Return whether the partition is known to have left the cluster without separate sides."""
     return all(
-        len(store.sides) == 1 and not (store.has_remote_clients or store.has_varying_sides)
-        for store in cut.stores
+        len(configuration.sides) == 1
+        and not (configuration.has_remote_clients or configuration.has_varying_sides)
+        for configuration in summary.stores
     )
 
 
@@ -86,7 +87,7 @@ def describe_cluster_and_workload(cut: PartitionSummary, separator: str = " ") -
     workload. `separator` precedes the sentence that states the workload.
     """
     # The workload of an imported history is not known.
-    has_workload = any(store.workload for store in cut.stores)
+    has_workload = any(configuration.workload for configuration in cut.stores)
     if cut.is_real:
         kind = "real node"
     elif has_workload:
@@ -97,7 +98,7 @@ def describe_cluster_and_workload(cut: PartitionSummary, separator: str = " ") -
     if len(cut.sides) > 1:
         cluster += f", split {'|'.join(map(str, cut.sides))}"
     sentences = [f"{cluster}."]
-    if {store.leader_in_minority for store in cut.stores} - {None} == {True}:
+    if {configuration.leader_in_minority for configuration in cut.stores} - {None} == {True}:
         sentences.append("If there is a leader, it is in the minority.")
     if workload := cut.workload or _describe_different_workloads(cut.stores):
         return f"{' '.join(sentences)}{separator}Workload: {workload}."
@@ -106,14 +107,21 @@ def describe_cluster_and_workload(cut: PartitionSummary, separator: str = " ") -
     return " ".join(sentences)
 
 
-def _describe_different_workloads(stores: Sequence[DatabaseSummary]) -> str:
+def _describe_different_workloads(configurations: Sequence[DatabaseSummary]) -> str:
     """Return the usual workload and its exception, or "" unless exactly two workloads are known."""
-    workloads = [text for text, _ in Counter(store.workload for store in stores).most_common()]
+    workloads = [
+        text
+        for text, _ in Counter(
+            configuration.workload for configuration in configurations
+        ).most_common()
+    ]
     if len(workloads) != 2 or not all(workloads):
         return ""
     usual, other = workloads
     changes = [part for part in other.split(", ") if part not in usual.split(", ")]
-    names = join_names([store.name for store in stores if store.workload == other])
+    names = join_names(
+        [configuration.name for configuration in configurations if configuration.workload == other]
+    )
     return f"{usual} ({', '.join(changes) or other} for {names})"
 
 
@@ -124,35 +132,38 @@ def describe_other_sizes(cut: PartitionSummary) -> str:
     return f"The sweep also has results for {join_names([str(n) for n in cut.other_sizes])} nodes."
 
 
-def _headline(cut: PartitionSummary) -> tuple[str, str]:
-    stores = cut.stores
-    if len(stores) == 1:
-        outcome = _describe_outcome(stores[0])
-        return f"{stores[0].name}, with {describe_conditions(cut)}: {outcome}.", ""
-    if not cut.length:
-        return _headline_without_partition(f"With {describe_conditions(cut)}, ", stores)
-    during = _describe_partition_period(cut)
-    did_both = [store for store in stores if store.group == BOTH]
-    if len(did_both) == len(stores):
-        return _headline_where_all_did_both(during, stores)
-    groups = [own for group in GROUPS if (own := [s for s in stores if s.group == group])]
-    clauses = _contrast_groups(groups) if len(groups) > 1 else _contrast_members(stores)
+def _headline(summary: PartitionSummary) -> tuple[str, str]:
+    configurations = summary.stores
+    if len(configurations) == 1:
+        outcome = _describe_outcome(configurations[0])
+        return f"{configurations[0].name}, with {describe_conditions(summary)}: {outcome}.", ""
+    if not summary.length:
+        return _headline_without_partition(f"With {describe_conditions(summary)}, ", configurations)
+    during = _describe_partition_period(summary)
+    did_both = [configuration for configuration in configurations if configuration.group == BOTH]
+    if len(did_both) == len(configurations):
+        return _headline_where_all_did_both(during, configurations)
+    groups = [own for group in GROUPS if (own := [s for s in configurations if s.group == group])]
+    clauses = _contrast_groups(groups) if len(groups) > 1 else _contrast_members(configurations)
     listed = f"{', '.join(clauses[:-1])}, and {clauses[-1]}" if len(clauses) > 1 else clauses[0]
     if did_both:
         return f"D{during[1:]}, {listed}.", _explain_consistent_and_available(did_both)
-    is_general = cut.shows_theorem and len({store.policy for store in stores}) > 1
+    is_general = (
+        summary.shows_theorem
+        and len({configuration.policy for configuration in configurations}) > 1
+    )
     return f"D{during[1:]}, {listed}.", THEOREM if is_general else ""
 
 
-def _describe_partition_period(cut: PartitionSummary) -> str:
+def _describe_partition_period(summary: PartitionSummary) -> str:
     """Return a phrase such as `during a 60 s network partition`."""
-    noun = "partial network partition" if _is_partial(cut) else "network partition"
-    length = format_partition_duration(cut.length)
-    if _DURATION.fullmatch(cut.length):
+    noun = "partial network partition" if _is_partial(summary) else "network partition"
+    length = format_partition_duration(summary.length)
+    if _DURATION.fullmatch(summary.length):
         during = f"during {with_article(f'{length} {noun}')}"
     else:
         during = f"during {noun}s with {length}"
-    return f"{during}, with {cut.broke}" if cut.broke else during
+    return f"{during}, with {summary.broke}" if summary.broke else during
 
 
 def _contrast_groups(groups: Sequence[Sequence[DatabaseSummary]]) -> list[str]:
@@ -162,7 +173,7 @@ def _contrast_groups(groups: Sequence[Sequence[DatabaseSummary]]) -> list[str]:
     for members in groups:
         subject = str(len(members))
         if total <= MOST_NAMED:
-            subject = join_names([store.name for store in members])
+            subject = join_names([configuration.name for configuration in members])
         elif not clauses:
             subject += f" of {total} configurations"
         elif members[0].group == TWO:  # Those that lost writes may have served stale reads too.
@@ -172,21 +183,31 @@ def _contrast_groups(groups: Sequence[Sequence[DatabaseSummary]]) -> list[str]:
     return clauses
 
 
-def _contrast_members(stores: Sequence[DatabaseSummary]) -> list[str]:
+def _contrast_members(configurations: Sequence[DatabaseSummary]) -> list[str]:
     """Return clauses that contrast configurations that all gave up the same thing."""
-    subject = "both configurations" if len(stores) == 2 else f"all {len(stores)} configurations"
-    worst = min(stores, key=worst_first)
-    best = max(stores, key=worst_first)
+    subject = (
+        "both configurations"
+        if len(configurations) == 2
+        else f"all {len(configurations)} configurations"
+    )
+    worst = min(configurations, key=worst_first)
+    best = max(configurations, key=worst_first)
     if worst.group != ONE and _what_it_gave_up(worst) != _what_it_gave_up(best):
-        if len(stores) <= MOST_NAMED:
-            return [f"{store.name} {_what_it_gave_up(store)}" for store in stores]
+        if len(configurations) <= MOST_NAMED:
+            return [
+                f"{configuration.name} {_what_it_gave_up(configuration)}"
+                for configuration in configurations
+            ]
         return [
-            f"{subject} {_shared(stores)}: at worst, {worst.name} {_what_it_gave_up(worst)}",
+            f"{subject} {_shared(configurations)}: at worst, {worst.name} {_what_it_gave_up(worst)}",
             f"at best, {best.name} {_what_it_gave_up(best)}",
         ]
     is_consistent = worst.group == ONE
-    shared = f"{subject} {_verdict(stores) if is_consistent else _what_it_gave_up(worst)}"
-    worst, best = (pick(stores, key=lambda store: store.answered) for pick in (min, max))
+    shared = f"{subject} {_verdict(configurations) if is_consistent else _what_it_gave_up(worst)}"
+    worst, best = (
+        pick(configurations, key=lambda configuration: configuration.answered)
+        for pick in (min, max)
+    )
     if percent(worst.answered) == percent(best.answered):
         return [shared, f"{percent(best.answered)} of their requests succeeded"]
     lowest, highest = (f"{percent(each.answered)} for {each.name}" for each in (worst, best))
@@ -198,7 +219,7 @@ def _shared(members: Sequence[DatabaseSummary]) -> str:
     if members[0].group == LOST:
         return "lost acknowledged writes"
     if members[0].group == TWO:
-        is_stale = all(store.stale for store in members)
+        is_stale = all(configuration.stale for configuration in members)
         return "served stale reads" if is_stale else "served stale or inconsistent reads"
     if members[0].group == BOTH:
         return f"{_verdict(members)} and remained available"
@@ -206,126 +227,151 @@ def _shared(members: Sequence[DatabaseSummary]) -> str:
 
 
 def _verdict(members: Sequence[DatabaseSummary]) -> str:
-    return "stayed linearizable" if all(store.truth for store in members) else "showed no anomaly"
+    return (
+        "stayed linearizable"
+        if all(configuration.truth for configuration in members)
+        else "showed no anomaly"
+    )
 
 
-def _what_it_gave_up(store: DatabaseSummary) -> str:
+def _what_it_gave_up(configuration: DatabaseSummary) -> str:
     """Return the worst result of one configuration with its number, as a predicate."""
-    if store.lost_writes:
-        return f"lost {_count_lost_writes(store)}{_qualify_loss(store)}"
-    if store.stale:
-        return f"served {_describe_stale_reads(store, 'stale reads')}"
-    if store.group == BOTH:
-        return _shared([store])
-    if store.truth is False:
+    if configuration.lost_writes:
+        return f"lost {_count_lost_writes(configuration)}{_qualify_loss(configuration)}"
+    if configuration.stale:
+        return f"served {_describe_stale_reads(configuration, 'stale reads')}"
+    if configuration.group == BOTH:
+        return _shared([configuration])
+    if configuration.truth is False:
         return "violated linearizability"
-    side = min(store.sides, key=lambda side: side.answered or 0.0)
+    side = min(configuration.sides, key=lambda side: side.answered or 0.0)
     where = ""
-    if len(store.sides) > 1:
-        is_split = len(store.sides) == 2 and store.sides[0].machines < store.sides[1].machines
-        name = "minority" if side is store.sides[0] else "majority"
+    if len(configuration.sides) > 1:
+        is_split = (
+            len(configuration.sides) == 2
+            and configuration.sides[0].machines < configuration.sides[1].machines
+        )
+        name = "minority" if side is configuration.sides[0] else "majority"
         where = f" in the {name}" if is_split else " on one side"
     share = f"only {percent(side.answered)} available" if side.answered else "unavailable"
-    return f"{_verdict([store])} but was {share}{where}"
+    return f"{_verdict([configuration])} but was {share}{where}"
 
 
-def _count_lost_writes(store: DatabaseSummary) -> str:
+def _count_lost_writes(configuration: DatabaseSummary) -> str:
     """Return a phrase such as `a mean of 280 acknowledged writes`."""
-    count = format_mean_count(store.lost_writes)
-    statistic = "a mean of " if len(set(store.lost_counts)) > 1 else ""
+    count = format_mean_count(configuration.lost_writes)
+    statistic = "a mean of " if len(set(configuration.lost_counts)) > 1 else ""
     return f"{statistic}{count} acknowledged {'write' if count in ('1', '<1') else 'writes'}"
 
 
-def _qualify_loss(store: DatabaseSummary, with_rpo: bool = False) -> str:
+def _qualify_loss(configuration: DatabaseSummary, with_rpo: bool = False) -> str:
     """Return what the number of lost writes leaves open, in brackets after a space, or ""."""
     details = []
-    if has_distinct_outcomes(store.lost_counts, is_fraction=False):
-        details.append(f"{format_range(store.lost_counts, format_mean_count, ' to ')} per trial")
-    if store.lost_during is not None and len(store.sides) > 1:
-        during = format_mean_count(store.lost_during)
-        if during != format_mean_count(store.lost_writes):
+    if has_distinct_outcomes(configuration.lost_counts, is_fraction=False):
+        details.append(
+            f"{format_range(configuration.lost_counts, format_mean_count, ' to ')} per trial"
+        )
+    if configuration.lost_during is not None and len(configuration.sides) > 1:
+        during = format_mean_count(configuration.lost_during)
+        if during != format_mean_count(configuration.lost_writes):
             details.insert(0, f"{during} of them during the partition")
-    if with_rpo and store.lost_time_us:
-        details.append(f"RPO {format_duration(store.lost_time_us)}")
+    if with_rpo and configuration.lost_time_us:
+        details.append(f"RPO {format_duration(configuration.lost_time_us)}")
     return f" ({'; '.join(details)})" if details else ""
 
 
-def _describe_stale_reads(store: DatabaseSummary, words: str) -> str:
+def _describe_stale_reads(configuration: DatabaseSummary, words: str) -> str:
     """Return the percentage of stale reads before `words`, with the range of distinct outcomes."""
-    phrase = f"{percent(store.stale)} {words}"
-    if has_distinct_outcomes(store.stale_shares, is_fraction=True):
-        return f"a mean of {phrase} ({format_range(store.stale_shares, percent, ' to ')} per trial)"
+    phrase = f"{percent(configuration.stale)} {words}"
+    if has_distinct_outcomes(configuration.stale_shares, is_fraction=True):
+        return f"a mean of {phrase} ({format_range(configuration.stale_shares, percent, ' to ')} per trial)"
     return phrase
 
 
-def _headline_where_all_did_both(during: str, stores: Sequence[DatabaseSummary]) -> tuple[str, str]:
+def _headline_where_all_did_both(
+    during: str, configurations: Sequence[DatabaseSummary]
+) -> tuple[str, str]:
     """Return the headline and its explanation if no configuration gave anything up."""
-    caveat = "" if all(store.truth for store in stores) else ", as far as could be checked"
+    caveat = (
+        ""
+        if all(configuration.truth for configuration in configurations)
+        else ", as far as could be checked"
+    )
     sentence = f"Every configuration stayed both available and linearizable {during}{caveat}."
-    return sentence, _explain_consistent_and_available(stores)
+    return sentence, _explain_consistent_and_available(configurations)
 
 
-def _explain_consistent_and_available(stores: Sequence[DatabaseSummary]) -> str:
+def _explain_consistent_and_available(configurations: Sequence[DatabaseSummary]) -> str:
     """Say why the CAP theorem allowed these configurations to stay available and linearizable."""
-    names = join_names([store.name for store in stores])
+    names = join_names([configuration.name for configuration in configurations])
     return (
         f"{names}: the partition did not separate the clients from the replicas that they needed."
     )
 
 
-def _headline_without_partition(when: str, stores: Sequence[DatabaseSummary]) -> tuple[str, str]:
-    least = min(store.answered for store in stores)
-    inconsistent = [store for store in stores if store.truth is False]
+def _headline_without_partition(
+    when: str, configurations: Sequence[DatabaseSummary]
+) -> tuple[str, str]:
+    least = min(configuration.answered for configuration in configurations)
+    inconsistent = [
+        configuration for configuration in configurations if configuration.truth is False
+    ]
     available = "available" if least >= 0.995 else f"at least {percent(least)} available"
     sentence = f"{when}every configuration was {available}"
     if not inconsistent:
-        checked = " and linearizable" if all(store.truth for store in stores) else ""
+        checked = (
+            " and linearizable"
+            if all(configuration.truth for configuration in configurations)
+            else ""
+        )
         return f"{sentence}{checked}.", ""
     worst = min(inconsistent, key=worst_first)
-    alike = [store for store in stores if store.group == worst.group]
-    finding = f"{when}{len(alike)} of {len(stores)} configurations {_shared(alike)}."
+    alike = [
+        configuration for configuration in configurations if configuration.group == worst.group
+    ]
+    finding = f"{when}{len(alike)} of {len(configurations)} configurations {_shared(alike)}."
     return (
         finding,
         f"{worst.name}: {_list_anomalies(worst)[0]}.\nEvery configuration was {available}.",
     )
 
 
-def _describe_outcome(store: DatabaseSummary) -> str:
+def _describe_outcome(configuration: DatabaseSummary) -> str:
     """Return a clause such as `93% of requests succeeded, but 46% of reads were stale`."""
-    succeeded = f"{percent(store.answered)} of requests succeeded"
-    if store.truth is False:
-        if store.lost_writes:  # Data loss comes first, because it is the worst outcome.
-            return f"{', '.join(_list_anomalies(store))}, and {succeeded}"
-        link = "but" if store.answered >= ALL else "and"
-        return f"{succeeded}, {link} {_list_anomalies(store)[0]}"
-    verdict = "every trial was linearizable" if store.truth else "no anomaly was found"
-    if store.answers_all:
+    succeeded = f"{percent(configuration.answered)} of requests succeeded"
+    if configuration.truth is False:
+        if configuration.lost_writes:  # Data loss comes first, because it is the worst outcome.
+            return f"{', '.join(_list_anomalies(configuration))}, and {succeeded}"
+        link = "but" if configuration.answered >= ALL else "and"
+        return f"{succeeded}, {link} {_list_anomalies(configuration)[0]}"
+    verdict = "every trial was linearizable" if configuration.truth else "no anomaly was found"
+    if configuration.answers_all:
         return f"{succeeded}, and {verdict}"
-    return f"{verdict}, but {_describe_unavailability(store)}"
+    return f"{verdict}, but {_describe_unavailability(configuration)}"
 
 
-def _list_anomalies(store: DatabaseSummary) -> list[str]:
+def _list_anomalies(configuration: DatabaseSummary) -> list[str]:
     """Return a clause for each kind of anomaly, the worst first."""
     clauses = []
-    if store.lost_writes:
-        verb = "was" if round(store.lost_writes) <= 1 else "were"
-        details = _qualify_loss(store, with_rpo=True)
-        clauses.append(f"{_count_lost_writes(store)} {verb} lost{details}")
-    if store.stale:
-        clauses.append(_describe_stale_reads(store, "of reads were stale"))
+    if configuration.lost_writes:
+        verb = "was" if round(configuration.lost_writes) <= 1 else "were"
+        details = _qualify_loss(configuration, with_rpo=True)
+        clauses.append(f"{_count_lost_writes(configuration)} {verb} lost{details}")
+    if configuration.stale:
+        clauses.append(_describe_stale_reads(configuration, "of reads were stale"))
     return clauses or ["some trials were not linearizable"]
 
 
-def _describe_unavailability(store: DatabaseSummary) -> str:
+def _describe_unavailability(configuration: DatabaseSummary) -> str:
     """Name the side that was unavailable, or else give the overall availability."""
-    if store.answered <= NONE:
+    if configuration.answered <= NONE:
         return "the whole cluster was unavailable"
-    if len(store.sides) == 2:
-        equal = store.sides[0].machines == store.sides[1].machines
-        for name, side in zip(("the minority", "the majority"), store.sides):
+    if len(configuration.sides) == 2:
+        equal = configuration.sides[0].machines == configuration.sides[1].machines
+        for name, side in zip(("the minority", "the majority"), configuration.sides):
             if side.answered is not None and side.answered <= NONE:
                 return f"{'one side' if equal else name} was unavailable"
-    return f"only {percent(store.answered)} of requests succeeded"
+    return f"only {percent(configuration.answered)} of requests succeeded"
 
 
 def _spell_out_bounds(text: str) -> str:

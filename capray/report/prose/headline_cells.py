@@ -28,8 +28,8 @@ def format_lost_writes(store: DatabaseSummary) -> str:
     return format_mean_count(fmean(store.lost_counts))
 
 
-def _format_overwritten_count(store: DatabaseSummary) -> str:
-    counts = store.discarded_counts
+def _format_overwritten_count(configuration: DatabaseSummary) -> str:
+    counts = configuration.discarded_counts
     return format_mean_count(fmean(counts)) if counts else "some"
 
 
@@ -67,9 +67,11 @@ def list_results(store: DatabaseSummary) -> str:
 
 def describe_figure(cut: PartitionSummary, has_real: bool, has_trials: bool) -> Iterator[str]:
     """Yield the sentences of the caption."""
-    stores = cut.stores
+    configurations = cut.stores
     yield describe_cluster_and_workload(cut)
-    fewest, most = (pick(store.trials for store in stores) for pick in (min, max))
+    fewest, most = (
+        pick(configuration.trials for configuration in configurations) for pick in (min, max)
+    )
     if most > 1:
         trials = f"{most}" if fewest == most else f"{fewest} to {most}"
         yield f"Values are means of {trials} trials."
@@ -77,14 +79,23 @@ def describe_figure(cut: PartitionSummary, has_real: bool, has_trials: bool) -> 
         yield "Dots show the single trials if their outcomes are distinct."
     if has_real:
         yield "Each diamond is one trial on real servers."
-    if any(store.consumer_lag_us and not store.stale_shares for store in stores):
+    if any(
+        configuration.consumer_lag_us and not configuration.stale_shares
+        for configuration in configurations
+    ):
         yield "The consumers of a log lag instead of reading stale values."
-    if any(store.overwrites and not store.lost_writes for store in stores):
+    if any(
+        configuration.overwrites and not configuration.lost_writes
+        for configuration in configurations
+    ):
         yield "Overwritten writes lost a last-write-wins conflict."
-    if any(store.lost_writes and format_verdict(store) == "yes" for store in stores):
+    if any(
+        configuration.lost_writes and format_verdict(configuration) == "yes"
+        for configuration in configurations
+    ):
         yield "A trial that loses writes is still linearizable if no read exposes the loss."
-    least = min(store.before.answered for store in stores)
-    stalest = max(store.before.wrong for store in stores)
+    least = min(configuration.before.answered for configuration in configurations)
+    stalest = max(configuration.before.wrong for configuration in configurations)
     if cut.length and least < 0.99:
         yield f"Before the partition, availability was as low as {percent(least)}."
     if cut.length and stalest >= SEEN:

@@ -39,6 +39,6 @@ def format_share_range(shares: Sequence[float], dash: str = "-") -> str:
 
 def describe_hidden_results(stores: Sequence[DatabaseSummary]) -> Iterator[str]:
     """Yield a sentence for each mean that omits trials."""
-    for store in stores:
-        for metric, note in store.missing:
-            yield f"{store.name}, {metric}: {note}."
+    for configuration in stores:
+        for metric, note in configuration.missing:
+            yield f"{configuration.name}, {metric}: {note}."

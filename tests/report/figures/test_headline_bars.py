@@ -92,10 +92,14 @@ CASSANDRA = {"policy": "cassandra"}
 def test_a_cell_is_zero_only_if_zero_was_measured(
     trials: list[dict[str, Any]], cells: tuple[str, str, str]
 ) -> None:
-    cut = summarize(*trials)
-    [store] = cut.stores
-    assert (format_stale_reads(store), format_lost_writes(store), format_verdict(store)) == cells
-    assert all(f">{cell}<" in draw_headline_bars(cut) for cell in cells)
+    summary = summarize(*trials)
+    [configuration] = summary.stores
+    assert (
+        format_stale_reads(configuration),
+        format_lost_writes(configuration),
+        format_verdict(configuration),
+    ) == cells
+    assert all(f">{cell}<" in draw_headline_bars(summary) for cell in cells)
 
 
 @pytest.mark.parametrize("wide", [True, False])

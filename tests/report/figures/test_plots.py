@@ -596,6 +596,6 @@ def test_every_renderer_plots_the_mean_also_of_distinct_outcomes() -> None:
     assert menu is not None and menu["data"][0]["y"] == [0.8, 0.8]
     outages = plot_outage_vs_timeout(rows, S)
     assert outages is not None and outages["data"][0]["x"] == [4]
-    cuts = [summarize_partition(rows, 5, length, S) for length in ("2s", "20s")]
-    for [panel] in (draw_bound_panels(rows, ["2s", "20s"]), draw_duration_panels(cuts)):
+    summaries = [summarize_partition(rows, 5, length, S) for length in ("2s", "20s")]
+    for [panel] in (draw_bound_panels(rows, ["2s", "20s"]), draw_duration_panels(summaries)):
         assert "20 s: 80% [24%, 100%]" in panel

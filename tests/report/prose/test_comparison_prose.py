@@ -88,7 +88,9 @@ def test_the_change_table_matches_the_summary_and_gives_confidence_intervals() -
     assert change[:4] == ("availability, minority side", "90%", "30%", "\u221260 pp")
     assert change.between == ""  # The interval is narrower than the rounding.
     assert found.same == len(WELL) - 1
-    assert found.partition is not None and [store.name for store in found.partition.stores] == [
+    assert found.partition is not None and [
+        configuration.name for configuration in found.partition.stores
+    ] == [
         "old",
         "new",
     ]

@@ -206,8 +206,8 @@ def test_partition_sides_are_listed_with_node_counts_and_the_largest_last(
     }
     asked = {"operations_during": 100, "operations_during_minority": 41}
     sided = {f"availability_during_{side}": 0.5 for side in columns}
-    store = cut_of({**bare, **asked, **sided, "shape": shape}).stores[0]
-    assert [side.machines for side in store.sides] == machines
+    configuration = cut_of({**bare, **asked, **sided, "shape": shape}).stores[0]
+    assert [side.machines for side in configuration.sides] == machines
 
 
 def test_the_default_view_uses_the_most_measured_size_and_its_longest_partition() -> None:
@@ -259,10 +259,10 @@ def test_any_nonzero_stale_read_fraction_gets_a_stale_dot() -> None:
 def test_each_configuration_is_shown_with_an_explanation_of_its_behaviour(
     policy: str, more: dict[str, Any], says: str
 ) -> None:
-    store = cut_of(row(policy, **{"small": 0.5, "large": 1.0, **more}) | {"policy": policy}).stores[
-        0
-    ]
-    assert store.why == says
+    configuration = cut_of(
+        row(policy, **{"small": 0.5, "large": 1.0, **more}) | {"policy": policy}
+    ).stores[0]
+    assert configuration.why == says
     assert says in draw_headline_bars(
         cut_of(row(policy, **{"small": 0.5, "large": 1.0, **more}) | {"policy": policy})
     ).replace("&#x27;", "'")
@@ -281,19 +281,19 @@ def test_every_explanation_fits_in_52_characters() -> None:
 
 def test_partition_sides_of_equal_size_get_equal_numbers_of_dots() -> None:
     two = {**SLOW, "nodes": 2, "shape": "halves"}
-    cut = summarize_partition(normalize_rows([two]), 2, "20s", S)
-    assert [side.machines for side in cut.stores[0].sides] == [1, 1]
-    assert [block.dots for block in DotsDrawing(cut, WIDE, LIGHT).common] == [24, 24]
+    summary = summarize_partition(normalize_rows([two]), 2, "20s", S)
+    assert [side.machines for side in summary.stores[0].sides] == [1, 1]
+    assert [block.dots for block in DotsDrawing(summary, WIDE, LIGHT).common] == [24, 24]
 
 
 def test_configurations_are_ranked_by_the_number_of_writes_that_they_lost() -> None:
     """`guarded` loses every write that it acknowledges, but it acknowledges few."""
     guarded = row("guarded", 0.2, 0.5, lost_writes_during=5, operations_during_write=5)
-    cut = cut_of(SERVER, LOG, EAGER, guarded, LOSER)
-    assert [(one.label, one.group) for one in cut.stores] == [
+    summary = cut_of(SERVER, LOG, EAGER, guarded, LOSER)
+    assert [(one.label, one.group) for one in summary.stores] == [
         *(("loser", LOST), ("guarded", LOST), ("eager", TWO), ("log", TWO), ("server", ONE))
     ]
-    assert "2 of 5 configurations lost acknowledged writes, 2 others served" in headline(cut)[0]
+    assert "2 of 5 configurations lost acknowledged writes, 2 others served" in headline(summary)[0]
     assert "39% of reads were stale" in headline(cut_of(LOG))[0]
 
 
@@ -304,21 +304,21 @@ def test_the_summary_states_the_workload_and_the_other_cluster_sizes() -> None:
         Sweep(name="sizes", variants=variants, grids=(grid,)), "local", ""
     )
     rows = [one | {"nodes": nodes} for one in (EAGER, SLOW) for nodes in grid.nodes]
-    cut, sizes = summarize_default_and_sizes(rows, manifest)
-    text = "\n".join(line.plain for line in format_sweep_table(cut, sizes, 80, " |"))
+    summary, sizes = summarize_default_and_sizes(rows, manifest)
+    text = "\n".join(line.plain for line in format_sweep_table(summary, sizes, 80, " |"))
     assert "Workload: 3 requests/s per node, 50% reads, 40 keys, 1 s timeout." in text
     assert "5 simulated nodes, split 2|3." in text and "also has results for 7 nodes" in text
-    assert "Workload: 3 requests/s per node" in " ".join(draw_headline_bars(cut).split())
+    assert "Workload: 3 requests/s per node" in " ".join(draw_headline_bars(summary).split())
 
 
 @pytest.mark.parametrize("width", [80, 60])
 def test_the_terminal_table_has_the_same_rows_and_headings_as_the_figure(width: int) -> None:
     long = SLOW | {"name": "A database whose name leaves no room for numbers"}
-    cut = cut_of(SERVER, long, LOG, EAGER, LOSER)
-    lines = [line.plain for line in format_sweep_table(cut, (), width, " |")]
-    assert max(map(len, lines)) <= width and " ".join(lines).startswith(headline(cut)[0])
+    summary = cut_of(SERVER, long, LOG, EAGER, LOSER)
+    lines = [line.plain for line in format_sweep_table(summary, (), width, " |")]
+    assert max(map(len, lines)) <= width and " ".join(lines).startswith(headline(summary)[0])
     words = [LOST, "loser", TWO, "eager", "log", ONE, "server", "A database whose"]
-    for text in ("\n".join(lines), draw_headline_bars(cut)):
+    for text in ("\n".join(lines), draw_headline_bars(summary)):
         places = [text.index(word) for word in words]
         assert places == sorted(places)
     assert re.search(r"  loser\s+100% +50% +10% +20 +8 s +0 of 1\n", "\n".join(lines))
@@ -327,8 +327,8 @@ def test_the_terminal_table_has_the_same_rows_and_headings_as_the_figure(width: 
 
 
 def table_of(*rows: dict[str, Any]) -> str:
-    cut = summarize_partition(normalize_rows(rows), 5, "20s", S)
-    return "\n".join(line.plain for line in format_sweep_table(cut, (), 200, " |"))
+    summary = summarize_partition(normalize_rows(rows), 5, "20s", S)
+    return "\n".join(line.plain for line in format_sweep_table(summary, (), 200, " |"))
 
 
 def test_the_table_shows_means_with_ranges_also_for_distinct_outcomes() -> None:
@@ -410,10 +410,12 @@ def test_a_summary_opens_with_a_loss_exactly_if_some_trial_lost_a_write(grid_cou
         lossy = dice.choices(rows, k=dice.choice((0, 1, 1, 3)))
         for trial in lossy:
             trial["lost_writes"] = dice.choice((1, 300))
-        cut, sizes = summarize_default_and_sizes(rows, manifest)
-        first_line = next(format_sweep_table(cut, sizes, 1000, " |")).plain
+        summary, sizes = summarize_default_and_sizes(rows, manifest)
+        first_line = next(format_sweep_table(summary, sizes, 1000, " |")).plain
         assert (" lost" in first_line) == bool(lossy), seed
-        named = {store.name for store in cut.stores if store.group == LOST} | {*cut.other_losses}
+        named = {
+            configuration.name for configuration in summary.stores if configuration.group == LOST
+        } | {*summary.other_losses}
         assert named == {trial["label"] for trial in lossy}, seed
 
 
@@ -435,17 +437,17 @@ def test_the_headline_separates_all_lost_writes_from_those_during_the_partition(
 
 def test_swept_values_keep_their_order_in_the_table_and_are_all_named() -> None:
     losses = {"redis 2s": 50, "redis 5s": 60, "redis 20s": 10}
-    cut = cut_of(
+    summary = cut_of(
         *(row(name, 1, 0, grid_label="redis", lost_writes=losses[name]) for name in losses)
     )
-    assert [store.label for store in cut.stores] == list(losses)
-    assert re.findall(r"redis \d+s", headline(cut)[0]) == list(losses)
+    assert [configuration.label for configuration in summary.stores] == list(losses)
+    assert re.findall(r"redis \d+s", headline(summary)[0]) == list(losses)
 
 
 def test_a_summary_counts_the_unsettled_trials_of_the_whole_sweep() -> None:
     unsettled = {"nodes": 9, "unsettled": "node 0 was still starting", "unsettled_loss": True}
-    cut, _ = summarize_default_and_sizes([SLOW, SERVER, SLOW | unsettled], {})
-    assert headline(cut)[1] == (
+    summary, _ = summarize_default_and_sizes([SLOW, SERVER, SLOW | unsettled], {})
+    assert headline(summary)[1] == (
         "The cluster had not settled at the end of 1 of 3 trials, and slow could still have lost "
         "further writes. In one trial of slow, node 0 was still starting. To let trials settle, "
         "raise the sweep's `after`."
@@ -458,14 +460,14 @@ def test_the_loss_of_a_zone_has_two_sides_and_keeps_the_configurations_name() ->
     sweep = Sweep(name="zones", variants=(Variant(label="slow", policy="etcd"),), grids=grids)
     rows = [SLOW | {"nodes": point.nodes, "shape": point.variant.shape} for point in points(sweep)]
     _, sizes = summarize_default_and_sizes(rows, build_sweep_manifest(sweep, "local", ""))
-    assert [cut.sides for cut in sizes] == [(2, 3), (3, 6)]
-    assert [cut.stores[0].name for cut in sizes] == ["slow", "slow"]
+    assert [summary.sides for summary in sizes] == [(2, 3), (3, 6)]
+    assert [summary.stores[0].name for summary in sizes] == ["slow", "slow"]
 
 
 def test_remote_clients_are_summarized_together_because_sides_miss_failed_connections() -> None:
     remote = MAGIC | {"availability_during": 0.7, "client_availability_during_app": 0.7}
-    cut, _ = summarize_default_and_sizes([remote], {})
-    assert headline(cut)[0] == (
+    summary, _ = summarize_default_and_sizes([remote], {})
+    assert headline(summary)[0] == (
         "magic, with 5 nodes partitioned for 20 s: every trial was linearizable, but only 70% of "
         "requests succeeded."
     )

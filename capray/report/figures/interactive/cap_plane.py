@@ -237,7 +237,7 @@ class Mark(NamedTuple):
 def _marks(
     pairs: Sequence[tuple[CapPoint | None, CapPoint | None]],
     names: Sequence[str],
-    stores: Mapping[str, str],
+    configurations: Mapping[str, str],
     frame: Frame,
 ) -> list[Mark]:
     """Return the markers for one cluster size. Each lies at its value, even if they overlap."""
@@ -246,7 +246,7 @@ def _marks(
         if at := during or before:
             first, state = (None, "healthy") if during is None else (before, "partitioned")
             spot = frame.pixel(at.x.mean, at.y.mean)
-            marks.append(Mark(number, label, stores[label], first, at, state, spot))
+            marks.append(Mark(number, label, configurations[label], first, at, state, spot))
     return marks
 
 

@@ -63,14 +63,23 @@ def draw_duration_panels(
 
     `cuts` holds one summary for each partition duration at one cluster size, in ascending order.
     """
-    stores = {store.label: store for cut in cuts for store in cut.stores}
-    lengths = [cut.length for cut in cuts]
+    configurations = {
+        configuration.label: configuration
+        for partition in cuts
+        for configuration in partition.stores
+    }
+    lengths = [partition.length for partition in cuts]
     panels = []
-    for label in dict.fromkeys(store.label for cut in reversed(cuts) for store in cut.stores):
+    for label in dict.fromkeys(
+        configuration.label for partition in reversed(cuts) for configuration in partition.stores
+    ):
         by_duration = {
-            cut.length: summary for cut in cuts for summary in cut.stores if summary.label == label
+            partition.length: summary
+            for partition in cuts
+            for summary in partition.stores
+            if summary.label == label
         }
-        sides = stores[label].sides
+        sides = configurations[label].sides
         lines = []
         for i, side in enumerate(sides):
             known = {
@@ -96,17 +105,17 @@ def draw_duration_panels(
             if any(line.points for line in lines)
             else 0
         )
-        place = PanelSubject(stores[label].name, label, cuts[0].nodes, lengths, omitted)
+        place = PanelSubject(configurations[label].name, label, cuts[0].nodes, lengths, omitted)
         panels.append(draw_panel(place, lines, colours))
     return panels
 
 
-def _lost(store: DatabaseSummary) -> Estimate:
+def _lost(configuration: DatabaseSummary) -> Estimate:
     """Return the fraction of lost writes, which is pooled over all trials and so has no
     interval.
     """
-    answered = store.sides[0].measured
-    return Estimate(store.lost, None, None, answered.trials if answered else 0)
+    answered = configuration.sides[0].measured
+    return Estimate(configuration.lost, None, None, answered.trials if answered else 0)
 
 
 def draw_bound_panels(

@@ -83,18 +83,20 @@ def draw_headline_bars(
     figure.draw_legend()
     figure.draw_headings()
     for group in GROUPS:
-        members = [store for store in cut.stores if store.group == group]
+        members = [configuration for configuration in cut.stores if configuration.group == group]
         if members:
             figure.y += 20
             figure.text(MARGIN, group, 14 if wide else 13.5, weight=700)
             figure.y += 5
-        for store in members:
+        for configuration in members:
             first, top = len(figure.parts), figure.y
-            figure.draw_row(store)
+            figure.draw_row(configuration)
             if clicks and figure.in_page:
-                label = f" ({store.label})" if store.label != store.name else ""
-                tooltip = f"{store.name}{label}, second by second"
-                figure.make_button(first, top, tooltip, store=store.name)
+                label = (
+                    f" ({configuration.label})" if configuration.label != configuration.name else ""
+                )
+                tooltip = f"{configuration.name}{label}, second by second"
+                figure.make_button(first, top, tooltip, store=configuration.name)
     figure.draw_caption()
     figure.parts.insert(0, f'<rect width="100%" height="100%" fill="{colours["paper"]}"/>')
     return figure.svg(TITLE)
@@ -112,13 +114,17 @@ class BarsDrawing(Drawing):
     ) -> None:
         super().__init__(layout.width, {**colours, "lost": LINES["red"]})
         self.cut, self.layout, self.is_wide = cut, layout, layout is WIDE
-        self.real = {store.label: store for store in real.stores} if real else {}
-        stores = (*cut.stores, *self.real.values())
-        self.most_lost = max(max(store.lost_counts, default=0) for store in stores)
+        self.real = (
+            {configuration.label: configuration for configuration in real.stores} if real else {}
+        )
+        configurations = (*cut.stores, *self.real.values())
+        self.most_lost = max(
+            max(configuration.lost_counts, default=0) for configuration in configurations
+        )
 
     def draw_legend(self) -> None:
         """Explain every fill and marker that the figure has."""
-        sides = [side for store in self.cut.stores for side in store.sides]
+        sides = [side for configuration in self.cut.stores for side in configuration.sides]
         entries = (
             ("answered", "Succeeded", True),
             ("stale", "Stale read", any(any(side.stale_parts) for side in sides)),
@@ -146,7 +152,7 @@ class BarsDrawing(Drawing):
         """Write the headings of the bars and of the columns."""
         centre, sizes = self.layout.centre, self.cut.sides
         title, left, right = "Availability", "", "all clients"
-        if any(len(store.sides) > 1 for store in self.cut.stores):
+        if any(len(configuration.sides) > 1 for configuration in self.cut.stores):
             title += f" in a partition for {format_partition_duration(self.cut.length)}"
             left, right = "other sides", "largest side"
         if len(sizes) == 2:

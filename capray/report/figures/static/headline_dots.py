@@ -75,7 +75,9 @@ class DotsDrawing(Drawing):
         self.clicks = False
         # The number of rows of dots for each kind of request.
         self.deep = 2 if self.wide and len(cut.stores) <= MANY else 1
-        shapes = {tuple(side.machines for side in store.sides) for store in cut.stores}
+        shapes = {
+            tuple(side.machines for side in configuration.sides) for configuration in cut.stores
+        }
         self.half = next(
             (
                 count
@@ -91,7 +93,7 @@ class DotsDrawing(Drawing):
         self.pitch = min(form.pitch, (room - 2 * GAP * (parts - 1)) / columns)
         if parts == 2 and all(_parts_evenly(self.half, self.deep, shape) for shape in shapes):
             self.pitch = form.pitch
-        longest = max(len(store.name) for store in cut.stores)
+        longest = max(len(configuration.name) for configuration in cut.stores)
         # the font size of the names
         self.named = round(max(11.0, min(14.0, 14.0 * FITS / longest)), 1)
         self.common = self.blocks(cut.sides) if cut.sides else []  # empty if the sides differ
@@ -118,7 +120,7 @@ class DotsDrawing(Drawing):
         self.text(0, f"Each dot is one of {self.half * self.deep} requests{order}:", 13, "faint")
         x = 398.0 if self.wide else 0.0
         self.y += 0 if self.wide else 21
-        lost = any(store.lost_writes for store in self.cut.stores)
+        lost = any(configuration.lost_writes for configuration in self.cut.stores)
         for mark, meaning, width in (
             ("answered", "succeeded", 95),
             ("stale", *(("stale or lost", 105) if lost else ("stale", 60))),
@@ -203,8 +205,8 @@ class DotsDrawing(Drawing):
                 self.y += 22 if self.wide else 30
                 self.text(0, heading, 15, weight=700)
                 self.y += 10 if self.wide else 6
-            for store in members:
-                (self.row if self.wide else self.narrow_row)(store)
+            for configuration in members:
+                (self.row if self.wide else self.narrow_row)(configuration)
 
     def row(self, store: DatabaseSummary) -> None:
         """Draw one configuration in the wide layout: its name, its dots and its numbers."""

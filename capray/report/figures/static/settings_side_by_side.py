@@ -101,11 +101,11 @@ class SettingsGridDrawing(Drawing):
         self.y += 26
         size = max(10.0, min(15.0, 15.0 * FITS / max(map(len, self.shown.names))))
         self.text(0, self.shown.names[number], round(size, 1), weight=700)
-        top, cut = self.y, self.shown.cut
-        if cut is not None:
+        top, summary = self.y, self.shown.cut
+        if summary is not None:
             if not self.wide:
                 self.y += 8
-            self._dots(cut.stores[number], cut)
+            self._dots(summary.stores[number], summary)
         if not self.wide:
             self.y += 6
         below = self._bars(number, top if self.wide else self.y)
@@ -117,15 +117,15 @@ class SettingsGridDrawing(Drawing):
             self.text(0, line, 13, "faint")
         self.y += 8
 
-    def _dots(self, store: DatabaseSummary, cut: PartitionSummary) -> None:
+    def _dots(self, configuration: DatabaseSummary, summary: PartitionSummary) -> None:
         """Draw a candidate's request outcomes as dots, with the availability of each side."""
-        dots = DotsDrawing(cut._replace(stores=(store,)), NARROW, self.colours)
-        blocks = dots.blocks(tuple(side.machines for side in store.sides))
-        dots.requests(blocks, list(store.sides))
+        dots = DotsDrawing(summary._replace(stores=(configuration,)), NARROW, self.colours)
+        blocks = dots.blocks(tuple(side.machines for side in configuration.sides))
+        dots.requests(blocks, list(configuration.sides))
         dots.lines(blocks, -2)
         x = NAMED + 50 if self.wide else 0
         above = self.y - (14 if self.wide else 0)
-        for block, side in zip(blocks, store.sides):
+        for block, side in zip(blocks, configuration.sides):
             availability = percent(side.answered)
             if self.wide:
                 place = (x - 6, "end") if block.leftwards else (x + block.right + 6, "start")
