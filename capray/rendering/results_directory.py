@@ -22,7 +22,11 @@ from capray.errors import InputError, invalid_value, warn_input
 from capray.plain_data import Row
 from capray.record.record import Record
 from capray.record.stored_records import is_real, load_record
-from capray.rendering.fault_caveats import extract_fault_details, fault_notes
+from capray.rendering.fault_caveats import (
+    describe_lasting_effects,
+    extract_fault_details,
+    fault_notes,
+)
 from capray.rendering.parallel_replays import replay_in_parallel
 from capray.rendering.placements import placement_notes
 from capray.report.curve_axes import arrange_trials
@@ -400,7 +404,11 @@ def write_report(
         for scenario, (_, _, record) in zip(scenarios, shown)
     ]
     notes = [
-        [*fault_notes(scenario, record), *placement_notes(scenario, record)]
+        [
+            *fault_notes(scenario, record),
+            *placement_notes(scenario, record),
+            *describe_lasting_effects(scenario, record),
+        ]
         for scenario, (_, record) in zip(scenarios, trials)
     ]
     page = directory / "report.html"

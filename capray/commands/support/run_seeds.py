@@ -34,7 +34,7 @@ from capray.engines.engine import REAL, Engine
 from capray.errors import InputError, TrialFailure, TrialsFailed, invalid_value, refused_because
 from capray.measures.measure import measure
 from capray.record.record import Record
-from capray.rendering.fault_caveats import fault_notes
+from capray.rendering.fault_caveats import describe_lasting_effects, fault_notes
 from capray.scenario.scenario import Scenario
 
 MOST_SEEDS = 10_000  # Every trial's metrics stay in memory. A sweep stores more on disk.
@@ -144,6 +144,7 @@ def _measure_trial(
         custom_metrics=list(custom),
         setup=list_setup(record, scenario, seeds),
         notes=fault_notes(scenario, record),
+        lasting_effects=describe_lasting_effects(scenario, record),
         unexpected=unexpected,
         role_doubts=check_assumed_roles(request, scenario, record, custom),
     )

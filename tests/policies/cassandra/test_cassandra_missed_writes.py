@@ -3,6 +3,7 @@
 from typing import Any
 
 import pytest
+from support.command_line import run_cli
 
 from capray import simulate
 from capray.policies.cassandra.missed_writes import find_missed_writes
@@ -40,3 +41,12 @@ def test_only_the_writes_after_the_window_are_missed() -> None:
     trial = {**CLUSTER, "workload": {"rate": 0}, "requests": writes, "duration": "100s"}
     record = simulate({**trial, "faults": [OUTAGE], "settings": {"max_hint_window": "10s"}}, seed=0)
     assert find_missed_writes(record) == [(30_000_000, {2})]
+
+
+@pytest.mark.extended
+def test_several_seeds_and_the_report_ask_for_a_repair(monkeypatch, capsys, tmp_path) -> None:
+    command = "run cassandra --nodes 3 --rate 1 --set max_hint_window=10s --fault stop=40s"
+    _, output, _ = run_cli(monkeypatch, capsys, *command.split(), "--seeds", "2")
+    assert "2 of 2 trials. With seed 0: The hint window" in " ".join(output.split())
+    run_cli(monkeypatch, capsys, *command.split(), "--out", tmp_path)
+    assert "nodetool repair" in (tmp_path / "report.html").read_text()
