@@ -552,8 +552,6 @@ def _row_as_json(row: FaultRow) -> dict[str, Any]:
         "name": row.fault.name,
         "consistency": row.level or None,
         "fault": row.fault.fault,
-        "case": row.fault.case
-        and {"keys": row.fault.case.keys, "settings": dict(row.fault.case.settings)},
         "write_outage_us": worst(row.write_outage_us, OUTAGE),
         "outage_lasts_whole_fault": row.lasts_whole_fault,
         "outage_outlasts_trial": row.outlasts_trial,
@@ -570,4 +568,6 @@ def _row_as_json(row: FaultRow) -> dict[str, Any]:
         "worst_seed": row.worst_seed,
         "trials": len(row.all_trials),
         "trials_without_value": {name: row.count_unmeasured(name) for name in MEASURED_BY},
+        "case": row.fault.case
+        and {"keys": row.fault.case.keys, "settings": dict(row.fault.case.settings)},
     }

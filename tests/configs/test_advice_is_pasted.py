@@ -69,6 +69,7 @@ def all_lines(config: ClusterConfig) -> str:
     return str([write_settings(config, fix) for fix in fixes])
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize("name", EDITABLE)
 def test_pasted_fix_gives_the_configuration_that_was_simulated(tmp_path, name):
     config = capray.read_config(*write(tmp_path / "before", EDITABLE[name]))

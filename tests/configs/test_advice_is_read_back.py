@@ -79,6 +79,7 @@ def test_set_option_reads_back_every_recommended_value(policy):
     assert wrong == []
 
 
+@pytest.mark.repeats
 @pytest.mark.slow
 @pytest.mark.parametrize("policy", CONFIGURABLE)
 def test_config_option_reads_back_every_recommended_line(policy, tmp_path):

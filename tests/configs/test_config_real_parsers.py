@@ -34,6 +34,7 @@ def run(*command: object) -> subprocess.CompletedProcess[str]:
     return subprocess.run(words, capture_output=True, text=True, timeout=60, check=False)
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(
     "text",
     [

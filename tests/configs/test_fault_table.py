@@ -201,6 +201,7 @@ def test_data_center_fault_crashes_all_nodes_of_the_data_center():
     assert (lost["kind"], lost["nodes"]) == ("crash-host", [0, 2, 4])
 
 
+@pytest.mark.extended
 def test_row_shows_the_worst_standby_and_conditions_see_every_standby(simulate):
     settings = {"standbys": [1, 2], "synchronous_standby_names": "FIRST 1 (1, 2)"}
     table = simulate("postgres", settings, "standby is isolated")
@@ -297,6 +298,7 @@ def test_each_risk_outside_the_table_must_be_accepted_by_name():
     assert violations(condition="stale_share_ordered=0") == ""
 
 
+@pytest.mark.extended
 def test_a_failover_beside_a_live_primary_is_a_split_brain_that_loses_writes(simulate):
     table = simulate("mysql", {"promote_after": "2s"}, "primary is isolated", with_advice=True)
     assert "Both sides acknowledge writes (split brain) if the primary is" in summary(table)
@@ -358,6 +360,7 @@ def test_a_loss_that_lasts_as_long_as_the_fault_confirms_no_limit():
     assert not table_of(row(lost)).violations(limit)
 
 
+@pytest.mark.extended
 def test_planned_rows_come_last_and_a_stuck_restart_passes_nothing(simulate):
     table = simulate("etcd", {}, "stopped cleanly", "after another", "leader crashes")
     labels = ["The leader crashes", "The leader is stopped cleanly", "Rolling restart"]

@@ -300,6 +300,7 @@ def test_line_that_reads_back_as_another_value_is_not_printed(tmp_path, monkeypa
     )
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize("name", SAMPLES)
 def test_no_fix_for_a_sample_needs_words(tmp_path, name):
     config = read(tmp_path, SAMPLES[name])

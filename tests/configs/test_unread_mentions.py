@@ -74,6 +74,7 @@ def read(folder: Path, files: dict[str, str], **options) -> capray.ClusterConfig
     return capray.read_config(*(folder / name for name in files), **options)
 
 
+@pytest.mark.extended
 @settings(
     max_examples=200,
     deadline=None,
