@@ -1,7 +1,8 @@
 """Regenerate the generated parts of the README, the manual and the indexes.
 
-Without arguments, this runs every target except `sweeps`. An argument can also be the path of one
-page of the manual, whose tables and command outputs are then rewritten.
+Without arguments, this runs every target except `sweeps` and `mitigations`, which take many minutes
+and change only with a model or a metric. An argument can also be the path of one page of the manual,
+whose tables and command outputs are then rewritten.
 """
 
 import argparse
@@ -99,7 +100,7 @@ def main() -> None:
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     parser.add_argument("targets", nargs="*", metavar="TARGET", help="A page, or a name below.")
-    chosen = parser.parse_args().targets or TARGETS.keys() - {"sweeps"}
+    chosen = parser.parse_args().targets or TARGETS.keys() - {"sweeps", "mitigations"}
     pages = {name: Path(name).resolve() for name in chosen if name not in TARGETS}
     for name, page in pages.items():
         if page not in PAGES[1:]:

@@ -26,7 +26,7 @@ from capray.report.prose.headline import format_partition_duration
 from capray.report.summary_by_database import DatabaseSummary, PartitionSummary
 from capray.theme import LIGHT, format_count
 
-WIDTH, HEIGHT = 246.0, 162.0
+WIDTH, HEIGHT = 246.0, 172.0
 LEFT, RIGHT, TOP, HIGH = 36.0, 234.0, 44.0, 96.0  # the plot area of a panel, in pixels
 ACROSS = 3  # panels per row in an exported figure
 SHARE_TICKS = [Tick(share, f"{share:.0%}") for share in (0.0, 0.5, 1.0)]
@@ -159,10 +159,10 @@ def draw_panel(place: PanelSubject, lines: Sequence[PanelLine], colours: Mapping
     for i, text in enumerate(wrap_evenly(place.name, 28)[:2]):
         figure.text(0, text, 13, weight=600, down=14 + 16 * i)
     is_fixed = all(length[:1].isdigit() for length in place.lengths)  # Others are distributions.
-    ticks = {
-        length: Tick(duration_us(length) if is_fixed else number, length)
-        for number, length in enumerate(place.lengths)
-    }
+    ticks = {length: Tick(number, length) for number, length in enumerate(place.lengths)}
+    if is_fixed:
+        seconds = {length: duration_us(length) / 1e6 for length in place.lengths}
+        ticks = {length: Tick(value, f"{value:g}") for length, value in seconds.items()}
     axis = CurveAxis(DURATION, "", (), False, {"": {tick: [] for tick in ticks.values()}}, is_fixed)
     frame = PlotFrame(figure, PlotArea(LEFT, TOP, RIGHT - LEFT, HIGH), axis, SHARE_TICKS)
     frame.draw_axes(10)
@@ -170,12 +170,12 @@ def draw_panel(place: PanelSubject, lines: Sequence[PanelLine], colours: Mapping
         points = [CurvePoint(ticks[length], value, ()) for length, value in line.points.items()]
         # Other configurations can have further durations, which must not interrupt this line.
         panel = Panel(axis._replace(trials={"": {}}), AVAILABILITY, {"": points})
-        style = LineStyle(
-            colours[line.colour], "circle", "dash" if line.look == DASHED else "solid"
-        )
-        pen = Pen(style, line.width, max(2, line.width / 2), 0.25 if line.look == BOUND else 1)
+        marker, dash = ("circle-open", "dash") if line.look == DASHED else ("circle", "solid")
+        style = LineStyle(colours[line.colour], marker, dash)
+        pen = Pen(style, line.width, 0.6 * line.width + 0.7, 0.25 if line.look == BOUND else 1)
         frame.draw_line(panel, "", line.tooltip, pen)
-        figure.parts += [_spot(frame, point, place, line) for point in points]
+        figure.parts += [_spot(frame, ticks[length], length, place, line) for length in line.points]
+    figure.text(RIGHT, "partition duration (s)", 10, "faint", anchor="end", down=TOP + HIGH + 27)
     measured = {length for line in lines for length in line.points}
     if len(measured) == 1 < len(place.lengths):
         text = f"only measured at {format_partition_duration(measured.pop())}"
@@ -202,10 +202,10 @@ def tile_panels(panels: Sequence[str], key: str, most_across: int = ACROSS) -> s
     return sheet.svg(key)
 
 
-def _spot(frame: PlotFrame, point: CurvePoint, place: PanelSubject, line: PanelLine) -> str:
+def _spot(frame: PlotFrame, tick: Tick, length: str, place: PanelSubject, line: PanelLine) -> str:
     """Return an invisible circle that gives a point its tooltip and its link to the trials."""
-    length, estimate = point.tick.text, point.estimate
-    x, y = frame.x(point.tick.position), frame.y(estimate.mean)
+    estimate = line.points[length]
+    x, y = frame.x(tick.position), frame.y(estimate.mean)
     wanted = {"pick": {"label": place.label, "nodes": str(place.nodes), "duration": length}}
     trials = f"{estimate.trials} trial{'s' if estimate.trials != 1 else ''}"
     value = format_estimate_briefly(estimate)
