@@ -27,6 +27,7 @@ def run_with_stubs(folder, failing_command, *steps):
     return subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
 
 
+@pytest.mark.repeats
 @pytest.mark.skipif(sys.platform != "linux", reason="the script needs a recent bash")
 @pytest.mark.parametrize(
     ("failing_command", "steps", "status", "last_line"),

@@ -67,7 +67,7 @@ def test_documented_commands_are_valid_in_bash_and_zsh(page, folder):
         assert one.language != "sh" or "#" not in one.text, one.text
 
 
-@pytest.mark.repeats
+@pytest.mark.extended
 @pytest.mark.slow
 @each_page
 def test_capray_accepts_the_arguments_of_every_documented_command(

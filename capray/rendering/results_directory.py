@@ -34,6 +34,7 @@ from capray.report.pages.html import LESSON
 from capray.report.pages.run_page import StorySection, write_run
 from capray.report.plot_series import normalize_rows
 from capray.report.summary_by_database import default_size_and_duration
+from capray.scenario.scenario import Scenario
 from capray.studies.framework.measured_vs_published import as_csv
 from capray.studies.framework.study import StudyResults, read_study_results, write_study_report
 from capray.sweep.grid import variant_display_names
@@ -345,6 +346,15 @@ def load_custom_figures(directory: Path) -> list[tuple[str, str]]:
     ]
 
 
+def _notes_on_trial(scenario: Scenario, record: Record) -> list[str]:
+    """Return the warnings that the report shows beside a single trial."""
+    return [
+        *fault_notes(scenario, record),
+        *placement_notes(scenario, record),
+        *describe_lasting_effects(scenario, record),
+    ]
+
+
 def write_report(
     directory: ResultsLike,
     known: dict[str, Record] | None = None,
@@ -403,14 +413,7 @@ def write_report(
         extract_fault_details(scenario, record)
         for scenario, (_, _, record) in zip(scenarios, shown)
     ]
-    notes = [
-        [
-            *fault_notes(scenario, record),
-            *placement_notes(scenario, record),
-            *describe_lasting_effects(scenario, record),
-        ]
-        for scenario, (_, record) in zip(scenarios, trials)
-    ]
+    notes = [_notes_on_trial(scenario, record) for scenario, (_, record) in zip(scenarios, trials)]
     page = directory / "report.html"
     if manifest["kind"] == "run" and shown:
         [(row, _, record)] = shown

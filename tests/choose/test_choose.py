@@ -52,6 +52,7 @@ def test_choose_recommends_a_long_or_short_down_after_but_not_the_middle_value(a
     assert answer.heads == (LOST.head, NO_WRITE.head) and answer.lines[0].cells[0] == "0"
 
 
+@pytest.mark.extended
 def test_printed_run_command_reproduces_the_numbers_of_each_recommendation(
     answer, monkeypatch, capsys
 ):

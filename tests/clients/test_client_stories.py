@@ -188,6 +188,7 @@ def test_lock_with_a_ttl_can_be_requested_at_a_specific_server(policy):
     assert [(one.node, one.type) for one in history] == [(0, "ok")] * 3
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize("policy", ["cassandra", "etcd", "redis", "zookeeper"])
 @pytest.mark.parametrize("where", ["", " at A"])
 def test_unlock_is_acknowledged_and_the_next_waiter_acquires_the_lock(policy, where):

@@ -24,6 +24,7 @@ def row(*given, **more):
     return measure(trial(*given, **more))
 
 
+@pytest.mark.extended
 def test_etcd_client_keeps_sending_requests_to_partitioned_members():
     # measured: 0.54 to 0.60 answered, though it reaches all five; 0 on the smaller side
     found = row("etcd", CUT)
@@ -35,7 +36,7 @@ UNPLUGGED = {"shape": "unplug", "at": "5s", "for": "30s"}
 BLOCKING = {"arrivals": "blocking", "deadline": "60s"}
 
 
-@pytest.mark.repeats
+@pytest.mark.extended
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("fault", "least", "most"),
@@ -72,6 +73,7 @@ def test_redis_clients_go_to_the_new_primary():
     assert 3 < found["client_gap_out_write_us"] / 1_000_000 < 12
 
 
+@pytest.mark.extended
 def test_cassandra_driver_retries_on_another_coordinator_after_unavailable():
     quorum = {"write_consistency": "QUORUM", "read_consistency": "QUORUM", "replication_factor": 5}
     longer = {**CUT, "for": "35s"}  # after 20 s the nodes take each other for down: UNAVAILABLE
@@ -86,6 +88,7 @@ def test_cassandra_driver_retries_on_another_coordinator_after_unavailable():
     assert min(op.complete for op in near if op.type == "ok") >= cut.until
 
 
+@pytest.mark.extended
 def test_load_balancer_avoids_crashed_servers_but_not_partitioned_servers():
     crash = {"kind": "crash-process", "nodes": [0], "at": "5s", "for": "10s"}
     assert row("abd", crash)["client_availability_during_out"] > 0.97

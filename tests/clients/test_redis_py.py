@@ -47,6 +47,7 @@ def test_client_leaves_a_dead_primary_even_with_a_short_request_deadline(deadlin
     assert [op.type for op in record.history if op.f == "write"] == ["ok", "info", "ok", "ok"]
 
 
+@pytest.mark.extended
 def test_client_skips_a_sentinel_that_considers_the_primary_down() -> None:
     """check_master_state. The one that is cut off never hears of the new primary."""
     alone = {"shape": "isolate", "nodes": [4], "at": "10s", "for": "45s"}

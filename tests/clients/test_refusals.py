@@ -47,6 +47,7 @@ def test_conditional_write_at_an_isolated_zookeeper_leader_is_indeterminate() ->
     assert history[2].error == "connection loss"
 
 
+@pytest.mark.extended
 def test_etcd_client_retries_a_rejected_read_at_the_next_member() -> None:
     """clientv3, isSafeRetryImmutableRPC: "immutable requests (e.g. Get) should be retried unless
     it's an obvious server-side error"; "request timed out" and "leader changed" are Unavailable."""

@@ -543,6 +543,7 @@ def test_ray_thread_output_goes_to_stderr_and_harmless_warnings_are_hidden(capsy
     assert not re.search(HIDDEN_RAY_WARNINGS, "A worker died or was killed")
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(
     ("given", "named"),
     [

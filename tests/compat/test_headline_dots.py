@@ -28,6 +28,7 @@ def test_the_cap_conclusion_appears_only_if_the_sweep_tested_the_theorem() -> No
     assert NONE_DID in draw_headline_dots(cut_of(EAGER, SLOW))
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize("wide", [True, False])
 @pytest.mark.parametrize("shape", ["majority", "0,1|2,3|4", "isolate", "bridge"])
 def test_all_dots_stay_within_the_figure_for_any_partition_shape(shape: str, wide: bool) -> None:

@@ -3,6 +3,7 @@
 import re
 from importlib import import_module
 
+import pytest
 from support.releases import git_grep
 
 RELEASE = "e2e06731"
@@ -14,6 +15,7 @@ def search_release(pattern):
     return [line.removeprefix(f"{RELEASE}:") for line in found.splitlines()]
 
 
+@pytest.mark.extended
 def test_every_module_function_and_class_imports():
     lines = search_release(r'^("""|(def|class) [A-Za-z])')
     assert len(lines) > 3000

@@ -1,5 +1,6 @@
 """Functions of released versions that today's code only stands in for answer as they did."""
 
+import pytest
 from capray.checkers.sets import removed_levels
 from capray.measures.holdings import holdings
 from capray.measures.ordered import ordered_staleness
@@ -45,6 +46,7 @@ def test_the_legacy_ordered_staleness_function_matches_the_current_metric():
     assert scenario.wire is scenario.link_used
 
 
+@pytest.mark.extended
 def test_legacy_animation_functions_still_accept_their_old_arguments():
     told = telling_of(file_of("redis-short-outage"))
     shown = told.sides[0].shown

@@ -213,6 +213,7 @@ def test_the_table_puts_patronis_primary_and_synchronous_standby_into_one_zone(s
     assert "has nodes 1 and 3, if it holds both the primary and" in describe.caveats(table)[0]
 
 
+@pytest.mark.extended
 def test_a_synchronous_standby_in_the_primarys_zone_makes_a_manual_promotion_lose_writes(simulate):
     settings = {"standbys": [1, 2], "synchronous_standby_names": "ANY 1 (1, 2)"}
     cluster = {"policy": "postgres", "nodes": 3, "zones": 2, "settings": settings}
@@ -221,7 +222,7 @@ def test_a_synchronous_standby_in_the_primarys_zone_makes_a_manual_promotion_los
     assert table._replace(rows=table.rows[:1]).manual_promotion_loss_us == 0
 
 
-@pytest.mark.repeats
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("options", "message"),
     [

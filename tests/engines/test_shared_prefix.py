@@ -109,7 +109,7 @@ def test_sharing_a_prefix_keeps_the_records_of_every_policy(
     assert_shared_like_separate(jobs, monkeypatch, may_restart)
 
 
-@pytest.mark.repeats
+@pytest.mark.extended
 @pytest.mark.slow
 @pytest.mark.parametrize(
     "fields",

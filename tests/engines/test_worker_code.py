@@ -47,6 +47,7 @@ def test_a_missing_package_of_the_users_code_is_named():
     assert "No module named 'not_installed'). Run pip" in problem
 
 
+@pytest.mark.extended
 def test_the_sent_sources_have_the_drivers_digest_and_spare_the_fields_of_a_job(monkeypatch):
     job = {"runtime_env": {"worker_process_setup_hook": "mine.hook"}}
     monkeypatch.setenv(worker_code.JOB_CONFIG_VARIABLE, json.dumps(job))

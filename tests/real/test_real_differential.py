@@ -97,6 +97,7 @@ def test_a_schedule_that_agrees_exits_with_0_and_is_not_run_again(servers, monke
     assert not Path("random/disagreements").exists()
 
 
+@pytest.mark.extended
 def test_a_disagreement_is_written_as_a_scenario_file(servers, monkeypatch, capsys):
     def with_first_fault_only(scenario):
         fault = msgspec.structs.replace(scenario.faults[0], for_us=1000)

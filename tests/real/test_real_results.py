@@ -146,6 +146,7 @@ def test_a_real_sweep_resumes_and_its_directory_works_with_every_command(servers
     assert Path("both.csv").read_text().count('single, real",single,availability_during') == 2
 
 
+@pytest.mark.extended
 def test_real_trials_are_not_paired_with_simulated_trials_of_the_same_seed(servers, capray_command):
     for engine_name in ("real", "local"):
         sweep = f"sweep small.toml --seeds 2 --engine {engine_name} --out {engine_name}"

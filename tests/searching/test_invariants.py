@@ -80,6 +80,7 @@ def scenario_of(policy: type[Replica] | str, **fields):
     return parse_scenario_quietly({"policy": name, **usual, **fields})
 
 
+@pytest.mark.repeats
 @pytest.mark.slow
 @pytest.mark.parametrize(
     "row",

@@ -97,7 +97,7 @@ def test_the_record_round_trips_through_messagepack(record: Record) -> None:
     assert there.digest() == record.digest()
 
 
-@pytest.mark.repeats
+@pytest.mark.extended
 @pytest.mark.parametrize("cut_mode", ["tcp", "drop"])
 def test_tracing_records_messages_without_changing_the_trial(cut_mode: str) -> None:
     plain, traced = (

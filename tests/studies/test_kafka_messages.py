@@ -43,6 +43,7 @@ def test_unclean_leader_election_delivers_more_messages_but_loses_some(
     assert two["lost"] == 0 and two["arrived"] > 0.6
 
 
+@pytest.mark.extended
 def test_each_setting_has_a_hundred_dots(rows: dict[str, Any]) -> None:
     for wide in (True, False):
         svg = draw_outcomes_svg(list(rows.values()), wide)

@@ -146,6 +146,7 @@ def test_the_interval_width_may_have_a_unit_and_max_seeds_has_a_default():
     assert parse_stopping_rule("failover_write_us=500000", 8).width == 500_000.0
 
 
+@pytest.mark.extended
 def test_the_command_line_accepts_until_interval_and_max_seeds(monkeypatch, capsys, tmp_path):
     (tmp_path / "s.toml").write_text(
         'seeds = 5\nat = "1s"\nafter = "1s"\n[base]\nquiet = "0s"\nworkload = {rate = 5.0, keys = 2}\n'

@@ -44,6 +44,7 @@ def test_commands_read_compressed_trials(plain, tmp_path, monkeypatch, capsys, c
     assert trial_files(copy) == ["trials.jsonl.gz"]
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(
     ("end", "fresh", "file"),
     [(None, False, "trials.jsonl.gz"), (-100, False, "trials.jsonl"), (None, True, "trials.jsonl")],

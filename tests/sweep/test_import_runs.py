@@ -86,6 +86,7 @@ def test_imported_histories_can_be_reproduced_reported_and_compared(
     assert compare_directories(out, out, [], [], [], False, None, False) == 0
 
 
+@pytest.mark.extended
 def test_runs_can_be_imported_again_into_a_directory_of_an_earlier_version(folder: Path) -> None:
     out = folder / "real"
     first = import_runs([folder / "runs.toml"], out, "capray import")
@@ -149,6 +150,7 @@ def test_imported_real_server_runs_have_the_metrics_in_their_index(tmp_path: Pat
     assert remeasure_runs(Results(tmp_path / "out").manifest(), tmp_path / "out") == [row]
 
 
+@pytest.mark.extended
 def test_the_report_omits_the_timeline_of_a_trial_whose_digest_no_longer_matches(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -80,6 +80,7 @@ def counts(directory: Path) -> tuple[int, ...]:
     return *places, manifest["machines"], manifest["cross_checked"]
 
 
+@pytest.mark.extended
 def test_the_first_seed_of_every_point_runs_on_actors_without_changing_the_digest(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -92,7 +93,7 @@ def test_the_first_seed_of_every_point_runs_on_actors_without_changing_the_diges
     assert counts(tmp_path / "sample") == (1, 5, 0, 2, 1)
 
 
-@pytest.mark.repeats
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("nodes_per_actor", "on_actors", "ending"),
     [

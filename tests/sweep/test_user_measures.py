@@ -61,6 +61,7 @@ def test_a_custom_metric_adds_columns_that_reports_and_compare_use(tmp_path):
     assert default_metrics_to_compare(rows, rows)[-1] == "reads"
 
 
+@pytest.mark.extended
 def test_a_custom_metrics_source_is_saved_with_the_results_for_reproduction(mine, run_in_folder):
     (mine / "sweep.toml").write_text(SWEEP)
     assert run_in_folder(mine, "sweep", "sweep.toml", "--engine", "local", "--out", "a")[0] == 0
@@ -104,6 +105,7 @@ def test_an_error_in_a_custom_metric_names_its_line_and_fails_only_that_trial(
     assert [row["fine"] for row in Results(tmp_path / "out").ordered()] == [1] * 4
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(
     ("answer", "said"),
     [

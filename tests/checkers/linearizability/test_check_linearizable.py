@@ -124,6 +124,7 @@ def test_zone_algorithm_and_search_match_brute_force_on_distinct_values() -> Non
 # ---- what each model means -----------------------------------------------------------------------
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize("model", KINDS)
 def test_search_shortcuts_of_each_data_model_agree_with_its_step_function(model: str) -> None:
     """pure, shape and lost are shortcuts; each must say what trying says."""
@@ -378,6 +379,7 @@ def test_random_histories_detect_an_unsound_search_reduction(
 # ---- budget, memory, size ------------------------------------------------------------------------
 
 
+@pytest.mark.extended
 def test_worst_case_history_gives_unknown_within_the_state_budget_and_memory_limit() -> None:
     held = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
     verdict = check_linearizable(expensive_history(), MODELS["cas-register"], budget=20_000)
@@ -430,6 +432,7 @@ def test_a_hundred_thousand_distinct_operations_take_well_under_a_second() -> No
     assert time.process_time() - began < 0.8, "0.1 s on the slow machine this was written on"
 
 
+@pytest.mark.extended
 def test_search_of_20000_set_operations_uses_under_a_tenth_of_the_memory_limit() -> None:
     """Each state is a set of up to ten thousand elements, and there are as many states."""
     ops = []

@@ -133,6 +133,7 @@ def test_isolation_verdicts_match_brute_force_over_all_orders(kind: str) -> None
     assert count / 3 < held[STRICT] < held[SNAPSHOT] < count
 
 
+@pytest.mark.extended
 def test_version_order_search_is_correct_after_backtracking(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -158,6 +159,7 @@ def test_version_order_search_is_correct_after_backtracking(
         )
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize("kind", ["lists", "registers", "versions"])
 @pytest.mark.parametrize(
     ("mode", "level"),

@@ -100,6 +100,7 @@ def test_sequential_agrees_with_the_definition(model: str) -> None:
     assert answers["invalid"] > HISTORY_COUNT // 50
 
 
+@pytest.mark.extended
 def test_write_order_algorithm_matches_the_definition_of_sequential_consistency() -> None:
     seen: dict[tuple[str, str], int] = {}
     for seed in range(3 * HISTORY_COUNT):
@@ -274,6 +275,7 @@ class Causal:
         )
 
 
+@pytest.mark.extended
 def test_bad_patterns_agree_with_the_definitions_of_causal_consistency() -> None:
     answers: dict[tuple[str, str], int] = {}
     for seed in range(3 * HISTORY_COUNT):

@@ -31,6 +31,7 @@ def test_the_index_and_its_plots_are_up_to_date() -> None:
     assert results and [one.path.name for one in results if not one.has_current_plot] == [], advice
 
 
+@pytest.mark.extended
 def test_new_result_is_indexed_with_its_scripts_question_and_a_plot(tmp_path: Path) -> None:
     (tmp_path / "experiments").mkdir()
     script = '''"""Does ABD\nsurvive?\n\nMore text."""

@@ -213,10 +213,12 @@ def test_slow_preview_trials_are_shown_as_they_finish(
     assert there == [1] and len(drawer.rows) == 2
 
 
+@pytest.mark.extended
 def test_single_trial_section_states_the_total_number_of_trials(whole: Path) -> None:
     assert "This is one of 2 trials. 1 of 3 nodes" in (whole / "report.html").read_text()
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(("out", "page"), [("both", "both/comparison.html"), ("a.html", "a.html")])
 def test_comparison_report_is_written_to_a_directory_or_an_html_file(
     whole: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str], out: str, page: str

@@ -19,7 +19,7 @@ grids = [{ nodes = [3], durations = ["1s"] }, { nodes = [9], durations = ["1s"],
 
 def sweep_with(policy=(), durations=(), nodes=(), file=None):
     axes = parse_sweep_axes(policy, durations, nodes)
-    return sweep_command._load_sweep(file, [], "default", None, axes)
+    return sweep_command._load_sweep(file, [], "default", None, axes, zones=None, grid=[])
 
 
 def grid_of(sweep):

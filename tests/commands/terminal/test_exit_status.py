@@ -61,6 +61,7 @@ def test_capray_without_arguments_lists_examples_and_all_commands(monkeypatch, c
     assert sorted(listed) == sorted(get_command(app).commands)
 
 
+@pytest.mark.extended
 def test_missing_optional_dependency_names_the_extra_to_install(monkeypatch, capsys):
     monkeypatch.setitem(sys.modules, "simpy", None)
     monkeypatch.setattr(sys, "argv", ["capray", "bench", "--only", "local"])

@@ -99,6 +99,7 @@ def test_the_summary_of_a_trial_fits_on_one_screen(
     assert [line[: len(row)] for line, row in zip(table, rows, strict=True)] == rows
 
 
+@pytest.mark.extended
 def test_ascii_terminal_gets_the_same_summary_with_ascii_symbols(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -153,7 +154,7 @@ def test_write_outage_line_names_the_affected_side(
     assert re.search(rf"^Write outage +[\d.]+ s {said}$", text, re.MULTILINE)
 
 
-@pytest.mark.repeats
+@pytest.mark.extended
 @pytest.mark.parametrize("policy", ["redis", "etcd"])
 def test_narrow_terminal_shows_the_same_numbers_within_its_width(
     monkeypatch: pytest.MonkeyPatch, policy: str

@@ -150,6 +150,7 @@ def test_a_write_goes_to_a_pending_replica_and_needs_an_extra_acknowledgement() 
         assert (write.missing[0][1], 3 in write.waiting) == (waits, True)
 
 
+@pytest.mark.extended
 @given(st.integers(3, 7), st.data())
 def test_pending_replicas_become_natural_replicas_when_the_range_movement_ends(
     nodes: int, data: st.DataObject

@@ -58,6 +58,7 @@ def test_removing_a_dead_member_before_adding_its_replacement_causes_no_outage()
     assert events(record, "counts", 3)[-1] == (10.0, ((0, 1, 3), ()))
 
 
+@pytest.mark.extended
 def test_an_added_but_unstarted_voter_reduces_fault_tolerance() -> None:
     """All alive, a voter added and not started, then one dies: nothing is answered from then on until
     the new one runs (1.1 to 1.5 s after its start)."""

@@ -193,6 +193,7 @@ def test_a_member_that_rejoins_after_a_crash_stops_a_busy_group(rate: int, stops
     assert (longest_gap_s(record, 25) > 3) == stops
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(
     ("link_s", "back_s", "blocks"), [(2, 33, False), (12, 33, True), (12, 17, False)]
 )

@@ -127,6 +127,7 @@ def test_membership_changes_are_identical_with_and_without_lookahead_windows() -
     assert one.digest() == other.digest() and one.members == other.members
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize(
     "steps",
     [

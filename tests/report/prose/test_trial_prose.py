@@ -143,6 +143,7 @@ def of_policy(policy: str, **settings: Any) -> Record:
     return simulate(scenario, 2)
 
 
+@pytest.mark.extended
 def test_lost_acknowledged_writes_appear_in_the_summary_and_the_figure() -> None:
     """The old primary of Redis goes on until the cut has healed, and then forgets all of it."""
     trial = summarize_trial(of_policy("redis"))

@@ -137,6 +137,7 @@ def test_regions_keep_their_order_in_the_latency_table(
     assert link["regions"] == [[0, 20_000, 15_000], [20_000, 0, 30_000], [15_000, 30_000, 0]]
 
 
+@pytest.mark.extended
 def test_a_long_log_of_pings_is_read(tmp_path: Path) -> None:
     """Looking for the least once for each line would take minutes."""
     pings = "".join(f"a,b,{20 + i % 7}\n" for i in range(40_000))
