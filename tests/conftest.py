@@ -16,12 +16,45 @@ import gc
 import os
 import socket
 import sys
-from collections.abc import Callable, Iterable, Iterator
+import sysconfig
+from collections.abc import Callable, Generator, Iterable, Iterator
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
 from hypothesis import HealthCheck, settings
 from hypothesis.internal.conjecture import providers
+
+
+def link_installed_bytecode(prefix: Path) -> None:
+    """Link the bytecode of the standard library and of the installed packages into `prefix`.
+
+    With a `pycache_prefix`, Python ignores `__pycache__` folders, so every worker would compile Ray,
+    SciPy and Polars again. If a linked file is stale, Python replaces the link and not its target.
+    """
+    for library in {sysconfig.get_path("stdlib"), sysconfig.get_path("purelib")}:
+        for folder, subfolders, files in os.walk(library):
+            subfolders[:] = set(subfolders) - {"site-packages", "test", "tests"}
+            package, name = os.path.split(folder)
+            if name != "__pycache__":
+                continue
+            links = f"{prefix}{package}"
+            with suppress(OSError):  # Without a link, Python compiles the module.
+                os.makedirs(links, exist_ok=True)
+                for file in files:
+                    if ".opt-" not in file:
+                        os.symlink(f"{folder}/{file}", f"{links}/{file}")
+
+
+if sys.dont_write_bytecode:
+    # The suite starts hundreds of commands, and without bytecode each would compile everything that it
+    # imports. The bytecode goes into pytest's cache, because the user wants none beside the sources.
+    sys.dont_write_bytecode = False
+    sys.pycache_prefix = str(Path(__file__).parents[1] / ".pytest_cache" / "bytecode")
+    os.environ["PYTHONPYCACHEPREFIX"] = sys.pycache_prefix
+    os.environ.pop("PYTHONDONTWRITEBYTECODE", None)  # It is not set after `python -B`.
+    if not os.path.exists(sys.pycache_prefix):
+        link_installed_bytecode(Path(sys.pycache_prefix))
 
 if not os.environ.get("CAPRAY_FULL"):
     # Hypothesis takes constants from every imported module as examples, and has no setting against
@@ -66,6 +99,24 @@ def pytest_terminal_summary(
 ) -> None:
     if is_plain_run(config):
         terminalreporter.write_line("The extended tests were left out: run `pytest -m extended`.")
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_make_collect_report(
+    collector: pytest.Collector,
+) -> Generator[None, pytest.CollectReport, pytest.CollectReport]:
+    """Let each worker begin to collect at a different place in `tests/`.
+
+    In a fresh clone, workers that collect in the same order all compile every file at the same time.
+    This way, each finds the bytecode that the others wrote. The tests are sorted afterwards.
+    """
+    report = yield
+    worker = getattr(collector.config, "workerinput", None)
+    if worker and collector.path == Path(__file__).parent:
+        start = len(report.result) * int(worker["workerid"].removeprefix("gw"))
+        start //= worker["workercount"]
+        report.result = report.result[start:] + report.result[:start]
+    return report
 
 
 @pytest.hookimpl(tryfirst=True)  # The groups must exist before xdist reads them.
