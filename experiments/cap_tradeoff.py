@@ -29,7 +29,7 @@ CONFIGURATIONS = {
 }
 DURATIONS = ["5s", "10s", "20s", "40s", "60s"]
 SIZES = {"ci": [3, 9], "default": [3, 9, 30], "full": [3, 9, 30, 99]}
-SEEDS = {"ci": 1, "default": 3, "full": 10}
+SEEDS = {"ci": 1, "default": 3, "full": 8}
 # With a longer timeout, a request could wait until the partition has healed, and then succeed.
 WORKLOAD = {"total_rate": 24, "read_share": 0.5, "keys": 250, "deadline": "200ms"}
 METRICS = [

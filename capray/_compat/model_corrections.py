@@ -156,6 +156,15 @@ CORRECTIONS = (
             scenario.runs_until_settled and not all(it.for_us for it in scenario.faults)
         ),
     ),
+    ModelCorrection(
+        3,
+        tuple(POLICIES),
+        "In a database without a leader, a random minority can now contain node 0.",
+        lambda scenario: (
+            not scenario.policy_class.has_leader
+            and any(fault.shape.startswith("random-minority") for fault in scenario.faults)
+        ),
+    ),
 )
 REVISION = max(correction.revision for correction in CORRECTIONS)
 

@@ -193,6 +193,7 @@ class RealFault:
             named,
             self.network.scenario.regions,
             self.partition_seed,
+            self.network.scenario.policy_class.has_leader,
         )
 
     def _block(self, links: Pairs) -> None:

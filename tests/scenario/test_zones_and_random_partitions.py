@@ -52,6 +52,29 @@ def test_a_random_minority_selects_every_follower_equally_often(shape, size, has
     assert list(counts.values()) == pytest.approx([1000 * (size - has_leader) / 8] * 8, abs=50)
 
 
+def test_without_a_leader_every_minority_is_equally_likely() -> None:
+    counts = Counter(
+        resolve("random-minority", 5, 0, seed=seed, has_leader=False).groups[0]
+        for seed in range(2000)
+    )
+    assert list(counts.values()) == pytest.approx([200] * 10, abs=45)
+
+
+@pytest.mark.parametrize(
+    ("policy", "shape", "selected"),
+    [
+        ("abd", "random-minority", {0, 1, 2}),
+        ("abd", "random-minority:1/3", {0, 1, 2}),
+        ("abd", "leader-random-minority", {0}),
+        ("abd", "zone", {1}),
+        ("rdbms", "random-minority", {1, 2}),
+    ],
+)
+def test_a_random_minority_spares_node_0_only_if_it_leads(policy, shape, selected) -> None:
+    scenario = scenario_with({"shape": shape}, policy=policy, nodes=3)
+    assert {simulate(scenario, seed).faults[0].groups[0][0] for seed in range(15)} == selected
+
+
 def test_random_nodes_depend_on_the_seed_and_on_earlier_partitions_only() -> None:
     random = {"shape": "random-minority"}
 
