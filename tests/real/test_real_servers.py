@@ -93,6 +93,16 @@ def test_a_linearizable_database_stays_linearizable_and_loses_nothing(records, n
     assert row["linearizable"] == "valid" and not row["lost_writes"]
 
 
+def test_hundreds_of_final_reads_succeed_within_a_short_timeout():
+    load = {"workload": {"rate": 6, "keys": 300, "deadline": "300ms"}, "quiet": "0s"}
+    scenario = from_dict({"policy": "rdbms", "nodes": 2, "duration": "2s", **load})
+    record = run_plan(plan_trial(scenario, SEED)).record
+    reads = [op for op in record.history if op.final]
+    assert len({(op.node, op.key) for op in reads}) == len(reads) == 600
+    assert sum(op.type == "ok" for op in reads) > 550
+    assert all(op.complete <= record.end for op in reads if op.type == "ok")
+
+
 # Each group shares a sandbox, and has at most one cluster of large JVMs.
 LARGER_SERVERS = [
     {"kafka": {}, "mongodb": {}, "patroni": {}},
