@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from statistics import fmean
 
 from capray.report.prose.headline import describe_cluster_and_workload, format_mean_count
@@ -28,6 +28,20 @@ def format_lost_writes(store: DatabaseSummary) -> str:
     return format_mean_count(fmean(store.lost_counts))
 
 
+def format_loss_in_figure(store: DatabaseSummary, as_rpo: bool) -> str:
+    """Return the lost writes as the RPO, which hardly depends on the request rate, or as a count."""
+    if not as_rpo or not (store.lost_counts or store.overwrites):
+        return format_lost_writes(store)
+    if store.lost_writes:
+        return f"{format_mean_count(max(1, fmean(store.lost_times_us)) / 1e6)} s"
+    return "overwritten" if store.overwrites else "0 s"
+
+
+def has_rpo(configurations: Iterable[DatabaseSummary]) -> bool:
+    """Return whether every count of lost writes has its RPO, which older results lack."""
+    return all(len(it.lost_times_us) == len(it.lost_counts) for it in configurations)
+
+
 def _format_overwritten_count(configuration: DatabaseSummary) -> str:
     counts = configuration.discarded_counts
     return format_mean_count(fmean(counts)) if counts else "some"
@@ -42,14 +56,15 @@ def format_verdict(store: DatabaseSummary) -> str:
     return "unknown" if store.checked else NOT_CHECKED
 
 
-def list_results(store: DatabaseSummary) -> str:
+def list_results(store: DatabaseSummary, as_rpo: bool = False) -> str:
     """Return the columns of the wide layout as one line."""
     parts = []
-    lost = format_lost_writes(store)
+    lost = format_loss_in_figure(store, as_rpo)
     if store.lost_writes:
-        parts.append(f"{lost} {'write' if lost == '1' else 'writes'} lost")
+        noun = "write" if lost == "1" else "writes"
+        parts.append(f"RPO {lost}" if as_rpo else f"{lost} {noun} lost")
     elif store.overwrites:
-        parts.append(f"{_format_overwritten_count(store)} writes overwritten")
+        parts.append(lost.replace("overwritten", "writes overwritten"))
     if lost == NOT_MEASURED:
         parts.append(f"loss {NOT_MEASURED}")
     if store.stale:
@@ -69,6 +84,11 @@ def describe_figure(cut: PartitionSummary, has_real: bool, has_trials: bool) -> 
     """Yield the sentences of the caption."""
     configurations = cut.stores
     yield describe_cluster_and_workload(cut)
+    logs = [it for it in configurations if it.consumer_lag_us and not it.stale_shares]
+    if any(configuration.leader_in_minority for configuration in logs):
+        yield "A log has a leader for each key, so the majority can keep some of its leaders."
+    if has_rpo(configurations) and any(it.lost_writes for it in configurations):
+        yield "The RPO is the time that the lost writes span."
     fewest, most = (
         pick(configuration.trials for configuration in configurations) for pick in (min, max)
     )
@@ -79,10 +99,7 @@ def describe_figure(cut: PartitionSummary, has_real: bool, has_trials: bool) -> 
         yield "Dots show the single trials if their outcomes are distinct."
     if has_real:
         yield "Each diamond is one trial on real servers."
-    if any(
-        configuration.consumer_lag_us and not configuration.stale_shares
-        for configuration in configurations
-    ):
+    if logs:
         yield "The consumers of a log lag instead of reading stale values."
     if any(
         configuration.overwrites and not configuration.lost_writes

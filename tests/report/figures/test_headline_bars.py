@@ -8,7 +8,7 @@ from xml.etree import ElementTree
 
 import pytest
 
-from capray.report.figures.static.headline_bars import GAP, WIDE, draw_headline_bars
+from capray.report.figures.static.headline_bars import GAP, LOST_WIDTH, WIDE, draw_headline_bars
 from capray.report.plot_series import normalize_rows
 from capray.report.prose.headline_cells import (
     format_lost_writes,
@@ -68,6 +68,31 @@ def test_a_real_trial_is_a_marker_at_its_value() -> None:
 
 
 CASSANDRA = {"policy": "cassandra"}
+
+
+def test_losses_are_drawn_as_the_rpo_unless_a_trial_lacks_it() -> None:
+    many = {"label": "many", "lost_writes": 900, "lost_write_time_us": 15e6}
+    few = {"label": "few", "lost_writes": 30, "lost_write_time_us": 60e6}
+    svg = draw_headline_bars(summarize(many, few))
+    assert ">15 s<" in svg and ">60 s<" in svg and ">900<" not in svg
+    widths = [width * WIDE.length / LOST_WIDTH for width in box_widths(svg, "lost")]
+    assert widths == pytest.approx([0.25, 1])
+    assert "RPO 15 s" in draw_headline_bars(summarize(many), wide=False)
+    older = draw_headline_bars(summarize(many, few | {"lost_write_time_us": None}))
+    assert ">900<" in older and "RPO" not in older
+
+
+@pytest.mark.parametrize(
+    ("trial", "cell"),
+    [
+        ({}, "0 s"),
+        ({"lost_writes": 1}, "&lt;1 s"),
+        (CASSANDRA | {"discarded_writes": 40}, "overwritten"),
+        (CASSANDRA | {"real_server": "Cassandra 5"}, "not measured"),
+    ],
+)
+def test_the_rpo_is_zero_only_if_no_write_is_missing(trial: dict[str, Any], cell: str) -> None:
+    assert f">{cell}<" in draw_headline_bars(summarize({"lost_write_time_us": 0} | trial))
 
 
 @pytest.mark.parametrize(

@@ -23,9 +23,10 @@ from capray.report.prose.headline import (
 from capray.report.prose.headline_cells import (
     NOT_MEASURED,
     describe_figure,
-    format_lost_writes,
+    format_loss_in_figure,
     format_stale_reads,
     format_verdict,
+    has_rpo,
     list_results,
 )
 from capray.report.summary_by_database import (
@@ -118,9 +119,14 @@ class BarsDrawing(Drawing):
             {configuration.label: configuration for configuration in real.stores} if real else {}
         )
         configurations = (*cut.stores, *self.real.values())
-        self.most_lost = max(
-            max(configuration.lost_counts, default=0) for configuration in configurations
-        )
+        self.shows_rpo = has_rpo(configurations)
+        self.most_lost = max(max(self._losses(it), default=0) for it in configurations)
+
+    def _losses(self, store: DatabaseSummary) -> tuple[float, ...]:
+        """Return each trial's lost writes in the figure's unit, which is seconds or writes."""
+        if self.shows_rpo:
+            return tuple(time_us / 1e6 for time_us in store.lost_times_us)
+        return store.lost_counts
 
     def draw_legend(self) -> None:
         """Explain every fill and marker that the figure has."""
@@ -170,7 +176,9 @@ class BarsDrawing(Drawing):
             self.text(STALE_END, "Stale", 12, weight=700, anchor="end")
             self.text(STALE_END, "reads", 12, weight=700, anchor="end", down=16)
             self.text(LOST_END - 26, "Writes", 12, weight=700)
-            self.text(LOST_END - 26, "lost", 12, weight=700, down=16)
+            self.text(
+                LOST_END - 26, "lost (RPO)" if self.shows_rpo else "lost", 12, weight=700, down=16
+            )
             self.text(VERDICT_CENTRE, "Linearizable", 12, weight=700, anchor="middle", down=16)
         self.y += 22
         self.path(f"M{MARGIN} {self.y:g}H{self.width - MARGIN:g}", "rule", 1)
@@ -191,7 +199,8 @@ class BarsDrawing(Drawing):
             self._draw_sides(store)
             self.y -= 4
             is_wrong = store.truth is False or store.overwrites
-            self._write_lines(wrap(list_results(store), 52), 12, "said" if is_wrong else "faint")
+            results = list_results(store, self.shows_rpo)
+            self._write_lines(wrap(results, 52), 12, "said" if is_wrong else "faint")
         notes = [
             line for note in self._explain(store) for line in wrap(note, self.layout.width // 7)
         ]
@@ -234,19 +243,19 @@ class BarsDrawing(Drawing):
         write(STALE_END, format_stale_reads(store), bool(store.stale), "end")
         verdict = format_verdict(store)
         write(VERDICT_CENTRE, verdict, verdict == "no", "middle")
-        lost = format_lost_writes(store)
+        lost = format_loss_in_figure(store, self.shows_rpo)
         if len(lost) > 5:  # Words take the place of the bar.
             write(LOST_END - 26, lost, bool(store.lost_writes or store.overwrites), "start")
             return
         write(LOST_END, lost, bool(store.lost_writes), "end")
         scale = LOST_WIDTH / (self.most_lost or 1)
-        count = _mean(store.lost_counts)
-        self._draw_box("lost", LOST_LEFT, LOST_LEFT + scale * count, self.y + 4)
-        if has_distinct_outcomes(store.lost_counts, is_fraction=False):
-            places = [LOST_LEFT + scale * lost_count for lost_count in store.lost_counts]
+        losses = self._losses(store)
+        self._draw_box("lost", LOST_LEFT, LOST_LEFT + scale * _mean(losses), self.y + 4)
+        if has_distinct_outcomes(losses, is_fraction=False):
+            places = [LOST_LEFT + scale * loss for loss in losses]
             self._draw_trials(places, self.y + BELOW_BAR)
         if (real := self.real.get(store.label)) and real.lost_counts and self.most_lost:
-            x = LOST_LEFT + scale * _mean(real.lost_counts)
+            x = LOST_LEFT + scale * _mean(self._losses(real))
             self._draw_marker(x, self.y + ROW / 2)
 
     def _draw_sides(self, store: DatabaseSummary) -> None:
@@ -301,7 +310,7 @@ class BarsDrawing(Drawing):
 
     def _shows_trials(self, store: DatabaseSummary) -> bool:
         """Return whether any bar of a configuration has its single trials below it."""
-        if self.is_wide and has_distinct_outcomes(store.lost_counts, is_fraction=False):
+        if self.is_wide and has_distinct_outcomes(self._losses(store), is_fraction=False):
             return True
         return any(has_distinct_outcomes(side.values, is_fraction=True) for side in store.sides)
 
