@@ -4,8 +4,8 @@
 
 Each database grows as it does in production, in three availability zones. MySQL and Patroni get
 more replicas, ZooKeeper more observers, Kafka more brokers, and Cassandra a larger ring. The script
-partitions either the leader's zone or a random third of the nodes that includes the leader, and
-plots the writes that succeed on each side. The application stays the same at every size.
+partitions either the leader's zone or the leader's third, whose other nodes are random, and plots
+the writes that succeed on each side. The application stays the same at every size.
 
 By default, the clusters have up to 30 nodes. `--scale full` goes up to 99 nodes, and to 300 for
 Cassandra and Kafka. The first seed of every point with up to 99 nodes runs with one Ray actor for
@@ -44,12 +44,16 @@ from capray.report.plot_series import Estimate
 from capray.report.prose.curves_caption import describe_real_servers
 from capray.studies.differential.partition_sides import SIDES, agrees, compare_sides, tabulate_sides
 from capray.studies.differential.predictions import VERDICTS
-from capray.theme import format_count
+from capray.theme import bracket_qualifier, format_count, join_names
 
 TITLE = "Successful writes during a partition, by cluster size"
+# These four texts end the labels of stored trials, so they never change. See `line_name`.
 ZONE = "Leader's zone"
 RANDOM = "Random third"
 FEW_HOSTS = "Leader's zone, driver lists 3 hosts"
+THIRD_FEW_HOSTS = "Leader's third, driver lists 3 hosts"
+THIRD = "Leader's third"
+EVERY_HOST = ", libpq tries every host"
 SHAPES = {ZONE: "leader-zone", RANDOM: "leader-random-minority:1/3"}
 SEEDS = {"ci": 1, "default": 8, "full": 8}
 SIZES = {"ci": (3, 6), "default": (3, 9, 30), "full": (3, 9, 30, 99, 300)}
@@ -60,6 +64,7 @@ KEYS = 100  # A database that has every key on every node needs only one key.
 # These databases get one remote client on each side, because their drivers must find the leader. A
 # client on every node would send ever fewer requests in a larger cluster, and so find it ever later.
 WITH_DRIVER = ("mysql", "patroni", "kafka")
+WITH_HOST_LIST = ("mysql", "patroni")
 CLIENTS = [{"name": side, "beside": side, "rate": 3} for side in SIDES]
 # The other databases accept writes on every node, and share this many per second among the nodes.
 CLUSTER_RATES = {"zookeeper": 6, "cassandra": 100}
@@ -79,6 +84,7 @@ REAL_SIZES = {
 }
 REAL_KEYS = 24  # The real engine polls every key, which takes CPU time away from the servers.
 REAL_RING_PARTITION = "20s"
+LEAST_GAIN = 0.05  # A smaller rise in the successful writes can come from the seeds.
 REPLICAS = 3
 REPLICAS_NEEDED = {"Cassandra ONE, RF=3": 1, "Cassandra QUORUM, RF=3": 2}
 
@@ -96,22 +102,37 @@ DEPLOYMENTS = {
     "Cassandra ONE, RF=3": ("cassandra", RING | {"write_consistency": "ONE"}),
     "Cassandra QUORUM, RF=3": ("cassandra", RING | {"write_consistency": "QUORUM"}),
 }
-CONFIGURATIONS = tuple(
-    capray.Variant(label=f"{name}: {fault}", policy=policy, settings=settings, shape=shape)
-    for name, (policy, settings) in DEPLOYMENTS.items()
-    for fault, shape in SHAPES.items()
-)
-# A SQL driver tries its hosts one by one. These configurations show how much of the slope that causes.
-CONFIGURATIONS += tuple(
-    capray.Variant(
-        label=f"{name}: {FEW_HOSTS}",
+
+
+def line_name(policy: str, fault: str) -> str:
+    """Return the name of the line that shows the trials whose label ends in `fault`."""
+    name = ZONE if fault in (ZONE, FEW_HOSTS) else THIRD
+    return name + EVERY_HOST if policy in WITH_HOST_LIST and fault in SHAPES else name
+
+
+def configuration(name: str, fault: str, shape: str, **base: object) -> capray.Variant:
+    """Return one of the `DEPLOYMENTS` with a partition and any further fields of its scenario."""
+    policy, settings = DEPLOYMENTS[name]
+    return capray.Variant(
+        label=f"{name}: {fault}",
+        name=f"{name}: {line_name(policy, fault)}",
         policy=policy,
         settings=settings,
-        shape=SHAPES[ZONE],
-        base={"clients": [client | {"knows": [0, 1, 2]} for client in CLIENTS]},
+        shape=shape,
+        base=base,
     )
-    for name, (policy, settings) in DEPLOYMENTS.items()
-    if policy in ("mysql", "patroni")
+
+
+CONFIGURATIONS = tuple(
+    configuration(name, fault, shape) for name in DEPLOYMENTS for fault, shape in SHAPES.items()
+)
+# A SQL driver tries its hosts one by one, so a long list measures the driver and not the database.
+# The main lines of these databases therefore come from clients that list one host in each zone.
+CONFIGURATIONS += tuple(
+    configuration(name, fault, shape, clients=[it | {"knows": [0, 1, 2]} for it in CLIENTS])
+    for name, (policy, _) in DEPLOYMENTS.items()
+    if policy in WITH_HOST_LIST
+    for fault, shape in ((FEW_HOSTS, SHAPES[ZONE]), (THIRD_FEW_HOSTS, SHAPES[RANDOM]))
 )
 
 
@@ -182,7 +203,7 @@ def build_real_sweep(scale: str = "default") -> capray.Sweep:
     sizes_by_policy = {"mysql": (3,)} if scale == "ci" else REAL_SIZES
     return capray.Sweep(
         name=REAL,
-        variants=tuple(it for it in CONFIGURATIONS if not it.label.endswith(FEW_HOSTS)),
+        variants=tuple(it for it in CONFIGURATIONS if "clients" not in it.base),
         grids=tuple(
             build_real_grid(policy, nodes)
             for policy, sizes in sizes_by_policy.items()
@@ -210,12 +231,18 @@ def closed_form(side: str, nodes: int, needed: int) -> float:
     return ways / comb(nodes, REPLICAS)
 
 
+def line_of(trial: dict) -> str:
+    """Return the name of the line that shows a trial."""
+    return line_name(trial["policy"], trial["label"].rpartition(": ")[2])
+
+
 def with_writes_by_side(trials: pl.DataFrame) -> pl.DataFrame:
-    """Add each trial's `name` and `fault`, and the fraction of each side's writes that succeeded."""
+    """Add each trial's `name`, `fault` and `line`, and each side's fraction of successful writes."""
     parts = pl.col("label").str.split(": ")
     return trials.with_columns(
         name=parts.list.first(),
         fault=parts.list.last(),
+        line=pl.Series(map(line_of, trials.select("policy", "label").to_dicts())),
         **{
             f"availability_during_{side}": pl.when(pl.col("policy").is_in(WITH_DRIVER))
             .then(f"client_availability_during_{side}")
@@ -228,25 +255,32 @@ def with_writes_by_side(trials: pl.DataFrame) -> pl.DataFrame:
 def answer(trials: pl.DataFrame) -> str:
     """Compare the majority side's successful writes in the smallest and the largest clusters."""
     writes = with_writes_by_side(trials)
-    gains = []
+    improved = {}
     sentences = []
     for name in DEPLOYMENTS:
         own = writes.filter(name=name)
         few, many = own["nodes"].min(), own["nodes"].max()
         changes = []
-        for fault in SHAPES:
+        for line in sorted({ZONE, THIRD} & set(own["line"]), reverse=True):
             before, after = (
-                own.filter(fault=fault, nodes=nodes)["availability_during_majority"].mean()
+                own.filter(line=line, nodes=nodes)["availability_during_majority"].mean()
                 for nodes in (few, many)
             )
-            gains.append(100 * (after - before))
-            changes.append(f"{before:.0%} to {after:.0%} ({fault.lower()})")
-        sentences.append(f"{name}, from {few} to {many} nodes: {' and '.join(changes)}.")
+            if after - before > LEAST_GAIN:
+                improved[bracket_qualifier(name)] = None
+            changes.append(f"from {before:.0%} to {after:.0%} without the {line.lower()}")
+        sentences.append(
+            f"For {bracket_qualifier(name)} on {few} to {many} nodes, they go "
+            f"{' and '.join(changes)}."
+        )
+    finding = (
+        "No, more nodes do not help the majority side while three of them vote or hold each key."
+    )
+    if improved:
+        finding = f"Yes, more nodes help the majority side of {join_names(list(improved))}."
     return (
-        "From the smallest to the largest cluster, the majority side's successful writes change by "
-        f"{min(gains):+.0f} to {max(gains):+.0f} percentage points. {' '.join(sentences)} "
-        "The drivers of MySQL and Patroni try every host in turn, which takes longer with more "
-        "hosts. The trials contain no reads, so they are no test of linearizability."
+        f"{finding} The experiment counts that side's successful writes. {' '.join(sentences)} "
+        "The trials contain no reads, so they are no test of linearizability."
     )
 
 
@@ -254,8 +288,9 @@ def answer(trials: pl.DataFrame) -> str:
 CLOSED_FORM = "Closed form"
 STYLES = {
     ZONE: LineStyle(COLOURS["blue"], "circle", "solid"),
-    FEW_HOSTS: LineStyle(COLOURS["green"], "triangle-up", "dash"),
-    RANDOM: LineStyle(COLOURS["wine"], "diamond", "solid"),
+    THIRD: LineStyle(COLOURS["wine"], "diamond", "solid"),
+    ZONE + EVERY_HOST: LineStyle(COLOURS["blue"], "circle", "dash"),
+    THIRD + EVERY_HOST: LineStyle(COLOURS["wine"], "diamond", "dash"),
     CLOSED_FORM: LineStyle(COLOURS["black"], "square-open", "dot"),
 }
 
@@ -265,14 +300,14 @@ def build_side_panel(writes: pl.DataFrame, name: str, side: str) -> Panel:
     trials = {}
     for row in writes.filter(name=name).to_dicts():
         tick = Tick(row["nodes"], str(row["nodes"]))
-        trials.setdefault(row["fault"], {}).setdefault(tick, []).append(row)
+        trials.setdefault(row["line"], {}).setdefault(tick, []).append(row)
     axis = CurveAxis(NODES, "Nodes", (), True, trials, configuration=name)
     metric = Metric(f"availability_during_{side}", f"{side.title()} side", "% of writes", "share")
     panel = build_panel(axis, metric)._replace(singles={})
     if name not in REPLICAS_NEEDED:
         return panel
     expected = []
-    for point in panel.points[RANDOM]:
+    for point in panel.points[THIRD]:
         value = closed_form(side, point.tick.position, REPLICAS_NEEDED[name])
         expected.append(point._replace(estimate=Estimate(value, None, None, len(point.trials))))
     return panel._replace(
@@ -291,11 +326,10 @@ def with_real_markers(panel: Panel, real: list[dict]) -> Panel:
     """Add a marker for each real trial of the panel's database."""
     markers = {}
     for row in real:
-        name, _, fault = row["label"].rpartition(": ")
-        if name == panel.axis.configuration:
+        if row["label"].rpartition(": ")[0] == panel.axis.configuration:
             tick = Tick(row["nodes"], str(row["nodes"]))
             value = Estimate(row[panel.metric.column], None, None, 1)
-            markers.setdefault(fault, []).append(CurvePoint(tick, value, [row]))
+            markers.setdefault(line_of(row), []).append(CurvePoint(tick, value, [row]))
     return panel._replace(real_points=markers)
 
 
@@ -315,15 +349,16 @@ def size_curves(results: capray.Results) -> Curves:
     caption = (
         f"Simulated clusters in three zones. The lines join means of {seeds} "
         f"with 95% confidence intervals. The partition lasts {describe_durations(seconds)}. "
-        "MySQL, Patroni and Kafka "
-        "have one client on each side, whose driver lists every node unless noted. ZooKeeper and "
+        "The leader's third consists of the leader and random other nodes. MySQL, Patroni and Kafka "
+        "have one client on each side. Both SQL databases use PostgreSQL's driver libpq, which "
+        "lists three hosts unless noted. ZooKeeper and "
         f"Cassandra get writes on every node. Kafka and Cassandra have {KEYS} keys. A failover "
         "loses the writes that MySQL and Patroni acknowledge on the minority side."
     )
     real = read_real_trials(results)
     if real:
         caption += (
-            " Each marker is one real trial, with a client on every node and its own random third. "
+            " Each marker is one real trial, in which every node has a client that lists all hosts. "
             f"{describe_real_servers(real)}"
         )
     panels = [
@@ -354,6 +389,11 @@ STUDY = capray.Study(
 )
 
 
+def tabulate_real_trials(lines: list[dict]) -> list[tuple[str, ...]]:
+    """Return the comparison as a table that names the leader's third as the figure does."""
+    return tabulate_sides([it | {"label": it["label"].replace(RANDOM, THIRD)} for it in lines])
+
+
 def compare_real_trials(results: capray.Results) -> None:
     """Print each real trial beside the range of its simulations, and store these values.
 
@@ -362,7 +402,7 @@ def compare_real_trials(results: capray.Results) -> None:
     lines = compare_sides(results)
     text = "".join(json.dumps(line) + "\n" for line in lines)
     (results.path / VERDICTS).write_text(text, encoding="utf-8")
-    print_table(tabulate_sides(lines))
+    print_table(tabulate_real_trials(lines))
     agreeing = sum(map(agrees, lines))
     if agreeing < len(lines):
         sys.exit(f"Only {agreeing} of {len(lines)} real trials agree with the simulation.")

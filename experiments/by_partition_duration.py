@@ -3,9 +3,9 @@
     python experiments/by_partition_duration.py
 
 The script isolates 2 of 5 nodes, including the leader if there is one, for 2 to 60 s. It plots
-availability, stale reads and lost writes against the duration of the partition. Redis can lose writes in
+availability, stale reads and the RPO against the duration of the partition. Redis can lose writes in
 a partition shorter than down-after-milliseconds (30 s), because TCP's backoff keeps its connections
-silent after the partition heals. With `--seeds 10`, the plot is the one in the README.
+silent after the partition heals. With `--seeds 10`, the plot is the one in the manual.
 
 The script's default engine is `actors`, so every trial runs with one Ray actor for each node, and
 all messages pass through a network actor, which applies the partition. Every engine gives identical
@@ -20,7 +20,7 @@ METRICS = [
     "availability_during_minority",
     "availability_during_majority",
     "stale_read_fraction_during",
-    "lost_writes",
+    "lost_write_time",
 ]
 
 

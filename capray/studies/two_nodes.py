@@ -35,7 +35,7 @@ def answer(trials: polars.DataFrame) -> str:
     its reads was stale.
     """
     cut = trials.filter(trials["duration_us"] > 0)
-    phrases, details = [], []
+    phrases = []
     for choice, policy, _, _ in CHOICES:
         own = cut.filter(label=f"{choice}: {policy}")
         writes, stale = (
@@ -44,9 +44,9 @@ def answer(trials: polars.DataFrame) -> str:
         )
         if writes is not None and stale is not None:
             name = bracket_qualifier(NAMES_OF[choice])
-            phrases.append(f"{name} accepts {percent(writes)}")
-            details.append(f"With {name}, {percent(stale)} of the reads are stale.")
-    return " ".join([f"Of the writes, {' and '.join(phrases)}.", *details])
+            reads = f"{percent(stale)} stale reads" if stale else "no stale read"
+            phrases.append(f"{name} accepts {percent(writes)} of the writes and serves {reads}")
+    return f"{', whereas '.join(phrases)}."
 
 
 def draw_plot(results: Results) -> str:

@@ -83,7 +83,7 @@ def test_the_script_runs_its_small_sweep_and_plots_every_database(monkeypatch, t
     page = (tmp_path / "plot.html").read_text(encoding="utf-8")
     assert len(capray.Results(tmp_path).frame()) == len(points(SCRIPT["build_sweep"](True)))
     assert [name for name in (*SCRIPT["DEPLOYMENTS"], "Closed form") if name not in page] == []
-    assert "percentage points" in capsys.readouterr().out
+    assert "without the leader's third" in capsys.readouterr().out
 
 
 REAL = Results(Path(PATH).parents[1] / "results/cluster-size-real")
@@ -117,7 +117,7 @@ def test_the_stored_comparison_has_each_sides_successful_writes_in_the_real_hist
             assert metric["real"] == pytest.approx(counted, abs=0.01), line["label"]
 
 
-def test_every_seed_is_simulated_with_the_random_third_of_the_real_trial():
+def test_every_seed_is_simulated_with_the_groups_of_the_real_trial():
     row = next(row for row in REAL.ordered() if row["label"].endswith(SCRIPT["RANDOM"]))
     real = load_record(REAL.path, row["record"])
     scenario = scenario_of_row(REAL.manifest(), row)
@@ -168,3 +168,20 @@ def test_the_script_fails_if_nothing_of_a_real_trial_could_be_compared(
 def test_the_closed_form_is_a_dotted_line_in_each_of_cassandras_panels():
     svg = SCRIPT["draw_plot"](Results(REAL.path.with_name("cluster-size")))
     assert svg.count('stroke-dasharray="2 3"') == 1 + 4  # The legend has the first.
+
+
+def test_the_main_lines_of_the_sql_databases_are_flat_without_a_zone():
+    curves = SCRIPT["size_curves"](Results(REAL.path.with_name("cluster-size")))
+    for majority, _ in curves.panels[:2]:
+        main, every_host = (
+            [point.estimate.mean for point in majority.points[SCRIPT["ZONE"] + suffix]]
+            for suffix in ("", SCRIPT["EVERY_HOST"])
+        )
+        assert max(main) - min(main) < 0.08 and every_host[-1] < 0.05 < main[-1]
+
+
+def test_the_answer_changes_if_more_nodes_help():
+    trials = Results(REAL.path.with_name("cluster-size")).frame()
+    assert SCRIPT["answer"](trials).startswith("No, ")
+    reversed_sizes = trials.with_columns(nodes=1000 - trials["nodes"])
+    assert SCRIPT["answer"](reversed_sizes).startswith("Yes, ")

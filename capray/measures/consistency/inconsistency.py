@@ -34,8 +34,9 @@ monotonic_writes_violations: The number of times that the writes of one process 
 writes_follow_reads_violations: The number of times that a write was observed without the writes
     that its process had read before.
 lost_writes_provable: The number of acknowledged writes and deletes that the client history alone
-    proves lost. It is null if no read shows the final state or written values are not unique.
-    [Jepsen]
+    proves lost. It is null if no read shows the final state or written values are not unique. If
+    no final read succeeded, the reads after a key's last write stand in for the final reads, so a
+    write that was only late on one side of a partition can count too. [Jepsen]
 """
 
 from __future__ import annotations

@@ -328,11 +328,14 @@ def describe_immediate_reads(answers: Sequence[Answer]) -> str:
         if answer.measure == "p_fresh_0" and (answer["n"], answer["r"], answer["w"]) == (3, 1, 1)
     }
     shares = [f"<b>{share:.0%}</b> on {html.escape(fit)}" for fit, share in fresh.items()]
-    opening = "With N=3 and R=W=1, the fraction of reads that are fresh right after the commit is"
+    opening = "If requests wait for only one of three replicas, a read right after a write is fresh"
     if len(shares) < 2:
-        return f"{opening} {shares[0]}. " if shares else ""
+        return f"{opening} with a probability of {shares[0]}. " if shares else ""
     least, most = min(fresh.values()), max(fresh.values())
-    return f"{opening} {least:.0%} to {most:.0%}. It is {', '.join(shares)}. "
+    return (
+        f"{opening} {least:.0%} to {most:.0%} of the time, depending on the latencies. "
+        f"By latency model, the probability is {', '.join(shares)}. "
+    )
 
 
 def draw(directory: Path) -> Path:

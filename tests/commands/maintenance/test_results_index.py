@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import subprocess
 from pathlib import Path
 
 import pytest
@@ -29,6 +30,16 @@ def test_the_index_and_its_plots_are_up_to_date() -> None:
     for result in results[:5]:
         assert (result.path / "answer.txt").read_text() == compute_answer(result) + "\n", advice
     assert results and [one.path.name for one in results if not one.has_current_plot] == [], advice
+
+
+@pytest.mark.skipif(not (ROOT / ".git").exists(), reason="needs git to list the stored files")
+def test_the_stored_results_are_small_and_each_has_its_trials_and_its_manifest() -> None:
+    names = subprocess.check_output(["git", "ls-files", "results"], cwd=ROOT, text=True)
+    files = [ROOT / name for name in names.splitlines()]
+    assert sum(file.stat().st_size for file in files if file.exists()) < 32_000_000
+    for folder in {file.parent for file in files if file.parents[1].name == "results"}:
+        stored = {file.name.removesuffix(".gz") for file in files if file.parent == folder}
+        assert {"manifest.json", "trials.jsonl"} <= stored, folder
 
 
 @pytest.mark.extended
