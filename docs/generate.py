@@ -21,13 +21,14 @@ from capray.commands.maintenance import results_index, run_mitigations
 
 
 def rerun_sweeps() -> None:
-    """Rerun results/main-experiment and results/partition-duration."""
+    """Rerun results/main-experiment and results/partition-duration, and compress them."""
     for command, folder in (
         ("-m capray sweep", "main-experiment"),
         ("experiments/by_partition_duration.py --seeds 10 --engine tasks", "partition-duration"),
     ):
         words = [sys.executable, *command.split(), "--fresh", "--out", f"results/{folder}"]
         subprocess.run(words, cwd=ROOT, check=True)
+        subprocess.run(["gzip", "-9n", f"results/{folder}/trials.jsonl"], cwd=ROOT, check=True)
 
 
 def store_mitigations() -> None:

@@ -39,13 +39,14 @@ NOT_RUN_HERE = r"pip install (?!\./tests)|python3 -m venv|python -m pytest|ray (
 SMALL_SWEEP = "capray sweep --policy etcd --durations 2s --nodes 3"
 SHORTENED = {
     r"^capray sweep( --scale \w+)?(?=$| --(seeds|until|engine|address))": SMALL_SWEEP,
-    r"^python my_experiment\.py": r"\g<0> --scale ci",
+    r"^python (my_experiment|my_sweep|experiments/sensitivity)\.py": r"\g<0> --scale ci",
     r"real_vs_simulated\.toml": r"\g<0> --durations 5s",
     r"--for (60s|20s)(?=.* --engine real)": "--for 5s",
     r"--config \S+(?= --engine real)": r"\g<0> --fault isolate-leader=5s",
     r"experiment (loss_probability|planned_restarts)": r"\g<0> --scale ci",
     r"(by_partition_duration|by_cluster_size)\.py[\s\\]+--(seeds 10|scale full)": r"\1.py --scale ci",
-    r"^python (experiments/cap_tradeoff|my_tradeoff)\.py": r"\g<0> --scale ci",
+    r"^(python (experiments/cap_tradeoff|my_tradeoff)\.py)( --scale full)?": r"\1 --scale ci",
+    r"cap_tradeoff_real\.toml": r"\g<0> --policy zookeeper --durations 5s",
     r"by_cluster_size\.py --engine real": r"\g<0> --scale ci",
     r"--schedules 12 --power$": "--schedules 1 --policy etcd redis",
     r"--for 10min": "--for 5s",

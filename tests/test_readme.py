@@ -6,16 +6,19 @@ import re
 import subprocess
 import sys
 import tomllib
+from argparse import Namespace
 from collections import Counter
 from pathlib import Path
 
 import pytest
 from generators.doc_pages import PAGES, ROOT, code_blocks
 from generators.front_page import (
+    DURATIONS,
     GENERATED,
     LOSSES,
     PARTS,
-    duration_trials,
+    SENSITIVITY,
+    count_isolated_leaders,
     experiment,
     fill_generated_parts,
     full_curves,
@@ -23,7 +26,13 @@ from generators.front_page import (
     pictures,
     summary,
 )
-from generators.stored_real_trials import COLUMNS, REAL, compare_readme_rows
+from generators.stored_real_trials import (
+    COLUMNS,
+    REAL,
+    TRADEOFF,
+    TRADEOFF_REAL,
+    compare_readme_rows,
+)
 from msgspec.structs import replace
 
 import capray
@@ -76,6 +85,23 @@ def test_the_single_trial_has_the_partition_and_the_workload_of_the_first_figure
     assert first_figure.length in words and f"minority ({first_figure.sides[0]} nodes)" in output
 
 
+def test_the_sweep_of_the_readme_plots_its_trials_and_notices_a_change(tmp_path: Path) -> None:
+    [script] = [block for block in code_blocks(README) if block.language == "python"]
+
+    def exit_code(source: str, *options: str) -> int:
+        (tmp_path / script.file).write_text(source)
+        command = [sys.executable, script.file, "--scale=ci", "--seeds=1", "--engine=local"]
+        return subprocess.run([*command, *options], cwd=tmp_path, check=False).returncode
+
+    assert exit_code(script.text) == 0
+    results = Results(tmp_path / "results/my-sweep")
+    minority = dict(results.frame().filter(duration="20s")[["label", SHOWN[1]]].rows())
+    assert minority["zookeeper"] < 0.5 < min(minority["mysql"], minority["cassandra"])
+    assert all(name in (results.path / "plot.html").read_text() for name in minority)
+    assert exit_code(script.text, "--check") == 0
+    assert exit_code(script.text.replace('"keys": 50', '"keys": 5'), "--check") == 1
+
+
 def test_links_to_code_lead_to_the_definitions_that_they_name() -> None:
     links = re.findall(r"\[`(\w+)`\]\((capray/\S+\.py)\)", README.read_text())
     assert [name for name, _ in links] == ["NodeActor", "NetworkActor", "drop_or_hold"]
@@ -116,6 +142,64 @@ def test_the_stored_trials_are_those_that_their_command_runs(directory: Path) ->
         assert [rerun[name] for name in SHOWN] == [row[name] for name in SHOWN], hint
 
 
+@pytest.mark.parametrize(
+    ("directory", "script", "scale"),
+    [(TRADEOFF, "cap_tradeoff", "full"), (SENSITIVITY, "sensitivity", "default")],
+    ids=["cap_tradeoff", "sensitivity"],
+)
+def test_a_stored_study_has_the_trials_of_its_script(directory, script, scale) -> None:
+    study = experiment(script)["STUDY"]
+    sweep = replace(study.sweep(Namespace(scale=scale)), seeds=study.seeds[scale])
+    rows = Results(directory).rows()
+    assert {row["key"]: row["scenario"] for row in rows} == planned_scenarios(sweep)
+
+
+def test_the_first_seed_of_the_tradeoff_ran_with_an_actor_for_each_node() -> None:
+    manifest = Results(TRADEOFF).manifest()
+    assert manifest["nodes_per_actor"] == {"3": 1, "9": 1, "30": 1, "99": 1}
+    assert manifest["ran_on"]["actors"] == manifest["trials"] / manifest["spec"]["seeds"]
+
+
+def test_the_real_trials_of_the_tradeoff_have_the_scenarios_of_their_lines() -> None:
+    real, simulated = Results(TRADEOFF_REAL), Results(TRADEOFF)
+    by_key = {row["key"]: row for row in simulated.rows()}
+    assert len(real.rows()) == 2 * len(experiment("cap_tradeoff")["CONFIGURATIONS"])
+    for row in real.rows():
+        own = scenario_of_row(real.manifest(), row)
+        line = scenario_of_row(simulated.manifest(), by_key[row["key"]])
+        assert (own.workload, own.faults, own.zones) == (line.workload, line.faults, line.zones)
+        changed = {name for name, value in line.settings.items() if own.settings.get(name) != value}
+        assert changed <= {"client_hosts", "past_reads"}
+
+
+@pytest.mark.parametrize("seed", [1, 2])
+def test_kafkas_minority_writes_to_as_many_keys_as_it_has_leaders(seed: int) -> None:
+    sweep, label = build_partition_sweep("default"), "kafka, leader confirms"
+    [point] = [it for it in points(sweep) if (it.variant.label, it.duration) == (label, "60s")]
+    record = capray.simulate(build_trial_scenario(sweep, point, seed), seed)
+    [fault] = record.faults
+    writes = (op for op in record.history if op.f == "append" and op.type == "ok")
+    during = (op for op in writes if fault.at < op.invoke and op.complete < fault.until)
+    keys = {op.key for op in during if op.node in min(fault.groups, key=len)}
+    assert count_isolated_leaders(label) == f"{len(keys)} of 5" == "2 of 5"
+
+
+def test_the_finding_holds_with_every_rate_and_number_of_keys() -> None:
+    published = {row["record"] for row in Results(ROOT / RESULTS).rows()}
+    for row in Results(SENSITIVITY).rows():
+        name, change = row["label"].split(": ")
+        assert change != "No change" or row["record"] in published, row["key"]
+        if change in ("Leader in majority", "Clients reach all"):
+            continue
+        minority = row["availability_during_minority"]
+        if name == "Cassandra ONE":
+            assert minority > 0.8 and row["stale_share_ordered_during"], row["key"]
+        elif name in ("ZooKeeper", "etcd"):
+            assert minority < 0.5 and row["lost_writes"] == 0, row["key"]
+        else:
+            assert row["lost_writes"], row["key"]
+
+
 def test_the_durations_enclose_the_transition_of_every_configuration_that_loses_writes() -> None:
     assert loss_fractions().keys() == {it.name for it in summary().stores if it.lost_writes}
     for name, fractions in loss_fractions().items():
@@ -136,13 +220,15 @@ def test_the_durations_enclose_the_transition_of_every_configuration_that_loses_
 
 def test_the_curves_by_duration_have_ten_seeds_of_the_trials_that_their_command_runs() -> None:
     sweep = replace(experiment("by_partition_duration")["build_sweep"](False), seeds=10)
-    rows = duration_trials()
+    rows = Results(DURATIONS).rows()
     assert {row["key"]: row["scenario"] for row in rows} == planned_scenarios(sweep), ANEW
     assert set(Counter((row["label"], row["duration"]) for row in rows).values()) == {10}
 
 
 def test_the_curves_by_duration_end_in_the_trials_of_the_first_figure() -> None:
-    last = {row["record"] for row in duration_trials() if row["duration"] == summary().length}
+    last = {
+        row["record"] for row in Results(DURATIONS).rows() if row["duration"] == summary().length
+    }
     assert len(last) == 60
     assert last <= {row["record"] for row in Results(ROOT / RESULTS).rows()}, ANEW
 

@@ -1,15 +1,18 @@
-"""Compare the stored real trials of the main experiment with its stored simulated trials."""
+"""Compare the stored real trials of the README's experiments with their stored simulated trials."""
 
 from functools import cache
 from typing import NamedTuple
 
 from capray.plain_data import Row
 from capray.real.comparison import ComparedMetric, compare_with_simulation
+from capray.report.curve_axes import point_of
 from capray.sweep.results import Results
 from capray.sweep.trial_replay import scenario_of_row
-from generators.doc_pages import ROOT
+from capray.theme import format_duration, percent
+from generators.doc_pages import ROOT, markdown_table
 
 SIMULATED, REAL = ROOT / "results/main-experiment", ROOT / "results/main-experiment-real"
+TRADEOFF, TRADEOFF_REAL = ROOT / "results/cap-tradeoff-full", ROOT / "results/cap-tradeoff-real"
 TABLE_DURATION = "60s"
 # The columns of the README's table that a single trial has.
 COLUMNS = (
@@ -40,3 +43,29 @@ def compare_readme_rows() -> dict[str, RealRow]:
             metrics = compare_with_simulation(row, simulated[row["scenario"]], scenario, COLUMNS)
             compared[row["label"]] = RealRow(row, {metric.column: metric for metric in metrics})
     return compared
+
+
+def tabulate_real_tradeoff() -> str:
+    """Return each real trial of cap_tradeoff.py beside the range of its point's simulated trials."""
+    columns = (*COLUMNS[:3], "lost_write_time_us")
+    real, simulated = Results(TRADEOFF_REAL), Results(TRADEOFF).rows()
+    body = []
+    for row in real.ordered():
+        own = [it for it in simulated if point_of(it) == point_of(row)]
+        scenario = scenario_of_row(real.manifest(), row)
+        metrics = compare_with_simulation(row, own, scenario, columns)
+        name = row["label"] + " (machine too busy)" * row["machine_busy"]
+        body.append((name, format_duration(row["duration_us"]), *map(_format_metric, metrics)))
+    heads = ("Available, minority", "Available, majority", "Stale reads", "RPO")
+    return markdown_table(("Configuration", "Partition", *heads), body)
+
+
+def _format_metric(metric: ComparedMetric) -> str:
+    """Return a real value, in bold if it disagrees, with the simulated range in brackets."""
+    if metric.real is None:
+        return "not measured"
+    real, *ends = (
+        f"{value / 1e6:.1f} s" if metric.column.endswith("_us") else percent(value)
+        for value in (metric.real, metric.lowest, metric.highest)
+    )
+    return f"{f'**{real}**' if metric.is_outside else real} ({' to '.join(dict.fromkeys(ends))})"

@@ -8,11 +8,12 @@ from capray.plain_data import Row
 from capray.policies.profiles import all_profiles
 from capray.report.applicability import is_loss_measurable
 from capray.studies.differential import accuracy
-from capray.studies.differential.partition_sides import tabulate_sides
 from capray.studies.differential.predictions import read_judged_schedules
 from capray.studies.framework.measured_vs_published import group_by
+from capray.studies.framework.scripts import load_script
 from capray.sweep.results import Results
 from generators.doc_pages import ROOT, markdown_table
+from generators.stored_real_trials import tabulate_real_tradeoff
 
 # These are the draws of random schedules, with the oldest first.
 DRAWS = (ROOT / "results/accuracy", ROOT / "results/accuracy-2")
@@ -120,11 +121,13 @@ def tabulate_planned_restarts() -> str:
 
 def tabulate_real_cluster_sizes() -> str:
     """Compare each real trial of the experiment on cluster sizes with its simulations."""
-    heads, *body = tabulate_sides(read_judged_schedules(ROOT / "results/cluster-size-real"))
+    lines = read_judged_schedules(ROOT / "results/cluster-size-real")
+    heads, *body = load_script("by_cluster_size").tabulate_real_trials(lines)
     return markdown_table(heads, body)
 
 
 TABLES = {
+    "trade-off on real servers": tabulate_real_tradeoff,
     "cluster sizes on real servers": tabulate_real_cluster_sizes,
     "planned restarts on real servers": tabulate_planned_restarts,
     "accuracy": lambda: _paragraph(accuracy.headline(newest_schedules())),
