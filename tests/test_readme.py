@@ -19,7 +19,6 @@ from generators.front_page import (
     PARTS,
     SENSITIVITY,
     count_isolated_leaders,
-    experiment,
     fill_generated_parts,
     full_curves,
     loss_fractions,
@@ -36,6 +35,7 @@ from generators.stored_real_trials import (
 from msgspec.structs import replace
 
 import capray
+from capray.studies.framework.scripts import load_script
 from capray.studies.partition_sweep import STANDBY_IN_MAJORITY, build_partition_sweep
 from capray.sweep.grid import Sweep, build_trial_scenario, points, trial_key
 from capray.sweep.results import Results
@@ -130,7 +130,7 @@ def planned_scenarios(sweep: Sweep) -> dict[str, str]:
 def test_the_stored_trials_are_those_that_their_command_runs(directory: Path) -> None:
     sweep, hint = build_partition_sweep("default"), ANEW
     if directory == LOSSES:
-        sweep = experiment("loss_probability")["build_sweep"](False)
+        sweep = load_script("loss_probability").build_sweep(False)
         hint = "run: python experiments/loss_probability.py --engine local --fresh"
     rows = Results(directory).rows()
     assert {row["key"]: row["scenario"] for row in rows} == planned_scenarios(sweep), hint
@@ -148,7 +148,7 @@ def test_the_stored_trials_are_those_that_their_command_runs(directory: Path) ->
     ids=["cap_tradeoff", "sensitivity"],
 )
 def test_a_stored_study_has_the_trials_of_its_script(directory, script, scale) -> None:
-    study = experiment(script)["STUDY"]
+    study = load_script(script).STUDY
     sweep = replace(study.sweep(Namespace(scale=scale)), seeds=study.seeds[scale])
     rows = Results(directory).rows()
     assert {row["key"]: row["scenario"] for row in rows} == planned_scenarios(sweep)
@@ -163,7 +163,7 @@ def test_the_first_seed_of_the_tradeoff_ran_with_an_actor_for_each_node() -> Non
 def test_the_real_trials_of_the_tradeoff_have_the_scenarios_of_their_lines() -> None:
     real, simulated = Results(TRADEOFF_REAL), Results(TRADEOFF)
     by_key = {row["key"]: row for row in simulated.rows()}
-    assert len(real.rows()) == 2 * len(experiment("cap_tradeoff")["CONFIGURATIONS"])
+    assert len(real.rows()) == 2 * len(load_script("cap_tradeoff").CONFIGURATIONS)
     for row in real.rows():
         own = scenario_of_row(real.manifest(), row)
         line = scenario_of_row(simulated.manifest(), by_key[row["key"]])
@@ -214,12 +214,12 @@ def test_the_durations_enclose_the_transition_of_every_configuration_that_loses_
         if row["duration"] == summary().length and row["lost_writes"]:
             assert at_the_end[row["label"], row["seed"]], row["key"]
     main = planned_scenarios(build_partition_sweep("default"))
-    own = planned_scenarios(experiment("loss_probability")["build_sweep"](False))
+    own = planned_scenarios(load_script("loss_probability").build_sweep(False))
     assert (shared := main.keys() & own.keys()) and all(main[key] == own[key] for key in shared)
 
 
 def test_the_curves_by_duration_have_ten_seeds_of_the_trials_that_their_command_runs() -> None:
-    sweep = replace(experiment("by_partition_duration")["build_sweep"](False), seeds=10)
+    sweep = replace(load_script("by_partition_duration").build_sweep(False), seeds=10)
     rows = Results(DURATIONS).rows()
     assert {row["key"]: row["scenario"] for row in rows} == planned_scenarios(sweep), ANEW
     assert set(Counter((row["label"], row["duration"]) for row in rows).values()) == {10}
