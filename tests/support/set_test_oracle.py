@@ -88,6 +88,7 @@ def loss_bounds_us(history, lost_values, shard_of, faults):
     The least time is covered by the runs in which one client lost every write that it sent, or
     every write that it sent to one shard within one fault. An acknowledged delete may have been lost
     too, so it ends no run. The greatest time reaches from the first lost write to the last.
+    The RPO is 0 only if nothing was lost, so a lost write without any latency counts as 1 us.
     """
     writes = sorted(
         (op for op in history if op.f in WRITES and (op.f, op.type) != ("delete", "ok")),
@@ -108,7 +109,9 @@ def loss_bounds_us(history, lost_values, shard_of, faults):
     for start, end in sorted(runs):
         least += max(0, end - max(start, reached))
         reached = max(reached, end)
-    return least, reached - min((start for start, _ in runs), default=0)
+    if not runs:
+        return 0, 0
+    return max(least, 1), max(reached - min(start for start, _ in runs), 1)
 
 
 def still_down(fault, at_us):
