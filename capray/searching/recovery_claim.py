@@ -8,6 +8,9 @@ policy itself reports a state that needs an operator (see `excused_nodes`).
 
 from __future__ import annotations
 
+from msgspec.structs import replace
+
+from capray.engines.watchdog import watch_for_stall
 from capray.errors import show_us
 from capray.record.record import Operation, Unsettled
 from capray.replica import SECOND, PendingWork, majority
@@ -29,10 +32,10 @@ def check_recovery(ended: FinishedTrial) -> str:
         return Undecided("the clients do not keep writing until the cluster has settled")
     if not ended.record.faults:
         return Undecided("no fault occurred", is_vacuous=True)
-    unsettled = [it for it in ended.record.unsettled if not it.may_be_blocked]
-    if excused := excused_nodes(trial):
-        # A procedure or a remote client, which has no node, may be waiting for an excused node.
-        unsettled = [it for it in unsettled if it.node is not None and it.node not in excused]
+    unsettled = _unexcused_work(trial)
+    if unsettled and work_for_an_operator(trial):
+        # The trial can end just after a node has given up, before the others have noticed that.
+        unsettled = _unexcused_work(_rerun_with_time_to_react(trial, unsettled))
     if unsettled:
         return f"the cluster does not recover: {_describe(unsettled[0])}"
     for node, work in work_for_an_operator(trial).items():
@@ -69,6 +72,25 @@ def excused_nodes(trial: Trial) -> set[int]:
     remaining = everyone - named - excluded_nodes(trial)
     can_harm_others = any(work.can_cause_outage or work.can_lose_writes for work in states.values())
     return everyone if can_harm_others or len(remaining) < majority(len(everyone)) else named
+
+
+def _unexcused_work(trial: Trial) -> list[Unsettled]:
+    """Return the unfinished work that neither an endless fault nor a missing operator explains."""
+    unsettled = [it for it in trial.network.settling.unsettled if not it.may_be_blocked]
+    if excused := excused_nodes(trial):
+        # A procedure or a remote client, which has no node, may be waiting for an excused node.
+        return [it for it in unsettled if it.node is not None and it.node not in excused]
+    return unsettled
+
+
+def _rerun_with_time_to_react(trial: Trial, unsettled: list[Unsettled]) -> Trial:
+    """Run the trial again, with a workload that is longer by the database's slowest reaction."""
+    scenario, settling = trial.scenario, trial.network.settling
+    load_us = min(settling.load_us + settling.reaction_time_us(unsettled), scenario.longest_load_us)
+    longer = Trial(replace(scenario, duration_us=load_us, until_settled=True), trial.seed)
+    with watch_for_stall(lambda: longer.now):
+        longer.run_to_end()
+    return longer
 
 
 def _describe(unsettled: Unsettled) -> str:

@@ -93,6 +93,18 @@ def test_a_harmless_remedy_excuses_only_the_node_that_it_names(claim, node):
     assert bool(run_and_check_claim(scenario, 1, claim, Promises(Abd, {}))) is (node == 1)
 
 
+def test_the_other_nodes_get_time_to_notice_a_node_that_gave_up_late():
+    """The replacement exits a minute after the last fault, and its peers then store hints for it."""
+    wipe = {"kind": "wipe", "nodes": [2], "at": "1s", "for": "1s"}
+    replacement = {"kind": "replace", "nodes": [0], "by": 2, "at": "10s"}
+    raw = {"policy": "cassandra", "nodes": 3, "faults": [wipe, replacement], "duration": "16s"}
+    ended = run(parse_scenario_quietly(raw | {"until_settled": True}), 1)
+    assert any("hints" in it.what for it in ended.record.unsettled)
+    verdict = CLAIMS["recovers"](ended)
+    assert verdict == ""
+    assert "node 2 could not join the ring" in verdict.reason
+
+
 def test_patroni_needs_an_operator_if_a_replaced_host_has_cost_etcd_its_quorum():
     replacement = {"kind": "replace", "nodes": [1], "by": 2, "at": "5s"}
     assert "no quorum of etcd" in check("patroni", replacement).reason

@@ -12,7 +12,7 @@ Under an endless fault, a policy's own pending work still counts after that (`_l
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
 import msgspec
@@ -112,7 +112,7 @@ class Settling:
         procedures = list(self._procedures(others))
         symptoms = list(self._symptoms(others))
         waited_us = self.load_us - self._calm_since()
-        has_reacted = waited_us >= self._slowest_reaction_us(symptoms) + DEFAULT_AFTER_US
+        has_reacted = waited_us >= self.reaction_time_us(symptoms)
         if stuck and has_reacted:
             # The operator's repair may still lose the writes that the waiting nodes hold.
             return [*stuck, *transitions, *procedures, *symptoms], bool(transitions)
@@ -182,7 +182,11 @@ class Settling:
         """Return when a fault, or a step of a rolling restart, last began or ended."""
         return max(window.until or window.at for window in self.network.fault_windows)
 
-    def _slowest_reaction_us(self, symptoms: list[Unsettled]) -> int:
+    def reaction_time_us(self, symptoms: Iterable[Unsettled]) -> int:
+        """Return how long nodes with these symptoms get to react to a failure and to recover."""
+        return self._slowest_reaction_us(symptoms) + DEFAULT_AFTER_US
+
+    def _slowest_reaction_us(self, symptoms: Iterable[Unsettled]) -> int:
         scenario = self.network.scenario
         profile = scenario.profile
         if not profile.name and any(it.can_lose_writes for it in symptoms):
