@@ -99,7 +99,17 @@ def test_the_sweep_of_the_readme_plots_its_trials_and_notices_a_change(tmp_path:
     assert minority["zookeeper"] < 0.5 < min(minority["mysql"], minority["cassandra"])
     assert all(name in (results.path / "plot.html").read_text() for name in minority)
     assert exit_code(script.text, "--check") == 0
-    assert exit_code(script.text.replace('"keys": 50', '"keys": 5'), "--check") == 1
+    assert exit_code(script.text.replace('"keys": 100', '"keys": 5'), "--check") == 1
+
+
+def test_the_sweep_of_the_readme_prints_no_warning(tmp_path: Path) -> None:
+    """Only the full sweep has more nodes than replicas, where too few keys or tokens matter."""
+    [script] = [block for block in code_blocks(README) if block.language == "python"]
+    (tmp_path / script.file).write_text(script.text)
+    command = [sys.executable, script.file, "--seeds=1", "--engine=local"]
+    output = subprocess.check_output(command, cwd=tmp_path, stderr=subprocess.STDOUT, text=True)
+    assert "6 simulated nodes" in output
+    assert "warning" not in output.lower()
 
 
 def test_links_to_code_lead_to_the_definitions_that_they_name() -> None:
