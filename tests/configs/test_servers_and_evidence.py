@@ -220,6 +220,11 @@ REFUSED = {
     "no number of servers under replicaCount": bitnami(
         "kafka", "replicaCount: 5\nprovisioning: {a: b}"
     ),
+    r"no number of servers under readReplicas\.size\)": bitnami("kafka", "readReplicas: {size: 2}"),
+    r"no number of servers under \*\.replicaCount\)": bitnami(
+        "kafka", "hunter2: {replicaCount: 2}"
+    ),
+    r"no number of servers under \*\)": bitnami("kafka", "hunter2nodes: 2"),
     "chart of these values": {
         "values.yaml": "image: {repository: a/timescaledb}\ntimescaledbTuner: {enabled: true}"
     },

@@ -13,7 +13,7 @@ import re
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 
-from capray.configs.entries import Section, normalize, printable
+from capray.configs.entries import Section, normalize
 from capray.configs.format import Chart
 from capray.configs.parsing.containers import is_tool
 from capray.configs.parsing.stop_keys import read_other_stop_keys
@@ -26,6 +26,7 @@ _USUAL_KEYS = {
     *("global", "resources", "serviceaccount"),
 }
 _COUNT = re.compile(r"(?i)replicas|replicacount|instances|members|\w*(?:size|nodes)")
+_USUAL_COUNTS = {"replicas", "instances", "members", "size", "nodes", "clusterSize"}
 _NO_SERVERS = re.compile(r"(?i)persist|storage|volume|metric|pool|proxy|router|scal|config|param")
 
 
@@ -271,12 +272,22 @@ def _has_usual_layout(values: Cursor) -> bool:
 
 
 def _other_count(chart: Chart, values: Cursor) -> str:
-    """Return the path of a number of servers that the chart does not take, or else ""."""
+    """Return the path of a number of servers that the chart does not take, or else "".
+
+    A key that no known chart has is replaced with `*`, because a secret can look like a key.
+    """
     blocks = [b for b in values.children() if not (_NO_SERVERS.search(b.key) or is_tool(b.key))]
     paths = (
-        ".".join(value.path[len(values.path) :])
+        value.path[len(values.path) :]
         for block in (values, *blocks)
         for value in block.children()
         if _COUNT.fullmatch(value.key) and re.fullmatch("[1-9]", value.text)
     )
-    return printable(next((path for path in paths if path not in chart.counts), ""))
+    keys = next((path for path in paths if ".".join(path) not in chart.counts), ())
+    return ".".join(key if _is_known_key(key) else "*" for key in keys)
+
+
+def _is_known_key(key: str) -> bool:
+    """Return whether a key is a usual word for a count, or part of a path of a known chart."""
+    paths = (path for _, it in _charts() for path in (*it.signature, *it.counts, *it.foreign))
+    return key in _USUAL_COUNTS or any(key in path.split(".") for path in paths)
