@@ -270,6 +270,15 @@ ADVISED = {
             ]
         },
     ),
+    "a service whose name has a terminal's escape code": (
+        {"c.yaml": 'services: {"z\\e[2J": {image: bitnami/zookeeper, environment: [A=b]}}'},
+        {"sync_limit": "2"},
+        {
+            "c.yaml, under services.z?[2J.environment, and likewise for every other instance": [
+                "- ZOO_SYNC_LIMIT=2"
+            ]
+        },
+    ),
     "the names of MySQL 5.7": (
         compose(m="image: 'mysql:5.7', command: [--log-bin]"),
         {"replica_net_timeout": "8s"},

@@ -14,7 +14,7 @@ import msgspec
 
 from capray.configs.advice import Change, Settings, advice_of
 from capray.configs.cluster import ClusterConfig, Place
-from capray.configs.entries import normalize, unquote
+from capray.configs.entries import normalize, printable, unquote
 from capray.errors import UNITS_US, duration_us, warn_input
 from capray.policies.common.render_config_files import config_keys, render_config_files
 
@@ -124,7 +124,8 @@ def describe_place(place: Place) -> str:
     """Return a heading such as `kafka.yaml (Kafka), under spec.kafka.config`."""
     resource = f"{place.resource} {place.name}".strip()
     file = f"{place.file} ({resource})" if resource else place.file
-    return f"{file}, under {'.'.join(place.path)}" if place.path and place.form != "lines" else file
+    path = ".".join(map(printable, place.path))
+    return f"{file}, under {path}" if place.path and place.form != "lines" else file
 
 
 def key_value_pairs(policy: str, change: Change) -> list[tuple[str, str]]:
@@ -169,7 +170,7 @@ def _spell_keys(place: Place, pairs: list[tuple[str, str]]) -> list[tuple[str, s
     """Return the pairs with their keys spelled as the file at `place` spells keys."""
     is_prefix = not place.key or place.key.endswith("_")
     if not is_prefix and len(pairs) == 1:
-        return [(place.key, pairs[0][1])]
+        return [(printable(place.key), pairs[0][1])]
     if place.form != "env":
         return pairs
     variables = [(_WORD_BREAK.sub("_", key).upper(), value) for key, value in pairs]
