@@ -1,4 +1,4 @@
-"""Measure what `--placement spread` costs, and print the table for docs/ray-cluster.md.
+"""Measure what `--placement spread` costs, and print the table for docs/speed.md.
 
 Run this as root on an idle machine, because it builds the hosts of `host_lab.py`:
 

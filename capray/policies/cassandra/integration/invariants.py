@@ -23,7 +23,7 @@ def _describe(key: str, cell: Cell) -> str:
 
 
 class LastWriteWins(Invariant):
-    """The invariant that a replica replaces a cell only with one that wins by last-write-wins.
+    """A replica replaces a cell only with one that wins by last-write-wins.
 
     This also holds across restarts. The only exception is a tombstone, which is purged after
     `gc_grace`.
@@ -56,7 +56,7 @@ class LastWriteWins(Invariant):
 
 
 class DurableWhenAcknowledged(storage.DurableWhenAcknowledged):
-    """The invariant that an acknowledged write is on disk if `commitlog_sync` is `batch`.
+    """An acknowledged write is on disk if `commitlog_sync` is `batch`.
 
     As many replicas as the consistency level requires must have synced the write.
     """
