@@ -148,8 +148,8 @@ def headline(schedules: Sequence[Row]) -> str:
         f"The models were compared with {format_count(len(outages), 'real write outage')} of at "
         f"least {LEAST_OUTAGE_S} s under random faults. The prediction was off by a median of "
         f"{simulation.median:.2f} s. The p90 error was {simulation.percentile_90:.1f} s, and the "
-        f"worst was {simulation.worst:.1f} s. The rule of thumb that an outage lasts as "
-        f"long as the configured timeout was off by a median of {rule.median:.1f} s.{left_out}"
+        f"worst was {simulation.worst:.1f} s. A rule of thumb says that an outage lasts as long "
+        f"as the configured timeout. Its median error was {rule.median:.1f} s.{left_out}"
     )
 
 
