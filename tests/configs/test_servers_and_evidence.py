@@ -279,6 +279,11 @@ ADVISED = {
             ]
         },
     ),
+    "a variable whose name has a terminal's escape character": (
+        {"kafka-vars.yml": '"min\\einsync_replicas": 1'},
+        {"min_insync_replicas": "2"},
+        {"kafka-vars.yml": ["min?insync_replicas: 2"]},
+    ),
     "the names of MySQL 5.7": (
         compose(m="image: 'mysql:5.7', command: [--log-bin]"),
         {"replica_net_timeout": "8s"},
