@@ -170,6 +170,11 @@ def normalize(name: str) -> str:
     return re.sub("[^a-z0-9]", "", name.lower())
 
 
+def fold_case_and_dashes(name: str) -> str:
+    """Return a key in lower case and with `_` for each `-`, as in `sync_binlog`."""
+    return name.lower().replace("-", "_")
+
+
 def last_entry(entries: Iterable[Entry], *keys: str) -> Entry | None:
     """Return the last entry that has a value and any of `keys` in any spelling."""
     wanted = set(map(normalize, keys))

@@ -129,6 +129,9 @@ class ConfigFormat:
         is_replica: A function that returns whether a server's entries make it start as a replica.
         uses: A function that returns whether the server with these sections acts on a setting. By
             default, every server acts on every setting of `server_files`.
+        fold_key: A function that gives the same result for all spellings of a key that the database
+            accepts, such as `str` for one exact spelling, or `str.lower`. The default accepts any
+            case and any separators.
     """
 
     names: str
@@ -169,6 +172,7 @@ class ConfigFormat:
     image_keys: tuple[str, ...] = ()
     proxies: Mapping[str, str] = field(default_factory=dict)
     derived_keys: tuple[str, ...] = ()
+    fold_key: Callable[[str], str] = normalize
 
     @cached_property
     def _prefix(self) -> re.Pattern[str]:

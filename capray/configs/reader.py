@@ -27,6 +27,7 @@ from capray.configs.reading.mentions import count_explanations, report_unread_me
 from capray.configs.reading.planned_stops import read_planned_stops
 from capray.configs.reading.selection import select_product
 from capray.configs.reading.servers import compare_servers, drop_namesakes, keep_one_server_per_pod
+from capray.configs.reading.spellings import drop_misspelled_keys
 from capray.configs.set_options import scenario_settings_as_pairs, translate_set_options
 from capray.configs.source import Source, source_of, with_source
 from capray.configs.topology import image_version, keep_largest_cluster
@@ -205,9 +206,12 @@ def _complete_draft(policy: str, draft: Draft, loaders: Sequence[Loader]) -> lis
     inactive = [text for section in draft.sections for text in section.inactive]
     explained = count_explanations(policy, draft)
     drop_namesakes(policy, draft)
+    drop_misspelled_keys(policy, draft)
     if product.prepare:
         product.prepare(draft)
-    explained |= count_explanations(policy, draft)  # A format can find keys inside of values.
+    # A format can find further keys inside of values, so the next two steps are repeated.
+    explained |= count_explanations(policy, draft)
+    drop_misspelled_keys(policy, draft)
     keep_largest_cluster(draft)
     keep_one_server_per_pod(policy, draft)
     drop_ignored_variables(policy, draft)

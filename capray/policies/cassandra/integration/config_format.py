@@ -306,4 +306,5 @@ FORMAT = ConfigFormat(
     ),
     derived_keys=("dc", "datacenter", "rack", "dc_suffix", LISTED_NODE, OTHER_NODES),
     complete=complete_cassandra,
+    fold_key=str.lower,
 )

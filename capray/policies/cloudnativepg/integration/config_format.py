@@ -238,4 +238,5 @@ FORMAT = ConfigFormat(
     dump="`kubectl get cluster -o yaml`",
     spell=_spell,
     complete=complete_cloudnativepg,
+    fold_key=str.lower,
 )

@@ -6,4 +6,5 @@ FORMAT = ConfigFormat(
     names="riak",
     not_modelled={"buckets.default.pw": "0", "buckets.default.pr": "0", "buckets.default.dw": None},
     known_keys="nodename ring_size storage_backend platform_data_dir distributed_cookie",
+    fold_key=str,
 )

@@ -110,4 +110,5 @@ FORMAT = ConfigFormat(
     prepare=_prepare,
     images=(Image("", r"ETCD_\w+"),),  # etcd reads these variables itself.
     complete=complete_etcd,
+    fold_key=str.lower,
 )

@@ -466,4 +466,5 @@ FORMAT = ConfigFormat(
     ),
     derived_keys=_DERIVED_KEYS,
     complete=complete_kafka,
+    fold_key=str,
 )

@@ -247,4 +247,5 @@ FORMAT = ConfigFormat(
     ignores=mongodb_ignores,
     images=(Image("bitnami", "MONGODB_EXTRA_FLAGS", is_complete=False), Image("")),
     complete=complete_mongodb,
+    fold_key=str.lower,
 )

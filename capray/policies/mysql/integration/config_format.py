@@ -11,7 +11,7 @@ from capray.configs.contradictions import (
     report_failover_tools,
     report_tools_beside_one_server,
 )
-from capray.configs.entries import Entry, Section, last_value
+from capray.configs.entries import Entry, Section, fold_case_and_dashes, last_value
 from capray.configs.format import Chart, ConfigFormat, Image
 from capray.configs.topology import (
     container_entries,
@@ -25,7 +25,11 @@ from capray.configs.topology import (
 from capray.configs.values import parse_boolean
 from capray.policies.mysql.integration import config_deployments as deployments
 from capray.policies.mysql.integration import config_orchestrator as orchestrator
-from capray.policies.mysql.integration.config_replication import SOURCE_SWITCH, check_replication
+from capray.policies.mysql.integration.config_replication import (
+    REPLICA_SWITCH,
+    SOURCE_SWITCH,
+    check_replication,
+)
 from capray.policies.mysql.integration.config_syntax import (
     find_statements,
     parse_options,
@@ -314,4 +318,6 @@ FORMAT = ConfigFormat(
     proxies={"MySQL Router": "(?:mysql|community).?router"},
     image_keys=("replication_mode",),
     complete=complete_mysql,
+    derived_keys=(*REPLICA_SWITCH, *(f"loose_{name}" for name in REPLICA_SWITCH)),
+    fold_key=fold_case_and_dashes,
 )

@@ -9,11 +9,12 @@ import re
 from pathlib import Path
 
 from capray.configs.cluster import Draft
-from capray.configs.entries import Entry, Section, as_running
+from capray.configs.entries import Entry, Section, as_running, normalize
 from capray.configs.format import ConfigFormat, Image
 from capray.configs.parsing.loader import Loader
 from capray.configs.parsing.yaml_cursor import Cursor
 from capray.configs.topology import drop_entries
+from capray.configs.values import keys_by_name
 from capray.policies.cloudnativepg.integration.config_format import CHART as CLOUDNATIVEPG_CHART
 from capray.policies.common.render_config_files import ConfigKey
 from capray.policies.patroni.integration import config_operators as operators
@@ -96,6 +97,11 @@ def _precedence(section: Section) -> int:
         return 1
     is_altered = any(entry.file.endswith(".auto.conf") for entry in section.entries)
     return 2 if is_altered or section.kind == "running" else 0
+
+
+def _fold_key(name: str) -> str:
+    """Ignore the case of PostgreSQL's parameters, but not the case of Patroni's own keys."""
+    return name.lower() if normalize(name) in keys_by_name("postgres") else name
 
 
 def patroni_ignores(entry: Entry, section: Section, setting: str) -> str:
@@ -206,4 +212,5 @@ FORMAT = ConfigFormat(
     spell=_spell,
     images=(Image("spilo", is_complete=False),),
     complete=complete_patroni,
+    fold_key=_fold_key,
 )

@@ -12,7 +12,7 @@ from capray.configs.contradictions import (
     report_tools_beside_one_server,
     report_unlisted_servers,
 )
-from capray.configs.entries import Entry, Section, defaults, last_value
+from capray.configs.entries import Entry, Section, defaults, fold_case_and_dashes, last_value
 from capray.configs.format import Chart, ConfigFormat, Image
 from capray.configs.parsing.bitnami import chart_section
 from capray.configs.parsing.stop_keys import CHART_HOOK
@@ -395,4 +395,5 @@ FORMAT = ConfigFormat(
     ),
     image_keys=("num_synchronous_replicas", "replication_mode"),
     complete=complete_postgres,
+    fold_key=fold_case_and_dashes,
 )

@@ -12,4 +12,5 @@ FORMAT = ConfigFormat(
     manages=("postgres",),
     parse=POSTGRES.parse,
     spell=POSTGRES.spell,
+    fold_key=POSTGRES.fold_key,
 )

@@ -359,4 +359,5 @@ FORMAT = ConfigFormat(
     ),
     image_keys=("replication_mode",),
     complete=complete_redis,
+    fold_key=str.lower,
 )

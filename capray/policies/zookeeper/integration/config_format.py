@@ -233,4 +233,5 @@ FORMAT = ConfigFormat(
         Image("", is_complete=False),
     ),
     complete=complete_zookeeper,
+    fold_key=str,
 )
