@@ -121,5 +121,11 @@ def test_files_that_no_server_reads_can_have_their_own_spelling(tmp_path, files)
 
 def test_advice_does_not_repeat_a_misspelling(tmp_path):
     config = read(tmp_path, with_key(BROKER, "min.in.sync.replicas"))
-    [[line]] = checked_lines(config, {"min_insync_replicas": "2"}).lines.values()
-    assert "min.insync.replicas" in line
+    advice = checked_lines(config, {"min_insync_replicas": "2"})
+    assert advice == ({"server.properties": ["min.insync.replicas=2"]}, "passed")
+
+
+def test_a_variable_that_only_fills_a_placeholder_can_have_any_name(tmp_path):
+    files = compose("image: redis, command: 'redis-server --appendonly ${REDIS_APPEND_ONLY}'")
+    config = read(tmp_path, files | {".env": "REDIS_APPEND_ONLY=yes"})
+    assert (config.settings["appendonly"], config.unsafe) == ("everysec", [])

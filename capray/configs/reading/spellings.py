@@ -32,7 +32,6 @@ def drop_misspelled_keys(policy: str, draft: Draft) -> None:
             settings = {key.setting for key in keys_by_name(policy).get(normalize(name), ())}
             if draft.overridden.isdisjoint(settings):
                 draft.report(name, reason=f"{name} is misspelled in {entry.file}")
-                draft.unread_settings |= settings
         section.entries = kept
 
 
