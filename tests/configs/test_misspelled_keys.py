@@ -125,7 +125,6 @@ def test_advice_does_not_repeat_a_misspelling(tmp_path):
     assert advice == ({"server.properties": ["min.insync.replicas=2"]}, "passed")
 
 
-def test_a_variable_that_only_fills_a_placeholder_can_have_any_name(tmp_path):
-    files = compose("image: redis, command: 'redis-server --appendonly ${REDIS_APPEND_ONLY}'")
-    config = read(tmp_path, files | {".env": "REDIS_APPEND_ONLY=yes"})
+def test_an_image_of_the_user_can_name_its_variables_freely(tmp_path):
+    config = read(tmp_path, compose(container("shop/redis", REDIS_APPEND_ONLY="yes")))
     assert (config.settings["appendonly"], config.unsafe) == ("everysec", [])
