@@ -128,3 +128,21 @@ def test_advice_does_not_repeat_a_misspelling(tmp_path):
 def test_an_image_of_the_user_can_name_its_variables_freely(tmp_path):
     config = read(tmp_path, compose(container("shop/redis", REDIS_APPEND_ONLY="yes")))
     assert (config.settings["appendonly"], config.unsafe) == ("everysec", [])
+
+
+@pytest.mark.parametrize(
+    ("case", "key"),
+    [
+        ("Patroni's file", "SYNCHRONOUS_MODE"),
+        ("Zalando", "SYNCHRONOUS_MODE"),
+        ("YAML in a variable", "SYNCHRONOUS_MODE"),
+        ("Strimzi", "MIN_INSYNC_REPLICAS"),
+        ("Kafka's file", "KAFKA_MIN_INSYNC_REPLICAS"),
+        ("ZooKeeper", "SYNCLIMIT"),
+    ],
+)
+def test_a_servers_own_configuration_holds_no_variables(tmp_path, case, key):
+    files, setting, right, _ = CASES[case]
+    config = read(tmp_path, with_key(files, key))
+    assert setting not in config.settings
+    assert f"{right} is misspelled" in why_requirements_cannot_pass(config)

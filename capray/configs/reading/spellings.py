@@ -15,7 +15,7 @@ from capray.configs.cluster import Draft
 from capray.configs.entries import Entry, Section, normalize
 from capray.configs.products import formats
 from capray.configs.values import keys_by_name
-from capray.policies.common.render_config_files import config_keys
+from capray.policies.common.render_config_files import config_files, config_keys
 
 _VARIABLE = re.compile("[A-Z0-9_]+")
 
@@ -42,10 +42,17 @@ def _correct_spelling(policy: str, entry: Entry, section: Section) -> str:
         return ""  # A default needs no check, and the user is free to name an Ansible variable.
     if section.kind == "code" and entry.key != entry.place.key:
         return ""  # The application translates its own key for the client library.
-    if entry.prefix or _VARIABLE.fullmatch(entry.key):
+    if _is_variable(entry) and entry.file not in config_files(policy):
         return name if _is_misspelled_variable(policy, entry, name) else ""
     fold = formats()[policy].fold_key
     return name if fold(entry.key) != fold(name) else ""
+
+
+def _is_variable(entry: Entry) -> bool:
+    """Return whether an entry has the name of a variable, and stands where a variable can."""
+    place = entry.place
+    is_setting = place and place.form in ("mapping", "running") and place.resource != "ConfigMap"
+    return bool(entry.prefix or (_VARIABLE.fullmatch(entry.key) and not is_setting))
 
 
 def _is_misspelled_variable(policy: str, entry: Entry, name: str) -> bool:
