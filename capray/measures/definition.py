@@ -8,11 +8,33 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
+from enum import Enum
 from typing import Literal, NamedTuple
 
 from capray.measures.inputs.phases import metric_column_name
 
 Direction = Literal["higher", "lower", "neither", ""]
+
+
+class Anomaly(Enum):
+    """The kinds of anomaly, in the order in which summaries name them. The value is a predicate."""
+
+    LOST_WRITES = "lost acknowledged writes"
+    MONEY = "created or destroyed money"
+    LOST_UPDATES = "lost updates"
+    DUPLICATES = "applied writes twice"
+    LOCK = "let two clients hold one lock"
+    ISOLATION = "had isolation anomalies"
+    EXPIRY = "expired keys at the wrong time"
+    NOT_LINEARIZABLE = "was not linearizable"
+    STALE_READS = "served stale reads"
+    SESSION = "violated session guarantees"
+    DISCARDED_WRITES = "discarded acknowledged writes"  # Last-write-wins does so by design.
+
+    @property
+    def is_of_reads(self) -> bool:
+        """Whether only reads were wrong, so that no data, money or lock was harmed."""
+        return self in (Anomaly.NOT_LINEARIZABLE, Anomaly.STALE_READS, Anomaly.SESSION)
 
 
 class Definition(NamedTuple):
@@ -47,6 +69,9 @@ class Definition(NamedTuple):
     # Whether the metric reports wrong results, of which a flawless trial has none. A comparison
     # covers all such metrics by default, and needs no test for an anomaly that the baseline lacks.
     is_anomaly: bool = False
+    # The kind of anomaly that summaries report for the metric. `definitions_from_docstring` sets
+    # `is_anomaly` for every metric that has a kind.
+    kind: Anomaly | None = None
 
 
 class Censoring(NamedTuple):
@@ -88,7 +113,11 @@ def definitions_from_docstring(
         added = definition.since or since
         completed.append(
             definition._replace(
-                text=text, source=source, lines=lines or definition.lines, since=added
+                text=text,
+                source=source,
+                lines=lines or definition.lines,
+                since=added,
+                is_anomaly=definition.is_anomaly or definition.kind is not None,
             )
         )
     return tuple(completed)

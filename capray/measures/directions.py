@@ -7,7 +7,7 @@ a Boolean column `NAME_higher_is_worse`, so that the declaration is stored with 
 from __future__ import annotations
 
 from capray.measures.conditions import LOWER_BOUND, Metrics
-from capray.measures.definition import Definition, Direction
+from capray.measures.definition import Anomaly, Definition, Direction
 from capray.measures.measure import definition_of
 
 DECLARATION_SUFFIX = "_higher_is_worse"
@@ -26,12 +26,20 @@ STUDY_DEFINITIONS = (
     Definition("silence", "H", worse="higher", how="us"),
     Definition("served_share", "H", worse="lower"),
     Definition("nodes_served", "H", worse="lower", how="count"),
-    Definition("reordered_writes", "V", worse="higher", is_anomaly=True, how="count"),
+    Definition(
+        "reordered_writes",
+        "V",
+        worse="higher",
+        is_anomaly=True,
+        kind=Anomaly.DISCARDED_WRITES,
+        how="count",
+    ),
     Definition("beside_pause_s", "H", worse="higher", how="count"),
 )
 
 
-def _find_definition(column: str) -> Definition | None:
+def find_definition(column: str) -> Definition | None:
+    """Return the definition of a column of any trial or of a built-in study, or else None."""
     stem = column.removesuffix("_us")
     name, _, number = stem.rpartition("_")
     stem = name if number.isdecimal() else stem
@@ -51,14 +59,14 @@ def worse_direction(column: str, row: Metrics | None = None) -> Direction:
     for name in (column, column.removesuffix("_us")):
         if row and (is_higher := row.get(name + DECLARATION_SUFFIX)) is not None:
             return "higher" if is_higher else "lower"
-    if definition := _find_definition(column):
+    if definition := find_definition(column):
         return definition.worse
     return "higher" if column.endswith("_censored") else ""
 
 
 def flawless_value(column: str) -> int | None:
     """Return the value of `column` in a trial without anomalies, or None if it reports none."""
-    definition = _find_definition(column)
+    definition = find_definition(column)
     if definition is None or not definition.is_anomaly or column == LOWER_BOUND:
         return None
     return int(definition.worse == "lower")
@@ -66,7 +74,7 @@ def flawless_value(column: str) -> int | None:
 
 def is_anomaly_total(column: str) -> bool:
     """Return whether `column` reports anomalies, and is no part of another column's total."""
-    definition = _find_definition(column)
+    definition = find_definition(column)
     if definition is None or not definition.is_anomaly:
         return False
     # Groups of clients have no common column, and the totals leave out the final reads.

@@ -38,7 +38,7 @@ from collections.abc import Sequence
 
 from capray.checkers.transactions import isolation
 from capray.measures.applications import bank_anomalies
-from capray.measures.definition import Definition, definitions_from_docstring
+from capray.measures.definition import Anomaly, Definition, definitions_from_docstring
 from capray.measures.inputs.transaction_ledger import BUSY, transaction_attempts
 from capray.measures.inputs.trial_data import TrialData
 from capray.measures.service.availability import share
@@ -48,17 +48,24 @@ from capray.record.record import Operation, Record
 DEFINITIONS = definitions_from_docstring(
     __doc__,
     Definition(
-        "money_created", "V", worse="higher", is_anomaly=True, how="count", line="money created"
+        "money_created", "V", worse="higher", kind=Anomaly.MONEY, how="count", line="money created"
     ),
-    Definition("money_lost", "V", worse="higher", is_anomaly=True, how="count", line="money lost"),
     Definition(
-        "overdrawn", "V", worse="higher", is_anomaly=True, how="count", line="overdrawn accounts"
+        "money_lost", "V", worse="higher", kind=Anomaly.MONEY, how="count", line="money lost"
+    ),
+    Definition(
+        "overdrawn",
+        "V",
+        worse="higher",
+        kind=Anomaly.ISOLATION,
+        how="count",
+        line="overdrawn accounts",
     ),
     Definition(
         "transfers_lost",
         "V",
         worse="higher",
-        is_anomaly=True,
+        kind=Anomaly.LOST_WRITES,
         how="count",
         line="acknowledged transactions lost",
     ),
@@ -66,7 +73,7 @@ DEFINITIONS = definitions_from_docstring(
         "paid_twice",
         "V",
         worse="higher",
-        is_anomaly=True,
+        kind=Anomaly.DUPLICATES,
         how="count",
         line="transfers applied twice",
     ),
@@ -74,11 +81,11 @@ DEFINITIONS = definitions_from_docstring(
         "nobody_on_call",
         "V",
         worse="higher",
-        is_anomaly=True,
+        kind=Anomaly.ISOLATION,
         how="count",
         line="write skew left nobody on call",
     ),
-    Definition("harmful", "V", worse="higher", is_anomaly=True, how="count"),
+    Definition("harmful", "V", worse="higher", kind=Anomaly.ISOLATION, how="count"),
     Definition("aborted", "H", worse="higher", line="aborted with a retryable error"),
     Definition("deadlocks", "H", worse="higher", how="count", line="deadlocks"),
     Definition(
@@ -98,7 +105,12 @@ DEFINITIONS = definitions_from_docstring(
         "isolation", "H", worse="neither", how="word", line="strongest isolation level satisfied"
     ),
     Definition(
-        "anomalies", "H", worse="higher", is_anomaly=True, how="count", line="isolation anomalies"
+        "anomalies",
+        "H",
+        worse="higher",
+        kind=Anomaly.ISOLATION,
+        how="count",
+        line="isolation anomalies",
     ),
     since="2026-12-25",
 )

@@ -24,7 +24,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from capray.measures.definition import Definition, definitions_from_docstring
+from capray.measures.definition import Anomaly, Definition, definitions_from_docstring
 from capray.measures.inputs.trial_data import LOCKS, TrialData
 from capray.plain_data import Row
 from capray.record.record import Operation
@@ -35,7 +35,7 @@ DEFINITIONS = definitions_from_docstring(
         "lock_two_holders",
         "H",
         worse="higher",
-        is_anomaly=True,
+        kind=Anomaly.LOCK,
         how="us",
         line="time with two holders of one lock",
     ),
@@ -43,7 +43,7 @@ DEFINITIONS = definitions_from_docstring(
         "lock_unfenced",
         "H",
         worse="higher",
-        is_anomaly=True,
+        kind=Anomaly.LOCK,
         how="count",
         line="overlaps that fencing would not stop",
     ),

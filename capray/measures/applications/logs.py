@@ -35,7 +35,7 @@ from capray.checkers.verdict import NEVER_US, end_of
 from capray.measures.consistency.loss_periods import lost_write_time_us
 from capray.measures.consistency.lost_writes import lost_by_side, mark_unavailable_writes
 from capray.measures.consistency.stale_by_write_order import stale_by_version_columns
-from capray.measures.definition import Definition, definitions_from_docstring
+from capray.measures.definition import Anomaly, Definition, definitions_from_docstring
 from capray.measures.inputs.trial_data import TrialData
 from capray.measures.service.outages import OutageFinder
 from capray.plain_data import Row
@@ -47,7 +47,7 @@ DEFINITIONS = definitions_from_docstring(
         "lost_writes_seen",
         "H",
         worse="higher",
-        is_anomaly=True,
+        kind=Anomaly.LOST_WRITES,
         how="count",
         line="lost records that a consumer had read",
     ),
@@ -55,7 +55,7 @@ DEFINITIONS = definitions_from_docstring(
         "written_twice",
         "H",
         worse="higher",
-        is_anomaly=True,
+        kind=Anomaly.DUPLICATES,
         how="count",
         line="duplicated records",
     ),

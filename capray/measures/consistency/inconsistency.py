@@ -58,7 +58,7 @@ from capray.measures.consistency.staleness import (
     lost_writes_provable,
     stale_reads,
 )
-from capray.measures.definition import Definition, definitions_from_docstring
+from capray.measures.definition import Anomaly, Definition, definitions_from_docstring
 from capray.measures.inputs.history_columns import tally_reads_by_phase_and_side, with_columns
 from capray.measures.inputs.phases import FaultTimeline, metric_column_name
 from capray.measures.inputs.trial_data import TrialData
@@ -68,8 +68,10 @@ from capray.record.record import Operation
 
 DEFINITIONS = definitions_from_docstring(
     __doc__,
-    Definition("linearizable", "H", worse="lower", is_anomaly=True, line="linearizable"),
-    Definition("stale_reads", "H", worse="higher", is_anomaly=True, how="count"),
+    Definition(
+        "linearizable", "H", worse="lower", kind=Anomaly.NOT_LINEARIZABLE, line="linearizable"
+    ),
+    Definition("stale_reads", "H", worse="higher", kind=Anomaly.STALE_READS, how="count"),
     Definition(
         "stale_share",
         "H",
@@ -98,7 +100,7 @@ DEFINITIONS = definitions_from_docstring(
         "read_your_writes_violations",
         "H",
         worse="higher",
-        is_anomaly=True,
+        kind=Anomaly.SESSION,
         how="count",
         line="read-your-writes violations",
     ),
@@ -106,7 +108,7 @@ DEFINITIONS = definitions_from_docstring(
         "monotonic_reads_violations",
         "H",
         worse="higher",
-        is_anomaly=True,
+        kind=Anomaly.SESSION,
         how="count",
         line="monotonic-reads violations",
     ),
@@ -114,7 +116,7 @@ DEFINITIONS = definitions_from_docstring(
         "monotonic_writes_violations",
         "H",
         worse="higher",
-        is_anomaly=True,
+        kind=Anomaly.SESSION,
         how="count",
         line="monotonic-writes violations",
     ),
@@ -122,11 +124,11 @@ DEFINITIONS = definitions_from_docstring(
         "writes_follow_reads_violations",
         "H",
         worse="higher",
-        is_anomaly=True,
+        kind=Anomaly.SESSION,
         how="count",
         line="writes-follow-reads violations",
     ),
-    Definition("lost_writes_provable", "H", worse="higher", is_anomaly=True, how="count"),
+    Definition("lost_writes_provable", "H", worse="higher", kind=Anomaly.LOST_WRITES, how="count"),
 )
 
 

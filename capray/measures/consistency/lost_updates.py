@@ -26,7 +26,7 @@ from collections import defaultdict
 from collections.abc import Sequence
 
 from capray.checkers.value_equality import canonical
-from capray.measures.definition import Definition, definitions_from_docstring
+from capray.measures.definition import Anomaly, Definition, definitions_from_docstring
 from capray.measures.inputs.replica_version_intervals import KeyVersions
 from capray.measures.inputs.trial_data import TrialData
 from capray.plain_data import Row
@@ -35,13 +35,18 @@ from capray.record.record import Operation
 DEFINITIONS = definitions_from_docstring(
     __doc__,
     Definition(
-        "lost_updates", "V", worse="higher", is_anomaly=True, how="count", line="lost updates"
+        "lost_updates",
+        "V",
+        worse="higher",
+        kind=Anomaly.LOST_UPDATES,
+        how="count",
+        line="lost updates",
     ),
     Definition(
         "increments_twice",
         "H",
         worse="higher",
-        is_anomaly=True,
+        kind=Anomaly.DUPLICATES,
         how="count",
         line="increments applied twice",
     ),

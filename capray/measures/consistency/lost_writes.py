@@ -55,7 +55,7 @@ import numpy as np
 from capray.checkers.verdict import NEVER_US
 from capray.measures.conditions import LOWER_BOUND, UNAVAILABLE, is_lower_bound
 from capray.measures.consistency.loss_periods import lost_write_time_us
-from capray.measures.definition import Definition, definitions_from_docstring
+from capray.measures.definition import Anomaly, Definition, definitions_from_docstring
 from capray.measures.inputs.history_columns import Flags, Times
 from capray.measures.inputs.phases import FaultTimeline, metric_column_name
 from capray.measures.inputs.replica_version_intervals import WRITES, KeyVersions
@@ -69,21 +69,31 @@ DEFINITIONS = definitions_from_docstring(
         "lost_writes",
         "V",
         worse="higher",
-        is_anomaly=True,
+        kind=Anomaly.LOST_WRITES,
         how="count",
         line="acknowledged writes lost",
     ),
     Definition(
-        "unavailable_writes", "V", worse="higher", is_anomaly=True, how="count", since="2026-12-29"
+        "unavailable_writes",
+        "V",
+        worse="higher",
+        kind=Anomaly.LOST_WRITES,
+        how="count",
+        since="2026-12-29",
     ),
     Definition(
-        "lost_writes_during", "V", worse="higher", is_anomaly=True, how="count", since="2026-12-20"
+        "lost_writes_during",
+        "V",
+        worse="higher",
+        kind=Anomaly.LOST_WRITES,
+        how="count",
+        since="2026-12-20",
     ),
     Definition(
         "lost_write_time",
         "V",
         worse="higher",
-        is_anomaly=True,
+        kind=Anomaly.LOST_WRITES,
         how="us",
         since="2026-12-26",
         line="RPO (seconds of lost writes)",
@@ -92,7 +102,7 @@ DEFINITIONS = definitions_from_docstring(
         "never_visible_writes",
         "V",
         worse="higher",
-        is_anomaly=True,
+        kind=Anomaly.DISCARDED_WRITES,
         how="count",
         line="acknowledged writes never visible",
     ),
@@ -100,7 +110,7 @@ DEFINITIONS = definitions_from_docstring(
         "discarded_writes",
         "V",
         worse="higher",
-        is_anomaly=True,
+        kind=Anomaly.DISCARDED_WRITES,
         how="count",
         since="2026-12-28",
         line="acknowledged writes discarded by last-write-wins",

@@ -19,7 +19,7 @@ from itertools import accumulate
 from typing import NamedTuple
 
 from capray.checkers.value_equality import canonical
-from capray.measures.definition import Definition, definitions_from_docstring
+from capray.measures.definition import Anomaly, Definition, definitions_from_docstring
 from capray.measures.inputs.trial_data import TrialData
 from capray.plain_data import Row
 from capray.record.record import Operation
@@ -30,7 +30,7 @@ DEFINITIONS = definitions_from_docstring(
         "gone_early",
         "H",
         worse="higher",
-        is_anomaly=True,
+        kind=Anomaly.EXPIRY,
         how="us",
         line="maximum early expiry of a TTL",
     ),
@@ -38,7 +38,7 @@ DEFINITIONS = definitions_from_docstring(
         "there_late",
         "H",
         worse="higher",
-        is_anomaly=True,
+        kind=Anomaly.EXPIRY,
         how="us",
         line="maximum late expiry of a TTL",
     ),

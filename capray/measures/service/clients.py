@@ -27,7 +27,7 @@ from itertools import pairwise
 
 from capray.checkers.value_equality import canonical
 from capray.checkers.verdict import NEVER_US
-from capray.measures.definition import Definition, definitions_from_docstring
+from capray.measures.definition import Anomaly, Definition, definitions_from_docstring
 from capray.measures.inputs.phases import FaultTimeline, is_ok, kind_of, metric_column_name
 from capray.measures.inputs.replica_version_intervals import KeyVersions
 from capray.measures.inputs.trial_data import TrialData
@@ -40,8 +40,8 @@ DEFINITIONS = definitions_from_docstring(
     Definition("client_availability", "H", worse="lower"),
     Definition("client_gap", "H", worse="higher", how="us"),
     Definition("client_moves", "H", worse="neither", how="count"),
-    Definition("client_monotonic_reads", "V", worse="higher", is_anomaly=True, how="count"),
-    Definition("client_read_your_writes", "V", worse="higher", is_anomaly=True, how="count"),
+    Definition("client_monotonic_reads", "V", worse="higher", kind=Anomaly.SESSION, how="count"),
+    Definition("client_read_your_writes", "V", worse="higher", kind=Anomaly.SESSION, how="count"),
     since="2026-12-20",
 )
 

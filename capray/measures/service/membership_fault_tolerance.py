@@ -27,7 +27,7 @@ from typing import NamedTuple
 from capray.checkers.value_equality import canonical
 from capray.checkers.verdict import NEVER_US
 from capray.measures.consistency.lost_writes import lost_operations
-from capray.measures.definition import Definition, definitions_from_docstring
+from capray.measures.definition import Anomaly, Definition, definitions_from_docstring
 from capray.measures.inputs.phases import FAILED_KINDS, Span, fault_spans_by_node
 from capray.measures.inputs.replica_version_intervals import written_value
 from capray.measures.inputs.trial_data import TrialData
@@ -47,7 +47,7 @@ DEFINITIONS = definitions_from_docstring(
         "forgotten_writes",
         "C",
         worse="higher",
-        is_anomaly=True,
+        kind=Anomaly.LOST_WRITES,
         how="count",
         line="acknowledged writes lost with a wiped disk",
     ),

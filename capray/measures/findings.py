@@ -1,0 +1,120 @@
+"""Judge a trial from its result row, and give the kind of anomaly and the unit of each column.
+
+Every summary asks `findings_of`, and may say "no anomaly" or "consistent" only if that finds nothing.
+The findings follow from the `kind` in each metric's definition, so a new metric needs no code here.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from functools import lru_cache
+from typing import Literal, NamedTuple
+
+from capray.measures.conditions import LOWER_BOUND, UNAVAILABLE, Metrics, is_lower_bound
+from capray.measures.definition import Anomaly
+from capray.measures.directions import find_definition, is_anomaly_total
+
+Unit = Literal["us", "share", "count", "word"]
+# Older results have no count of the stale reads that only the write order shows.
+_STALE_FRACTIONS = (
+    "stale_share_ordered_during",
+    "stale_share_during",
+    "stale_share_ordered",
+    "stale_share",
+)
+_CONTEXT = (LOWER_BOUND, "unsettled_loss", "operations_read", "availability_read")
+
+
+class Findings(NamedTuple):
+    """What went wrong in one trial.
+
+    Attributes:
+        anomalies: The columns that show each kind of anomaly, with the worst kind first.
+        unchecked: The kinds that the trial neither shows nor rules out.
+    """
+
+    anomalies: Mapping[Anomaly, tuple[str, ...]]
+    unchecked: tuple[Anomaly, ...]
+
+    @property
+    def worst(self) -> Anomaly | None:
+        """The worst kind of anomaly, or None if the trial has none."""
+        return next(iter(self.anomalies), None)
+
+
+def findings_of(row: Metrics) -> Findings:
+    """Return the anomalies of a trial, and the checks that could not be made.
+
+    >>> findings_of({"anomalies": 15, "money_lost": 164, "conflicts": 2}).worst.name
+    'MONEY'
+    """
+    anomalies: dict[Anomaly, tuple[str, ...]] = {}
+    for column, kind in _anomaly_columns(tuple(row)):
+        if row[column] and _is_finding(row, column, kind):
+            anomalies[kind] = (*anomalies.get(kind, ()), column)
+    is_checked = {
+        Anomaly.LOST_WRITES: _is_loss_known(row),
+        Anomaly.NOT_LINEARIZABLE: is_linearizable(row),
+    }
+    unchecked = (kind for kind in is_checked if not is_checked[kind] and kind not in anomalies)
+    return Findings(anomalies, tuple(unchecked))
+
+
+def is_linearizable(row: Metrics) -> bool:
+    """Return whether a trial was linearizable, and had a read that could have shown otherwise."""
+    has_reads = row.get("operations_read") != 0 and row.get("availability_read") != 0
+    has_final_reads = row.get("stale_reads_final") is not None
+    return row.get("linearizable") == "valid" and (has_reads or has_final_reads)
+
+
+def anomaly_kind_of(column: str) -> Anomaly | None:
+    """Return the kind of anomaly that a column reports, or None if it reports none."""
+    definition = find_definition(column)
+    return None if definition is None or column == LOWER_BOUND else definition.kind
+
+
+def unit_of(column: str) -> Unit:
+    """Return the unit of a column. A custom metric declares its unit with a suffix.
+
+    >>> [unit_of(name) for name in ("availability_during", "ok_fraction", "wait_us", "shares_sold")]
+    ['share', 'share', 'us', 'count']
+    """
+    if column.endswith("_us"):
+        return "us"
+    if column.endswith(("_fraction", "_share", "_censored")):
+        return "share"
+    definition = find_definition(column)
+    if definition is None or definition.how in ("us", "count"):
+        return "count"
+    return "share" if definition.how == "share" else "word"
+
+
+def is_needed_for_findings(column: str) -> bool:
+    """Return whether `findings_of` reads a column, which a summary should then keep in memory."""
+    return column in _CONTEXT or column in _STALE_FRACTIONS or is_anomaly_total(column)
+
+
+@lru_cache(maxsize=1024)
+def _anomaly_columns(columns: tuple[str, ...]) -> list[tuple[str, Anomaly]]:
+    """Return those of a row's columns that can show an anomaly, with the worst kind first."""
+    kinds = {column: anomaly_kind_of(column) for column in filter(is_anomaly_total, columns)}
+    kinds |= {column: Anomaly.STALE_READS for column in _STALE_FRACTIONS if column in columns}
+    return [(column, kind) for kind in Anomaly for column in kinds if kinds[column] is kind]
+
+
+def _is_finding(row: Metrics, column: str, kind: Anomaly) -> bool:
+    """Return whether a column whose value is neither 0 nor null shows an anomaly of its kind."""
+    if kind is Anomaly.NOT_LINEARIZABLE:
+        return bool(row[column] == "invalid")
+    if kind is Anomaly.DISCARDED_WRITES:  # No client could tell them from overwritten writes.
+        return not is_linearizable(row)
+    if column == "lost_writes_provable":  # The history cannot tell lost from discarded writes.
+        return row.get("lost_writes") is None
+    if column == "harmful":  # This total includes two kinds that have columns of their own.
+        return not (row.get("transfers_lost") or row.get("paid_twice"))
+    return column != UNAVAILABLE
+
+
+def _is_loss_known(row: Metrics) -> bool:
+    is_counted = row.get("lost_writes") is not None or row.get("transfers_lost") is not None
+    return is_counted and not is_lower_bound(row, "lost_writes") and not row.get("unsettled_loss")
