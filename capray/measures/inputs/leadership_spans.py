@@ -37,7 +37,7 @@ def leadership_spans(record: Record, node: int | None = None) -> Iterator[tuple[
     If `node` is None, the intervals of all nodes are yielded, node by node.
     """
     if node is None:
-        for entry in range(record.nodes):
+        for entry in sorted({who for _, who, role in record.roles or () if role == LEADER}):
             yield from leadership_spans(record, entry)
         return
     role_changes = [(at, role) for at, who, role in record.roles or () if who == node]

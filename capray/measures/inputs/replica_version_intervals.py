@@ -128,11 +128,15 @@ class KeyVersions:
         replaces exactly the replica's newest values. Any other version changes nothing.
         """
         value = version.value
-        replica = self.on.get(version.node)
-        if replica is None or value.__class__ not in WORDS:
+        write = self.number.get(value) if value.__class__ in WORDS else None
+        if write is None:
             return False
-        write = self.number.get(value)
-        if write is None or write in replica.turns:
+        replica = self.on.get(version.node)
+        if replica is None:
+            if version.kind != "apply" or version.superseded:
+                return False
+            replica = self.on[version.node] = ReplicaVersions()
+        elif write in replica.turns:
             return False
         if version.kind == "apply":
             if version.superseded != replica.shown:

@@ -45,7 +45,9 @@ def surviving_writes(
     up = frozenset(range(calendar.nodes)) - absent
     leader = newest_leader_at(record, record.end - 1, among=up)
     deciding = _last_writing_leader(record, keys) if leader is None else leader
-    terms = {node: list(leadership_spans(record, node)) for node in range(record.nodes)}
+    terms: dict[int, list[tuple[int, int, int]]] = {}
+    for term in leadership_spans(record):
+        terms.setdefault(term[2], []).append(term)
 
     def applied_as_leader(node: int, version_index: int) -> bool:
         at = (record.versions or [])[version_index].at
@@ -120,9 +122,7 @@ def _last_writing_leader(record: Record, keys: Mapping[str, KeyVersions]) -> int
     if len({node for _, node in promoted}) < 2:
         return None
     versions, last_write_us = record.versions or [], dict[int, int]()
-    terms = [
-        (node, *term[:2]) for node in range(record.nodes) for term in leadership_spans(record, node)
-    ]
+    terms = [(node, start, end) for start, end, node in leadership_spans(record)]
     for holdings in keys.values():
         nodes = list(holdings.on)
         for write, column in holdings.origins:

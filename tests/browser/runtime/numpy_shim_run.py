@@ -36,6 +36,16 @@ def of_every_policy():
     return {name: measure(simulate({**plain, "policy": name}, 1)) for name in POLICIES}
 
 
+def of_many_replicas():
+    """Return the metrics of a cluster that is too large to compare its replicas in pairs."""
+    from capray.measures.measure import measure
+    from capray.simulation.trial import simulate
+
+    cut = {"shape": "majority", "at": "1s", "for": "2s"}
+    raw = {"nodes": 11, "faults": [cut], "duration": "5s", "workload": {"rate": 1, "keys": 2}}
+    return [measure(simulate({**raw, "policy": name}, 1)) for name in ("mysql", "etcd")]
+
+
 def of_a_search():
     """What breaks the sample store, by a consistency and by a measure."""
     from capray.browser.course.exercise import OURS
@@ -55,5 +65,9 @@ if __name__ == "__main__":
 
         sys.modules.update(dict.fromkeys(NOT_IN_A_BROWSER))
         in_place_of_numpy()
-    others = {"every policy": of_every_policy, "a search": of_a_search}
+    others = {
+        "every policy": of_every_policy,
+        "a search": of_a_search,
+        "many replicas": of_many_replicas,
+    }
     print(json.dumps({n: others[n]() if n in others else of_incident(n) for n in sys.argv[2:]}))

@@ -25,7 +25,7 @@ PACKAGE = Path(__file__).parents[3] / "capray"
 # No page reads foreign histories, draws in blocks, or runs on Ray.
 REACHED = "checkers clients guarantees measures play policies record replica scenario searching simulation"
 NOT_REACHED = ("record/importers/", "simulation/batched_random.py")
-FEW = ("redis-lock-on-both-sides", "dynamo-last-write-wins")
+FEW = ("redis-lock-on-both-sides", "dynamo-last-write-wins", "many replicas")
 
 
 def test_shim_defines_every_numpy_name_that_the_browser_code_uses():
@@ -43,7 +43,9 @@ def test_shim_defines_every_numpy_name_that_the_browser_code_uses():
 @pytest.mark.extended
 def test_replays_metrics_and_counterexamples_are_identical_with_the_shim():
     is_full = os.environ.get("CAPRAY_FULL")
-    names = ["lesson", *incidents(), "every policy", "a search"] if is_full else FEW
+    names = (
+        ["lesson", *incidents(), "every policy", "a search", "many replicas"] if is_full else FEW
+    )
     script = Path(__file__).with_name("numpy_shim_run.py")
     runs = [
         subprocess.Popen([sys.executable, script, way, *names], stdout=subprocess.PIPE)

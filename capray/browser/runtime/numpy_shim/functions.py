@@ -103,7 +103,10 @@ def array_split(given: ndarray, count: int) -> list[ndarray]:
 
 
 # ---- Sorting and searching -----------------------------------------------------------------------
-def sort(given: Any) -> ndarray:
+def sort(given: Any, axis: int | None = None) -> ndarray:
+    """Sort a sequence, or with `axis=0` each column of a matrix."""
+    if axis == 0:
+        return asarray([sorted(column) for column in given.lines(0)]).T
     return ndarray(sorted(given))
 
 

@@ -1,0 +1,38 @@
+"""The shortcuts for keys with many replicas give the same metrics as the plain computation."""
+
+import os
+import random
+
+import pytest
+
+from capray.measures.consistency import divergence
+from capray.measures.measure import measure
+from capray.simulation.trial import simulate
+
+SEEDS = range(40 if os.environ.get("CAPRAY_FULL") else 4)
+DATABASES = [
+    ("mysql", {"promote_after": "1s", "errant_transactions": "discard"}),
+    ("zookeeper", {"voters": 3}),
+    ("cassandra", {"replication_factor": 10}),
+    ("mysql", {}),
+]
+
+
+@pytest.mark.repeats
+@pytest.mark.parametrize("seed", SEEDS)
+def test_shortcuts_do_not_change_the_metrics(seed, monkeypatch):
+    rng = random.Random(seed)
+    policy, settings = DATABASES[seed % len(DATABASES)]
+    kind = rng.choice(["crash-host", "pause"])
+    faults = [
+        {"shape": "leader-zone", "at": "1s", "for": f"{rng.randint(2000, 5000)}ms"},
+        {"kind": kind, "nodes": [rng.randrange(10)], "at": "2050ms", "for": "1s"},
+    ]
+    cluster = {"policy": policy, "settings": settings, "nodes": 12, "zones": 3}
+    load = {"workload": {"rate": 1, "keys": 3}, "duration": "10s"}
+    record = simulate({**cluster, **load, "faults": faults}, seed)
+    row = measure(record)
+    assert row["divergence_area"] is not None
+    monkeypatch.setattr(divergence, "MOST_PAIRWISE_REPLICAS", 12)
+    monkeypatch.setattr(divergence, "_nodes_with_the_last_write", lambda *_: set())
+    assert measure(record) == row
