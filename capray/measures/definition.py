@@ -69,8 +69,8 @@ class Definition(NamedTuple):
     # Whether the metric reports wrong results, of which a flawless trial has none. A comparison
     # covers all such metrics by default, and needs no test for an anomaly that the baseline lacks.
     is_anomaly: bool = False
-    # The kind of anomaly that summaries report for the metric. `definitions_from_docstring` sets
-    # `is_anomaly` for every metric that has a kind.
+    # The kind of anomaly that the metric is about. Together with `is_anomaly`, it makes a finding
+    # that every summary reports. Alone, it marks another view of a finding, such as a read's age.
     kind: Anomaly | None = None
 
 
@@ -113,11 +113,7 @@ def definitions_from_docstring(
         added = definition.since or since
         completed.append(
             definition._replace(
-                text=text,
-                source=source,
-                lines=lines or definition.lines,
-                since=added,
-                is_anomaly=definition.is_anomaly or definition.kind is not None,
+                text=text, source=source, lines=lines or definition.lines, since=added
             )
         )
     return tuple(completed)

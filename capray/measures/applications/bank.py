@@ -48,15 +48,28 @@ from capray.record.record import Operation, Record
 DEFINITIONS = definitions_from_docstring(
     __doc__,
     Definition(
-        "money_created", "V", worse="higher", kind=Anomaly.MONEY, how="count", line="money created"
+        "money_created",
+        "V",
+        worse="higher",
+        is_anomaly=True,
+        kind=Anomaly.MONEY,
+        how="count",
+        line="money created",
     ),
     Definition(
-        "money_lost", "V", worse="higher", kind=Anomaly.MONEY, how="count", line="money lost"
+        "money_lost",
+        "V",
+        worse="higher",
+        is_anomaly=True,
+        kind=Anomaly.MONEY,
+        how="count",
+        line="money lost",
     ),
     Definition(
         "overdrawn",
         "V",
         worse="higher",
+        is_anomaly=True,
         kind=Anomaly.ISOLATION,
         how="count",
         line="overdrawn accounts",
@@ -65,6 +78,7 @@ DEFINITIONS = definitions_from_docstring(
         "transfers_lost",
         "V",
         worse="higher",
+        is_anomaly=True,
         kind=Anomaly.LOST_WRITES,
         how="count",
         line="acknowledged transactions lost",
@@ -73,6 +87,7 @@ DEFINITIONS = definitions_from_docstring(
         "paid_twice",
         "V",
         worse="higher",
+        is_anomaly=True,
         kind=Anomaly.DUPLICATES,
         how="count",
         line="transfers applied twice",
@@ -81,11 +96,14 @@ DEFINITIONS = definitions_from_docstring(
         "nobody_on_call",
         "V",
         worse="higher",
+        is_anomaly=True,
         kind=Anomaly.ISOLATION,
         how="count",
         line="write skew left nobody on call",
     ),
-    Definition("harmful", "V", worse="higher", kind=Anomaly.ISOLATION, how="count"),
+    Definition(
+        "harmful", "V", worse="higher", is_anomaly=True, kind=Anomaly.ISOLATION, how="count"
+    ),
     Definition("aborted", "H", worse="higher", line="aborted with a retryable error"),
     Definition("deadlocks", "H", worse="higher", how="count", line="deadlocks"),
     Definition(
@@ -108,6 +126,7 @@ DEFINITIONS = definitions_from_docstring(
         "anomalies",
         "H",
         worse="higher",
+        is_anomaly=True,
         kind=Anomaly.ISOLATION,
         how="count",
         line="isolation anomalies",

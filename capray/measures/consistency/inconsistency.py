@@ -69,13 +69,21 @@ from capray.record.record import Operation
 DEFINITIONS = definitions_from_docstring(
     __doc__,
     Definition(
-        "linearizable", "H", worse="lower", kind=Anomaly.NOT_LINEARIZABLE, line="linearizable"
+        "linearizable",
+        "H",
+        worse="lower",
+        is_anomaly=True,
+        kind=Anomaly.NOT_LINEARIZABLE,
+        line="linearizable",
     ),
-    Definition("stale_reads", "H", worse="higher", kind=Anomaly.STALE_READS, how="count"),
+    Definition(
+        "stale_reads", "H", worse="higher", is_anomaly=True, kind=Anomaly.STALE_READS, how="count"
+    ),
     Definition(
         "stale_share",
         "H",
         worse="higher",
+        kind=Anomaly.STALE_READS,
         unless="stale_by",
         lines={
             "stale reads, lower bound": "stale_share*",
@@ -88,18 +96,25 @@ DEFINITIONS = definitions_from_docstring(
         "staleness_max",
         "H",
         worse="higher",
+        kind=Anomaly.STALE_READS,
         how="us",
         unless="stale_by",
         lines={"  maximum staleness": "staleness_max*_us"},
     ),
     Definition(
-        "versions_behind_max", "H", worse="higher", how="count", line="maximum versions behind"
+        "versions_behind_max",
+        "H",
+        worse="higher",
+        kind=Anomaly.STALE_READS,
+        how="count",
+        line="maximum versions behind",
     ),
     Definition("gamma", "H", worse="higher", how="us", line="distance from linearizable (Gamma)"),
     Definition(
         "read_your_writes_violations",
         "H",
         worse="higher",
+        is_anomaly=True,
         kind=Anomaly.SESSION,
         how="count",
         line="read-your-writes violations",
@@ -108,6 +123,7 @@ DEFINITIONS = definitions_from_docstring(
         "monotonic_reads_violations",
         "H",
         worse="higher",
+        is_anomaly=True,
         kind=Anomaly.SESSION,
         how="count",
         line="monotonic-reads violations",
@@ -116,6 +132,7 @@ DEFINITIONS = definitions_from_docstring(
         "monotonic_writes_violations",
         "H",
         worse="higher",
+        is_anomaly=True,
         kind=Anomaly.SESSION,
         how="count",
         line="monotonic-writes violations",
@@ -124,11 +141,19 @@ DEFINITIONS = definitions_from_docstring(
         "writes_follow_reads_violations",
         "H",
         worse="higher",
+        is_anomaly=True,
         kind=Anomaly.SESSION,
         how="count",
         line="writes-follow-reads violations",
     ),
-    Definition("lost_writes_provable", "H", worse="higher", kind=Anomaly.LOST_WRITES, how="count"),
+    Definition(
+        "lost_writes_provable",
+        "H",
+        worse="higher",
+        is_anomaly=True,
+        kind=Anomaly.LOST_WRITES,
+        how="count",
+    ),
 )
 
 

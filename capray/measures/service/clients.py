@@ -40,8 +40,22 @@ DEFINITIONS = definitions_from_docstring(
     Definition("client_availability", "H", worse="lower"),
     Definition("client_gap", "H", worse="higher", how="us"),
     Definition("client_moves", "H", worse="neither", how="count"),
-    Definition("client_monotonic_reads", "V", worse="higher", kind=Anomaly.SESSION, how="count"),
-    Definition("client_read_your_writes", "V", worse="higher", kind=Anomaly.SESSION, how="count"),
+    Definition(
+        "client_monotonic_reads",
+        "V",
+        worse="higher",
+        is_anomaly=True,
+        kind=Anomaly.SESSION,
+        how="count",
+    ),
+    Definition(
+        "client_read_your_writes",
+        "V",
+        worse="higher",
+        is_anomaly=True,
+        kind=Anomaly.SESSION,
+        how="count",
+    ),
     since="2026-12-20",
 )
 

@@ -47,6 +47,7 @@ DEFINITIONS = definitions_from_docstring(
         "forgotten_writes",
         "C",
         worse="higher",
+        is_anomaly=True,
         kind=Anomaly.LOST_WRITES,
         how="count",
         line="acknowledged writes lost with a wiped disk",
