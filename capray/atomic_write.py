@@ -4,6 +4,10 @@ capray writes whole files through this module. The text first goes into a tempor
 same folder, which is then renamed. A full disk, a killed process or a power cut therefore leaves
 the old file, and a reader never sees a partly written file. Each writer has a temporary file of
 its own, so several processes can replace the same file at once.
+
+A path that the user typed may be a symbolic link, and `replace_file` writes to the link's target.
+A name that capray chose, such as report.html, may be a link that came with another person's
+results. `replace_generated_file` and `clear_links` therefore act on the link itself.
 """
 
 from __future__ import annotations
@@ -11,11 +15,11 @@ from __future__ import annotations
 import errno
 import os
 import shutil
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from capray.errors import InputError, invalid_value
+from capray.errors import InputError, invalid_value, warn_input
 
 DISK_FAILED = {errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EIO}  # The path is not the cause.
 TEMPORARY = ".capray-*.part"  # the glob pattern of temporary files and folders
@@ -28,15 +32,49 @@ def replace_file(path: str | Path, text: str | bytes) -> None:
     names `path`.
     """
     data = text.encode() if isinstance(text, str) else text
-    try:
+    with _name_in_errors(path):
         if _is_a_stream(Path(path)):
             # Truncating would empty the file that the shell opened with `>> log`.
             with open(path, "ab") as stream:
                 stream.write(data)
         else:
-            _replace(Path(os.path.realpath(path)), data)  # a symbolic link stays a link
-    except OSError as error:
-        raise OSError(error.errno, error.strerror, str(path)) from None
+            _replace(Path(os.path.realpath(path)), [data])  # a symbolic link stays a link
+
+
+def replace_generated_file(path: Path, content: str | bytes | Iterable[bytes]) -> None:
+    """Replace a file whose name capray chose, atomically. A link's target is left unchanged.
+
+    Large content can come in pieces. If writing fails, the OSError names `path`.
+    """
+    data = content.encode() if isinstance(content, str) else content
+    with _name_in_errors(path):
+        _replace(path, [data] if isinstance(data, bytes) else data)
+
+
+def find_link(directory: Path, name: str | Path) -> Path | None:
+    """Return the first symbolic link on the way from `directory` to the relative path `name`."""
+    path = directory
+    for part in Path(name).parts:
+        path /= part
+        if path.is_symlink():
+            return path
+    return None
+
+
+def clear_links(directory: Path, name: str | Path) -> Path:
+    """Return `directory / name`, after deleting a link that would lead a writer elsewhere."""
+    if link := find_link(directory, name):
+        if link.is_dir():
+            warn_input(f"capray replaces the link {link}, and leaves {link.resolve()} unchanged")
+        link.unlink(missing_ok=True)
+    return directory / name
+
+
+def make_generated_folder(directory: Path, name: str | Path) -> Path:
+    """Create the folder `name` in `directory`, in place of any link, and return its path."""
+    folder = clear_links(directory, name)
+    folder.mkdir(parents=True, exist_ok=True)
+    return folder
 
 
 def write_file(field: str, path: str | Path, text: str | bytes) -> None:
@@ -78,7 +116,7 @@ def remove_temporary_files(folder: Path) -> None:
     The caller must hold a lock that keeps other writers out of the folder.
     """
     for path in folder.glob(TEMPORARY):
-        if path.is_dir():
+        if path.is_dir() and not path.is_symlink():
             shutil.rmtree(path, ignore_errors=True)
         else:
             path.unlink(missing_ok=True)
@@ -94,8 +132,17 @@ def _is_a_stream(path: Path) -> bool:
     return is_descriptor or (path.exists() and not path.is_file())
 
 
-def _replace(path: Path, data: bytes) -> None:
-    is_there = path.exists()
+@contextmanager
+def _name_in_errors(path: str | Path) -> Iterator[None]:
+    """Make an OSError name `path`, and not a temporary file."""
+    try:
+        yield
+    except OSError as error:
+        raise OSError(error.errno, error.strerror, str(path)) from None
+
+
+def _replace(path: Path, pieces: Iterable[bytes]) -> None:
+    is_there = not path.is_symlink() and path.is_file()
     if is_there:
         os.close(os.open(path, os.O_WRONLY))  # a file that may not be written is not replaced
     temporary = _temporary_path(path.parent)
@@ -104,7 +151,7 @@ def _replace(path: Path, data: bytes) -> None:
             if is_there:
                 with suppress(OSError):  # not every file system has modes
                     shutil.copymode(path, temporary)
-            file.write(data)
+            file.writelines(pieces)
             file.flush()
             os.fsync(file.fileno())
         os.replace(temporary, path)

@@ -13,6 +13,7 @@ from typing import Any
 import plotly.graph_objects as go
 
 from capray._compat.legacy_triangle_figure import triangle
+from capray.atomic_write import clear_links
 from capray.plain_data import Row
 from capray.record.record import Record
 from capray.report.figures.files import SCALE, to_static_dict, write_pictures
@@ -190,7 +191,7 @@ def write_pngs(
     reason.
     """
     files = {
-        Path(folder) / f"{name}.png": go.Figure(figure).update_layout(
+        clear_links(Path(folder), f"{name}.png"): go.Figure(figure).update_layout(
             width=figure.layout.width or width
         )
         for name, figure in drawn.items()

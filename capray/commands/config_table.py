@@ -9,7 +9,9 @@ import sys
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
-from capray.atomic_write import replace_file
+from capray.atomic_write import (
+    replace_generated_file,
+)
 from capray.commands.run import RunRequest
 from capray.commands.terminal.wrap_and_progress import (
     Terminal,
@@ -59,7 +61,7 @@ def run_fault_table(
         from capray.configs.page import render_page
 
         out.mkdir(parents=True, exist_ok=True)
-        replace_file(out / PAGE, render_page(config, table, violations, real))
+        replace_generated_file(out / PAGE, render_page(config, table, violations, real))
     if request.as_json:
         answer = describe.as_json(config, table, constraints) | {"violations": violations}
         print(json.dumps(answer | ({"real": real.as_json()} if real else {})))

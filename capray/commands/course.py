@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Annotated, NamedTuple
 
 import typer
 
+from capray.atomic_write import make_write_error, replace_generated_file
 from capray.commands.support import options
 from capray.commands.terminal.wrap_and_progress import columns, show_progress_line, wrap_line
 from capray.display_table import DisplayTable
@@ -185,12 +186,10 @@ def write_interactive_pages(out: Path) -> bool:
 
 
 def _write(out: Path, files: Mapping[str, str | bytes], option: str = "out") -> None:
-    from capray.atomic_write import make_write_error, replace_file
-
     try:
         out.mkdir(parents=True, exist_ok=True)
         for name, content in files.items():
-            replace_file(out / name, content)
+            replace_generated_file(out / name, content)
     except OSError as error:
         raise make_write_error(option, error) from None
 

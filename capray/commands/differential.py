@@ -8,7 +8,10 @@ from argparse import Namespace
 from collections.abc import Sequence
 from pathlib import Path
 
-from capray.atomic_write import replace_file
+from capray.atomic_write import (
+    clear_links,
+    replace_generated_file,
+)
 from capray.commands.support.experiment_script_cli import parser as script_parser
 from capray.commands.support.options import command_line
 from capray.commands.sweep_progress_and_report import RealProgress
@@ -84,8 +87,8 @@ def run_differential(description: str) -> None:
         attempts = judge_schedules(given.out, engine, wrong_timeouts=given.power)
     schedules = summarize_verdicts(attempts, earlier, are_new_trials_fresh=not given.stored)
     lines = "".join(json.dumps(schedule) + "\n" for schedule in schedules)
-    replace_file(given.out / VERDICTS, lines)
-    replace_file(given.out / PLOT, accuracy.draw_plot(schedules))
+    replace_generated_file(given.out / VERDICTS, lines)
+    replace_generated_file(given.out / PLOT, accuracy.draw_plot(schedules))
     verdicts = [verdict for verdict in attempts if not verdict.is_repeated]
     _write_disagreements(given.out / DISAGREEMENTS, manifest, verdicts)
     if given.json:
@@ -120,6 +123,7 @@ def _write_disagreements(
     folder: Path, manifest: Manifest, verdicts: Sequence[ScheduleVerdict]
 ) -> None:
     """Write a scenario file for each schedule that differs, and remove those of the others."""
+    clear_links(folder.parent, folder.name)
     for verdict in verdicts:
         path = folder / f"{Path(verdict.row['label']).name}.toml"
         if verdict.verdict != "differs":
@@ -127,7 +131,7 @@ def _write_disagreements(
             continue
         folder.mkdir(exist_ok=True)
         comments = "".join(f"# {line}\n" for line in describe_differences(verdict))
-        replace_file(path, f"{comments}{scenario_toml(manifest, verdict.row)}")
+        replace_generated_file(path, f"{comments}{scenario_toml(manifest, verdict.row)}")
 
 
 def _print_errors(schedules: Sequence[Row]) -> None:

@@ -32,6 +32,7 @@ DEPENDENCIES = {
     "dotenv": "python-dotenv",
     "javaproperties": "javaproperties",
     "psutil": "psutil",
+    "filelock": "filelock",
 }
 # The lowest version of each package that pyproject.toml allows. Ray compares its own versions.
 MINIMUM_VERSIONS = {
@@ -48,6 +49,7 @@ MINIMUM_VERSIONS = {
     "python-dotenv": "1.0",
     "javaproperties": "0.8",
     "psutil": "5.9.4",
+    "filelock": "3.12",
 }
 # Only an installed package contains the experiment scripts, and workers never import them.
 SKIPPED_FOLDERS = ("__pycache__", "experiments")

@@ -14,7 +14,10 @@ from typing import Any
 
 import msgspec
 
-from capray.atomic_write import replace_file
+from capray.atomic_write import (
+    make_generated_folder,
+    replace_generated_file,
+)
 from capray.errors import invalid_value
 from capray.record.record import Record
 
@@ -32,16 +35,16 @@ def store_record(directory: Path, record: Record) -> None:
     import lzma  # Simulated sweeps import this module too, and a browser's Python has no lzma.
 
     path = _path_of(directory, record.digest())
-    path.parent.mkdir(parents=True, exist_ok=True)
-    replace_file(path, lzma.compress(msgspec.json.encode(record), preset=4))
+    make_generated_folder(directory, RECORDS)
+    replace_generated_file(path, lzma.compress(msgspec.json.encode(record), preset=4))
 
 
 def store_server_logs(directory: Path, server_logs: Sequence[str]) -> None:
     """Write the output of each node's servers into `directory`."""
-    directory.mkdir(parents=True, exist_ok=True)
+    make_generated_folder(directory.parent, directory.name)
     for node, text in enumerate(server_logs):
         if text:
-            replace_file(directory / f"node{node}.log", text)
+            replace_generated_file(directory / f"node{node}.log", text)
 
 
 def holds_only_server_logs(path: Path) -> bool:
@@ -78,7 +81,9 @@ def read_disturbed_attempts(directory: Path) -> list[dict[str, Any]]:
 def store_disturbed_attempts(directory: Path, rows: Sequence[Mapping[str, Any]]) -> None:
     """Keep the rows of trials that are about to be repeated. Their records stay where they are."""
     by_record = {row["record"]: row for row in (*read_disturbed_attempts(directory), *rows)}
-    replace_file(directory / DISTURBED, msgspec.json.Encoder().encode_lines(by_record.values()))
+    replace_generated_file(
+        directory / DISTURBED, msgspec.json.Encoder().encode_lines(by_record.values())
+    )
 
 
 def real_columns(record: Record) -> dict[str, Any]:

@@ -9,7 +9,10 @@ from typing import TYPE_CHECKING, Any, NoReturn, TypedDict, Unpack, overload
 
 import plotly.graph_objects as go
 
-from capray.atomic_write import write_file
+from capray.atomic_write import (
+    clear_links,
+    write_file,
+)
 from capray.errors import InputError, invalid_value, require_writable
 from capray.plain_data import Row
 from capray.report.curve_axes import line_label, select_trials
@@ -102,7 +105,8 @@ class CurvesFigure:
             write_file("path", path, curves_as_page(self._changed()))
         elif problem := write_pictures({path: self._draw()}, PictureFormat(self.width, self.font)):
             raise InputError(f"path: {problem}")
-        write_file("path", path.with_suffix(".csv"), curves_as_csv(self._changed()))
+        table = clear_links(path.parent, f"{path.stem}.csv")
+        write_file("path", table, curves_as_csv(self._changed()))
         return path
 
     def to_plotly(self) -> go.Figure:

@@ -17,7 +17,11 @@ from typing import Any
 
 from msgspec.structs import asdict
 
-from capray.atomic_write import replace_file
+from capray.atomic_write import (
+    clear_links,
+    make_generated_folder,
+    replace_generated_file,
+)
 from capray.errors import InputError, invalid_value, warn_input
 from capray.plain_data import Row
 from capray.record.record import Record
@@ -196,9 +200,11 @@ def save_figures(
     }
     if set(formats) == {"svg"} and not files.has_kaleido():
         wanted = _drop_plotly_figures(wanted)
-    folder.mkdir(exist_ok=True)
+    make_generated_folder(results.path, folder.name)
+    for path in wanted:
+        clear_links(folder, path.name)
     for name, text in numbers.items():
-        replace_file(folder / f"{name}.csv", text)
+        replace_generated_file(folder / f"{name}.csv", text)
     problem = files.write_pictures(wanted, files.PictureFormat(width, font))
     if problem:
         raise InputError(problem)
@@ -217,7 +223,7 @@ def _link_earlier_names(files: Collection[Path]) -> Iterator[Path]:
         try:
             link.symlink_to(file.name)
         except OSError:  # Some file systems have no symbolic links.
-            replace_file(link, file.read_bytes())
+            replace_generated_file(link, file.read_bytes())
         yield link
 
 
@@ -290,7 +296,7 @@ def keep_lesson(directory: Path) -> None:
     to the lesson.
     """
     if not (directory / LESSON).exists():
-        replace_file(directory / LESSON, _lesson())
+        replace_generated_file(directory / LESSON, _lesson())
 
 
 @cache
@@ -332,10 +338,10 @@ def store_custom_figures(directory: Path, **drawn: Any) -> None:
     """Store a script's Plotly figures by name in a results directory, so that `write_report`
     includes them in the report before the standard figures.
     """
-    (directory / "figures").mkdir(parents=True, exist_ok=True)
+    make_generated_folder(directory, "figures")
     for name, figure in drawn.items():
         file = directory / "figures" / f"{name}.figure.json"
-        replace_file(file, figure.to_json())
+        replace_generated_file(file, figure.to_json())
 
 
 def load_custom_figures(directory: Path) -> list[tuple[str, str]]:
@@ -414,7 +420,7 @@ def write_report(
         for scenario, (_, _, record) in zip(scenarios, shown)
     ]
     notes = [_notes_on_trial(scenario, record) for scenario, (_, record) in zip(scenarios, trials)]
-    page = directory / "report.html"
+    page = clear_links(directory, "report.html")
     if manifest["kind"] == "run" and shown:
         [(row, _, record)] = shown
         name = database_name(row["policy"], asdict(scenarios[0].policy_settings), record.nodes)

@@ -16,7 +16,11 @@ from pathlib import Path
 
 import msgspec
 
-from capray.atomic_write import replace_file, write_file
+from capray.atomic_write import (
+    clear_links,
+    replace_generated_file,
+    write_file,
+)
 from capray.errors import InputError, show_us
 from capray.guarantees.trial_levels import LEVELS
 from capray.measures.story_expectations import ExpectationResult
@@ -316,7 +320,7 @@ def write_counterexample(find: Counterexample, folder: Path, drawn: bool = True)
     file, figure = folder / f"{name}.toml", folder / f"{name}.html"
     try:
         folder.mkdir(parents=True, exist_ok=True)
-        replace_file(file, text or _scenario_toml(find, title, claim))
+        replace_generated_file(file, text or _scenario_toml(find, title, claim))
     except OSError as error:
         raise InputError(f"out: {str(file)!r} cannot be written ({error.strerror})") from None
     drawn = drawn and find.claim != RUNS and _draw(find, title, figure)
@@ -412,5 +416,5 @@ def _draw(find: Counterexample, title: str, file: Path) -> bool:
     if not (excerpt.requests or excerpt.messages):
         return False
     page = render_figure_page(excerpt.title, partial(draw_sequence_diagram, excerpt))
-    write_file("figure", file, page)
+    write_file("figure", clear_links(file.parent, file.name), page)
     return True

@@ -36,7 +36,10 @@ from typing import Any
 
 import msgspec
 
-from capray.atomic_write import replace_file
+from capray.atomic_write import (
+    make_generated_folder,
+    replace_generated_file,
+)
 from capray.errors import InputError, duration_us, invalid_value, show_us, warn_unitless_duration
 from capray.measures.inputs.phases import Groups
 from capray.measures.inputs.register_view import as_registers, initial_of
@@ -110,9 +113,9 @@ def import_runs(
     with results.writing(manifest, lambda stored: by_key[stored["key"]], fresh) as stored_rows:
         for old, new in zip(stored_rows, rows):
             results.require_same_row(old, new)
-        (out / FOLDER).mkdir(exist_ok=True)
+        make_generated_folder(out, FOLDER)
         for name, file in files.items():
-            replace_file(out / FOLDER / name, Path(file).read_bytes())
+            replace_generated_file(out / FOLDER / name, Path(file).read_bytes())
         for row in rows[len(stored_rows) :]:
             results.append(row)
         return results.finish(manifest, rows), len(rows)
@@ -135,7 +138,7 @@ def remeasure_runs(manifest: Manifest, directory: Path) -> list[Row]:
     Raises InputError if a history cannot be read.
     """
     rows = [
-        _build_row(run, read_record_of_run(run, directory / FOLDER / run.history))
+        _build_row(run, read_record_of_run(run, directory / FOLDER / Path(run.history).name))
         for run in runs_listed_in_manifest(manifest)
     ]
     return sorted(rows, key=lambda row: str(row["key"]))
@@ -154,7 +157,7 @@ def iter_first_record_per_label(
             seen.add(run.label)
             yield (
                 f"{run.label}, {run.nodes} nodes, {run.duration} partition, recorded",
-                read_record_of_run(run, directory / FOLDER / run.history),
+                read_record_of_run(run, directory / FOLDER / Path(run.history).name),
             )
 
 

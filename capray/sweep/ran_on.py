@@ -25,6 +25,7 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
+from capray.atomic_write import replace_generated_file
 from capray.engines.mixed_engine import MOST_NODE_ACTORS
 from capray.engines.trial_jobs import SITE_KINDS, Site
 
@@ -155,6 +156,10 @@ class RanOnLog:
 
     def _append(self, entries: list[_LogLine]) -> None:
         if entries:
+            if self.path.is_symlink():
+                known = msgspec.json.Encoder().encode_lines(self.entries.values())
+                replace_generated_file(self.path, known)
+                self.separator = b""
             with self.path.open("ab") as file:
                 file.write(self.separator + msgspec.json.Encoder().encode_lines(entries))
             self.separator = b""

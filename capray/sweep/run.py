@@ -508,6 +508,7 @@ class _RunningSweep:
                 ended()
                 return digest
         self.log_reused_trials()
+        self.results.sort_rows(self.index)
         counts = self.log.count_trials_by_where_they_ran(self.index)
         manifest = cast(Manifest, {**self.manifest, **counts})
         self.results.write_manifest(manifest)  # The report, which `ended` starts, reads it.

@@ -62,7 +62,7 @@ def test_further_seeds_keep_the_compressed_trials(plain, tmp_path):
     copy = compressed_copy(plain, tmp_path)
     rows = run_sweep(replace(TINY_SWEEP, seeds=3), copy.path, "local").rows()
     assert len(rows) == 12
-    assert rows[:8] == plain.rows()
+    assert [row for row in rows if row["seed"] < 2] == plain.rows()
 
 
 def test_a_truncated_file_is_refused_even_after_it_was_read_whole(plain, tmp_path):

@@ -21,7 +21,11 @@ from pathlib import Path
 
 import msgspec
 
-from capray.atomic_write import make_write_error, replace_file
+from capray.atomic_write import (
+    make_generated_folder,
+    make_write_error,
+    replace_generated_file,
+)
 from capray.browser.course.hidden_checks import generate_hidden_checks
 from capray.browser.runtime.counterexample_story import first_complaint, search_counterexample
 from capray.browser.runtime.user_policy import (
@@ -248,8 +252,8 @@ def _save_check(folder: Path, check: str) -> Path:
     names = (folder / f"found-{number}.toml" for number in count(1))
     file = next(name for name in names if not name.exists())
     try:
-        folder.mkdir(exist_ok=True)
-        replace_file(file, check)
+        make_generated_folder(folder.parent, folder.name)
+        replace_generated_file(file, check)
     except OSError as error:
         raise make_write_error("folder", error) from None
     return file

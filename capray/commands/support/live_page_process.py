@@ -32,7 +32,10 @@ from pathlib import Path
 from select import select
 from typing import Any
 
-from capray.atomic_write import replace_file
+from capray.atomic_write import (
+    clear_links,
+    replace_generated_file,
+)
 from capray.commands.support.live_page import PAGE, PARENT_VARIABLE, show_page
 from capray.engines.trial_jobs import reduce_gc_frequency
 from capray.errors import duration_us
@@ -74,8 +77,9 @@ class LivePageRenderer:
     def __init__(self, directory: Path) -> None:
         self.results = Results(directory)
         self.manifest = self.results.manifest()
-        self.page = directory / PAGE
+        self.page = clear_links(directory, PAGE)
         self.read_to = 0  # the bytes of trials.jsonl read so far
+        self.last_line = b""
         self.rows: dict[str, dict[str, Any]] = {}  # by key
         self.records: dict[str, Any] = {}  # the records of featured trials, by digest
         self.cost_s = 0.0  # the CPU time of the last update
@@ -131,11 +135,15 @@ class LivePageRenderer:
         if not stored_file(self.results.trials_path).exists():
             return
         with open_trials(self.results.trials_path) as file:
-            file.seek(self.read_to)
+            file.seek(self.read_to - len(self.last_line))
+            if file.read(len(self.last_line)) != self.last_line:  # The sweep has sorted the file.
+                self.read_to = file.seek(0)
+                self.last_line = b""
             for line in file:
                 if not line.endswith(b"\n") or len(self.rows) >= MOST_ROWS:
                     break
                 self.read_to += len(line)
+                self.last_line = line
                 self.keep(upgrade_column_names(parse_json_line(line, share_floats=True)))
 
     def draw(self, where: dict[str, Any], running: bool) -> None:
@@ -258,7 +266,9 @@ def mark_page_as_stopped(page: Path, manifest: Manifest) -> None:
     """Make a live report say that its sweep was stopped, without rendering the report again."""
     stopped = describe_how_to_resume(manifest)
     text = re.sub(r"data-renew=\d+ data-written=\d+", "", page.read_text("utf-8"), count=1)
-    replace_file(page, RUNNING_STATUS.sub(lambda found: found[1] + stopped, text, count=1))
+    replace_generated_file(
+        page, RUNNING_STATUS.sub(lambda found: found[1] + stopped, text, count=1)
+    )
 
 
 def _exit_soon_after_parent(directory: Path, parent: int) -> None:

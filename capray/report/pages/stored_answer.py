@@ -41,7 +41,10 @@ def first_sentence(text: str) -> str:
 
 def load_stored_answer(directory: Path, manifest: Manifest) -> StoredAnswer | None:
     """Return a directory's answer, or None if it has none that belongs to its current trials."""
-    if not ((directory / ANSWER).is_file() and (directory / PLOT).is_file()):
+    # A link in another person's results could copy one of the reader's files into the report.
+    if not all(
+        it.is_file() and not it.is_symlink() for it in (directory / ANSWER, directory / PLOT)
+    ):
         return None
     answer = (directory / ANSWER).read_text(encoding="utf-8", errors="replace").strip()
     plot = (directory / PLOT).read_bytes()

@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from capray._compat.variant_labels import with_coordinates
+from capray.atomic_write import clear_links
 from capray.errors import InputError, invalid_value
 from capray.plain_data import Row
 from capray.record.record import Record
@@ -190,7 +191,8 @@ def write_study_report(studied: StudyResults, directory: Path, single: str = "")
 
     `single` is the HTML of the section with the timelines of single trials.
     """
-    path, question = directory / "report.html", studied.study.question
+    path = clear_links(directory, "report.html")
+    question = studied.study.question
     write_study(path, studied.manifest, studied.rows, question, studied.page, single)
     return path
 

@@ -17,6 +17,7 @@ from typing import Any
 import msgspec
 import plotly.graph_objects as go
 
+from capray.atomic_write import clear_links
 from capray.errors import invalid_value
 from capray.report.figures.interactive.style import (
     FAINT,
@@ -343,7 +344,8 @@ def draw(directory: Path) -> Path:
 
     Raise InputError if the directory has no finished batch.
     """
-    results, path = Results(directory), Path(directory) / "report.html"
+    results = Results(directory)
+    path = clear_links(results.path, "report.html")
     pooled, anchors = load_pools_and_published(results)
     answers, rows = (
         [row_answer for pool in pooled for row_answer in answers_of(pool, anchors)],

@@ -179,6 +179,7 @@ def run_study(
             rows.append(row)
             messages += row["messages"]
             progress(len(rows), len(jobs), messages, row)
+        results.sort_rows(results.index())
         return results.finish(manifest, rows), sort_rows_by_key(rows)
 
 

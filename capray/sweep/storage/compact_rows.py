@@ -10,16 +10,14 @@ costs time and memory, but never makes a value look missing.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
-from contextlib import suppress
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import lru_cache
 from itertools import chain
 from pathlib import Path
 from typing import Any, cast
 
-from capray.errors import InputError
 from capray.plain_data import Row
-from capray.sweep.storage.trial_lines import stream_rows
+from capray.sweep.storage.trial_lines import changed_file_error, stream_rows
 
 Names = tuple[str, ...]
 ColumnChoice = Callable[[Names], Iterable[str]]  # chooses the columns to load among those of a row
@@ -99,14 +97,14 @@ class CompactRow(Mapping[str, Any]):
         return row
 
     def _load_all_columns(self) -> None:
-        """Read the row's line again. Raises InputError if the line is no longer in its place."""
+        """Read the row's line again. Raises InputError if the line is no longer in the file."""
         assert self._line is not None
         path, offset = self._line
-        stored: Row = {}
-        with suppress(OSError, ValueError, TypeError):
-            [stored] = stream_rows(path, [offset])
-        if stored.get("key") != self._values[self._layout.loaded.index("key")]:
-            raise InputError(f"{path} changed while it was being read, so run the command again")
+        key = str(self._values[self._layout.loaded.index("key")])
+        try:
+            [stored] = stream_rows(path, [offset], keys=[key])
+        except OSError:
+            raise changed_file_error(path) from None
         stored |= self._added
         self._values = tuple(stored[name] for name in self._layout.names)
         self._layout = _shared_layout(self._layout.names, None)
@@ -117,10 +115,12 @@ def compact_row(row: Row) -> Row:
     return cast(Row, CompactRow(_shared_layout(tuple(row), None), tuple(row.values())))
 
 
-def read_compact_rows(path: Path, offsets: list[int], choose: ColumnChoice | None) -> list[Row]:
+def read_compact_rows(
+    path: Path, offsets: list[int], choose: ColumnChoice | None, keys: Sequence[str] = ()
+) -> list[Row]:
     """Read the rows at these byte offsets, and keep the chosen columns (or all) in memory."""
     rows = []
-    for offset, row in zip(offsets, stream_rows(path, offsets, share_floats=True)):
+    for offset, row in zip(offsets, stream_rows(path, offsets, share_floats=True, keys=keys)):
         layout = _shared_layout(tuple(row), choose)
         values = map(row.__getitem__, layout.loaded) if choose else row.values()
         rows.append(cast(Row, CompactRow(layout, tuple(values), (path, offset))))

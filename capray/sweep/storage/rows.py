@@ -44,13 +44,14 @@ class LazyRows(Sequence[Row]):
         line.
         """
         self.path = path
-        self.offsets = [index[key] for key in sorted(index)]
+        self._keys = sorted(index)
+        self.offsets = [index[key] for key in self._keys]
 
     def __len__(self) -> int:
         return len(self.offsets)
 
     def __iter__(self) -> Iterator[Row]:
-        return read_rows_at_offsets(self.path, self.offsets)
+        return read_rows_at_offsets(self.path, self.offsets, self._keys)
 
     @overload
     def __getitem__(self, at: int) -> Row: ...
@@ -58,28 +59,32 @@ class LazyRows(Sequence[Row]):
     def __getitem__(self, at: slice) -> list[Row]: ...
     def __getitem__(self, at: int | slice) -> Row | list[Row]:
         if isinstance(at, slice):
-            return list(read_rows_at_offsets(self.path, self.offsets[at]))
-        return next(read_rows_at_offsets(self.path, [self.offsets[at]]))
+            return list(read_rows_at_offsets(self.path, self.offsets[at], self._keys[at]))
+        return next(read_rows_at_offsets(self.path, [self.offsets[at]], [self._keys[at]]))
 
     def __repr__(self) -> str:
         return f"<{len(self):,} result rows of {str(self.path.parent)!r}>"
 
     def stream(self, positions: Iterable[int] | None = None) -> Iterator[Row]:
         """Yield all rows, or those at `positions`, for a caller that does not keep them."""
-        offsets = self.offsets if positions is None else [self.offsets[at] for at in positions]
-        return stream_rows(self.path, offsets)
+        rows = self if positions is None else self._select(list(positions))
+        return stream_rows(self.path, rows.offsets, keys=rows._keys)
 
     def load(self, choose: ColumnChoice | None = None) -> list[Row]:
         """Return read-only rows that take little memory, as compact_rows.py describes.
 
         `choose` selects the columns to keep in memory. Any other column is read when it is used.
         """
-        return read_compact_rows(self.path, self.offsets, choose)
+        return read_compact_rows(self.path, self.offsets, choose, self._keys)
 
     def in_table_order(self) -> LazyRows:
         """Return the same rows sorted by configuration, cluster size, duration and seed."""
+        return self._select(row_positions_in_table_order(self.stream()))
+
+    def _select(self, positions: Sequence[int]) -> LazyRows:
         rows = copy(self)
-        rows.offsets = [self.offsets[at] for at in row_positions_in_table_order(self.stream())]
+        rows.offsets = [self.offsets[at] for at in positions]
+        rows._keys = [self._keys[at] for at in positions]
         return rows
 
     def frame(self, *measures: str) -> polars.DataFrame:

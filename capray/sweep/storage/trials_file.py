@@ -13,7 +13,9 @@ from io import BytesIO
 from pathlib import Path
 from typing import BinaryIO
 
-from capray.atomic_write import replace_file
+from capray.atomic_write import (
+    replace_generated_file,
+)
 from capray.errors import invalid_value
 
 BUFFER_BYTES = 32_768  # A usual line fits, so that reading it takes one system call.
@@ -32,14 +34,19 @@ def open_trials(path: Path) -> BinaryIO:
     stored = stored_file(path)
     if stored == path:
         return path.open("rb", BUFFER_BYTES)
-    status = stored.stat()
-    return BytesIO(_decompress(stored, (status.st_ino, status.st_ctime_ns, status.st_size)))
+    return BytesIO(_decompress(stored, file_version(stored)))
+
+
+def file_version(path: Path) -> tuple[int, ...]:
+    """Return numbers that change whenever the file is written or replaced."""
+    status = path.stat()
+    return status.st_ino, status.st_ctime_ns, status.st_size
 
 
 def decompress_for_writing(path: Path) -> None:
     """Replace a compressed file by a plain one, to which a sweep can append."""
     if (stored := stored_file(path)) != path:
-        replace_file(path, open_trials(path).read())
+        replace_generated_file(path, open_trials(path).read())
         stored.unlink()
 
 
