@@ -190,12 +190,17 @@ def warn_unitless_duration(field: str, value: int) -> None:
     warn_input(note)
 
 
+def quote(value: object) -> str:
+    """Return `repr(value)` for a message, but without doubling the backslashes of a Windows path."""
+    return repr(value).replace("\\\\", "\\")
+
+
 def describe_write_error(error: OSError) -> str:
     """Return a one-line message for a failed file write, or "" for any other kind of OSError."""
     if error.errno not in UNWRITABLE:
         return ""
     return (
-        f"file: {str(error.filename or 'standard output, or a file')!r} cannot be written "
+        f"file: {quote(str(error.filename or 'standard output, or a file'))} cannot be written "
         f"({error.strerror}); the work that was already finished is kept"
     )
 
@@ -207,7 +212,7 @@ def invalid_value(field: str, value: object, accepts: str) -> InputError:
     """
     if field.endswith("_us") and isinstance(value, int):
         field, value = field.removesuffix("_us"), show_us(value) if value else "0s"
-    return InputError(f"{field}: {value!r} {NOT_ACCEPTED}; it takes {accepts}")
+    return InputError(f"{field}: {quote(value)} {NOT_ACCEPTED}; it takes {accepts}")
 
 
 def refused_because(field: str, value: object, reason: str) -> InputError:
@@ -216,7 +221,7 @@ def refused_because(field: str, value: object, reason: str) -> InputError:
     >>> print(refused_because("seeds", 5, "real servers do not repeat a seed"))
     seeds: 5 is not accepted, because real servers do not repeat a seed
     """
-    return InputError(f"{field}: {value!r} {NOT_ACCEPTED}, because {reason}")
+    return InputError(f"{field}: {quote(value)} {NOT_ACCEPTED}, because {reason}")
 
 
 def unknown_name(

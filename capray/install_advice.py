@@ -14,12 +14,15 @@ import sys
 from importlib.util import find_spec
 from pathlib import Path
 
+from capray.this_machine import has_posix_shell
+
 
 def command_to_install(*requirements: str) -> str:
     """Return the shell command that installs `requirements`, such as `pandas`, beside capray."""
     if find_spec("pip") is None:  # The environments that uv creates have no pip.
         return shlex.join(["uv", "pip", "install", "--python", sys.executable, *requirements])
-    return shlex.join([sys.executable, "-m", "pip", "install", *requirements])
+    command = shlex.join([sys.executable, "-m", "pip", "install", *requirements])
+    return command if has_posix_shell() else f"& {command}"  # PowerShell needs & before a quote.
 
 
 def command_to_install_extra(extra: str) -> str:

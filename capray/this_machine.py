@@ -1,4 +1,4 @@
-"""Say how many CPUs and how much memory this process may use, and whether it may fork.
+"""Say how many CPUs and how much memory this process may use, and what its platform can do.
 
 The rest of capray asks this module instead of the operating system, whose own numbers describe the
 whole host. On Linux, a container, a systemd unit or a batch job usually gets less. Its limits are in
@@ -6,7 +6,7 @@ its control group (cgroup), and those of every enclosing group apply too. The fi
 of cgroups are described in the kernel's `Documentation/admin-guide/`, in `cgroup-v2.rst` and
 `cgroup-v1/memory.rst`, and in `Documentation/scheduler/sched-bwc.rst`.
 
-The module uses only the standard library, because it also runs in a browser.
+The module imports only the standard library when it loads, because it also runs in a browser.
 """
 
 from __future__ import annotations
@@ -19,12 +19,17 @@ from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 
+WIPE = "\r\033[K"  # The escape code that erases a terminal's current line.
 PROC = Path("/proc")
 CGROUPS = Path("/sys/fs/cgroup")
 # Each version of cgroups has its own names for the limit, the usage and the reclaimable file cache.
 _CGROUP_MEMORY = (
-    ("memory.max", "memory.current", "inactive_file"),
-    ("memory.limit_in_bytes", "memory.usage_in_bytes", "total_inactive_file"),
+    ("memory.max", "memory.current", ("active_file", "inactive_file")),
+    (
+        "memory.limit_in_bytes",
+        "memory.usage_in_bytes",
+        ("total_active_file", "total_inactive_file"),
+    ),
 )
 # The limits in /proc/self/limits (ulimit -v and -d), each with its usage in /proc/self/status.
 _PROCESS_LIMITS = (("Max address space", "VmSize"), ("Max data size", "VmData"))
@@ -48,8 +53,12 @@ def usable_cpus() -> int:
 def free_bytes() -> int:
     """Return how much more memory this process can use.
 
-    A system without `/proc`, such as macOS, gives the size of its physical memory instead.
+    A Unix without `/proc`, such as macOS, gives the size of its physical memory instead.
     """
+    if sys.platform == "win32":
+        import psutil
+
+        return int(psutil.virtual_memory().available)
     free = [_read_number(PROC / "meminfo", "MemAvailable"), *_read_cgroup_free_bytes()]
     for limit, used in _PROCESS_LIMITS:
         if (most := _read_number(PROC / "self/limits", limit)) is not None:
@@ -59,6 +68,11 @@ def free_bytes() -> int:
     return min((size for size in free if size is not None), default=1 << 62)
 
 
+def most_pool_workers() -> int:
+    """Return the largest useful size of a `ProcessPoolExecutor`, which Windows limits to 61."""
+    return min(usable_cpus(), 61) if sys.platform == "win32" else usable_cpus()
+
+
 def may_fork() -> bool:
     """Return whether capray may save time by running trials in forks of this process.
 
@@ -66,6 +80,34 @@ def may_fork() -> bool:
     also why Python's `multiprocessing` does not fork there.
     """
     return sys.platform == "linux"
+
+
+def can_poll_pipes() -> bool:
+    """Return whether `select` accepts pipes. On Windows, it accepts only sockets."""
+    return sys.platform != "win32"
+
+
+def has_precise_cpu_clock() -> bool:
+    """Return whether short CPU times can be measured. Windows counts them in steps of 16 ms."""
+    return sys.platform != "win32"
+
+
+def has_posix_shell() -> bool:
+    """Return whether users paste commands into a shell such as bash, and not into PowerShell."""
+    return sys.platform != "win32"
+
+
+def has_escape_codes() -> bool:
+    """Return whether a terminal is sure to obey ANSI escape codes.
+
+    The classic console of Windows prints them as text, and so does a terminal of the type `dumb`.
+    """
+    return sys.platform != "win32" and os.environ.get("TERM") != "dumb"
+
+
+def line_eraser(width: int) -> str:
+    """Return the text that erases a terminal's current line of up to `width` columns."""
+    return WIPE if has_escape_codes() else f"\r{' ' * width}\r"
 
 
 def _read_cpu_quotas() -> Iterator[float]:
@@ -80,10 +122,10 @@ def _read_cpu_quotas() -> Iterator[float]:
 def _read_cgroup_free_bytes() -> Iterator[int]:
     """Yield the memory that is left in each cgroup that limits this process's memory."""
     for group in _find_cgroups("memory"):
-        for limit_file, usage_file, cache_name in _CGROUP_MEMORY:
+        for limit_file, usage_file, cache_names in _CGROUP_MEMORY:
             if (limit := _read_number(group / limit_file)) is not None:
                 used = _read_number(group / usage_file) or 0
-                cache = _read_number(group / "memory.stat", cache_name) or 0
+                cache = sum(_read_number(group / "memory.stat", name) or 0 for name in cache_names)
                 yield max(0, limit - max(0, used - cache))
 
 

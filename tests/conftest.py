@@ -62,6 +62,7 @@ if not os.environ.get("CAPRAY_FULL"):
     providers.is_local_module_file = lambda path: False
 
 os.environ.pop("RAY_ADDRESS", None)  # No test may join a cluster of the user.
+os.environ["TERM"] = "xterm"  # The tests' own terminals obey escape codes.
 
 UNTIMED = settings(deadline=None, suppress_health_check=[HealthCheck.too_slow])
 settings.register_profile("quick", UNTIMED, max_examples=50, derandomize=True)

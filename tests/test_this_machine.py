@@ -71,6 +71,24 @@ def test_the_affinity_limits_the_cpus_below_a_quota(machine, monkeypatch):
             GB,
         ),
         (
+            "0::/",
+            {
+                "memory.max": 2 * GB,
+                "memory.current": 2 * GB,
+                "memory.stat": f"inactive_file {GB // 2}\nactive_file {GB}",
+            },
+            1.5 * GB,
+        ),
+        (
+            "4:memory:/",
+            {
+                "memory/memory.limit_in_bytes": 2 * GB,
+                "memory/memory.usage_in_bytes": 2 * GB,
+                "memory/memory.stat": f"active_file 0\ntotal_active_file {GB}",
+            },
+            GB,
+        ),
+        (
             "4:memory:/docker/f0",
             {"memory/memory.limit_in_bytes": 2 * GB, "memory/memory.usage_in_bytes": GB},
             GB,

@@ -30,10 +30,11 @@ from capray.benchmarks.simpy_ray_baselines import (
     quorum_scenario,
 )
 from capray.benchmarks.timing import local_rate, measure_interleaved
-from capray.errors import invalid_value
+from capray.errors import InputError, invalid_value
 from capray.record.record import Record
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import Trial, simulate
+from capray.this_machine import has_precise_cpu_clock
 
 
 def speed_figures() -> Iterator[Figure]:
@@ -141,6 +142,10 @@ def run_bench(
     `trials`, which are lists such as `3,5,9`, measure only how the partition sweep scales. For the
     group `driver`, `trials` gives the sizes of its sweeps. Raise InputError for an invalid argument.
     """
+    if not has_precise_cpu_clock():
+        raise InputError(
+            "bench: Windows measures CPU time too coarsely for the benchmarks; run them in WSL"
+        )
     if only is not None and only not in GROUPS:
         raise invalid_value("only", only, "one of " + ", ".join(GROUPS))
     if only in ("driver", "utilization"):

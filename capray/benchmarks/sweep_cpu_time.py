@@ -8,6 +8,7 @@ make up much of a trial. On Linux, the CPU time of the engines includes all chil
 from __future__ import annotations
 
 import os
+import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterator
@@ -47,6 +48,8 @@ def _read_cpu_seconds() -> dict[int, tuple[float, float]]:
 
     The result is empty on systems without `/proc`.
     """
+    if sys.platform != "linux":
+        return {}
     spent: dict[int, tuple[float, float]] = {}
     children: dict[int, list[int]] = {}
     for entry in Path("/proc").glob("[0-9]*/stat"):

@@ -27,6 +27,7 @@ from capray.configs.requirements import unmodelled_keys
 from capray.display_table import DisplayTable
 from capray.engines.engine import REAL, Engine
 from capray.errors import TrialsFailed, invalid_value
+from capray.this_machine import has_escape_codes
 
 if TYPE_CHECKING:
     from capray.configs.real_faults import RealFaultTable
@@ -109,7 +110,7 @@ class _RowPreview:
 
     def add(self, row: FaultRow) -> None:
         """Draw the preview again with one more row, as far as the terminal has room."""
-        if not sys.stderr.isatty() or os.environ.get("TERM") == "dumb":
+        if not (sys.stderr.isatty() and has_escape_codes()):
             return
         self.rows += with_worst_lengths([row])
         cells: list[Sequence[str]] = [("", *words) for words in zip(*describe.HEADINGS)]

@@ -52,7 +52,7 @@ def list_or_install(
     chosen: Mapping[str, type[Database]], server_path: Sequence[str], install: bool, as_json: bool
 ) -> None:
     """Print the servers of the chosen policies, after installing the missing ones if `install`."""
-    from capray.real.installation import look_for_server  # It needs fcntl.
+    from capray.real.installation import look_for_server
 
     found = {name: look_for_server(database, server_path) for name, database in chosen.items()}
     if install:

@@ -25,6 +25,7 @@ from capray.sweep.ran_on import describe_where_trials_ran, summarize_where_trial
 from capray.sweep.results import LazyRows, Results
 from capray.sweep.run import build_sweep_manifest, run_sweep
 from capray.sweep.study_registry import load_study
+from capray.this_machine import can_poll_pipes
 
 PLAIN_EVERY_S = 10.0
 PLACE = ("label", "policy", "shape", "nodes", "duration")  # the columns that identify a point
@@ -132,13 +133,13 @@ def _run_with_page(
     Another process updates the report. With `whole`, it also renders the final report, and
     `page.is_whole` records its success.
 
-    The process is not started for real servers, for a study without the usual rows, or for
-    a sweep that ends very quickly.
+    The process is not started on Windows, for real servers, for a study without the usual rows, or
+    for a sweep that ends very quickly.
     """
     if not fresh:
         sweep = keep_stored_fixed_seed_count(sweep, page.directory)
         _take_fewer_seeds(sweep, page.directory, where)
-    progress = Progress(page if _has_usual_rows(sweep) else None)
+    progress = Progress(page if _has_usual_rows(sweep) and can_poll_pipes() else None)
     if where.engine == "real":  # Rendering the page meanwhile would take CPU time from the servers.
         progress = RealProgress()
 

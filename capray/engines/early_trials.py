@@ -15,6 +15,7 @@ import multiprocessing
 import os
 import signal
 import struct
+import sys
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
@@ -125,6 +126,8 @@ def _fork_trial_worker_processes(
     The block gets a function that says whether a child is still alive. After the block, `received`
     has every result that a child sent.
     """
+    if sys.platform == "win32":
+        raise NotImplementedError("Windows cannot fork")
     context = multiprocessing.get_context("fork")
     # The children share this file's position, so each family's number is read only once. A
     # `multiprocessing.Queue` has a lock, which a child that dies would never release.
@@ -167,6 +170,8 @@ def _run_trials_in_child_process(
     index: int,
 ) -> None:
     """Run families in the child `index` until none is left, and send each result to the parent."""
+    if sys.platform == "win32":
+        raise NotImplementedError("Windows cannot fork")
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     # With these ends open, a child would block forever after its parent's death.
     for read_end, _ in pipes:

@@ -22,7 +22,7 @@ from capray.engines.trial_jobs import (
     reduce_gc_frequency,
 )
 from capray.errors import TrialsFailed
-from capray.this_machine import may_fork, usable_cpus
+from capray.this_machine import may_fork, most_pool_workers
 
 
 def _initialize_worker() -> None:
@@ -37,7 +37,7 @@ def open_process_pool(most_workers: int) -> Iterator[ProcessPoolExecutor]:
 
     Leaving the block cancels the work that has not begun. Raises TrialsFailed if a worker dies.
     """
-    workers = max(1, min(most_workers, usable_cpus()))
+    workers = max(1, min(most_workers, most_pool_workers()))
     with ProcessPoolExecutor(workers, initializer=_initialize_worker) as pool:
         try:
             yield pool

@@ -40,7 +40,7 @@ from capray.engines.worker_code import (
     runtime_env_with_capray,
 )
 from capray.errors import InputError, invalid_value, print_note, warn_input
-from capray.this_machine import usable_cpus
+from capray.this_machine import has_posix_shell, usable_cpus
 
 # A raylet that contacts its object store too early waits a second by default before it tries again.
 # These variables shorten that wait.
@@ -153,6 +153,8 @@ def _start_local_ray(dashboard: bool) -> None:
 
 def _keep_socket_paths_short() -> None:
     """Send Ray's files to /tmp if its sockets would get too long a path below `TMPDIR`."""
+    if sys.platform == "win32":  # Ray uses TCP there, and /tmp does not exist.
+        return
     if len(os.fsencode(os.environ.get("TMPDIR", ""))) > LONGEST_TMPDIR:
         os.environ.setdefault("RAY_TMPDIR", "/tmp")
 
@@ -240,6 +242,8 @@ def _kill_half_started_ray(new_children: set[int]) -> None:
 
     On systems other than Linux, Ray kills them when Python exits.
     """
+    if sys.platform != "linux":
+        return
     ray_folder = os.fsencode(Path(ray.__file__).parent) + b"/"
     for pid in new_children:
         with suppress(OSError):
@@ -255,16 +259,18 @@ def _print_dashboard_address(address: str | None) -> None:
         return
     url = f"http://{address}"
     print(f"The Ray dashboard is at {url} while capray runs.", file=sys.stderr)
-    command = f"RAY_AUTH_MODE=token ray list actors --address {url}"
+    setting = "RAY_AUTH_MODE=token" if has_posix_shell() else "$env:RAY_AUTH_MODE='token';"
+    command = f"{setting} ray list actors --address {url}"
     print(f"To list the node actors, run: {command}", file=sys.stderr, flush=True)
 
 
 def _build_ray_unavailable_error(address: str | None, cause: str) -> InputError:
     """Return the error that says why Ray is unavailable and what the user can do instead."""
     home = os.path.expanduser("~")
-    if os.path.join(home, ".ray") in cause:
+    if os.path.join(home, ".ray") in cause.replace("\\\\", "\\"):  # OSError doubles backslashes.
         accepts = f"a writable folder, because Ray stores its token there ({cause})"
-        return invalid_value("HOME", home, f"{accepts}; --engine local runs without Ray")
+        variable = "USERPROFILE" if sys.platform == "win32" else "HOME"
+        return invalid_value(variable, home, f"{accepts}; --engine local runs without Ray")
     if address is not None:
         return invalid_value(
             "address", address, f"the address of a running Ray cluster, or auto ({cause})"

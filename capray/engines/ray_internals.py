@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import os
 import signal
+import sys
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pkgutil import resolve_name
@@ -62,8 +63,12 @@ def keep_own_sigterm() -> Iterator[None]:
 
     Ray's handlers print a native stack trace, abort, and leave Ray's agents running.
     """
+    if sys.platform == "win32":  # Ray's `set_sigterm_handler` handles Ctrl-Break there.
+        handler = signal.getsignal(signal.SIGBREAK)
+    else:
+        handler = signal.getsignal(signal.SIGTERM)
     with ExitStack() as stack:
-        if callable(signal.getsignal(signal.SIGTERM)):
+        if callable(handler):
             stack.enter_context(_replaced("ray._private.utils", "set_sigterm_handler", _do_nothing))
             stack.enter_context(_replaced(CONSTANTS, "RAY_DISABLE_FAILURE_SIGNAL_HANDLER", True))
         yield
@@ -73,7 +78,8 @@ def keep_own_sigterm() -> Iterator[None]:
 def keep_token_private() -> Iterator[None]:
     """Let only the user read an authentication token that Ray creates during the block.
 
-    Before version 2.61, Ray lets every user of the machine read `~/.ray/auth_token`.
+    Before version 2.61, Ray lets every user of the machine read `~/.ray/auth_token`. On Windows, the
+    file inherits the permissions of the home folder instead.
     """
     save_token = _find(f"{TOKEN_SETUP}:generate_and_save_token")
 

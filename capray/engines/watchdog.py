@@ -3,14 +3,15 @@
 A trial is stuck if its thread uses `LIMIT_S` of CPU time while virtual time stands still. The
 watchdog measures CPU time and not wall-clock time, because a busy or suspended machine is not the
 policy's fault. A second thread raises `NeverEnds` inside the trial's thread with CPython's
-PyThreadState_SetAsyncExc, which interrupts any loop in Python. macOS does not expose another
-thread's CPU time, so the whole process's CPU time is used there.
+PyThreadState_SetAsyncExc, which interrupts any loop in Python. macOS and Windows do not expose
+another thread's CPU time, so the whole process's CPU time is used there.
 """
 
 from __future__ import annotations
 
 import ctypes
 import os
+import sys
 import threading
 import time
 from collections.abc import Callable, Iterator
@@ -29,7 +30,7 @@ class NeverEnds(Exception):
 
 def thread_cpu_time_s(thread: int) -> float:
     """Return the CPU time of `thread` in seconds, or that of the process if the system lacks it."""
-    if not hasattr(time, "pthread_getcpuclockid"):
+    if sys.platform == "win32" or not hasattr(time, "pthread_getcpuclockid"):
         return time.process_time()
     return time.clock_gettime(time.pthread_getcpuclockid(thread))
 

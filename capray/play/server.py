@@ -28,6 +28,7 @@ class Server(ThreadingHTTPServer):
     """An HTTP server for the player page of one `PlayerSession`. Port 0 selects a free port."""
 
     daemon_threads = True
+    allow_reuse_address = sys.platform != "win32"  # Windows would let two servers share the port.
 
     def __init__(self, session: PlayerSession, port: int = 0) -> None:
         self.session = session

@@ -148,6 +148,8 @@ def _describe_progress(began_s: float, origin_s: float | None, length_s: float) 
 @contextmanager
 def _open_sandbox(output: IO[bytes]) -> Iterator[Connection]:
     """Start a sandbox and yield the connection to it. The sandbox is gone when the block ends."""
+    if sys.platform == "win32":
+        raise NotImplementedError("Windows has no namespaces")
     import_path = [str(Path(__file__).parents[2]), *map(os.path.abspath, sys.path)]
     environment = {
         **requirements.server_environment(),

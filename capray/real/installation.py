@@ -7,7 +7,6 @@ installation is simply repeated. A directory counts only once it has the file `C
 
 from __future__ import annotations
 
-import fcntl
 import os
 import re
 import shutil
@@ -23,7 +22,7 @@ from typing import NamedTuple, TextIO
 from capray.atomic_write import replace_file
 from capray.errors import InputError, InputWarning
 from capray.install_advice import command_to_install_extra
-from capray.real import requirements
+from capray.real import requirements, unix
 from capray.real.database import Database
 from capray.scenario.scenario import from_dict
 
@@ -108,7 +107,7 @@ def install_server(database: type[Database], show_progress: Callable[[str], obje
     with directory.with_suffix(".log").open("a") as log:
         # The tools inherit this lock with the log, so it also covers a tool that outlives capray.
         show_progress("waiting for another installation of this server")
-        fcntl.flock(log, fcntl.LOCK_EX)
+        unix.flock(log, unix.LOCK_EX)
         log.truncate(0)
         (directory / requirements.COMPLETE).unlink(missing_ok=True)
         with suppress(FileNotFoundError):

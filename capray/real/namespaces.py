@@ -9,7 +9,6 @@ thread, so there is no named namespace that could be left behind.
 from __future__ import annotations
 
 import ctypes
-import fcntl
 import os
 import socket
 import struct
@@ -18,6 +17,8 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from typing import TypeVar
+
+from capray.real import unix
 
 Result = TypeVar("Result")
 DEVICE = "eth0"  # The name of each node's network interface.
@@ -59,8 +60,8 @@ def bring_up(device: str, address: str) -> None:
     with socket.socket() as control:
         for request, value in ((SIOCSIFADDR, address), (SIOCSIFNETMASK, "255.255.255.0")):
             packed = socket.inet_aton(value)
-            fcntl.ioctl(control, request, struct.pack("16sH2x4s16x", name, socket.AF_INET, packed))
-        fcntl.ioctl(control, SIOCSIFFLAGS, struct.pack("16sH22x", name, IFF_UP))
+            unix.ioctl(control, request, struct.pack("16sH2x4s16x", name, socket.AF_INET, packed))
+        unix.ioctl(control, SIOCSIFFLAGS, struct.pack("16sH22x", name, IFF_UP))
 
 
 def start_own_session() -> None:
@@ -70,5 +71,5 @@ def start_own_session() -> None:
     session, so without this step all actors together would get the share of a single server.
     """
     with suppress(OSError):
-        os.setpgid(0, os.getpgid(os.getppid()))  # The leader of a process group may not leave.
-        os.setsid()
+        unix.setpgid(0, unix.getpgid(os.getppid()))  # The leader of a process group may not leave.
+        unix.setsid()

@@ -9,7 +9,6 @@ so a lost packet causes a real retransmission.
 from __future__ import annotations
 
 import asyncio
-import fcntl
 import os
 import selectors
 import struct
@@ -20,6 +19,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import TypeVar
 
+from capray.real import unix
 from capray.real.database import address_of
 from capray.real.namespaces import DEVICE, bring_up, call_in_network_of
 from capray.real.requirements import TUN_DEVICE
@@ -115,9 +115,9 @@ class Relay:
         """Connect the network namespace of a node's thread, replacing the node's earlier device."""
 
         def create_device() -> int:
-            device = os.open(TUN_DEVICE, os.O_RDWR | os.O_NONBLOCK)
+            device = os.open(TUN_DEVICE, os.O_RDWR | unix.O_NONBLOCK)
             options = struct.pack("16sH22x", DEVICE.encode(), IFF_TUN | IFF_NO_PI)
-            fcntl.ioctl(device, TUNSETIFF, options)
+            unix.ioctl(device, TUNSETIFF, options)
             bring_up(DEVICE, address_of(node))
             return device
 

@@ -57,7 +57,7 @@ def require_linux() -> None:
     if sys.platform != "linux":
         raise InputError(
             "engine: real servers need Linux network namespaces, which this system does not have; "
-            "run capray in a Linux virtual machine, or use a simulated engine"
+            "run capray in a Linux virtual machine (WSL 2 on Windows), or use a simulated engine"
         )
 
 

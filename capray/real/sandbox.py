@@ -21,6 +21,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from capray.errors import InputError
+from capray.real import unix
 
 if TYPE_CHECKING:
     from capray.real.plan import TrialPlan
@@ -97,7 +98,7 @@ def _drive(caller: Connection) -> None:
     from capray.real.namespaces import bring_up
 
     plans = caller.recv()
-    os.setsid()
+    unix.setsid()
     subprocess.run(["mount", "-t", "tmpfs", "none", PRIVATE_DIRECTORY], check=True)
     os.chdir(PRIVATE_DIRECTORY)
     os.environ.update(RAY_ENVIRONMENT)
@@ -114,7 +115,7 @@ def main() -> None:
     """Fork the driver, and reap orphaned processes until the driver or the caller has ended."""
     if os.getpid() != 1:
         sys.exit("This module runs only inside the sandbox that `--engine real` creates.")
-    driver = os.fork()
+    driver = unix.fork()
     if driver == 0:
         try:
             _drive(Connection(int(sys.argv[1])))
@@ -122,7 +123,7 @@ def main() -> None:
             print(describe_root_cause(error), file=sys.stderr, flush=True)
     else:
         threading.Thread(target=_exit_when_caller_ends, daemon=True).start()
-        while os.wait()[0] != driver:
+        while unix.wait()[0] != driver:
             pass
     os._exit(0)  # An orderly shutdown of Ray would only delay the kernel's cleanup.
 

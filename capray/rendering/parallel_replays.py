@@ -10,6 +10,7 @@ from __future__ import annotations
 import gc
 import os
 import signal
+import sys
 import threading
 from collections import deque
 from collections.abc import Callable, Mapping
@@ -56,6 +57,8 @@ def replay_in_parallel(replays: Mapping[str, Replay]) -> dict[str, Record]:
 
 def _start_child(replay: Replay) -> tuple[Connection, int]:
     """Fork a child that sends the record of `replay`, and return its connection and process id."""
+    if sys.platform == "win32":
+        raise NotImplementedError("Windows cannot fork")
     to_child, to_parent = Pipe()
     if process := os.fork():
         to_parent.close()
@@ -75,6 +78,8 @@ def _exit_with_parent(to_parent: Connection) -> NoReturn:
 
 
 def _stop_child(connection: Connection, process: int) -> None:
+    if sys.platform == "win32":
+        raise NotImplementedError("Windows cannot fork")
     connection.close()
     with suppress(ProcessLookupError, ChildProcessError):  # A Ray worker reaps children itself.
         os.kill(process, signal.SIGKILL)

@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
 from capray.plain_data import Row
+from capray.this_machine import line_eraser
 
 BAR = 10  # the width of the progress bar in characters
 
@@ -121,4 +122,4 @@ class _NotebookOutput:
 
 def _write_to_terminal(line: str) -> None:
     width = shutil.get_terminal_size().columns - 1  # A wrapped line could not be overwritten.
-    print(f"\r\033[K{line[:width]}", end="", file=sys.stderr, flush=True)
+    print(line_eraser(width) + line[:width], end="", file=sys.stderr, flush=True)

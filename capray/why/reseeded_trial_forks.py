@@ -7,6 +7,7 @@ cancelled, so that the forks show the effect of each fault.
 
 The forks are the method here and not a shortcut, so they run even where `may_fork` is false.
 A child only simulates and counts, and needs none of the system libraries that a fork endangers.
+Windows cannot fork at all, so each fork repeats the trial from its start there, with the same result.
 """
 
 from __future__ import annotations
@@ -14,6 +15,7 @@ from __future__ import annotations
 import gc
 import os
 import signal
+import sys
 from collections import deque
 from collections.abc import Callable, Iterable
 
@@ -53,6 +55,8 @@ class ForkRunner:
         If `scheduled` is true, later faults still occur. Raises TrialsFailed if the policy raises
         an exception in a fork.
         """
+        if sys.platform == "win32":
+            return [self._replay_as_fork(at, fork_seed, scheduled) for fork_seed in fork_seeds]
         if at < self.trial.now:
             self.trial = Trial(self.scenario, self.seed)
         self.trial.advance(at)
@@ -73,7 +77,15 @@ class ForkRunner:
             self.under_way.clear()
         return counts
 
+    def _replay_as_fork(self, at: int, fork_seed: int, scheduled: bool) -> int:
+        """Simulate the trial again up to the time `at`, and continue it as a fork would."""
+        self.trial = Trial(self.scenario, self.seed)
+        self.trial.advance(at)
+        return _require_count(self._run_fork(fork_seed, scheduled))
+
     def _start_fork(self, fork_seed: int, scheduled: bool) -> None:
+        if sys.platform == "win32":
+            raise NotImplementedError("Windows cannot fork")
         read_end, write_end = os.pipe()
         process = os.fork()
         if process:
@@ -89,7 +101,7 @@ class ForkRunner:
             os._exit(0)  # Skip the exit handlers and buffers that were inherited from the parent.
 
     def _run_fork(self, fork_seed: int, scheduled: bool) -> int | str:
-        """Continue the trial in the child process with the new seed `fork_seed`.
+        """Continue the trial with the new seed `fork_seed`.
 
         Return the number of bad outcomes, such as lost writes, or the text of an error. Faults that
         have not begun are cancelled unless `scheduled` is true.
@@ -113,6 +125,11 @@ class ForkRunner:
         os.waitpid(process, 0)
         self.under_way.popleft()
         count = msgspec.msgpack.decode(payload) if payload else "its process was killed"
-        if isinstance(count, str):
-            raise TrialsFailed(f"a fork of the trial with a new seed failed:\n{count}")
-        return int(count)
+        return _require_count(count)
+
+
+def _require_count(result: int | str) -> int:
+    """Return a fork's count, or raise TrialsFailed if its result is the text of an error."""
+    if isinstance(result, str):
+        raise TrialsFailed(f"a fork of the trial with a new seed failed:\n{result}")
+    return int(result)

@@ -29,6 +29,8 @@ from capray.sweep.grid import Grid, Sweep, Variant, points
 from capray.sweep.results import Results
 from capray.sweep.run import run_sweep
 
+assert sys.platform != "win32"  # `capray bench` refuses to run on Windows.
+
 # These trials take milliseconds, but their rows have all the usual columns and differ by seed.
 TINY_SWEEP = Sweep(
     name="driver",

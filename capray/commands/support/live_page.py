@@ -69,7 +69,7 @@ class LivePage:
         The process reads nothing while it renders, and the sweep must not wait for it.
         """
         self.where = {"done": done, "total": total, "failed": failed}
-        if self.drawer is not None and self.drawer.stdin is not None:
+        if sys.platform != "win32" and self.drawer is not None and self.drawer.stdin is not None:
             pipe = select.poll()
             pipe.register(self.drawer.stdin, select.POLLOUT)
             if pipe.poll(0) or done + failed >= total:

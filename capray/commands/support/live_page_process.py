@@ -58,6 +58,8 @@ from capray.sweep.storage.compact_rows import compact_row
 from capray.sweep.storage.manifest import Manifest
 from capray.sweep.storage.trials_file import open_trials, stored_file
 
+assert sys.platform != "win32"  # Windows has no live report.
+
 ALONE_S = 10.0  # a trial that takes longer is left to the sweep's engine
 # With more configurations, no trials run here, because they would take half of the sweep's time.
 MOST_AHEAD = 16

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import os
 import signal
+import socket
 import sys
 import threading
 from collections.abc import Iterator
@@ -19,7 +20,10 @@ from contextlib import contextmanager, suppress
 from typing import Any, NoReturn
 
 INTERRUPTED = 130  # The exit code after either signal.
-SIGNALS = (signal.SIGINT, signal.SIGTERM)
+if sys.platform == "win32":  # Ctrl-Break takes the place of SIGTERM, which no program can send.
+    SIGNALS = (signal.SIGINT, signal.SIGBREAK)
+else:
+    SIGNALS = (signal.SIGINT, signal.SIGTERM)
 # `capray play` treats Ctrl-C as its normal end, and has this long to return without a message.
 QUIET_S = 0.2
 GRACE_S = 1.0
@@ -69,9 +73,11 @@ class _InterruptWatcher:
         self.descendants: set[Any] = set()
         self.lock = threading.RLock()
         self.stopped = threading.Event()
-        self.read_end, self.write_end = os.pipe()
-        os.set_blocking(self.write_end, False)
-        self.earlier_wakeup = signal.set_wakeup_fd(self.write_end, warn_on_full_buffer=False)
+        self.read_end, self.write_end = socket.socketpair()  # Windows accepts no pipe here.
+        self.write_end.setblocking(False)
+        self.earlier_wakeup = signal.set_wakeup_fd(
+            self.write_end.fileno(), warn_on_full_buffer=False
+        )
         self.earlier_handlers = {
             number: signal.signal(number, self._raise_once)
             for number in SIGNALS
@@ -86,8 +92,8 @@ class _InterruptWatcher:
             raise KeyboardInterrupt
 
     def _watch(self) -> None:
-        with open(self.read_end, "rb", buffering=0) as signals:
-            while (number := signals.read(1)) and number[0] not in SIGNALS:
+        with self.read_end as signals:
+            while (number := signals.recv(1)) and number[0] not in SIGNALS:
                 pass
             if not number:
                 return
@@ -120,7 +126,7 @@ class _InterruptWatcher:
         signal.set_wakeup_fd(self.earlier_wakeup)
         for number, handler in self.earlier_handlers.items():
             signal.signal(number, handler)
-        os.close(self.write_end)
+        self.write_end.close()
 
     def stop(self) -> None:
         """End the thread without ending the process."""
@@ -132,13 +138,20 @@ def _find_descendants() -> set[Any]:
 
     The others must not be killed. They are the user's browser, and the processes of the live report
     and of real servers, which clean up and exit when this process has ended.
+
+    Windows has no such sessions, so the Python processes count there. Ray puts its other processes
+    into a job object, which Windows kills when this process ends.
     """
     import psutil
 
     found = set()
     for process in psutil.Process().children(recursive=True):
-        with suppress(OSError):
-            if os.getsid(process.pid) == os.getsid(0):
+        with suppress(OSError, psutil.Error):
+            if sys.platform == "win32":
+                is_worker = process.name() == psutil.Process().name()
+            else:
+                is_worker = os.getsid(process.pid) == os.getsid(0)
+            if is_worker:
                 found.add(process)
     return found
 

@@ -7,6 +7,7 @@ still gives the verdict. Any other command exits with 0 at once.
 
 from __future__ import annotations
 
+import errno
 import io
 import os
 import sys
@@ -34,14 +35,18 @@ class MainThreadStdout(io.TextIOBase):
             return self.err.write(text)
         try:
             return self.out.write(text)
-        except BrokenPipeError:
+        except OSError as error:
+            if not _is_closed_pipe(error):
+                raise
             handle_closed_stdout()
             return len(text)
 
     def flush(self) -> None:
         try:
             self.out.flush()
-        except BrokenPipeError:
+        except OSError as error:
+            if not _is_closed_pipe(error):
+                raise
             handle_closed_stdout()
 
     def isatty(self) -> bool:
@@ -53,6 +58,12 @@ class MainThreadStdout(io.TextIOBase):
     @property
     def encoding(self) -> str:  # type: ignore[override]
         return self.out.encoding
+
+
+def _is_closed_pipe(error: OSError) -> bool:
+    """Return whether a write failed because the reader is gone, which Windows reports as EINVAL."""
+    is_windows_form = sys.platform == "win32" and error.errno == errno.EINVAL
+    return is_windows_form or isinstance(error, BrokenPipeError)
 
 
 def print_table(lines: Sequence[Sequence[str]]) -> None:

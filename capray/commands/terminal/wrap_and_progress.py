@@ -15,9 +15,10 @@ from collections.abc import Iterator
 from contextlib import contextmanager, redirect_stderr, redirect_stdout, suppress
 from typing import Any, TextIO
 
+from capray.this_machine import has_posix_shell, line_eraser
+
 USUAL = 80  # The width in columns if the terminal's width is unknown.
 ROOM = 24  # A table's last cell wraps within its own column if that column is at least this wide.
-WIPE = "\r\033[K"
 _STYLE = re.compile(r"\033\[[0-9;?]*[A-Za-z]")
 # Excludes table rows and sentences.
 _COMMAND = re.compile(r" *capray [a-z]+ (?!.*\S  )(?!.*[.:]$)")
@@ -60,6 +61,8 @@ def wrap_line(line: str, width: int) -> list[str]:
     plain = _STYLE.sub("", line).rstrip()
     indent = len(plain) - len(plain.lstrip())
     if _COMMAND.match(plain):
+        if not has_posix_shell():  # PowerShell and cmd.exe each continue a line in another way.
+            return [line]
         *first, last = _fill_lines(_ARGUMENT.findall(line), width - 2, indent + 2)
         return [*(f"{part} \\" for part in first), last]
     if "  " in plain.lstrip():
@@ -107,7 +110,7 @@ def show_progress_line(text: str) -> bool:
         return False
     out = sys.stderr.out if isinstance(sys.stderr, Terminal) else sys.stderr
     width = columns(out) - 1  # A wrapped line could not be overwritten completely.
-    print(WIPE + wrap_line(text, width)[0][:width], end="", file=out, flush=True)
+    print(line_eraser(width) + wrap_line(text, width)[0][:width], end="", file=out, flush=True)
     Terminal.shows_progress = bool(text)
     return True
 

@@ -8,7 +8,8 @@ answer (`receive_answer`). Both are opaque bytes here. There are two channels wi
   compiled graphs were rejected, because in Ray 2.60 an actor that waits in such a graph uses a
   third of a CPU.
 - `RayCallChannel` sends every turn as a plain actor call. It is used between machines, where it
-  needs no port besides Ray's own and notices a machine's death at once, and with `--ray-calls`.
+  needs no port besides Ray's own and notices a machine's death at once. It is also used on Windows
+  and with `--ray-calls`.
 """
 
 from __future__ import annotations
@@ -90,7 +91,7 @@ def open_channel(hosts: list[Any], ray_calls: bool = False) -> Channel:
     with _convert_ray_error_to_node_actor_died():
         machines = _get_while_checking_links([actor.ray_node_id.remote() for actor in hosts])
     on_one_machine = set(machines) == {current_ray_node_id()}
-    use_sockets = on_one_machine and hasattr(socket, "AF_UNIX") and not ray_calls
+    use_sockets = on_one_machine and sys.platform != "win32" and not ray_calls
     channel = UnixSockets(hosts) if use_sockets else RayCallChannel(hosts)
     channel.machines = machines
     return channel
@@ -158,10 +159,16 @@ def _set_os_batch_scheduling_policy() -> None:
             os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))
 
 
+def _create_unix_socket() -> socket.socket:
+    if sys.platform == "win32":
+        raise NotImplementedError("Python has no Unix sockets on Windows")
+    return socket.socket(socket.AF_UNIX)
+
+
 def connect_framed_socket(path: str) -> FramedSocket:
     """Connect a node actor to the network actor, which listens on the Unix socket at `path`."""
     _set_os_batch_scheduling_policy()
-    with socket.socket(socket.AF_UNIX) as end:
+    with _create_unix_socket() as end:
         end.connect(path)
         return FramedSocket(end.dup())
 
@@ -182,7 +189,7 @@ class UnixSockets(RayCallChannel):
         self.sockets: list[FramedSocket] = []
         folder = _create_private_socket_folder()
         try:
-            with socket.socket(socket.AF_UNIX) as listener:
+            with _create_unix_socket() as listener:
                 listener.bind(str(folder / "s"))
                 listener.listen()
                 listener.settimeout(CHECK_EVERY_S)
