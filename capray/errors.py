@@ -41,6 +41,7 @@ UNITS_US = {
 # similar to what the user typed.
 FEW_NAMES, MOST_NAMES = 10, 20
 NOT_ACCEPTED = "is not accepted"
+HINT = "Possible cause: "  # This begins the note that `add_policy_hint` adds to an exception.
 ONE_OF = "one of"  # These words introduce a list of accepted names.
 _DURATION = re.compile(r"\s*([0-9]+(?:\.[0-9]+)?)\s*(us|ms|s|min|h|d)\s*")
 # Matches a command-line option with its value, or quoted text, in which options stay as they are.
@@ -374,7 +375,9 @@ def summarize_traceback(text: str) -> str:
     """Return the last line of a traceback, followed by the last place in the user's code."""
     places: list[tuple[str, str]] = re.findall(r'File "([^"]+)", line (\d+)', text)
     user_places = [f", {file}:{line}" for file, line in _user_code_places(places)]
-    return text.rstrip().rpartition("\n")[2] + "".join(user_places[-1:])
+    *_, previous, last = f"\n{text.rstrip()}".split("\n")
+    place = "".join(user_places[-1:])
+    return f"{previous}{place}. {last}" if last.startswith(HINT) else last + place
 
 
 def _user_code_places(places: Sequence[Place]) -> Sequence[Place]:
@@ -386,8 +389,22 @@ def _user_code_places(places: Sequence[Place]) -> Sequence[Place]:
     return [place for place in others if libraries.isdisjoint(Path(place[0]).parents)] or others
 
 
+def add_policy_hint(error: BaseException) -> None:
+    """Add a note to an exception if the replica that raised it has a `likely_cause_of_errors`.
+
+    The replica is found in the traceback, so that the event loops need no exception handlers.
+    """
+    for frame, _ in traceback.walk_tb(error.__traceback__):
+        owner = frame.f_locals.get("self")
+        if hasattr(type(owner), "on_restart"):  # Other objects may compute any attribute.
+            cause = getattr(owner, "likely_cause_of_errors", "")
+            if cause and HINT + cause not in getattr(error, "__notes__", ()):
+                error.add_note(HINT + cause)
+
+
 def error_text(error: BaseException) -> str:
     """Return the message of an InputError, or the full traceback of any other exception."""
+    add_policy_hint(error)
     return (
         str(error) if isinstance(error, InputError) else "".join(traceback.format_exception(error))
     )
