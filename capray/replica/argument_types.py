@@ -1,0 +1,24 @@
+"""The types of the values that a policy passes to compiled code.
+
+mypyc checks annotations at run time, so it would reject a numpy integer as an `int`, or a list as a
+`tuple`, although plain Python accepts both. `setup.py` hides this module from mypyc, which then
+accepts any object for these aliases. The receiver converts the value. mypy still sees exact types.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from operator import index
+from typing import TypeAlias
+
+Integer: TypeAlias = int  # A numpy integer is accepted too.
+Microseconds: TypeAlias = int  # Any other number is rounded up.
+Flag: TypeAlias = bool  # Any other value counts as true or false.
+Nodes: TypeAlias = tuple[int, ...]  # A list, a range or a numpy array is accepted too.
+
+
+def as_nodes(nodes: Iterable[int]) -> tuple[int, ...]:
+    """Convert node numbers to a tuple of Python integers."""
+    if type(nodes) is tuple and type(sum(nodes)) is int:  # Large clusters share their tuples.
+        return nodes
+    return tuple(map(index, nodes))
