@@ -1,16 +1,20 @@
 """Replay a stored trial, or build the shell command that replays it.
 
-The command for a trial of a sweep passes the whole scenario as TOML on standard input, so it needs
-neither the results directory nor the sweep file. It prints the digest that is stored in the row's
-`record` column. For a directory written by `capray run`, the manifest already has the command.
+The command for a trial of a sweep passes the whole scenario as one line of TOML, so it needs no
+sweep file. It needs the results directory only for custom code that the working directory lacks,
+such as a policy from a script. The trial has the digest that is stored in the row's `record`
+column. For a directory written by `capray run`, the manifest already has the command.
 """
 
 from __future__ import annotations
 
+import re
 import shlex
+import sys
 from collections.abc import Mapping
 from functools import lru_cache
-from typing import TYPE_CHECKING, Any
+from pathlib import Path
+from typing import Any
 
 import msgspec
 import tomli_w
@@ -19,6 +23,7 @@ from capray.errors import InputError, invalid_value
 from capray.plain_data import Row
 from capray.record.record import Record
 from capray.record.stored_records import is_real
+from capray.replica.user_modules import KEPT_MAIN, MAIN
 from capray.scenario.scenario import Scenario
 from capray.sweep.grid import (
     Point,
@@ -29,9 +34,10 @@ from capray.sweep.grid import (
     points,
     sweep_from_manifest,
 )
+from capray.sweep.storage.manifest import SOURCES, Manifest
 
-if TYPE_CHECKING:
-    from capray.sweep.storage.manifest import Manifest
+# Between double quotes, such text means the same in POSIX shells and in PowerShell.
+PORTABLE_TEXT = re.compile(r"(?:[\w ,.:;=+*/|<>@#~^&?'(){}\[\]%-]|\\(?=\w))*")
 
 
 def scenario_toml(manifest: Manifest, row: Row) -> str | None:
@@ -39,13 +45,18 @@ def scenario_toml(manifest: Manifest, row: Row) -> str | None:
 
     The result is None unless `manifest` describes a sweep that contains this trial.
     """
+    raw = _scenario_dict(manifest, row)
+    return None if raw is None else format_toml(raw)
+
+
+def _scenario_dict(manifest: Manifest, row: Row) -> dict[str, Any] | None:
     if manifest.get("kind") != "sweep" or not isinstance(manifest.get("spec"), dict):
         return None
     sweep, point = _find_sweep_and_point_of_row(manifest, row)
     if point is None:
         return None
     partition_us = partition_duration_us(point, row["seed"])
-    return format_toml(build_scenario_dict(sweep, point, partition_us))
+    return build_scenario_dict(sweep, point, partition_us)
 
 
 def _find_sweep_and_point_of_row(manifest: Manifest, row: Row) -> tuple[Sweep, Point | None]:
@@ -66,19 +77,63 @@ def _parse_sweep_and_index_points(spec_fields: bytes) -> tuple[Sweep, dict[Any, 
     }
 
 
-def replay_command(manifest: Manifest, row: Row) -> str:
+def replay_command(manifest: Manifest, row: Row, directory: Path | None = None) -> str:
     """Return the shell command that replays the trial of a result row.
 
     If the row has a command in its column `replay`, that command is returned. If the trial's
     scenario cannot be rebuilt, the result is the command that produced the whole results directory.
+    `directory` holds the results, and defaults to the directory from which `manifest` was read.
     """
     if row.get("replay"):
         return str(row["replay"])
-    text = scenario_toml(manifest, row)
-    if text is None:
+    raw = _scenario_dict(manifest, row)
+    if raw is None:
         plain = f"--policy {shlex.quote(str(row.get('policy')))} --nodes {row.get('nodes')}"
         return str(manifest.get("command") or f"capray run {plain} --seed {row.get('seed')}")
-    return f"capray run /dev/stdin --seed {row['seed']} <<'EOF'\n{text}EOF"
+    fields = {name: value for name, value in _without_nulls(raw).items() if value != {}}
+    command = f"capray run --seed {int(row['seed'])} --toml {_quote(format_inline_toml(fields))}"
+    if not _needs_stored_code(raw, manifest):
+        return command
+    folder = Path(directory or getattr(manifest, "directory", ""), SOURCES)
+    if folder.is_relative_to(Path.cwd()):
+        folder = folder.relative_to(Path.cwd())
+    if sys.platform == "win32":  # In PowerShell, a variable would outlast the command.
+        return f"pushd -LiteralPath {_quote(folder.as_posix())}; {command}; popd"
+    return f"PYTHONPATH={shlex.quote(str(folder))} {command}"
+
+
+def _needs_stored_code(raw: Mapping[str, Any], manifest: Manifest) -> bool:
+    """Return whether a scenario names a module that is stored, but not in the working directory."""
+    names = [raw["policy"], *(fault.get("kind", "") for fault in raw.get("faults", ()))]
+    modules = [name.partition(":")[0] for name in names if ":" in name]
+    stems = [KEPT_MAIN if module == MAIN else module.replace(".", "/") for module in modules]
+    files = [stem + ending for stem in stems for ending in (".py", "/__init__.py")]
+    return any(file in manifest.get(SOURCES, ()) and not Path(file).exists() for file in files)
+
+
+def _quote(text: str) -> str:
+    """Quote an argument for all shells if that is possible, and otherwise for this system's."""
+    if PORTABLE_TEXT.fullmatch(text):
+        return f'"{text}"'
+    if sys.platform == "win32":  # PowerShell also ends a string at a typographic quote.
+        return "'" + re.sub("['\u2018-\u201b]", r"\g<0>\g<0>", text) + "'"
+    return shlex.quote(text)
+
+
+def format_inline_toml(value: Any) -> str:
+    """Format plain data as one line of TOML, which `tomli_w` cannot do.
+
+    Strings get single quotes if possible, because PowerShell 5 drops an argument's double quotes.
+    """
+    if isinstance(value, Mapping):
+        keys = [it if re.fullmatch(r"(?a)\w+", it) else format_inline_toml(it) for it in value]
+        items = map(format_inline_toml, value.values())
+        return "{" + ", ".join(f"{key}={item}" for key, item in zip(keys, items)) + "}"
+    if isinstance(value, (list, tuple)):
+        return f"[{', '.join(map(format_inline_toml, value))}]"
+    if isinstance(value, str) and value.isprintable() and "'" not in value:
+        return f"'{value}'"
+    return tomli_w.dumps({"value": value}).removeprefix("value = ").strip()
 
 
 def format_toml(raw: Mapping[str, Any]) -> str:

@@ -99,7 +99,7 @@ def test_the_report_shows_the_violation_and_its_replay_command(table):
     page = " ".join(table[1].split())
     assert (
         "longest linearizable prefix" in page
-        and "capray run /dev/stdin --seed 0" in page
+        and "capray run --seed 0 --toml" in page
         and "rule of three" in page
     )
 

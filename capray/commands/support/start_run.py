@@ -35,12 +35,19 @@ class TrialSource(NamedTuple):
     fields: dict[str, Any]
     after: str | None
     is_real: bool = False
+    toml: str | None = None
 
     def trial(self, seed: int | None) -> NamedTrial:
         """Build the trial with a seed, or with its file's seed. Raises InputError."""
         options = self.cut, self.rate, self.settings, self.config_files
         trial = trial_from_options(
-            self.file, self.variant, seed, *options, is_real=self.is_real, **self.fields
+            self.file,
+            self.variant,
+            seed,
+            *options,
+            is_real=self.is_real,
+            toml=self.toml,
+            **self.fields,
         )
         return trial if self.after is None else continue_after_faults(trial, self.after)
 

@@ -6,8 +6,10 @@
 from __future__ import annotations
 
 import re
+import tomllib
 import warnings
 from collections.abc import Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -104,12 +106,13 @@ def trial_from_options(
     config_files: Sequence[Path] = (),
     *,
     is_real: bool = False,
+    toml: str | None = None,
     **fields: object,
 ) -> NamedTrial:
     """Build a trial from a scenario or story file, and apply the command-line options to it.
 
     `fields` are top-level scenario fields, or the workload's `total_rate` and `keys`. None values
-    are ignored. `is_real` says that real servers will run the trial.
+    are ignored. `is_real` says that real servers will run the trial. `toml` replaces the file.
 
     A note is printed if a `--set` or `--rate` option has no effect. Raises InputError
     for invalid input.
@@ -122,7 +125,10 @@ def trial_from_options(
         if fields.get("policy") not in (None, policy):
             raise invalid_value("policy", fields["policy"], f"no value, because {file} is a policy")
         file, fields["policy"] = None, policy
-    raw = _read_scenario(file, variant)
+    if toml is not None and file is not None:
+        raise invalid_value("scenario", str(file), "no --toml at the same time")
+    raw = _read_scenario(file) if toml is None else _parse_inline_scenario(toml)
+    raw = apply_variant(raw, variant) if variant else raw
     seed = _checked_seed(raw.get("seed", 0) if seed is None else seed)
     if isinstance(zones := fields.get("zones"), str):
         fields["zones"] = parse_zones(zones)
@@ -189,7 +195,7 @@ def policy_named_by(argument: Path) -> str:
     return ""
 
 
-def _read_scenario(path: Path | None, variant: str) -> dict[str, Any]:
+def _read_scenario(path: Path | None) -> dict[str, Any]:
     """Read a scenario file, story file or named incident as plain data. No path gives {}."""
     if path is not None and _CONFIG_NAME.search(path.name):
         syntax = " in YAML" if path.suffix.lower() in (".yml", ".yaml") else ""
@@ -202,7 +208,16 @@ def _read_scenario(path: Path | None, variant: str) -> dict[str, Any]:
     raw.pop("choose", None)  # Only `capray choose` reads this table.
     if path and not raw:
         warn_input(f"{path} is empty, so the default scenario is used")
-    return apply_variant(raw, variant) if variant else raw
+    return raw
+
+
+def _parse_inline_scenario(text: str) -> dict[str, Any]:
+    """Parse the value of `--toml`. Raises InputError unless it is one table with fields."""
+    with suppress(tomllib.TOMLDecodeError, RecursionError):
+        raw, *others = tomllib.loads(f"scenario = {text}").values()
+        if raw and isinstance(raw, dict) and not others:
+            return raw
+    raise invalid_value("toml", text, "an inline TOML table, such as {policy='etcd', nodes=3}")
 
 
 def _checked_seed(seed: object) -> int:

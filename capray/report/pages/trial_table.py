@@ -99,7 +99,7 @@ def _replay_templates(manifest: Manifest, rows: Iterable[Row]) -> Iterator[str]:
         template = row.get("replay") or shared.get(place)
         if not template:
             template = _template(manifest, row)
-            if row.get("scenario") and "--seed {seed} <<" in template:
+            if row.get("scenario") and "--seed {seed} --toml" in template:
                 shared[place] = template
         yield template
 

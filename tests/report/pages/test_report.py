@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import json
 import re
+import shlex
 import time
 import tomllib
 from collections.abc import Iterator
@@ -271,17 +272,15 @@ def test_the_replay_command_contains_the_exact_scenario_of_the_trial(
     plain = json.loads(json.dumps(manifest))  # as it is read back from its file
     for row in rows[::4]:
         command = replay_command(plain, row)
-        first, _, body = command.partition("\n")
-        assert first == f"capray run /dev/stdin --seed {row['seed']} <<'EOF'"
-        assert from_dict(tomllib.loads(body.removesuffix("EOF"))).digest() == row["scenario"]
+        *words, table = shlex.split(command)
+        assert words == ["capray", "run", "--seed", str(row["seed"]), "--toml"]
+        assert from_dict(tomllib.loads(f"table = {table}")["table"]).digest() == row["scenario"]
 
 
 def test_the_table_keeps_a_replay_command_per_grid_point_with_a_seed_placeholder(text: str) -> None:
     replay = extract_embedded_data(text)["rows"]["columns"]["replay"]
     assert len(replay["words"]) == 18  # three policies, two sizes, three lengths
-    assert all(
-        word.startswith("capray run /dev/stdin --seed {seed} <<") for word in replay["words"]
-    )
+    assert all(word.startswith("capray run --seed {seed} --toml") for word in replay["words"])
 
 
 def test_the_replay_command_is_taken_from_the_row_or_the_run_manifest_if_present() -> None:
@@ -696,7 +695,7 @@ def test_a_click_on_a_point_shows_its_trials(opened: Browser) -> None:
     assert label in ("ap", "cp", "server") and place == ["5", "20s"]
     opened.js("document.querySelectorAll('#trials-table tbody tr')[1].click()")
     assert opened.js("return document.getElementById('replay-command').textContent").startswith(
-        "capray run /dev/stdin --seed 1 <<'EOF'"
+        "capray run --seed 1 --toml"
     )
     assert opened.errors() == []
 

@@ -210,10 +210,9 @@ def test_the_printed_command_replays_a_trial_of_a_policy_from_a_script(tmp_path)
     [command] = re.findall(r"(?s)<pre>(.*?)</pre>", results._repr_html_() or "")
     path = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
     replayed = subprocess.run(
-        html.unescape(command).replace(" <<", " --json <<"),
+        html.unescape(command) + " --json",
         shell=True,
         check=True,
-        cwd=results.path,
         env=os.environ | {"PATH": path},
         capture_output=True,
         text=True,
