@@ -25,11 +25,9 @@ MAY_LOAD_BY_NAME = {
 # These files pass `import_module` a name that is computed, so this test cannot read the name.
 COMPUTED_IMPORTS = {
     "browser/packaging/bytecode_archives.py",  # It loads modules from outside capray.
-    "checkers/specs/builtin.py",  # It loads a user's model.
-    "replica/user_modules.py",  # It loads a user's module, or a policy from the table POLICIES.
+    "import_guard.py",  # It loads a user's module, or a policy from the table POLICIES.
     "replica/profile.py",  # It loads the parts of a database.
     "replica/testing.py",
-    "sweep/study_registry.py",
 }
 # Live code needs these modules of `_compat`, because they read results that a release stored.
 RESULT_READERS = {

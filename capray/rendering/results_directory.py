@@ -40,7 +40,12 @@ from capray.report.plot_series import normalize_rows
 from capray.report.summary_by_database import default_size_and_duration
 from capray.scenario.scenario import Scenario
 from capray.studies.framework.measured_vs_published import as_csv
-from capray.studies.framework.study import StudyResults, read_study_results, write_study_report
+from capray.studies.framework.study import (
+    PAGE_WITHOUT_CODE,
+    StudyResults,
+    read_study_results,
+    write_study_report,
+)
 from capray.sweep.grid import variant_display_names
 from capray.sweep.results import LazyRows, Results, require_coordinate_columns
 from capray.sweep.run import message_trace_window
@@ -278,7 +283,8 @@ def _figures(
     }
     if manifest["spec"].get("study"):
         study = read_study_results(results.path)
-        return {**custom, **study.page.figures}, {"answers": as_csv(study.answers)}
+        numbers = {} if study.page is PAGE_WITHOUT_CODE else {"answers": as_csv(study.answers)}
+        return {**custom, **study.page.figures}, numbers
     if manifest["kind"] == "pbs":
         from capray.studies.pbs import page as pbs
 
@@ -349,6 +355,8 @@ def load_custom_figures(directory: Path) -> list[tuple[str, str]]:
     return [
         (path.name, path.read_text(encoding="utf-8"))
         for path in sorted((directory / "figures").glob("*.figure.json"))
+        # A link in another person's results could copy one of the reader's files into the report.
+        if path.resolve().name.endswith(".figure.json")
     ]
 
 

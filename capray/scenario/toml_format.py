@@ -8,13 +8,15 @@ mistake.
 from __future__ import annotations
 
 import re
-import sys
 import tomllib
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
 from capray.errors import duration_us, invalid_value, refused_because, warn_unitless_duration
+from capray.import_guard import (
+    add_import_folder,
+)
 from capray.scenario.latency.regions import OPTIONS, read_regions
 from capray.scenario.named_groups import groups_to_shape
 from capray.scenario.partition_shapes import links_to_shape
@@ -126,8 +128,7 @@ def read_toml(path: str | Path) -> dict[str, Any]:
         raise invalid_value("file", str(path), f"a readable TOML file ({error.problem})") from None
     raw = _parsed(text, path)
     _note_matrices(raw)
-    if (folder := str(Path(path).resolve().parent)) not in sys.path:
-        sys.path.append(folder)
+    add_import_folder(Path(path).resolve().parent)
     resolved: dict[str, Any] = _resolve_file_paths(raw, Path(path).parent)
     return resolved
 

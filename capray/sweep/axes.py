@@ -11,6 +11,10 @@ such setting, its configuration is not repeated along that axis. Cluster sizes a
 durations are handled in capray.sweep.grid.
 
 The axis `minority` varies how many nodes the sweep's own partition isolates.
+
+Stored results are also read without the code of their policies, whose settings are then unknown.
+An axis that could be such a setting counts as one, and the points are listed both with and without
+that axis. A reader looks up points by the labels of its rows, and so finds only those that ran.
 """
 
 from __future__ import annotations
@@ -23,7 +27,8 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from capray.errors import duration_us, invalid_value, refused_because
+from capray.errors import InputError, duration_us, invalid_value, refused_because
+from capray.policies import load_uncached
 from capray.scenario.links import Link, link_preset
 from capray.scenario.scenario import Scenario
 from capray.scenario.toml_format import convert_units
@@ -73,7 +78,8 @@ def find_field_varied_by_axis(name: str, policy: str) -> AxisTarget | None:
     such field.
     """
     part, dot, field = name.rpartition(".")
-    for part_name, fields in _fields_by_part(policy).items():
+    fields_by_part = _fields_by_part(policy, [] if name in (MINORITY, "shape") else [field])
+    for part_name, fields in fields_by_part.items():
         if part_name == part or not dot:
             if f"{field}_us" in fields:
                 return AxisTarget(part_name, field, True)
@@ -82,11 +88,17 @@ def find_field_varied_by_axis(name: str, policy: str) -> AxisTarget | None:
     return AxisTarget(MINORITY, MINORITY, False) if name == MINORITY else None
 
 
-def _fields_by_part(policy: str) -> dict[str, tuple[str, ...]]:
-    """Return the fields that an axis can name, in the order in which a name is looked up."""
-    structs = {**SCENARIO_PARTS, SETTINGS: _settings_class(policy)}
-    fields = {part: struct.__struct_fields__ for part, struct in structs.items()}
-    return {**fields, PARTITION: PARTITION_FIELDS}
+def _fields_by_part(policy: str, assumed: Sequence[str] = ()) -> dict[str, Sequence[str]]:
+    """Return the fields that an axis can name, in the order in which a name is looked up.
+
+    `assumed` stands in for the settings of a policy whose code is missing.
+    """
+    fields = {part: struct.__struct_fields__ for part, struct in SCENARIO_PARTS.items()}
+    settings = _settings_of(policy)
+    return fields | {
+        SETTINGS: assumed if settings is None else settings,
+        PARTITION: PARTITION_FIELDS,
+    }
 
 
 def _varies_part(name: str, policy: str, part: str) -> bool:
@@ -163,15 +175,20 @@ def shape_with_minority(shape: str, values: AxisValues, policy: str) -> str:
     return f"{SIZED_SHAPES[shape]}:{values[MINORITY]}" if varies_minority(values, policy) else shape
 
 
-def _settings_class(policy: str) -> Any:
-    """Return the `Settings` class of a policy."""
-    return Scenario(policy=policy).policy_class.Settings
+def _settings_of(policy: str) -> Sequence[str] | None:
+    """Return the names of a policy's settings, or None if the policy cannot be loaded."""
+    try:
+        return Scenario(policy=policy).policy_class.Settings.__struct_fields__
+    except InputError:  # `validate_axis` reports this error.
+        return None
 
 
 def validate_axis(name: str, values: Any, policies: list[str]) -> None:
     """Raise InputError if an axis applies to none of the policies, is empty or repeats a value."""
     if name in NON_AXIS_FIELDS:
         raise invalid_value("over", name, f"another field, because {NON_AXIS_FIELDS[name]}")
+    for policy in policies:
+        load_uncached(policy)  # Only a reader of stored results can do without the policy.
     if not values:
         raise invalid_value(f"over.{name}", values, "at least one value")
     if targets := [
@@ -194,8 +211,13 @@ def validate_axis(name: str, values: Any, policies: list[str]) -> None:
 def axis_combinations(over: Mapping[str, Iterable[Any]], policy: str) -> Iterator[AxisValues]:
     """Yield every combination of values of the axes that apply to `policy`."""
     applicable = [name for name in over if find_field_varied_by_axis(name, policy)]
-    for values in product(*[over[name] for name in applicable]):
-        yield dict(zip(applicable, values, strict=True))
+    choices: list[list[AxisValues]] = []
+    for name in applicable:
+        choices.append([{name: value} for value in over[name]])
+        if _settings_of(policy) is None and _varies_part(name, policy, SETTINGS):
+            choices[-1].append({})
+    for chosen in product(*choices):
+        yield {name: value for choice in chosen for name, value in choice.items()}
 
 
 def apply_axis_values(raw: dict[str, Any], values: AxisValues) -> None:

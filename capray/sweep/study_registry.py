@@ -10,12 +10,15 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from importlib import import_module
 from types import ModuleType
 from typing import Any, Protocol, cast
 
 from capray._compat.manifests import RENAMED
 from capray.errors import InputError, TrialsFailed, describe_user_exception, invalid_value
+from capray.import_guard import (
+    StoredCodeRefused,
+    import_named_module,
+)
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
 
@@ -43,6 +46,10 @@ STUDIES = {
 }
 
 
+class StudyUnavailable(InputError):
+    """The code of a user's study is missing, or lies in a results directory and may not run."""
+
+
 def import_study_module(name: str) -> ModuleType:
     """Import and return the module of a study. Raises InputError if there is no such study."""
     module_name = STUDIES.get(RENAMED.get(name, name))
@@ -54,11 +61,10 @@ def import_study_module(name: str) -> ModuleType:
         )
     try:
         with convert_study_errors_to_input_errors(name):
-            return import_module(module_name)
+            return import_named_module(module_name)
     except ModuleNotFoundError:
-        raise invalid_value(
-            "study", name, f"an importable module; check that {module_name}.py is on PYTHONPATH"
-        ) from None
+        accepts = f"an importable module; check that {module_name}.py is on PYTHONPATH"
+        raise StudyUnavailable(str(invalid_value("study", name, accepts))) from None
 
 
 @contextmanager
@@ -71,9 +77,12 @@ def convert_study_errors_to_input_errors(name: str) -> Iterator[None]:
         yield
     except (InputError, TrialsFailed):
         raise
+    except StoredCodeRefused as error:
+        raise StudyUnavailable(f"study: {name!r} is not accepted; {error}") from None
     except Exception as error:
-        is_missing_study = (
-            isinstance(error, ModuleNotFoundError) and error.name == name.partition(":")[0]
+        module = name.partition(":")[0]
+        is_missing_study = isinstance(error, ModuleNotFoundError) and f"{module}.".startswith(
+            f"{error.name}."
         )
         if is_missing_study or ":" not in name:
             raise
@@ -98,5 +107,6 @@ def load_study(name: str) -> SweepStudy:
     """Return the study called `name`. Raise InputError if there is no such study."""
     study = getattr(import_study_module(name), "STUDY", None)
     if isinstance(study, type) or not hasattr(study, "has_usual_rows"):
-        raise invalid_value("study", name, "a module with a value STUDY, which is a Study")
+        accepts = "a module with a value STUDY, which is a Study"
+        raise StudyUnavailable(str(invalid_value("study", name, accepts)))
     return cast(SweepStudy, study)

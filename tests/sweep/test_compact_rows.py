@@ -49,9 +49,10 @@ def test_a_row_never_takes_the_values_of_another_trial(tmp_path):
     store_and_load_seeds(tmp_path, ROWS[::-1])
     assert column_names(rows) == ["key", "lost_writes", "seed", "stale_share", "mine"]
     assert [row["seed"] for row in rows] == [0, 1]
-    for row in rows:
-        with pytest.raises(InputError, match="changed while it was being read"):
-            row.get("lost_writes")
+    assert dict(rows[0]) == ROWS[0]
+    store_and_load_seeds(tmp_path, [ROWS[0], ROWS[1] | {"key": "another"}])
+    with pytest.raises(InputError, match="changed while it was being read"):
+        rows[1].get("lost_writes")
 
 
 @pytest.mark.extended

@@ -10,7 +10,6 @@ missing key reads as "").
 
 from __future__ import annotations
 
-import importlib
 from collections.abc import Hashable, Iterable, Mapping
 from fractions import Fraction
 from typing import Any
@@ -20,6 +19,9 @@ from capray.checkers.specs.base import ANY, ILLEGAL, SAME, Call, CallTransition,
 from capray.checkers.specs.jepsen import BANK, LOCK, UNIQUE_IDS, VERSIONED_REGISTER
 from capray.checkers.value_equality import canonical
 from capray.errors import invalid_value
+from capray.import_guard import (
+    import_named_module,
+)
 
 # ---- register, cas-register ----------------------------------------------------------------------
 
@@ -442,7 +444,7 @@ def model_named(name: str) -> Model:
     if not colon:
         raise invalid_value("model", name, accepts)
     try:
-        model = getattr(importlib.import_module(module), attribute)
+        model = getattr(import_named_module(module), attribute)
     except (ImportError, AttributeError, ValueError):
         raise invalid_value("model", name, accepts) from None
     if not isinstance(model, Model):

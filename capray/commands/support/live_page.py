@@ -44,9 +44,12 @@ class LivePage:
         self.timer.start()
 
     def _start(self) -> None:
-        path = os.pathsep.join(filter(None, (*sys.path, os.environ.get("PYTHONPATH"))))
+        path = os.pathsep.join(
+            filter(None, (*map(os.path.abspath, sys.path), os.environ.get("PYTHONPATH")))
+        )
         command = [
             sys.executable,
+            "-P",  # The working directory may hold another person's results.
             "-m",
             "capray.commands.support.live_page_process",
             str(self.directory),

@@ -18,7 +18,7 @@ from typing import Any, NamedTuple
 
 from capray._compat.variant_labels import with_coordinates
 from capray.atomic_write import clear_links
-from capray.errors import InputError, invalid_value
+from capray.errors import InputError, invalid_value, warn_input
 from capray.plain_data import Row
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
@@ -35,7 +35,11 @@ from capray.sweep.grid import Sweep, sweep_from_manifest
 from capray.sweep.results import Results
 from capray.sweep.run import build_default_row
 from capray.sweep.storage.manifest import Manifest
-from capray.sweep.study_registry import convert_study_errors_to_input_errors, load_study
+from capray.sweep.study_registry import (
+    StudyUnavailable,
+    convert_study_errors_to_input_errors,
+    load_study,
+)
 from capray.sweep.trial_replay import replay, scenario_of_row
 
 
@@ -138,6 +142,11 @@ def backfill_study_columns(study: Study, manifest: Manifest, row: Row) -> Row:
         return {**dict.fromkeys(study.beside), **row}
 
 
+PAGE_WITHOUT_CODE = Page(
+    answer="The study's answers and figures are omitted, because they need its code."
+)
+
+
 class StudyResults(NamedTuple):
     """The contents of a study's results directory, with the answers and report derived from it."""
 
@@ -156,10 +165,13 @@ def read_study_results(directory: str | Path) -> StudyResults:
         raise invalid_value(
             "directory", str(directory), "a results directory with at least one finished trial"
         )
-    study, sweep = (
-        study_named(manifest["spec"]["study"]),
-        with_coordinates(sweep_from_manifest(manifest)),
-    )
+    sweep = with_coordinates(sweep_from_manifest(manifest))
+    try:
+        study = study_named(manifest["spec"]["study"])
+    except StudyUnavailable as error:
+        warn_input(f"the study's answers and figures are omitted: {error}")
+        stand_in = Study(question=f"The trials of {sweep.name}", sweep=lambda _: sweep)
+        return StudyResults(stand_in, manifest, rows, [], PAGE_WITHOUT_CODE)
     rows = [
         row if row.keys() >= set(study.beside) else backfill_study_columns(study, manifest, row)
         for row in rows
