@@ -19,7 +19,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from capray.errors import InputError, invalid_value, warn_input
+from capray.errors import InputError, invalid_value, quote, warn_input
 
 DISK_FAILED = {errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EIO}  # The path is not the cause.
 TEMPORARY = ".capray-*.part"  # the glob pattern of temporary files and folders
@@ -90,7 +90,7 @@ def make_write_error(field: str, error: OSError) -> InputError:
     name, why = str(error.filename), error.strerror
     if error.errno in DISK_FAILED:
         return InputError(
-            f"{field}: {name!r} cannot be written ({why}); any existing file is unchanged"
+            f"{field}: {quote(name)} cannot be written ({why}); any existing file is unchanged"
         )
     return invalid_value(field, name, f"a file that can be written ({why})")
 

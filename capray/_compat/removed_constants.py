@@ -93,7 +93,7 @@ VALUES: dict[str, dict[str, object]] = {
         "PRIMARY_POLICIES": ("redis", "postgres", "patroni", "mongodb", "mysql")
     },
     "capray.commands.terminal.sweep_table": {"SIDE": 5, "NO_LOSS": "none"},
-    "capray.commands.terminal.wrap_and_progress": {"LONGEST": 100},
+    "capray.commands.terminal.wrap_and_progress": {"LONGEST": 100, "WIPE": "\r\033[K"},
     "capray.commands.terminal.single_trial_table": {
         "LONG_US": 1_000_000,
         "MORE": "{page}  All: --all",

@@ -17,6 +17,7 @@ import ctypes
 import gc
 import os
 import signal
+import sys
 from collections.abc import Hashable, Iterable, Iterator
 from contextlib import suppress
 
@@ -115,6 +116,8 @@ def _finish_shorter_trial_in_fork(
     Raises msgspec.DecodeError if the copy fails. The copy computes no metrics, because a custom
     metric may use a library whose threads do not survive a fork.
     """
+    if sys.platform == "win32":
+        raise NotImplementedError("Windows cannot fork")
     read_end, write_end = os.pipe()
     with open(read_end, "rb") as reader, open(write_end, "wb") as writer:
         process = os.fork()

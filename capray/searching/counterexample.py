@@ -21,7 +21,7 @@ from capray.atomic_write import (
     replace_generated_file,
     write_file,
 )
-from capray.errors import InputError, show_us
+from capray.errors import InputError, quote, show_us
 from capray.guarantees.trial_levels import LEVELS
 from capray.measures.story_expectations import ExpectationResult
 from capray.plain_data import Raw
@@ -322,7 +322,7 @@ def write_counterexample(find: Counterexample, folder: Path, drawn: bool = True)
         folder.mkdir(parents=True, exist_ok=True)
         replace_generated_file(file, text or _scenario_toml(find, title, claim))
     except OSError as error:
-        raise InputError(f"out: {str(file)!r} cannot be written ({error.strerror})") from None
+        raise InputError(f"out: {quote(str(file))} cannot be written ({error.strerror})") from None
     drawn = drawn and find.claim != RUNS and _draw(find, title, figure)
     return msgspec.structs.replace(find, story=str(file), figure=str(figure) if drawn else "")
 

@@ -10,7 +10,7 @@ MAY_IMPORT = {
     "vocabulary": "",
     "errors": "vocabulary",
     "this_machine": "",
-    "install_advice": "",
+    "install_advice": "this_machine",
     "text_files": "errors this_machine",
     "atomic_write": "errors",
     "import_guard": "",
@@ -29,10 +29,10 @@ MAY_IMPORT = {
     "measures": "vocabulary errors plain_data record checkers",
     "guarantees": "record replica policies scenario simulation checkers measures",
     "real": "errors install_advice this_machine atomic_write record replica policies scenario simulation engines measures",
-    "sweep": "import_guard version vocabulary errors install_advice plain_data text_files atomic_write theme record replica policies scenario simulation engines measures real",
+    "sweep": "import_guard version vocabulary errors this_machine install_advice plain_data text_files atomic_write theme record replica policies scenario simulation engines measures real",
     "report": "vocabulary errors install_advice plain_data display_table text_files atomic_write theme record replica policies checkers measures sweep",
     "studies": "errors plain_data display_table text_files atomic_write theme record replica policies scenario simulation engines checkers measures guarantees real sweep report",
-    "benchmarks": "errors atomic_write record replica scenario simulation engines checkers sweep report studies",
+    "benchmarks": "errors this_machine atomic_write record replica scenario simulation engines checkers sweep report studies",
     "why": "vocabulary errors this_machine atomic_write theme record replica scenario simulation measures sweep report",
     "searching": "vocabulary errors plain_data atomic_write record replica policies scenario simulation engines checkers measures guarantees sweep report",
     "play": "errors display_table atomic_write theme html_page record replica policies scenario simulation engines checkers measures",
@@ -40,7 +40,7 @@ MAY_IMPORT = {
     "choose": "vocabulary errors plain_data display_table atomic_write theme html_page record replica policies scenario engines measures sweep report",
     "configs": "errors plain_data display_table text_files theme html_page record replica policies scenario simulation engines measures real choose",
     "browser": "vocabulary errors install_advice text_files atomic_write theme record replica policies scenario engines measures searching play",
-    "commands": "import_guard version vocabulary errors install_advice plain_data display_table text_files atomic_write theme record replica policies scenario engines checkers measures real sweep report studies benchmarks why searching play rendering choose configs browser",
+    "commands": "import_guard version vocabulary errors this_machine install_advice plain_data display_table text_files atomic_write theme record replica policies scenario engines checkers measures real sweep report studies benchmarks why searching play rendering choose configs browser",
 }
 # The only part of `scenario` that `measures` and `report` may import, for a fault's description.
 FAULT_KINDS = "capray.scenario.fault_kinds"

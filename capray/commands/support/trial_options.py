@@ -24,6 +24,7 @@ from capray.errors import (
     InputWarning,
     duration_us,
     invalid_value,
+    quote,
     refused_because,
     unknown_name,
     warn_input,
@@ -200,7 +201,7 @@ def _read_scenario(path: Path | None) -> dict[str, Any]:
     if path is not None and _CONFIG_NAME.search(path.name):
         syntax = " in YAML" if path.suffix.lower() in (".yml", ".yaml") else ""
         raise InputError(
-            f"scenario: {str(path)!r} looks like a database's configuration file{syntax} and not "
+            f"scenario: {quote(str(path))} looks like a database's configuration file{syntax} and not "
             f"like a scenario in TOML. Use `capray run --config {path}`"
         )
     path = story_file(path)

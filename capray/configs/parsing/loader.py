@@ -7,7 +7,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from capray.configs.entries import printable
-from capray.errors import InputError
+from capray.errors import InputError, quote
 from capray.text_files import UnreadableFile, decode_text, normalize_typography
 
 MAX_BYTES = 1_000_000  # A stock file, with all its comments, can have about 110,000 bytes.
@@ -46,7 +46,7 @@ class Loader:
 
     def refusal(self, problem: str, next_step: str = "") -> InputError:
         """Return the one-line error for this file. `problem` must not quote the file's content."""
-        message = f"config: {str(self.path)!r} is not accepted, because {problem}"
+        message = f"config: {quote(str(self.path))} is not accepted, because {problem}"
         return InputError(f"{message}. {next_step}" if next_step else message)
 
     def read(self, path: Path) -> str:
@@ -116,7 +116,8 @@ class Loader:
                 path = beside.parent / target
                 directory = path if pattern else path.parent
                 if directory.resolve().is_relative_to(self.path.parent.resolve()):
-                    matches = sorted(directory.glob(pattern or path.name))
+                    # Without the key, Windows would sort regardless of case, unlike the server.
+                    matches = sorted(directory.glob(pattern or path.name), key=str)
                     files = [f for f in matches if self.file_below(str(f.absolute()), beside)]
                     is_optional = directive.endswith("if_exists") or pattern
                     if files or (is_optional and directory.is_dir()):

@@ -13,7 +13,7 @@ from capray.configs.parsing.loader import Loader
 from capray.configs.parsing.variables import apply_shell_constants
 from capray.configs.products import client_entries, formats, product_of_file
 from capray.configs.values import keys_by_name
-from capray.errors import InputError
+from capray.errors import InputError, quote
 from capray.policies.common.render_config_files import config_files, config_keys
 
 MAX_SCRIPT_VALUES = 5_000
@@ -45,7 +45,7 @@ def code_sections(text: str, file: str) -> list[Section]:
         found = one.find_in_code(text) if one.find_in_code else []
         if sum(len(section.entries) for section in found) > MAX_SCRIPT_VALUES:
             problem = f"its scripts set more than {MAX_SCRIPT_VALUES:,} values"
-            raise InputError(f"config: {file!r} is not accepted, because {problem}")
+            raise InputError(f"config: {quote(file)} is not accepted, because {problem}")
         for section in found:
             section.product, section.kind = policy, "code"
             section.entries = placed(section.entries, Place(file, "lines"))
