@@ -2,8 +2,9 @@
 rows.
 
 The results are reproduced if the digest and every stored value are identical, apart from wall-clock
-times. The trials run in a temporary directory, so the stored results are not modified. The option
-`--check` of a sweep does the same, after it has checked that the sweep describes the stored trials.
+times and the last digits of custom metrics. The trials run in a temporary directory, so the stored
+results are not modified. The option `--check` of a sweep does the same, after it has checked that
+the sweep describes the stored trials.
 """
 
 from __future__ import annotations
@@ -32,6 +33,11 @@ from capray.plain_data import Row
 from capray.record.stored_records import is_real
 from capray.sweep.extend_seeds import keep_stored_fixed_seed_count
 from capray.sweep.grid import Sweep, inline_sweep_sample_files, sweep_from_manifest
+from capray.sweep.last_digits import (
+    differs_in_last_digits,
+    has_custom_metrics,
+    note_last_digits,
+)
 from capray.sweep.provenance import (
     METRICS_REVISION,
     MODELS_REVISION,
@@ -167,6 +173,9 @@ def _report_rerun(
     differences = list(row_differences(stored, rows, manifest.get(METRICS_REVISION, 0)))
     new_digest = digest(rows)
     is_equal = new_digest == manifest["digest"] and not differences
+    if _differ_only_in_last_digits(manifest, stored, differences):
+        note_last_digits(difference["column"] for difference in differences)
+        is_equal = True
     corrections = _find_corrections(manifest, stored, differences, may_be_longer)
     if as_json:
         report = {
@@ -183,13 +192,26 @@ def _report_rerun(
         print(json.dumps(report))
     elif is_equal:
         subject = "the trial was" if len(rows) == 1 else f"all {len(rows)} trials were"
-        print(f"{directory}: equal: {subject} reproduced exactly, digest {new_digest}")
+        how = "apart from last digits, stored" if differences else "exactly,"
+        print(f"{directory}: equal: {subject} reproduced {how} digest {manifest['digest']}")
     else:
         reason = _describe_mismatch(manifest["digest"], digest(stored), new_digest)
         print(f"{directory}: DIFFERS: {reason}")
         print_differences(differences, chain(stored, rows))
         _print_corrections(corrections, manifest)
     return 0 if is_equal else 1
+
+
+def _differ_only_in_last_digits(
+    manifest: Manifest, stored: LazyRows, differences: Sequence[dict[str, Any]]
+) -> bool:
+    """Return whether the stored rows are intact, and only their custom metrics are rounded otherwise."""
+    return (
+        bool(differences)
+        and has_custom_metrics(manifest["spec"])
+        and all(differs_in_last_digits(it["column"], it["there"], it["now"]) for it in differences)
+        and digest(stored) == manifest["digest"]
+    )
 
 
 def _describe_mismatch(in_manifest: str, of_stored_rows: str, of_new_rows: str) -> str:

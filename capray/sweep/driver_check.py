@@ -12,6 +12,8 @@ import sys
 from collections.abc import Generator, Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING
 
+from msgspec.structs import asdict
+
 from capray.engines.pickle_by_value import discard_outdated_pickles
 from capray.engines.trial_jobs import (
     Job,
@@ -30,6 +32,11 @@ from capray.record.record import Record
 from capray.scenario.fault_kinds import KINDS
 from capray.scenario.scenario import Scenario
 from capray.sweep.grid import Point, Sweep, trial_key
+from capray.sweep.last_digits import (
+    has_custom_metrics,
+    note_last_digits,
+    select_tolerated_values,
+)
 
 if TYPE_CHECKING:
     from capray.engines.engine import Engine
@@ -65,7 +72,7 @@ class DriverCheck:
     def __init__(self, sweep: Sweep, build_row: Then) -> None:
         """`build_row` is the function with which the workers compute a trial's result row."""
         self.build_row = build_row
-        self.has_user_metrics = bool(sweep.measures) or ":" in sweep.study
+        self.has_user_metrics = has_custom_metrics(asdict(sweep))
         self.confirmed: set[Configuration] = set()
 
     def confirm(
@@ -136,8 +143,11 @@ class DriverCheck:
         if isinstance(there, TrialFailure):
             return f"fails {ON_CLUSTER} ({there.reason}), but not {ON_DRIVER}"
         record, row = here
-        difference = _describe_first_column_difference(there, row)
-        if difference and there.get("record") != row.get("record"):
+        tolerated = select_tolerated_values(there, row) if self.has_user_metrics else {}
+        difference = _describe_first_column_difference(there, row | tolerated)
+        if not difference:
+            note_last_digits(tolerated)
+        elif there.get("record") != row.get("record"):
             if isinstance(results, Generator):
                 results.close()
             [((_, again, _), _)] = engine.run_and_report_where_jobs_ran([job])
