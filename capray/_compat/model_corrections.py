@@ -207,6 +207,12 @@ CORRECTIONS = (
         "A write from before the last fault ended no longer prolongs a trial.",
         lambda scenario: bool(scenario.faults) and not scenario.scripted,
     ),
+    ModelCorrection(
+        5,
+        ("dynamo",),
+        "A sibling that loses under last-write-wins now counts as a discarded write.",
+        lambda scenario: scenario.given_settings.get("client") == "last-write-wins",
+    ),
 )
 REVISION = max(correction.revision for correction in CORRECTIONS)
 

@@ -257,6 +257,9 @@ def _rollbacks(record: Record, names: Sequence[str]) -> Iterator[StoryLine]:
     wipes = {(fault.at, node) for fault in erasing for node in fault.nodes}
     for (at, node), versions in rollbacks.items():
         first = versions[0]
+        is_stand_in = record.roles is None and node not in record.placement.get(first.key, (node,))
+        if is_stand_in and (at, node) not in wipes:
+            continue  # Deleting a hint is no rollback.
         if len(versions) > 1:
             writes = f"{len(versions)} writes"
         elif first.value is None:

@@ -77,16 +77,17 @@ class Handoff:
         self.under_way.pop(target, None)
         self.host.membership.suspect(target)
 
-    def delivered(self, target: int, number: int) -> None:
-        """Delete the hints of an acknowledged batch, and send the next batch."""
+    def delivered(self, target: int, number: int) -> list[str]:
+        """Delete the hints of an acknowledged batch, return their keys, and send the next batch."""
         waiting = self.under_way.get(target)
         if waiting is None or waiting[0] != number:
-            return
+            return []
         del self.under_way[target]
         self.host.cancel_later(self.unanswered, target)
         self.drop(target, waiting[1])
         self.host.persist(("handed", target, waiting[1]), sync=False)
         self.deliver(target)
+        return [key for key, _ in waiting[1]]
 
     def drop(self, target: int, rows: Any) -> None:
         """Delete the hints in `rows` for `target`. Newer hints for the same keys remain."""

@@ -6,6 +6,8 @@ Versions with concurrent vector clocks are kept side by side as siblings.
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 from capray.policies.common import ring, vector_clock
 from capray.policies.common.vector_clock import Version
 from capray.policies.dynamo.failure_detector import Membership
@@ -66,9 +68,32 @@ class Server(Replica):
         """
         siblings = held.get(key, ())
         kept, replaced = vector_clock.add(siblings, version)
+        if kept is siblings:
+            if version not in siblings:
+                self.report(key, version, late=True)
+            return
+        held[key] = kept
+        if self.settings.client == "merging" or not siblings:
+            self.report(key, version, replaced)
+            return
+        # A last-write-wins client never reads the other siblings, so they count as overwritten.
+        old_winner, winner = vector_clock.last_write(siblings), vector_clock.last_write(kept)
+        if winner is not version:
+            self.report(key, version, late=True)
+        if winner is not old_winner:
+            self.report(key, winner, (old_winner,))
+
+    def report(
+        self, key: str, version: Version, replaced: Iterable[Version] = (), late: bool = False
+    ) -> None:
+        """Tell the trial's record that this node has stored a version."""
+        self.applied(key, version[1], self.order_of(version), [it[1] for it in replaced], late)
+
+    def order_of(self, version: Version) -> tuple[int, ...]:
+        """Return a version's position in the order of writes, for the trial's record."""
         order = vector_clock.version_sort_key(version)
-        if kept is not siblings:
-            held[key] = kept
-            self.applied(key, version[1], order, tuple([sibling[1] for sibling in replaced]))
-        elif version not in siblings:
-            self.applied(key, version[1], order, (), True)
+        if self.settings.client == "last-write-wins":
+            # Timestamps order siblings. A write from a slow clock still replaces its ancestors, so
+            # the latest timestamp in its vector clock takes the place of its own.
+            order = (max([stamp for _, _, stamp in version[0]]), *order)
+        return order
