@@ -111,6 +111,21 @@ def search_and_print(
                 print(
                     f"Only {decided} of the {tried} had the evidence to check {claim_name(claim)}."
                 )
+        if line.state is not None and line.state.cut_mode:
+            print(_describe_partitions(line.state.cut_mode))
+
+
+def _describe_partitions(cut_mode: str) -> str:
+    """Say what the search's partitions did to messages, and how to choose the opposite."""
+    fates = {
+        "tcp": "only delayed messages, as TCP does by retransmitting them",
+        "hold": "only delayed messages until the heal",
+    }
+    verb, other = ("drop", "drop") if cut_mode in fates else ("delay", "hold")
+    return (
+        f"The partitions {fates.get(cut_mode, 'dropped messages')}. To {verb} the messages "
+        f'instead, pass a scenario file with cut_mode = "{other}".'
+    )
 
 
 def _describe(find: Counterexample) -> str:

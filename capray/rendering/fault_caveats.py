@@ -15,6 +15,7 @@ from capray.record.record import FaultWindow, Record
 from capray.rendering.placements import describe_sampling
 from capray.report.prose.trial_faults import FaultDetails
 from capray.report.prose.trial_headline import name_fault
+from capray.report.unreported_writes import describe_unreported_writes
 from capray.scenario.fault_kinds import kind_named
 from capray.scenario.fault_triggers import ROLE
 from capray.scenario.faults import Fault, describe, placed_by_leader
@@ -110,8 +111,8 @@ def describe_disk_stalls(scenario: Scenario | None) -> str:
 
 def fault_notes(scenario: Scenario, record: Record) -> list[str]:
     """Return a message for each fault of a trial that has a note or that never started, and for
-    each known difference from real servers that these faults may cause. A last message warns
-    if the trial has too few keys or tokens.
+    each known difference from real servers that these faults may cause. Further messages warn
+    of lost writes that no replica reported, and of too few keys or tokens.
     """
     noted = [
         f"{name_fault(window).capitalize()} at {show_us(window.at)}: {note}"
@@ -122,6 +123,7 @@ def fault_notes(scenario: Scenario, record: Record) -> list[str]:
     differences = profile.describe_known_differences(scenario.policy_settings, record)
     sampling = filter(None, [describe_sampling(scenario)])
     noted += describe_lasting_effects(scenario, record)
+    noted += describe_unreported_writes(scenario.policy_class, record)
     return [*noted, *describe_untriggered_faults(scenario, record), *differences, *sampling]
 
 

@@ -20,12 +20,13 @@ from capray.errors import InputError, TrialFailure, duration_us, invalid_value, 
 from capray.plain_data import Raw
 from capray.policies import load, name_of_policy
 from capray.replica.replica import Replica
-from capray.replica.user_modules import name_functions
+from capray.replica.user_modules import MAIN, name_functions
 from capray.searching.claims import OWN, claim_named, stored_claim
 from capray.searching.counterexample import (
     Counterexample,
     make_counterexample,
     minimize_counterexample,
+    save_definitions_from_script,
     write_counterexample,
 )
 from capray.searching.default_claims import Promises
@@ -98,7 +99,8 @@ def search(
         seed: The seed of the search. The same seed tries the same schedules.
         where: The engine's name or configuration.
         out: A directory for the counterexamples. Each counterexample is saved when it is found, and
-            again after it has been minimized.
+            again after it has been minimized. If a script defines the policy or a property, the
+            directory also gets those definitions, so that `capray run` can replay the files.
         tell: A progress callback, which receives the number of trials and the search's state.
         found: A callback that receives each minimized counterexample.
         **scenario: Scenario fields that stay fixed, such as `nodes=5` or `settings={...}`.
@@ -136,6 +138,8 @@ def search(
                 state.found = outcome.broken
                 tell(number, state)
                 find = _minimize_and_save(judge, schedule, outcome, number, folder, ends)
+                if folder is not None:
+                    save_definitions_from_script([find.policy, *given], folder)
                 finds[find.claim] = replace(find, claim=as_given.get(find.claim, find.claim))
                 if found is not None:
                     found(finds[find.claim])
@@ -268,7 +272,10 @@ class ClaimViolation(AssertionError):
     """
 
     def __init__(self, find: Counterexample) -> None:
-        shown = f"The smallest schedule found follows. Replay it with `capray run FILE --seed {find.seed}`."
+        replay = f"capray run FILE --seed {find.seed}"
+        if find.policy.startswith(f"{MAIN}:"):  # Another process could not import the policy.
+            replay = f"capray.simulate(error.find.scenario, {find.seed})"
+        shown = f"The smallest schedule found follows. Replay it with `{replay}`."
         super().__init__(f"{find}\n{shown}\n\n{format_toml(humanize_durations(find.scenario))}")
         self.find = find
 
@@ -328,6 +335,9 @@ def _trials(
             while len(outcomes) in waiting:
                 outcomes.append(waiting.pop(len(outcomes)))
                 number = state.tried + len(outcomes)
+                scenario = jobs[len(outcomes) - 1][1]
+                if any(fault.kind == "partition" for fault in scenario.faults):
+                    state.cut_mode = scenario.effective_cut_mode
                 yield number, batch[len(outcomes) - 1], outcomes[-1]
                 if (most and number >= most) or (ends is not None and time.monotonic() >= ends):
                     return

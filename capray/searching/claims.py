@@ -60,7 +60,7 @@ from capray.scenario.links import disk_preset, link_preset
 from capray.scenario.scenario import Scenario
 from capray.scenario.transaction_clients import weakest_isolation
 from capray.searching import lock_and_transaction_checks
-from capray.searching.finished_trial import FinishedTrial, Undecided
+from capray.searching.finished_trial import FinishedTrial, Undecided, reason_of_failure
 from capray.searching.invariant_monitor import Checkable, invariants_of
 from capray.searching.recovery_claim import RECOVERS, check_recovery, excluded_nodes
 from capray.simulation.trial import Trial
@@ -383,7 +383,7 @@ def _clocks_end_nothing(ended: FinishedTrial) -> str:
     ):
         return ""
     op = failed[0]
-    return f"a clock jump makes a {op.f} fail at node {op.node}: {op.error or 'timeout'}"
+    return f"a clock jump makes a {op.f} fail at node {op.node}: {reason_of_failure(op)}"
 
 
 def _answers_with_a_majority(ended: FinishedTrial) -> str:
@@ -406,7 +406,7 @@ def _find_unresponsive_node(ended: FinishedTrial) -> str:
         if _used_a_stale_connection(op, ended):
             answered.add(op.node)
         if op.node not in answered:
-            return f"node {op.node} fails all its final reads: {op.error or 'timeout'}"
+            return f"node {op.node} fails all its final reads: {reason_of_failure(op)}"
     return ""
 
 

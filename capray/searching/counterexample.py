@@ -9,24 +9,23 @@ policy raised an exception.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from itertools import product
 from pathlib import Path
 
 import msgspec
 
-from capray.atomic_write import (
-    clear_links,
-    replace_generated_file,
-    write_file,
-)
+from capray.atomic_write import clear_links, replace_generated_file, write_file
 from capray.errors import InputError, quote, show_us
 from capray.guarantees.trial_levels import LEVELS
 from capray.measures.story_expectations import ExpectationResult
 from capray.plain_data import Raw
+from capray.policies import POLICIES
 from capray.replica import SECOND
+from capray.replica.user_modules import MAIN
 from capray.report.prose.trial_violation import name_nodes
+from capray.report.unreported_writes import describe_unreported_writes
 from capray.scenario.stories.story import LETTERS, Story, read_story, story_toml
 from capray.searching.claims import (
     CLAIMS,
@@ -54,6 +53,7 @@ from capray.searching.story_conversion import (
 )
 from capray.simulation.trial import Trial
 from capray.sweep.trial_replay import format_toml
+from capray.sweep.user_sources import MAIN_FILE, extract_definitions_from_main_script
 from capray.vocabulary import claim_name
 
 # The numbers of requests to keep from a race, and the seeds to try for each.
@@ -74,6 +74,7 @@ class Counterexample(msgspec.Struct, frozen=True, kw_only=True):
         story: The path of the saved story, or "" if it was not saved.
         figure: The path of the diagram of the violation, or "".
         small: False if the search ran out of time before the minimization finished.
+        notes: Warnings that the violation may have a harmless cause.
     """
 
     policy: str
@@ -85,6 +86,7 @@ class Counterexample(msgspec.Struct, frozen=True, kw_only=True):
     story: str = ""
     figure: str = ""
     small: bool = True
+    notes: tuple[str, ...] = ()
 
     def __str__(self) -> str:
         raw = self.scenario
@@ -97,7 +99,8 @@ class Counterexample(msgspec.Struct, frozen=True, kw_only=True):
         elif "request" not in sizes:
             parts.append(f"{show_us(raw['duration_us'])} of load")
         violation = f"{self.policy}: {name_nodes_by_letter(self.complaint)}"
-        return f"{violation}\n  Counterexample: {', '.join(parts)}, seed {self.seed}"
+        size = f"Counterexample: {', '.join(parts)}, seed {self.seed}"
+        return "\n  ".join((violation, size, *self.notes))
 
 
 def make_counterexample(
@@ -144,9 +147,17 @@ def minimize_counterexample(
     if claim != RUNS and not small.raw.get("until_settled") and predicate.in_time():
         small = _few_requests(small, predicate, predicate.complaint(small))
     complaint = predicate.complaint(small) or original_complaint
-    return msgspec.structs.replace(
-        make_counterexample(small, claim, complaint, number), small=not predicate.late
-    )
+    find = make_counterexample(small, claim, complaint, number)
+    return msgspec.structs.replace(find, small=not predicate.late, notes=_notes_on_losses(find))
+
+
+def _notes_on_losses(find: Counterexample) -> tuple[str, ...]:
+    """Return the warning on lost writes that no replica of a counterexample has reported."""
+    if find.claim == RUNS or find.policy in POLICIES:
+        return ()
+    scenario = parse_scenario_quietly(find.scenario)
+    ended = run(scenario, find.seed)
+    return tuple(describe_unreported_writes(scenario.policy_class, ended.record, ended.seen))
 
 
 class ShrinkPredicate:
@@ -325,6 +336,13 @@ def write_counterexample(find: Counterexample, folder: Path, drawn: bool = True)
         raise InputError(f"out: {quote(str(file))} cannot be written ({error.strerror})") from None
     drawn = drawn and find.claim != RUNS and _draw(find, title, figure)
     return msgspec.structs.replace(find, story=str(file), figure=str(figure) if drawn else "")
+
+
+def save_definitions_from_script(names: Iterable[str], folder: Path) -> None:
+    """Save the script's policy and claims among `names` in `folder`, where its stories find them."""
+    own = [name.partition(":")[2] for name in names if name.startswith(f"{MAIN}:")]
+    if text := extract_definitions_from_main_script(own).get(MAIN_FILE):
+        replace_generated_file(folder / MAIN_FILE, text)
 
 
 def judge_story_claim(story: Story, seed: int) -> ExpectationResult:

@@ -84,6 +84,11 @@ class FinishedTrial:
         return self.last[0].invoke - self.load_us if self.last else scenario.quiet_us
 
 
+def reason_of_failure(op: Operation) -> str:
+    """Return why a request did not succeed. A client that gives up always records an error."""
+    return op.error or ("rejected" if op.type == "fail" else "outcome unknown")
+
+
 def confirm_observed_writes(history: Sequence[Operation]) -> list[Operation]:
     """Return the history with every write that a read returned marked as acknowledged."""
     read_at = {

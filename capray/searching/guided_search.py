@@ -60,6 +60,7 @@ class Search:
         self.seed = seed
         self.tried = 0
         self.found = ""  # The claim whose counterexample is being minimized.
+        self.cut_mode = ""  # What partitions do to messages, or "" if no trial has had one.
         self.judged: Counter[str] = Counter()  # The number of trials that checked each claim.
         self.unmeasured: dict[str, str] = {}  # The claims whose metric was missing in some trial.
         self.leads: list[CorpusEntry] = []

@@ -15,7 +15,7 @@ from capray.errors import show_us
 from capray.record.record import Operation, Unsettled
 from capray.replica import SECOND, PendingWork, majority
 from capray.scenario.fault_kinds import kind_named
-from capray.searching.finished_trial import FinishedTrial, Undecided
+from capray.searching.finished_trial import FinishedTrial, Undecided, reason_of_failure
 from capray.simulation.nodes.node_status import WRITES
 from capray.simulation.trial import Trial, final_node_by_member_position
 
@@ -112,7 +112,7 @@ def _check_majority_writes(ended: FinishedTrial) -> str:
         if calm_us < WITHOUT_MINORITY_US:
             return Undecided(f"the writes end only {show_us(calm_us)} after the last fault")
         client = f"node {host}" if host < record.nodes else "a remote client"
-        return f"{client} cannot write although a majority runs: {writes[-1].error or 'timeout'}"
+        return f"{client} cannot write although a majority runs: {reason_of_failure(writes[-1])}"
     return ""
 
 
