@@ -159,7 +159,10 @@ def test_data_files_late_imports_and_cached_functions_work_in_tasks_and_on_actor
     manifest = Results(lab.head.home / "cluster").manifest()
     assert manifest["digest"] == Results(lab.head.home / "local").manifest()["digest"]
     assert manifest["cross_checked"] == 5
-    assert {"beside.txt", "mydb/tuning.json"} < manifest["sources"].keys()
+    assert (
+        not {"beside.txt", "mydb/tuning.json"} & manifest["sources"].keys()
+    )  # They are untracked.
+    assert f"sent {len(SENT)} of your files" in output
     uploads = "ray/session_2*/runtime_resources/working_dir_files/*/"
     folder = next(path for worker in lab.workers for path in worker.tmp.glob(uploads))
     received = {it.relative_to(folder).as_posix() for it in folder.rglob("*") if it.is_file()}
@@ -185,6 +188,26 @@ def test_after_the_users_own_init_a_missing_data_file_is_noted_and_detected(lab)
     output = driver.finish(exit_code=2)
     assert "without its files, because your program has called ray.init() itself" in output
     assert "gave different results on the cluster and on the driver" in output
+
+
+def test_a_file_that_no_string_names_reaches_the_workers_once_the_sweep_lists_it(lab):
+    # The driver checks only the seed 0, which does not need the file.
+    metric = (
+        "def limit(record):\n    return {'limit': record.seed and int(open('timil'[::-1]).read())}"
+    )
+    sweep = """
+        seeds = 2
+        after = "1s"
+        measures = ["computed:limit"]
+        variants = [{ label = "crdt", policy = "crdt" }]
+        grids = [{ nodes = [2], durations = ["0s"] }]
+    """
+    lab.head.write_files({"computed.py": metric, "limit": "7", "listed.toml": sweep})
+    command = "-m capray sweep listed.toml --out listed --address auto --engine tasks"
+    assert "sweep's field `files`" in lab.head.start(*command.split()).finish(exit_code=1)
+    lab.head.write_files({"listed.toml": sweep + 'files = ["limit"]'})
+    lab.head.start(*command.split()).finish()
+    assert [row["limit"] for row in Results(lab.head.home / "listed").ordered()] == [0, 7]
 
 
 def test_a_driver_outside_the_cluster_is_told_how_to_join(lab):

@@ -42,15 +42,15 @@ from capray.sweep.provenance import (
     METRICS_REVISION,
     MODELS_REVISION,
     build_provenance,
-    changed_sources,
 )
 from capray.sweep.resolved_trials import describe_changed_trials
 from capray.sweep.results import SOURCES, LazyRows, Results, digest, sort_rows_by_key
 from capray.sweep.run import build_sweep_manifest, run_sweep
+from capray.sweep.storage.changed_files import find_changed_files
 from capray.sweep.storage.manifest import Manifest
 from capray.sweep.storage.resume_checks import describe_spec_change
+from capray.sweep.storage.source_notes import without_source_notes
 from capray.sweep.trial_replay import scenario_of_row
-from capray.sweep.user_sources import code_digest
 
 if TYPE_CHECKING:
     from capray.studies.pbs.study import Study as PbsStudy
@@ -255,8 +255,7 @@ def _warn_if_custom_code_changed(manifest: Manifest, directory: Path) -> None:
 
     Raises InputError if the custom code cannot be imported.
     """
-    stored_digests = manifest.get(SOURCES)
-    if not stored_digests:
+    if not manifest.get(SOURCES):
         return
     spec = manifest["spec"]
     policies = [variant["policy"] for variant in spec.get("variants", [spec.get("scenario", {})])]
@@ -265,8 +264,7 @@ def _warn_if_custom_code_changed(manifest: Manifest, directory: Path) -> None:
         current = build_provenance(policies, spec).get(SOURCES, {})
     except InputError as error:
         raise InputError(f"{error}; the results include its source, so {remedy}") from None
-    digests = {name: code_digest(text) for name, text in current.items()}
-    if changed := changed_sources(stored_digests, digests):
+    if changed := find_changed_files(directory, manifest, current):
         print(
             f"{', '.join(changed)}: this code has changed since the results were made; {remedy}",
             file=sys.stderr,
@@ -303,7 +301,7 @@ def _run_in_temporary_directory(sweep: Sweep, where: EngineConfig) -> Iterator[L
     from capray.commands.sweep_progress_and_report import Progress
 
     with tempfile.TemporaryDirectory() as folder:
-        with closing(Progress()) as progress:
+        with closing(Progress()) as progress, without_source_notes():
             _, rows = run_sweep(sweep, Path(folder) / "again", where, progress=progress)
         yield rows
 

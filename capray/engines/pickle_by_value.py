@@ -12,8 +12,6 @@ from __future__ import annotations
 import copyreg
 import pickle
 import sys
-from collections.abc import Iterator
-from contextlib import contextmanager
 from functools import cache, lru_cache, partial
 from inspect import get_annotations
 from io import BytesIO
@@ -23,7 +21,7 @@ from typing import Any, Final, get_type_hints
 import msgspec
 
 from capray.engines.sent_files import Delivery, current_delivery
-from capray.engines.user_files import is_user_module, loaded_user_modules
+from capray.engines.user_files import is_user_module
 from capray.errors import InputError, print_note
 from capray.scenario.fault_kinds import KINDS
 from capray.scenario.faults import RECEIVED, load_user_fault_kind
@@ -37,7 +35,6 @@ FIELD: Final = {  # Maps each argument of `msgspec.field` to its attribute in a 
 }
 _pickles_by_definition: dict[Any, bytes] = {}
 _delivery = Delivery()  # What the workers had when those pickles were made.
-_fixed_delivery: Delivery | None = None
 _noted_obstacles: set[str] = set()
 
 
@@ -57,23 +54,10 @@ def pickle_user_definition(one: Any) -> bytes:
 def discard_outdated_pickles() -> None:
     """Forget the cached pickles if the modules that the workers can import have changed."""
     global _delivery
-    delivery = _fixed_delivery or current_delivery()
+    delivery = current_delivery()
     if delivery != _delivery:
         _pickles_by_definition.clear()
     _delivery = delivery
-
-
-@contextmanager
-def pickling_modules_by_name() -> Iterator[None]:
-    """Pickle only a script's code by value in the block, for a process with the same import path."""
-    global _fixed_delivery
-    _fixed_delivery = Delivery(frozenset(loaded_user_modules()))
-    try:
-        discard_outdated_pickles()
-        yield
-    finally:
-        _fixed_delivery = None
-        discard_outdated_pickles()
 
 
 @lru_cache(maxsize=64)

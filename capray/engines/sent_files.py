@@ -16,17 +16,20 @@ import sys
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+from itertools import accumulate
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from types import ModuleType
 from typing import Any, Final, NamedTuple
 
-from capray.engines.user_files import find_files_of_program, loaded_user_modules
+from capray.engines.user_files import find_files_of_program, list_file_names, loaded_user_modules
+from capray.errors import print_note
 
 MOST_SENT_BYTES: Final = 50_000_000
 RECONNECT_REMEDY: Final = "Call ray.shutdown() before the sweep, so that capray connects again."
-# A sweep adds the files that its trials read and write (`capray.sweep.data_files`).
+# A sweep adds the files that its trials need, may need and write (`capray.sweep.shared_files`).
 FILES_READ_BY_TRIALS: Final[dict[str, Path]] = {}
+FILES_MATCHED_BY_STRINGS: Final[dict[str, Path]] = {}
 FILES_WRITTEN_BY_TRIALS: Final[set[Path]] = set()
 
 
@@ -62,11 +65,9 @@ def working_dir_with_user_files(fields_of_job: Mapping[str, Any]) -> Iterator[di
     """
     global _upload
     found = {**FILES_READ_BY_TRIALS, **find_files_of_program()}
-    files = {
-        name: path
-        for name, path in found.items()
-        if path not in FILES_WRITTEN_BY_TRIALS and path.is_file()
-    }
+    required = {name for name, path in found.items() if path not in FILES_WRITTEN_BY_TRIALS}
+    files = {name: it for name, it in (FILES_MATCHED_BY_STRINGS | found).items() if it.is_file()}
+    note = ""
     with TemporaryDirectory() as folder:
         fields = {}
         if "working_dir" in fields_of_job or _has_chosen_uv():
@@ -75,14 +76,19 @@ def working_dir_with_user_files(fields_of_job: Mapping[str, Any]) -> Iterator[di
             obstacle = (
                 "the module is outside the working directory that Ray sends. Move the module there."
             )
-        elif obstacle := _describe_excess_size(files):
-            files = {}
-        elif files:
-            _copy_files(files, Path(folder))
-            fields["working_dir"] = folder
+        else:
+            sizes = {name: path.stat().st_size for name, path in files.items()}
+            obstacle = _describe_excess_size({it: sizes[it] for it in sizes if it in required})
+            files = {} if obstacle else {it: files[it] for it in _fit_into_limit(sizes, required)}
+            note = _describe_upload(sizes, files) if sizes else ""
+            if files:
+                _copy_files(files, Path(folder))
+                fields["working_dir"] = folder
         states = {path: _read_state(path) for path in files.values()}
         yield fields
     _upload = _Upload(_identify_connection(), files, states, obstacle)
+    if note:
+        print_note(note)
 
 
 def _has_chosen_uv() -> bool:
@@ -91,8 +97,22 @@ def _has_chosen_uv() -> bool:
     return is_enabled and "UV" in os.environ
 
 
-def _describe_excess_size(files: Mapping[str, Path]) -> str:
-    sizes = {name: path.stat().st_size for name, path in files.items()}
+def _fit_into_limit(sizes: Mapping[str, int], required: set[str]) -> list[str]:
+    """Choose the `required` files, and then the smallest of the others while there is room."""
+    names = sorted(sizes, key=lambda name: (name not in required, sizes[name]))
+    totals = accumulate(sizes[name] for name in names)
+    return [name for name, total in zip(names, totals) if total <= MOST_SENT_BYTES]
+
+
+def _describe_upload(sizes: Mapping[str, int], sent: Mapping[str, Path]) -> str:
+    total = sum(sizes[name] for name in sent)
+    note = f"capray sent {len(sent)} of your files ({total:,} bytes) to the Ray cluster."
+    if unsent := sizes.keys() - sent.keys():
+        note += f" It left out {list_file_names(unsent)}, because it sends at most {MOST_SENT_BYTES / 1e6:g} MB."
+    return note
+
+
+def _describe_excess_size(sizes: Mapping[str, int]) -> str:
     if (total := sum(sizes.values())) <= MOST_SENT_BYTES:
         return ""
     return (

@@ -12,11 +12,13 @@ import os
 import sys
 import sysconfig
 import tokenize
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
 from types import ModuleType
 from typing import Final
+
+from capray.engines.git_status import select_ignored
 
 # The names of the folders that hold installed packages.
 INSTALLED: Final = {"site-packages", "dist-packages"}
@@ -26,6 +28,7 @@ GENERATED_FOLDER_MARKS: Final = ("trials.jsonl", "trials.jsonl.gz", "report.html
 GENERATED_FOLDER_NAMES: Final = {"results", "__pycache__", *INSTALLED}
 # Python imports these modules by itself on every machine, or they are the running script.
 UNSENT_MODULES: Final = {"__main__", "__mp_main__", "sitecustomize", "usercustomize"}
+MOST_LISTED_NAMES: Final = 10
 
 
 def is_user_module(module: ModuleType | None) -> bool:
@@ -35,8 +38,20 @@ def is_user_module(module: ModuleType | None) -> bool:
     file = getattr(module, "__file__", None)
     if not isinstance(file, str) or module.__name__.partition(".")[0] == "capray":
         return False
-    path = Path(file).resolve()
-    return not INSTALLED.intersection(path.parts) and PYTHON not in path.parents
+    return _is_user_path(Path(file).resolve())
+
+
+def _is_user_path(path: Path) -> bool:
+    return not INSTALLED.intersection(path.parts) and not path.is_relative_to(PYTHON)
+
+
+def list_user_import_path() -> list[Path]:
+    """Return the folders on the import path, without the standard library and installed packages.
+
+    The first entry would not do, because a notebook has its folder after the standard library.
+    """
+    folders = dict.fromkeys(Path(entry).resolve() for entry in sys.path)
+    return [folder for folder in folders if _is_user_path(folder) and os.path.isdir(folder)]
 
 
 def import_root(module: ModuleType) -> Path:
@@ -81,6 +96,24 @@ def find_module_files(root: Path, names: Iterable[str], only_package: str = "") 
     return dict(sorted(files.items()))
 
 
+def find_modules_on_import_path(names: Iterable[str]) -> dict[str, Path]:
+    """Return the files of the user's modules among `names`, their packages and their imports."""
+    files: dict[str, Path] = {}
+    for root, found in _group_by_import_root(_with_parent_packages(names)).items():
+        files = find_module_files(root, found) | files
+    return files
+
+
+def _group_by_import_root(names: Iterable[str]) -> dict[Path, set[str]]:
+    """Group the user's modules among `names` by the first entry of the import path with them."""
+    pending = {name for name in names if is_user_module(sys.modules.get(name))}
+    groups = {}
+    for root in list_user_import_path():
+        groups[root] = {name for name in pending if _find_module_file(root, name)}
+        pending -= groups[root]
+    return groups
+
+
 def read_source_file(path: Path) -> str:
     """Read a Python source file in the encoding that the file declares."""
     with tokenize.open(path) as file:
@@ -114,17 +147,31 @@ def iter_imported_module_names(text: str, package: str) -> Iterator[str]:
             above = parts[: len(parts) - node.level + 1] if node.level else []
             base = ".".join([*above, *([node.module] if node.module else [])])
             names = [f"{base}.{alias.name}" for alias in node.names if alias.name != "*"] + [base]
-        for name in filter(None, names):
-            parts = name.split(".")
-            yield from (".".join(parts[: i + 1]) for i in range(len(parts)))
+        yield from _with_parent_packages(names)
 
 
-def is_hidden_or_generated(folder: Path) -> bool:
-    """Return whether a folder is hidden, or holds results, installed packages or a cache."""
-    return (
-        folder.name.startswith(".")
-        or folder.name in GENERATED_FOLDER_NAMES
-        or any(os.path.exists(folder / mark) for mark in GENERATED_FOLDER_MARKS)
+def _with_parent_packages(names: Iterable[str]) -> Iterator[str]:
+    for name in filter(None, names):
+        parts = name.split(".")
+        yield from (".".join(parts[: i + 1]) for i in range(len(parts)))
+
+
+def is_generated(folder: Path) -> bool:
+    """Return whether a folder holds results, installed packages or a cache."""
+    marks = (folder / mark for mark in GENERATED_FOLDER_MARKS)
+    return folder.name in GENERATED_FOLDER_NAMES or any(map(os.path.exists, marks))
+
+
+def is_readable_file(path: Path) -> bool:
+    """Return whether `path` is a regular file that this process may read."""
+    return os.path.isfile(path) and os.access(path, os.R_OK)
+
+
+def list_file_names(names: Collection[str]) -> str:
+    """List the first file names for a message, and count the others."""
+    others = len(names) - MOST_LISTED_NAMES
+    return ", ".join(sorted(names)[:MOST_LISTED_NAMES]) + (
+        f" and {others} more" if others > 0 else ""
     )
 
 
@@ -132,9 +179,11 @@ def find_package_files(package: Path) -> dict[str, Path]:
     """Return all files in the folder of a top-level package, except hidden files and results."""
     files = {}
     for folder, subfolders, names in os.walk(package):
-        subfolders[:] = [it for it in subfolders if not is_hidden_or_generated(Path(folder, it))]
+        subfolders[:] = [
+            it for it in subfolders if not (it.startswith(".") or is_generated(Path(folder, it)))
+        ]
         for path in (Path(folder, name) for name in names if not name.startswith(".")):
-            if path.is_file() and os.access(path, os.R_OK):
+            if is_readable_file(path):
                 files[path.relative_to(package.parent).as_posix()] = path
     return files
 
@@ -143,7 +192,7 @@ def find_files_of_program() -> dict[str, Path]:
     """Return the user's modules that this program imports, and the other files of their packages.
 
     A package that contains the working directory is taken for a project's folder, which may hold
-    anything, so only its imported modules are returned.
+    anything, so only its imported modules are returned. A file that git ignores must be imported too.
     """
     modules = loaded_user_modules()
     script_imports = set[str]()
@@ -152,7 +201,7 @@ def find_files_of_program() -> dict[str, Path]:
             script_imports.update(iter_imported_module_names(text, ""))
     # A function of the script may import a module that is not loaded yet.
     unloaded = script_imports - sys.modules.keys()
-    names_by_root = {Path(sys.path[0]).resolve(): set(unloaded)}
+    names_by_root = _group_by_import_root(unloaded)
     for name, module in modules.items():
         names_by_root.setdefault(import_root(module), set(unloaded)).add(name)
     files: dict[str, Path] = {}
@@ -161,6 +210,8 @@ def find_files_of_program() -> dict[str, Path]:
         for top in {name.partition("/")[0] for name in found}:
             is_package = (root / top / "__init__.py").is_file()
             if is_package and not Path.cwd().resolve().is_relative_to(root / top):
-                found |= find_package_files(root / top)
+                others = find_package_files(root / top)
+                ignored = select_ignored(others.values())
+                found |= {name: path for name, path in others.items() if path not in ignored}
         files = found | files
     return files

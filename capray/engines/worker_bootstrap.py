@@ -62,10 +62,10 @@ PACKAGE_REMEDY = (
     "Run pip install on every machine, or use `pip` in Ray's runtime environment. Under `uv run`, "
     "RAY_ENABLE_UV_RUN_RUNTIME_ENV=1 sends your environment and your whole working directory."
 )
+MISSING_FILE_REMEDY = "If the workers lack one of your files, list it in the sweep's field `files`."
 FILES_REMEDY = (
-    "The workers get only the data files in your packages or beside your modules. They import those "
-    "modules anew, without the driver's environment variables or the values that your script has "
-    "assigned."
+    f"{MISSING_FILE_REMEDY} The workers import your modules anew, without the driver's environment "
+    "variables or the values that your script has assigned."
 )
 
 

@@ -14,8 +14,11 @@ from capray.errors import show_us
 
 # The fields of a configuration that affect only how results are displayed.
 DISPLAY_FIELDS = ("name", "note", "about")
-# The fields that only select which trials run, and do not change any trial.
-SELECTION_FIELDS = ("name", "seed", "seeds", "first_seed", "until", "measures", "variants", "grids")
+# The fields that only select which trials run or which files are stored, and change no trial.
+SELECTION_FIELDS = (
+    *("name", "seed", "seeds", "first_seed", "until", "measures", "variants", "grids"),
+    "files",
+)
 LONGEST_VALUE = 40  # characters
 
 

@@ -8,9 +8,11 @@ coordinates of each trial. capray.sweep.run runs the trials.
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from itertools import product
+from pathlib import PurePath
 from typing import TYPE_CHECKING, Any
 
 import msgspec
@@ -187,6 +189,17 @@ def _as_tuple(values: Any) -> Any:
     return values
 
 
+def _as_file_names(files: Any) -> tuple[str, ...]:
+    """Convert one path or several to a tuple of strings. Raises InputError for anything else."""
+    paths = _as_tuple(files)
+    try:
+        return tuple(
+            PurePath(it).as_posix() for it in (paths if isinstance(paths, tuple) else [paths])
+        )
+    except TypeError:
+        raise invalid_value("files", files, "a list of paths") from None
+
+
 class Sweep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     """The specification of a sweep, which `run_sweep` runs.
 
@@ -206,6 +219,8 @@ class Sweep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
         study: The name of a study that measures the trials and renders the report. By default, the
             standard metrics and report are used.
         measures: Custom metrics, each given as a function or by its name, `module:function`.
+        files: The relative paths of files or folders that custom code needs. They are stored with
+            the results and sent to Ray workers, even if git does not track them.
         at: The value of `at_us` as a duration with a unit, such as `"5s"`, as in a TOML file.
         after: The value of `after_us` as a duration with a unit. The constructor converts `at` and
             `after`, so read the fields `at_us` and `after_us`.
@@ -229,10 +244,12 @@ class Sweep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
     base: dict[str, Any] = {}
     until: SeedStoppingRule | None = None
     study: str = ""
-    if TYPE_CHECKING:  # msgspec cannot decode a field that may hold functions.
+    if TYPE_CHECKING:  # msgspec cannot decode a field that may hold functions or paths.
         measures: Sequence[Function | str] = ()
+        files: Sequence[str | os.PathLike[str]] = ()
     else:
         measures: Sequence[str] = ()
+        files: Sequence[str] = ()
     at: str | msgspec.UnsetType = msgspec.UNSET
     after: str | msgspec.UnsetType = msgspec.UNSET
     until_settled: bool = False
@@ -243,6 +260,7 @@ class Sweep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
             assign("measures", (self.measures,))
         for name in ("variants", "grids", "measures"):
             assign(name, _as_tuple(getattr(self, name)))
+        assign("files", _as_file_names(self.files))
         if self.after is not msgspec.UNSET or self.after_us not in (_NOT_GIVEN, DEFAULT_AFTER_US):
             assign("until_settled", False)
         elif self.after_us == _NOT_GIVEN:
@@ -517,8 +535,9 @@ def sweep_to_dict(sweep: Sweep) -> dict[str, Any]:
     """
     named = msgspec.structs.replace(sweep, measures=register_user_measures(sweep.measures))
     plain: dict[str, Any] = msgspec.to_builtins(named)
-    if not sweep.until_settled:
-        del plain["until_settled"]
+    for name in ("until_settled", "files"):
+        if not plain[name]:
+            del plain[name]
     for variant in plain["variants"]:
         for name in ("about", "seed_offset"):
             if not variant[name]:
@@ -538,6 +557,7 @@ def spec_without_display_names_and_unused_fields(sweep: Sweep) -> dict[str, Any]
     """
     plain = sweep_to_dict(sweep)
     plain.pop("until_settled", None)
+    plain.pop("files", None)  # A sweep that lists a further file still has the same trials.
     if not plain["measures"]:
         del plain["measures"]
     for variant in plain["variants"]:

@@ -16,7 +16,7 @@ import msgspec
 from capray.sweep.comparable_spec import DISPLAY_FIELDS, describe_first_difference
 from capray.sweep.grid import Point, points, sweep_from_stored_spec
 
-GROWING_FIELDS = ("variants", "grids", "seeds")
+GROWING_FIELDS = ("variants", "grids", "seeds", "files")
 
 
 def describe_obstacle_to_growth(stored: Mapping[str, Any], wanted: Mapping[str, Any]) -> str:

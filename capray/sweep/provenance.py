@@ -1,9 +1,9 @@
 """Record which code produced a results directory, so that a resumed sweep reuses only valid trials.
 
-The manifest stores a digest of capray's own code, of each custom source file and of each data file
-that the custom code reads. Comments and layout of custom sources are ignored. The digest cannot show whether a change to capray affects
-results, so after such a change a resumed sweep reruns one trial of each configuration and compares
-it with the stored row.
+The manifest stores a digest of capray's own code, and of each custom source file and data file that
+the user shares (`shared_files.py`). The digests cannot show whether a change to capray affects
+results, or whether custom code has other inputs. In both cases, a resumed sweep therefore reruns
+some trials and compares them with the stored rows.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from capray.sweep.user_measures import load_user_measure
 from capray.sweep.user_sources import (
     DATA_PREFIX,
     MAIN_FILE,
-    code_digest,
+    digest_sources,
     extract_definitions_from_main_script,
     read_module_and_local_import_sources,
     read_profile_and_client_sources,
@@ -43,17 +43,18 @@ DISPLAY_ONLY = ("benchmarks", "browser", "choose", "commands", "play", "renderin
 # Manifests without these fields have the revision 0.
 METRICS_REVISION: Final = "metrics_revision"
 MODELS_REVISION: Final = "models_revision"
+HAS_UNKNOWN_INPUTS: Final = "has_unknown_inputs"
 
 
 def build_provenance(policies: Iterable[str], spec: Any = None) -> dict[str, Any]:
     """Return the manifest fields that identify the code behind a set of results.
 
-    `capray` is the digest of capray's code. `sources` holds the text of each file with a custom
-    policy, fault, metric or study, by its path relative to Python's import path, and the bytes of
-    each data file that this code reads. `read as` records
-    how ambiguous input was interpreted. `metrics_revision` and `models_revision` are version
-    numbers that increase when a bug in a metric or in a database model is fixed. Empty fields are
-    omitted.
+    `capray` is the digest of capray's code. `sources` holds a `Source` for each file with a custom
+    policy, fault, metric or study and for each of their data files, by its path relative to
+    Python's import path. `has_unknown_inputs` says that this code may depend on a file without a
+    digest. `read as` records how ambiguous input was interpreted. `metrics_revision` and
+    `models_revision` are version numbers that increase when a bug in a metric or in a database
+    model is fixed. Empty fields are omitted.
     """
     fields = spec if isinstance(spec, Mapping) else {}
     classes = [Scenario(policy=name).policy_class for name in sorted(set(policies))]
@@ -70,7 +71,7 @@ def build_provenance(policies: Iterable[str], spec: Any = None) -> dict[str, Any
     for policy in classes:
         sources.update(read_profile_and_client_sources(policy))
     optional = {
-        "sources": _read_data_files(sources, definitions, fields) | sources,
+        **_describe_user_files(sources, definitions, fields),
         "read as": "; ".join(NOTED),
     }
     present = {name: value for name, value in optional.items() if value}
@@ -82,19 +83,20 @@ def build_provenance(policies: Iterable[str], spec: Any = None) -> dict[str, Any
     }
 
 
-def _read_data_files(
-    sources: Mapping[str, str], definitions: Iterable[Any], spec: Mapping[str, Any]
-) -> dict[str, bytes]:
-    """Return the content of each data file that the user's classes and functions read."""
-    if not sources:
-        return {}
-    from capray.sweep.data_files import find_data_files  # Reading results does not need it.
+def _describe_user_files(
+    code: Mapping[str, str], definitions: list[Any], spec: Mapping[str, Any]
+) -> dict[str, Any]:
+    """Return the manifest's fields for the files behind the classes and functions `definitions`."""
+    # Code that was typed at Python's prompt has no source.
+    lacks_code = not code and any(it.__module__.partition(".")[0] != "capray" for it in definitions)
+    if not code and not spec.get("files"):
+        return {HAS_UNKNOWN_INPUTS: lacks_code}
+    from capray.sweep.shared_files import choose_shared_files  # Reading results does not need it.
 
     # The function around a local definition may run the sweep and name its output.
-    names = [it.__qualname__ for it in definitions if "<locals>" not in it.__qualname__]
-    entry_names = {"STUDY", *(name.partition(".")[0] for name in names)}
-    files = find_data_files(sources, entry_names, spec)
-    return {name: path.read_bytes() for name, path in files.items()}
+    names = {it.__qualname__.rpartition("<locals>.")[2].partition(".")[0] for it in definitions}
+    sources, has_unknown_inputs = choose_shared_files(code, {"STUDY", *names}, spec)
+    return {"sources": sources, HAS_UNKNOWN_INPUTS: has_unknown_inputs or lacks_code}
 
 
 @cache
@@ -131,7 +133,7 @@ def custom_policy_source_files(policy: str) -> dict[str, str]:
 
 
 def changed_sources(there: Mapping[str, str], now: Mapping[str, str]) -> list[str]:
-    """Return the user's source files that have changed since a sweep's results were stored.
+    """Return the user's source files whose digests differ from those of stored results.
 
     `there` maps file names to their stored digests, and `now` to their current digests. Earlier
     versions of capray did not store the code from the user's main script. If `there` lacks that
@@ -147,32 +149,35 @@ def changed_sources(there: Mapping[str, str], now: Mapping[str, str]) -> list[st
         name
         for name in names
         # Version 0.6.0 also stored capray's files, if the user's module was in a clone of capray.
-        if not name.startswith("capray/") and _has_changed(name, there.get(name, ""), now)
+        if not name.startswith("capray/") and there.get(name) != now.get(name)
     )
 
 
-def _has_changed(name: str, stored_digest: str, now: Mapping[str, str]) -> bool:
-    if stored_digest.startswith(DATA_PREFIX) and not now.get(name, "").startswith(DATA_PREFIX):
-        from capray.sweep.data_files import locate_user_file
+def rows_to_rerun_before_resuming(
+    manifest: Manifest, rows: Iterable[Row], wanted: Manifest | None = None
+) -> Iterable[Row]:
+    """Choose the stored trials to rerun as a check before the sweep of `wanted` resumes.
 
-        # The file was not found among the data files this time, but a stored trial has read it.
-        path = locate_user_file(name)
-        return path is None or code_digest(path.read_bytes()) != stored_digest
-    return now.get(name) != stored_digest
-
-
-def rows_to_rerun_before_resuming(manifest: Manifest, rows: Iterable[Row]) -> Iterable[Row]:
-    """Choose the stored trials to rerun as a check before changed capray code resumes a sweep.
-
-    One trial per configuration is usually enough. If a bug in a metric or a database model has been
-    fixed since the rows were stored, all rows are returned, because such a fix may change only one
-    trial in a hundred.
+    One trial per configuration is usually enough. A file whose digest the stored `manifest` lacks
+    may matter at only one point, so every point is then checked. If a bug in a metric or a database
+    model has been fixed since the rows were stored, all rows are returned, because such a fix may
+    change only one trial in a hundred.
     """
     is_current = (
         manifest.get(METRICS_REVISION, 0) >= REVISION
         and manifest.get(MODELS_REVISION, 0) >= REVISION_OF_MODELS
     )
-    return cheapest_trial_per_configuration(rows) if is_current else rows
+    if not is_current:
+        return rows
+    if wanted and _may_read_file_without_digest(manifest, wanted):
+        return _cheapest_trial_per_group(rows, ("policy", "label", "nodes", "duration"))
+    return cheapest_trial_per_configuration(rows)
+
+
+def _may_read_file_without_digest(stored: Manifest, wanted: Manifest) -> bool:
+    new = digest_sources(wanted.get("sources", {})).items() - stored.get("sources", {}).items()
+    has_new_data = any(digest.startswith(DATA_PREFIX) for _, digest in new)
+    return has_new_data or any(it.get(HAS_UNKNOWN_INPUTS) for it in (stored, wanted))
 
 
 def cheapest_trial_per_configuration(rows: Iterable[Row]) -> list[Row]:
@@ -182,12 +187,15 @@ def cheapest_trial_per_configuration(rows: Iterable[Row]) -> list[Row]:
     partition. One trial per policy would not be enough, because two configurations of one policy
     can run different code, for example different client libraries.
     """
-    chosen: dict[tuple[str, str], Row] = {}
+    return _cheapest_trial_per_group(rows, ("policy", "label"))
+
+
+def _cheapest_trial_per_group(rows: Iterable[Row], columns: tuple[str, ...]) -> list[Row]:
+    chosen: dict[tuple[str, ...], Row] = {}
     for row in rows:
-        configuration = str(row.get("policy")), str(row.get("label"))
-        if configuration not in chosen or _rerun_cost(row) < _rerun_cost(chosen[configuration]):
-            chosen[configuration] = row
-    return [chosen[configuration] for configuration in sorted(chosen)]
+        group = tuple(str(row.get(column)) for column in columns)
+        chosen[group] = min(chosen.get(group, row), row, key=_rerun_cost)
+    return [chosen[group] for group in sorted(chosen)]
 
 
 def _rerun_cost(row: Row) -> tuple[int, bool, int, str]:

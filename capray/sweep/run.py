@@ -11,6 +11,7 @@ For example, all partition topologies are the same at a duration of 0.
 
 from __future__ import annotations
 
+import re
 import time
 from collections.abc import Callable, Iterable
 from contextlib import ExitStack
@@ -23,6 +24,7 @@ import msgspec
 from capray.engines.engine import REAL, Engine, EngineConfig, make_engine_config
 from capray.engines.job_ledger import JobLedger
 from capray.engines.trial_jobs import FirstJob, Job, Outcome, Site, run_local
+from capray.engines.worker_bootstrap import MISSING_FILE_REMEDY
 from capray.errors import TrialFailure, TrialsFailed, invalid_value, spell_options_as
 from capray.measures.measure import find_column, measure
 from capray.plain_data import Row
@@ -68,6 +70,7 @@ if TYPE_CHECKING:
     from capray.real.engine import RealEngine
 
 TRACED_US = (300_000, 900_000)  # the traced time before and after the first fault starts
+MISSING_FILE_ERROR = re.compile("FileNotFoundError|ModuleNotFoundError|No such file")
 ARGUMENTS = {  # The argument of `run_sweep` that stands for each option of `capray sweep`.
     "--out": "directory",
     "--fresh": "fresh=True",
@@ -379,6 +382,7 @@ class _RunningSweep:
         self.total = 0
         self.has_run_trials = False  # whether there was any trial to run
         self.first_error = ""  # the last line of the first failed trial's error
+        self.has_worker_lacked_file = False
         self.stopping_values: dict[str, Any] = {}  # the stopping rule's metric, by trial key
         for row in LazyRows(results.trials_path, index) if sweep.until else ():
             self.store_stopping_rule_metric_value(row)
@@ -470,6 +474,8 @@ class _RunningSweep:
             # The trial has a preliminary row if only its second run has failed or disagreed.
             self.results.remove_rows(self.index, keys)
             self.record_failure(places, outcome)
+            if site.kind in ("tasks", "actors") and MISSING_FILE_ERROR.search(outcome):
+                self.has_worker_lacked_file = True
             return {}
         # The log comes first, so that a kill cannot leave a preliminary row that looks final.
         self.log.add(keys, site, scenario.nodes)
@@ -495,6 +501,7 @@ class _RunningSweep:
                 f"{self.failed} of {self.total} trials failed, the first with {self.first_error!r} "
                 f"({self.results.failures_path} has a command that replays each failure); "
                 f"the other {len(self.index)} trials are kept"
+                + (f". {MISSING_FILE_REMEDY}" if self.has_worker_lacked_file else "")
             )
 
     def finish(self, ended: Callable[[], None]) -> str:

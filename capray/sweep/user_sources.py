@@ -18,7 +18,7 @@ import io
 import sys
 import sysconfig
 import tokenize
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 from symtable import symtable
 from types import ModuleType
@@ -38,10 +38,41 @@ from capray.replica.user_modules import KEPT_MAIN, MAIN
 
 IGNORED_TOKENS = (tokenize.COMMENT, tokenize.NL, tokenize.ENCODING, tokenize.ENDMARKER)
 DATA_PREFIX = "data:"  # This marks the digest of a data file (`data_files.py`).
+MOST_STORED_BYTES = 1_000_000  # A larger data file gets only a digest, unless the sweep lists it.
 
 
-def code_digest(text: str | bytes) -> str:
+class UncopiedFile(NamedTuple):
+    """A file that the user's code needs, but of which the results get no copy."""
+
+    path: Path
+    digest: str = ""  # This is empty if the user has not chosen to share the file.
+    code: str | None = None  # The text of a module, or the statements taken from a script.
+
+
+Source = str | bytes | UncopiedFile  # A module is text, and a data file is bytes.
+
+
+def select_copied_sources(sources: Mapping[str, Source]) -> dict[str, str | bytes]:
+    """Return the content of the files that belong in the folder `sources/`, by file name."""
+    return {name: it for name, it in sources.items() if not isinstance(it, UncopiedFile)}
+
+
+def digest_sources(sources: Mapping[str, Source]) -> dict[str, str]:
+    """Return the digests that a manifest stores for `sources`, by file name."""
+    return {name: digest for name, source in sources.items() if (digest := code_digest(source))}
+
+
+def digest_data_file(path: Path) -> str:
+    """Return the `code_digest` of a data file without loading the file into memory."""
+    with path.open("rb") as file:
+        state = hashlib.file_digest(file, lambda: hashlib.blake2b(digest_size=8))
+    return DATA_PREFIX + state.hexdigest()
+
+
+def code_digest(text: Source) -> str:
     """Return a digest of Python code without comments and layout, or of a data file's bytes."""
+    if isinstance(text, UncopiedFile):
+        return text.digest
     if isinstance(text, bytes):
         return DATA_PREFIX + hashlib.blake2b(text, digest_size=8).hexdigest()
     try:

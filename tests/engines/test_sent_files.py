@@ -42,6 +42,7 @@ def project(tmp_path, monkeypatch):
     with monkeypatch.context() as patch:
         patch.setattr("capray.engines.user_files.loaded_user_modules", modules_of_project)
         patch.setattr(sent_files, "FILES_READ_BY_TRIALS", {})
+        patch.setattr(sent_files, "FILES_MATCHED_BY_STRINGS", {})
         patch.setattr(sent_files, "_upload", sent_files._Upload())
         patch.setattr(sent_files, "_identify_connection", lambda: ("node", "job"))
         patch.setattr(sent_files, "_is_ray_on_one_machine", lambda: False)
@@ -67,7 +68,8 @@ def goes_by_value(module="mydb.policy"):
 def test_packages_and_imported_modules_are_sent_without_hidden_files_or_results(project, capsys):
     assert connect() == SENT.keys()
     assert not goes_by_value()
-    assert not capsys.readouterr().err
+    [note] = capsys.readouterr().err.splitlines()
+    assert f"sent 6 of your files ({sum(map(len, SENT.values()))} bytes)" in note
 
 
 def test_a_package_that_is_the_working_directory_is_not_sent_whole(project, monkeypatch):

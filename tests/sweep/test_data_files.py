@@ -5,6 +5,7 @@ import subprocess
 import sys
 
 import pytest
+from support.git_project import track
 
 from capray.sweep.provenance import changed_sources
 
@@ -40,6 +41,7 @@ def main():
 SWEEP = """
 name = "data"
 seeds = 1
+files = ["mydb/at_import"]
 at = "500ms"
 after = "500ms"
 base = { workload = { rate = 2 }, final_reads = false }
@@ -60,6 +62,7 @@ def project(tmp_path):
     (tmp_path / "mydb/at_import").write_bytes(b"\xff\r\n")
     (tmp_path / "mydb/policy.py").write_text(POLICY)
     (tmp_path / "sweep.toml").write_text(SWEEP)
+    track(tmp_path, ".")
     return tmp_path
 
 
@@ -97,6 +100,7 @@ def test_a_new_data_file_stops_a_resumed_sweep_if_it_changes_a_result(project, r
     status, said = run_in_folder(project, *COMMAND)
     assert status == 2
     assert "give different results now" in said
+    track(project, "mydb/off.txt")
     assert run_in_folder(project, *COMMAND, "--fresh")[0] == 0
     assert "mydb/off.txt" in stored_files(project)
     (project / "mydb/off.txt").unlink()
@@ -130,7 +134,7 @@ capray.run_sweep(sweep, "out", engine="local")
     (project / "mydb/policy.py").write_text(POLICY + start)
     subprocess.run([sys.executable, "-c", "import mydb.policy"], cwd=project, check=True)
     assert len((project / "out/trials.jsonl").read_text().splitlines()) == 1
-    assert "mydb/at_import" in stored_files(project)
+    assert "mydb/tables/2.json" in stored_files(project)
 
 
 def test_a_module_that_a_function_of_the_script_imports_is_stored(tmp_path):

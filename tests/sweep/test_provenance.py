@@ -9,9 +9,10 @@ from capray.errors import InputError
 from capray.scenario.toml_format import read_toml
 from capray.sweep import provenance
 from capray.sweep.grid import sweep_from_dict
-from capray.sweep.provenance import changed_sources, code_digest, custom_policy_source_files
+from capray.sweep.provenance import changed_sources, custom_policy_source_files
 from capray.sweep.results import Results
 from capray.sweep.run import run_sweep
+from capray.sweep.user_sources import code_digest
 
 POLICY = """
 from capray.replica import Replica

@@ -12,8 +12,8 @@ from capray.scenario.links import inline_sample_files
 from capray.sweep.comparable_spec import describe_first_difference, without_display_fields
 from capray.sweep.extend_seeds import spec_with_larger_seed_count
 from capray.sweep.growth import describe_obstacle_to_growth
-from capray.sweep.provenance import changed_sources
-from capray.sweep.storage.manifest import SOURCES, Manifest, read_manifest, source_digests
+from capray.sweep.storage.changed_files import find_changed_files
+from capray.sweep.storage.manifest import SOURCES, Manifest, read_manifest
 from capray.sweep.storage.trials_file import stored_file
 from capray.sweep.user_sources import MAIN_FILE
 
@@ -26,7 +26,7 @@ def describe_why_sweep_cannot_resume(directory: Path, manifest: Manifest) -> str
     if not stored_file(directory / "trials.jsonl").exists() or not stored.get("capray"):
         return ""  # Without provenance, `ResultsWriter` reruns some trials to check them instead.
     stored_sources = stored.get(SOURCES, {})
-    changed = changed_sources(stored_sources, source_digests(manifest))
+    changed = find_changed_files(directory, stored, manifest.get(SOURCES, {}))
     if stored["spec"].get("variants") != _as_json(manifest["spec"].get("variants")):
         # A further configuration can bring files that no stored trial has used.
         changed = [name for name in changed if name in stored_sources]
@@ -53,6 +53,8 @@ def describe_spec_change(stored: Manifest, wanted: Manifest, may_grow: bool = Fa
     # Older manifests refer to sample files, whereas new manifests contain the samples.
     old = _as_json(inline_sample_files(stored["spec"]))
     new = _as_json(wanted["spec"])
+    for spec in (old, new):
+        spec.pop("files", None)  # The list changes no trial, and the files have their own digests.
     if "models_revision" not in stored:
         # That release never extended a trial. Its rows are all rerun, which shows if that matters.
         old.pop("until_settled", None)
