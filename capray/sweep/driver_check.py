@@ -159,7 +159,8 @@ class DriverCheck:
     def _has_user_code(self, scenario: Scenario) -> bool:
         has_user_fault = any(fault.kind not in KINDS for fault in scenario.faults)
         has_user_policy = scenario.policy_class.__module__.partition(".")[0] != "capray"
-        return self.has_user_metrics or has_user_fault or has_user_policy
+        has_user_library = any(":" in group.library for group in scenario.clients)
+        return self.has_user_metrics or has_user_fault or has_user_policy or has_user_library
 
 
 def _has_run_on_cluster(site: Site) -> bool:

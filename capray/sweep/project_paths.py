@@ -79,7 +79,7 @@ class ProjectPaths:
 
         Raises InputError for an entry that is missing or leads out of the project.
         """
-        files = {}
+        files: dict[str, Path] = {}
         for entry in entries:
             name = Path(entry)
             if name.anchor or not name.parts or ".." in name.parts:

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import hashlib
 import sys
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
@@ -22,6 +22,7 @@ from capray.measures.measure import downgrade_row
 from capray.plain_data import Row
 from capray.replica.user_modules import MAIN
 from capray.scenario.faults import load_user_fault_kind
+from capray.scenario.remote_clients import ClientGroup, library_of
 from capray.scenario.scenario import Scenario
 from capray.sweep.study_registry import import_study_module
 from capray.sweep.user_measures import load_user_measure
@@ -60,7 +61,9 @@ def build_provenance(policies: Iterable[str], spec: Any = None) -> dict[str, Any
     classes = [Scenario(policy=name).policy_class for name in sorted(set(policies))]
     definitions: list[Any] = list(classes)
     definitions += map(load_user_measure, fields.get("measures", ()))
-    definitions += map(load_user_fault_kind, sorted(_custom_fault_kinds(spec)))
+    definitions += map(load_user_fault_kind, sorted(_custom_names(spec, "faults", "kind")))
+    libraries = sorted(_custom_names(spec, "clients", "library"))
+    definitions += [library_of(ClientGroup(library=name), "") for name in libraries]
     sources = extract_definitions_from_main_script(
         [definition.__qualname__ for definition in definitions if definition.__module__ == MAIN]
     )
@@ -111,15 +114,20 @@ def capray_source_digest() -> str:
     return state.hexdigest()
 
 
-def _custom_fault_kinds(spec: Any) -> set[str]:
-    """Return the custom fault kinds (`module:Class`) that occur anywhere in a specification."""
-    if isinstance(spec, (list, tuple)):
-        return {kind for item in spec for kind in _custom_fault_kinds(item)}
-    if not isinstance(spec, Mapping):
-        return set()
-    named = [fault.get("kind") for fault in spec.get("faults", ()) if isinstance(fault, Mapping)]
-    custom = {kind for kind in named if kind and ":" in kind}
-    return custom | _custom_fault_kinds(list(spec.values()))
+def _custom_names(spec: Any, tables: str, field: str) -> set[str]:
+    """Return each `module:Class` in the `field` of `tables`, anywhere in a specification."""
+
+    def search(value: Any, is_in_table: bool) -> Iterator[str]:
+        if isinstance(value, (list, tuple)):
+            for item in value:
+                yield from search(item, is_in_table)
+        elif isinstance(value, Mapping):
+            if is_in_table and ":" in str(value.get(field)):
+                yield value[field]
+            for name, item in value.items():
+                yield from search(item, name == tables)
+
+    return set(search(spec, False))
 
 
 def custom_policy_source_files(policy: str) -> dict[str, str]:

@@ -528,7 +528,7 @@ class _RunningSweep:
         `places` identifies the grid points that share the trial, and each of them gets a line.
         """
         for place in places:
-            replay = replay_command(self.manifest, place)
+            replay = replay_command(self.manifest, place, self.results.path)
             self.results.append_failure({**place, "error": str(failure), "replay": replay})
         self.failed += len(places)
         self.first_error = self.first_error or failure.reason

@@ -15,7 +15,7 @@ from pathlib import Path
 
 from capray.engines.user_files import is_readable_file
 from capray.sweep.project_paths import ProjectPaths
-from capray.sweep.provenance import HAS_UNKNOWN_INPUTS, changed_sources
+from capray.sweep.provenance import HAS_UNKNOWN_INPUTS, capray_source_digest, changed_sources
 from capray.sweep.storage.manifest import SOURCES, Manifest
 from capray.sweep.user_sources import Source, UncopiedFile, code_digest, digest_sources
 
@@ -30,8 +30,11 @@ def find_changed_files(
     digests = stored.get(SOURCES, {})
 
     def has_changed(name: str) -> bool:
-        if name not in digests:  # Git may have ignored this module when the results were stored.
-            return not stored.get(HAS_UNKNOWN_INPUTS)
+        if name not in digests:  # Git or an earlier release may have kept this module out.
+            return (
+                not stored.get(HAS_UNKNOWN_INPUTS)
+                and stored.get("capray") == capray_source_digest()
+            )
         content = _read_current_content(name, current.get(name))
         return content is None or not _is_equivalent(
             content, digests[name], directory / SOURCES / name
