@@ -6,7 +6,7 @@ from collections.abc import Mapping
 
 from capray.report.figures.static.headline_dots import GAP, NARROW, WIDE, DotsDrawing
 from capray.report.prose.headline import format_partition_duration, headline
-from capray.report.summary_by_database import GROUPS, PartitionSummary
+from capray.report.summary_by_database import HEADINGS, PartitionSummary
 from capray.theme import LIGHT
 
 FEW = 4  # configurations on the first screen of a phone
@@ -64,7 +64,7 @@ def draw_narrow(cut: PartitionSummary, colours: Mapping[str, str]) -> tuple[str,
     first = list(cut.stores)
     if len(first) > FEW:
         first = []
-        for heading in GROUPS:
+        for heading in HEADINGS:
             members = [store for store in cut.stores if store.group == heading]
             leaders = {store.policy: store for store in reversed(members)}.values()
             first += sorted(members, key=lambda store: store not in leaders)[: FEW // 2]

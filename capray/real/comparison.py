@@ -11,7 +11,8 @@ from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
-from capray.measures.measure import censoring_of, definition_of, measure
+from capray.measures.findings import unit_of
+from capray.measures.measure import censoring_of, measure
 from capray.real.agreement import NEVER, judge_agreement
 from capray.real.database_lookup import registered_databases
 from capray.real.struck_nodes import faults_as_they_struck
@@ -110,8 +111,7 @@ def simulate_rows(scenario: Scenario, first_seed: int) -> list[dict[str, Any]]:
 
 def is_fraction(column: str) -> bool:
     """Return whether a result column holds a fraction between 0 and 1."""
-    definition = definition_of(column)
-    return definition is not None and definition.how == "share"
+    return unit_of(column) == "share"
 
 
 def precision_of(column: str, scenario: Scenario) -> float:

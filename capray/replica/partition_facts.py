@@ -42,7 +42,10 @@ def always(_: PartitionFacts) -> bool:
 
 
 # The explanations that several databases share.
-BOTH_SIDES_WRITE: Explanation = (always, "both sides accept writes and merge them later")
+BOTH_SIDES_WRITE: Explanation = (
+    lambda it: it.smaller >= ALL,
+    "both sides accept writes and merge them later",
+)
 SPLIT_BRAIN: Explanation = (
     lambda it: it.lost > 0,
     "split brain: the old primary's writes are lost",

@@ -9,6 +9,8 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from capray.measures.conditions import NO_VERSIONS, why_loss_is_unknown
+from capray.measures.definition import Anomaly
+from capray.measures.findings import findings_of, is_linearizable
 from capray.plain_data import Row
 from capray.policies.profiles import registered_profile
 
@@ -49,16 +51,12 @@ def explain_unknown_loss(metrics: Mapping[str, Any], policy: str) -> str:
 
 
 def overwrites_conflicting_writes(row: Row) -> bool:
-    """Return whether last-write-wins discarded acknowledged writes in a trial.
-
-    If the trial was linearizable including its final reads, no client could tell those writes from
-    writes that were overwritten in the ordinary way, so they do not count.
-    """
-    if row.get("linearizable") == "valid" and row.get("stale_reads_final") is not None:
-        return False
-    if (discarded := row.get("discarded_writes")) is not None:
-        return bool(discarded)
-    return bool(row.get("conflicts")) and _last_write_wins(row)  # Older results lack the count.
+    """Return whether a trial has the finding that last-write-wins discarded acknowledged writes."""
+    if row.get("discarded_writes") is None and row.get(
+        "conflicts"
+    ):  # Older results lack the count.
+        return _last_write_wins(row) and not is_linearizable(row)
+    return Anomaly.DISCARDED_WRITES in findings_of(row).anomalies
 
 
 def _last_write_wins(row: Row) -> bool:

@@ -15,6 +15,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from capray.measures.findings import findings_of
 from capray.plain_data import Row
 from capray.report.plot_series import (
     Estimate,
@@ -76,7 +77,7 @@ def estimate_cap_point(rows: Sequence[Row], before: bool = False) -> CapPoint | 
 def counterexamples(rows: Sequence[Row], deadline_us: int) -> list[str]:
     """Return the configurations whose results appear to contradict the CAP theorem.
 
-    Such a configuration was fully available and linearizable, without stale reads, in the trials of
+    Such a configuration was fully available and linearizable, without any anomaly, in the trials of
     one cluster size whose partition outlasted the clients' timeout. This can happen if the
     partition blocked no message that mattered.
     """
@@ -86,12 +87,13 @@ def counterexamples(rows: Sequence[Row], deadline_us: int) -> list[str]:
     places = {
         key: point
         for key, trials in rows_by_configuration.items()
-        if (point := estimate_cap_point(trials))
+        if not any(findings_of(row).anomalies for row in trials)
+        and (point := estimate_cap_point(trials))
     }
     return [
         f"{name} ({nodes} nodes)"
         for (name, nodes), point in places.items()
-        if point.filled and point.x.mean == point.y.mean == 1
+        if point.filled and point.y.mean == 1
     ]
 
 

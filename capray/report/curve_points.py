@@ -17,7 +17,7 @@ from collections.abc import Sequence
 from statistics import median
 from typing import NamedTuple
 
-from capray.measures.measure import definition_of
+from capray.measures.findings import unit_of
 from capray.plain_data import Row
 from capray.report.outcomes import has_distinct_outcomes
 from capray.report.plot_series import Estimate, estimate, history_only_column, measure_value
@@ -63,7 +63,5 @@ def summarize_point(rows: Sequence[Row], column: str) -> PointSummary:
     if all(isinstance(row.get(column), bool) for _, row in values):
         fraction, low, high, trials, _ = summarize([row[column] for _, row in values])
         return PointSummary(Estimate(fraction or 0.0, low, high, trials), values, 0, False)
-    definition = definition_of(column)
-    is_fraction = definition is not None and definition.how == "share" and column[-3:] != "_us"
-    is_distinct = has_distinct_outcomes([value for value, _ in values], is_fraction)
+    is_distinct = has_distinct_outcomes([value for value, _ in values], unit_of(column) == "share")
     return PointSummary(estimate(rows, column), values, 0, is_distinct)

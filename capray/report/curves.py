@@ -15,7 +15,7 @@ from statistics import fmean
 from typing import Any, NamedTuple
 
 from capray.errors import invalid_value
-from capray.measures.measure import definition_of
+from capray.measures.findings import unit_of
 from capray.plain_data import Row
 from capray.report.applicability import (
     has_remote_clients,
@@ -227,13 +227,7 @@ def metric_for(column: str) -> Metric:
     for metric in (AVAILABILITY, STALE_READS, LOST_WRITE_TIME, LOST_WRITES, ALL_LOST_WRITES):
         if metric.column == column:
             return metric
-    definition = definition_of(column)
-    if column.endswith("_us"):
-        how = "us"
-    elif definition is None:
-        how = "count"
-    else:
-        how = definition.how
+    how = unit_of(column)
     units = {"us": "seconds", "share": SHARE_UNITS.get(column.partition("_")[0], "")}
     if column.startswith("availability") and column.endswith(("_read", "_write")):
         units["share"] = f"% of {column.rpartition('_')[2]}s"

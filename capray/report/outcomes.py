@@ -12,6 +12,9 @@ from itertools import pairwise
 # Two groups of trials are distinct if the gap between them is wider than either group, and at least
 # `LEAST_GAP`. Fewer than `ENOUGH_TRIALS` trials often have such a gap by chance, so they need more.
 LEAST_GAP, LEAST_GAP_OF_FEW, ENOUGH_TRIALS = 0.05, 0.25, 6
+# How many times wider than either group the gap must be, by the number of trials. About 4% of the
+# samples from a normal distribution exceed these ratios, whatever its deviation is.
+GAP_RATIOS = {3: 43, 4: 7.4, 5: 3.7, 6: 2.5, 7: 1.9, 8: 1.55, 9: 1.35, 10: 1.15, 11: 1.05}
 
 
 def split_outcomes(shares: Sequence[float]) -> tuple[list[float], list[float]] | None:
@@ -26,7 +29,8 @@ def split_outcomes(shares: Sequence[float]) -> tuple[list[float], list[float]] |
     gap, index = max((b - a, i) for i, (a, b) in enumerate(pairwise(ordered), 1))
     lower, upper = ordered[:index], ordered[index:]
     least = LEAST_GAP if len(shares) >= ENOUGH_TRIALS else LEAST_GAP_OF_FEW
-    is_distinct = gap >= least and all(gap > group[-1] - group[0] for group in (lower, upper))
+    widest = max(group[-1] - group[0] for group in (lower, upper))
+    is_distinct = gap >= least and gap > GAP_RATIOS.get(len(shares), 1) * widest
     return (lower, upper) if is_distinct else None
 
 
@@ -34,5 +38,5 @@ def has_distinct_outcomes(values: Sequence[float], is_fraction: bool) -> bool:
     """Return whether trials form two groups. For counts and times, zero is a group of its own."""
     if is_fraction or not any(values):
         return split_outcomes(values) is not None
-    largest = max(values)
+    largest = max(map(abs, values))
     return not all(values) or split_outcomes([value / largest for value in values]) is not None

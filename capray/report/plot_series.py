@@ -16,6 +16,7 @@ from functools import cache
 from typing import TYPE_CHECKING, NamedTuple
 
 from capray.errors import duration_us, show_us
+from capray.measures.findings import is_needed_for_findings
 from capray.measures.measure import definition_of
 from capray.plain_data import Row
 from capray.sweep.stats import (
@@ -242,7 +243,10 @@ def expand_columns(columns: Iterable[str], row_columns: Iterable[str]) -> list[s
     more = (
         name
         for name in row_columns
-        if _ALWAYS_KEPT.search(name) or is_user_measure_column(name) or name.startswith(AXIS_PREFIX)
+        if _ALWAYS_KEPT.search(name)
+        or is_needed_for_findings(name)
+        or is_user_measure_column(name)
+        or name.startswith(AXIS_PREFIX)
     )
     return [variant for name in (*columns, *more) for variant in (name, _NARROWED.sub("", name))]
 

@@ -10,10 +10,12 @@ order is unknown, because it cannot prove the reads of a side stale while that s
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
 from capray.errors import duration_us
+from capray.measures.definition import Anomaly
+from capray.measures.findings import findings_of, is_linearizable
 from capray.plain_data import Row
 from capray.report.applicability import (
     explain_unknown_loss,
@@ -41,12 +43,10 @@ from capray.report.prose.unsettled_trials import (
     summarize_unsettled_trials,
 )
 from capray.sweep.anomalous_trials import (
-    Anomaly,
     HiddenTrials,
-    anomalies_of,
+    count_anomalies,
     find_hidden_trials,
     has_lost_writes,
-    has_stale_reads,
 )
 from capray.sweep.never_worked_text import NeverWorked, describe_failed_sweep, failed_kinds
 from capray.sweep.partition_side_sizes import puts_leader_in_minority, side_sizes
@@ -60,6 +60,7 @@ if TYPE_CHECKING:
 ALL = 0.95  # A side counts as available if at least this fraction of its requests succeeded.
 SEEN = 0.01  # A smaller fraction of stale reads, or difference between two, is negligible.
 MEMBERS = re.compile(r"availability_during_((?:n\d+)+)$")  # a side that is named by its nodes
+STALE_COLUMNS = ("stale_share_ordered_during", "stale_share_during")
 GROUPS = LOST, TWO, ONE, BOTH = (  # What a configuration gave up at one point of a sweep.
     "Lost acknowledged writes",
     "Served stale or inconsistent reads",
@@ -69,7 +70,9 @@ GROUPS = LOST, TWO, ONE, BOTH = (  # What a configuration gave up at one point o
 ELSEWHERE = "Inconsistent in other trials"
 UNCHECKED = "No anomaly found, linearizability unknown"
 NO_RESULT = "Did not work even without a fault"
-HEADINGS = (LOST, TWO, ELSEWHERE, ONE, BOTH, UNCHECKED, NO_RESULT)  # in figures and in the terminal
+GROUP_OF = {kind: TWO if kind.is_of_reads else kind.value.capitalize() for kind in Anomaly}
+# The headings of figures and of the terminal's table, in their order.
+HEADINGS = (*dict.fromkeys(GROUP_OF.values()), ELSEWHERE, ONE, BOTH, UNCHECKED, NO_RESULT)
 NONE_DID, THEOREM = "no configuration.", "The CAP theorem predicts this."
 
 
@@ -111,10 +114,9 @@ class DatabaseSummary(NamedTuple):
     the fraction of acknowledged writes that were lost, with the writes of all trials counted
     together. The other fractions, the durations and `lost_writes` are means over seeds.
 
-    `truth` is False if any trial was not linearizable or had stale reads or lost writes. Otherwise
-    it is True if trials were checked and every check succeeded, and None if no trial was checked or
-    a check was undecided. `why` explains the behaviour, and `broke` describes the faults other than
-    the partition.
+    `truth` is False if any trial had an anomaly. Otherwise it is True if trials were checked and
+    every check succeeded, and None if no trial was checked or a check was undecided. `why` explains
+    the behaviour, and `broke` describes the faults other than the partition.
     """
 
     label: str
@@ -158,6 +160,16 @@ class DatabaseSummary(NamedTuple):
     can_lose_more: bool = False  # Whether an unsettled trial could still have lost writes.
     can_discard_more: bool = False  # The same for the writes that last-write-wins discarded.
     can_lose_sooner: bool = False  # The same for a partition shorter than `first_loss_us`.
+    anomalies: Mapping[Anomaly, int] = {}  # The number of trials with each kind, worst first.
+    waited_for_heal: bool = False  # Whether requests succeeded only after the partition healed.
+    split: tuple[int, ...] = ()  # The planned sizes of the sides, even if `sides` combines them.
+
+    @property
+    def worst(self) -> Anomaly:
+        """The worst kind of anomaly of a configuration whose `truth` is False."""
+        # Programs for older releases build summaries without `anomalies`.
+        default = Anomaly.LOST_WRITES if self.lost or self.lost_writes else Anomaly.NOT_LINEARIZABLE
+        return next(iter(self.anomalies), default)
 
     @property
     def stale(self) -> float:
@@ -171,9 +183,9 @@ class DatabaseSummary(NamedTuple):
 
     @property
     def group(self) -> str:
-        """The entry of `GROUPS` that the numbers of this point fit."""
+        """The entry of `HEADINGS` that the numbers of this point fit."""
         if self.truth is False:
-            return LOST if self.lost or self.lost_writes else TWO
+            return GROUP_OF[self.worst]
         return BOTH if self.answers_all else ONE
 
     @property
@@ -223,6 +235,7 @@ class PartitionSummary(NamedTuple):
     unsettled_note: str = ""  # The count for the details, if no first loss needs that warning.
     hidden: HiddenTrials = HiddenTrials()  # The anomalous trials that `stores` does not show.
     never_worked: NeverWorked = NeverWorked()  # The clusters that failed before any fault.
+    is_shorter_than_timeout: bool = False
 
     @property
     def workload(self) -> str:
@@ -310,7 +323,7 @@ def summarize_partition(
     ]
     if any(row.get(f"{AXIS_PREFIX}label") for row in point_rows):
         configurations.sort(
-            key=lambda configuration: GROUPS.index(configuration.group)
+            key=lambda configuration: HEADINGS.index(configuration.group)
         )  # Swept values keep their order.
     else:
         configurations.sort(key=worst_first)
@@ -328,6 +341,7 @@ def summarize_partition(
         "" if may_hide_loss else summarize_unsettled_trials(rows),
         hidden,
         describe_failed_sweep(rows, names),
+        0 < lasted < deadline_us,
     )
 
 
@@ -341,14 +355,19 @@ def _shown_in_table(
     """
     at_point = set(map(id, point_rows))
     with_other_points = {row["label"] for row in rows if id(row) not in at_point}
+    worst = {
+        label: next(iter(count_anomalies([it for it in point_rows if it["label"] == label])), None)
+        for label in names_by_label(point_rows)
+    }
 
     def is_shown(row: Row, anomaly: Anomaly) -> bool:
         if id(row) not in at_point:
             return False
-        has_loss = any(_values([row], "lost_writes", "lost_writes_during"))
-        if anomaly is Anomaly.LOST_WRITES:
-            return has_loss
-        return has_loss or has_stale_reads(row) or row["label"] not in with_other_points
+        if anomaly.is_of_reads:
+            cells = ("lost_writes", "lost_writes_during", *STALE_COLUMNS)
+            return any(map(row.get, cells)) or row["label"] not in with_other_points
+        # The heading names the worst kind, and a footnote counts the discarded writes.
+        return anomaly in (worst[row["label"]], Anomaly.DISCARDED_WRITES)
 
     return is_shown
 
@@ -356,7 +375,9 @@ def _shown_in_table(
 def worst_first(store: DatabaseSummary) -> tuple[int, float, float, str]:
     """Return a key that sorts by group, then by lost writes or stale reads, then by availability."""
     anomalies = store.lost_writes or store.stale
-    return GROUPS.index(store.group), -anomalies, -store.answered, store.label
+    if store.group not in GROUPS:  # The other kinds of anomaly are measured in trials.
+        anomalies = store.anomalies[store.worst] / store.trials
+    return HEADINGS.index(store.group), -anomalies, -store.answered, store.label
 
 
 def summarize_each_size(
@@ -385,11 +406,11 @@ def durations_by_size(rows: Iterable[Row]) -> dict[int, list[str]]:
 def default_size_and_duration(manifest: Manifest, rows: Iterable[Row]) -> tuple[int, str]:
     """Return the cluster size and the partition duration that a sweep's report opens with.
 
-    The point has the sweep's worst outcome, which is a lost write or else any inconsistency. Among
-    such points, `pick_size_and_duration` decides. It is first applied to the planned grid, so that
-    the choice is stable while the sweep runs.
+    The point has the sweep's worst kind of anomaly. Among such points, `pick_size_and_duration`
+    decides. It is first applied to the planned grid, so that the choice is stable while the sweep
+    runs.
     """
-    by_severity: dict[tuple[bool, bool], dict[tuple[int, str], float]] = {}
+    by_severity: dict[int, dict[tuple[int, str], float]] = {}
     for row in rows:
         places = by_severity.setdefault(_severity(row), {})
         places[row["nodes"], row["duration"]] = float(row.get("duration_us") or 0)
@@ -408,9 +429,10 @@ def default_size_and_duration(manifest: Manifest, rows: Iterable[Row]) -> tuple[
     return pick_size_and_duration([(nodes, length, us) for (nodes, length), us in worst.items()])
 
 
-def _severity(row: Row) -> tuple[bool, bool]:
-    """Return whether a trial lost a write, and whether it was inconsistent in any way."""
-    return has_lost_writes(row), bool(anomalies_of(row))
+def _severity(row: Row) -> int:
+    """Return a number that is higher for a trial with a worse anomaly, and 0 for one without."""
+    worst = findings_of(row).worst
+    return len(HEADINGS) - HEADINGS.index(GROUP_OF[worst]) if worst else 0
 
 
 # ---- one configuration ---------------------------------------------------------------------------
@@ -419,31 +441,24 @@ def list_linearizability_verdicts(rows: Sequence[Row]) -> list[str]:
     verdicts = []
     for row in rows:
         verdict = row.get("linearizable")
-        has_reads = row.get("operations_read") != 0 or row.get("stale_reads_final") is not None
-        if verdict and (has_reads or verdict != "valid"):
+        if verdict and (verdict != "valid" or is_linearizable(row)):
             verdicts.append(verdict)
     return verdicts
 
 
 def _summarize_configuration(rows: Sequence[Row], name: str) -> DatabaseSummary:
     """Summarize the trials of one configuration at one cluster size and one partition duration."""
-    old = _first_estimate(rows, "stale_share_ordered_during", "stale_share_during")
+    old = _first_estimate(rows, *STALE_COLUMNS)
     verdicts = list_linearizability_verdicts(rows)
     before = _mean(rows, "availability_before")
     old_before = _mean(rows, "stale_share_ordered_before", "stale_share_before") or 0.0
     lost = _lost_of_acknowledged(rows)
     whole = 1.0 if before is None else before
     lost_writes = _mean(rows, "lost_writes", "lost_writes_during") or 0.0
-    # A log has no verdict, but it can still have lost records or stale reads.
-    wrong = "invalid" in verdicts or lost or (old and old.mean) or lost_writes
-    if wrong:
-        truth = False
-    elif set(verdicts) == {"valid"}:
-        truth = True
-    else:
-        truth = None
+    anomalies = count_anomalies(rows)
+    is_decided = bool(anomalies) or set(verdicts) == {"valid"}
     sides = tuple(_side(rows, side, machines, old) for side, machines in _sides(rows))
-    stale_shares = _values(rows, "stale_share_ordered_during", "stale_share_during")
+    stale_shares = _values(rows, *STALE_COLUMNS)
     lost_counts = _values(rows, "lost_writes", "lost_writes_during")
     lost_times_us = _values(rows, "lost_write_time_us")
     if not stale_reads_apply(rows):
@@ -461,8 +476,7 @@ def _summarize_configuration(rows: Sequence[Row], name: str) -> DatabaseSummary:
         before=OutcomeShares(whole, whole * old_before),
         old=old,
         lost=lost,
-        truth=truth,
-        why=_explain(rows, sides, truth, lost) if len(sides) > 1 else "",
+        truth=not anomalies if is_decided else None,
         broke=str(rows[0].get(BROKE, "")),
         lost_writes=lost_writes,
         has_remote_clients=has_remote_clients(rows[0]),
@@ -482,10 +496,13 @@ def _summarize_configuration(rows: Sequence[Row], name: str) -> DatabaseSummary:
         discarded_counts=_values(rows, "discarded_writes"),
         availabilities=_values(rows, "availability_during"),
         never_worked=any(map(failed_kinds, rows)),
-        has_any_stale_read=any(map(_has_any_stale_read, rows)),
+        has_any_stale_read=any(Anomaly.STALE_READS in findings_of(row).anomalies for row in rows),
         why_loss_is_unknown=explain_unknown_loss(rows[0], policy) if is_loss_unknown else "",
+        anomalies=anomalies,
+        waited_for_heal=any(row.get("waited_for_heal") for row in rows),
+        split=_planned_split(rows[0]),
     )
-    return _add_caveats(configuration, rows)
+    return _add_caveats(configuration._replace(why=_explain(rows, configuration)), rows)
 
 
 def _add_caveats(configuration: DatabaseSummary, rows: Sequence[Row]) -> DatabaseSummary:
@@ -497,9 +514,8 @@ def _add_caveats(configuration: DatabaseSummary, rows: Sequence[Row]) -> Databas
     )
 
 
-def _has_any_stale_read(row: Row) -> bool:
-    columns = ("stale_share_ordered", "stale_share", "stale_reads_final")
-    return has_stale_reads(row) or any(row.get(column) for column in columns)
+def _planned_split(row: Row) -> tuple[int, ...]:
+    return tuple(side_sizes(str(row["shape"]), int(row["nodes"]), row.get(ZONES, 0)))
 
 
 def _describe_omitted_trials(configuration: DatabaseSummary) -> tuple[tuple[str, str], ...]:
@@ -528,18 +544,24 @@ def _is_leader_in_minority(rows: Sequence[Row]) -> bool | None:
     return None if _mean(rows, "no_leader_us") is None else False
 
 
-def _explain(
-    rows: Sequence[Row], sides: Sequence[SideSummary], truth: bool | None, lost: float
-) -> str:
-    """Return a short explanation of a configuration's behaviour during the partition, or ""."""
+def _explain(rows: Sequence[Row], configuration: DatabaseSummary) -> str:
+    """Return a short explanation of a configuration's behaviour during the partition, or "".
+
+    The profiles explain only the lost writes, stale reads and unavailability of that period.
+    """
+    sides = configuration.sides
+    has_anomaly = configuration.lost or configuration.stale
+    is_partly_available = configuration.answered and not configuration.answers_all
+    if len(sides) < 2 or configuration.never_worked or not (has_anomaly or is_partly_available):
+        return ""
     # A side with a replica of every key can serve all keys at some level, or no key at any level.
     limits = [_mean(rows, f"allowed_availability_{kind}") or 1.0 for kind in ("read", "write")]
     facts = PartitionFacts(
-        truth=truth,
+        truth=False if configuration.stale else configuration.truth or None,
         smaller=sides[0].answered or 0.0,
         reads=sides[-1].reads.answered,
         copies_apart=max(limits) < 1 and bool(sides[0].answered),
-        lost=lost,
+        lost=configuration.lost,
         no_leader_us=_mean(rows, "no_leader_us") or 0.0,
         oldest_us=_mean(rows, "staleness_max_ordered_us") or 0.0,
     )
@@ -572,7 +594,7 @@ def _sides(rows: Sequence[Row]) -> list[tuple[str, int]]:
     no side has its own columns.
     """
     nodes = int(rows[0]["nodes"])
-    sizes = side_sizes(str(rows[0]["shape"]), nodes, rows[0].get(ZONES, 0))
+    sizes = _planned_split(rows[0])
     if not rows[0]["duration_us"] or not sizes or has_remote_clients(rows[0]):
         return [("", nodes)]
     if _mean(rows, "availability_during_minority") is not None:

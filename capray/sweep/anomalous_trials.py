@@ -2,20 +2,21 @@
 
 A table shows one point of a sweep, and a figure shows a few metrics. Each summary therefore passes
 all its rows to `find_hidden_trials`, with a function that says which anomalies it shows. If the
-summary shows nothing of a configuration's anomaly, that configuration gets a sentence and a command
-that replays one trial. The other anomalous trials are only counted, so that the summary stays short.
+summary shows neither a configuration's anomaly nor a worse one, that configuration gets a sentence
+and a command that replays one trial. The other anomalous trials are only counted, so that the
+summary stays short.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping, Sequence
-from enum import Enum
+from collections import Counter
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
+from capray.measures.definition import Anomaly
+from capray.measures.findings import findings_of
 from capray.plain_data import Row
 from capray.record.stored_records import is_real
-from capray.replica.user_modules import MAIN
-from capray.sweep.storage.manifest import SOURCES
 from capray.sweep.trial_replay import replay_command, scenario_toml
 from capray.theme import bracket_qualifier, format_count, format_duration, join_names, with_article
 
@@ -23,14 +24,6 @@ if TYPE_CHECKING:
     from capray.sweep.storage.manifest import Manifest
 
 MOST_NAMED = 3  # Further configurations get no sentence of their own.
-
-
-class Anomaly(Enum):
-    """What went wrong in a trial, with the worst first. The value is a predicate."""
-
-    LOST_WRITES = "lost acknowledged writes"
-    NOT_LINEARIZABLE = "was not linearizable"
-    STALE_READS = "served stale reads"
 
 
 class Replay(NamedTuple):
@@ -55,28 +48,27 @@ class HiddenTrials(NamedTuple):
 
 
 def has_lost_writes(row: Row) -> bool:
-    """Return whether a trial lost an acknowledged write.
-
-    If the replicas' final state is unknown, the history alone may still prove a loss.
-    """
-    if row.get("lost_writes") is not None:
-        return bool(row["lost_writes"])
-    return bool(row.get("lost_writes_during") or row.get("lost_writes_provable"))
-
-
-def has_stale_reads(row: Row) -> bool:
-    """Return whether a read was stale during a trial's faults."""
-    return bool(row.get("stale_share_ordered_during") or row.get("stale_share_during"))
+    """Return whether a trial lost an acknowledged write."""
+    return Anomaly.LOST_WRITES in findings_of(row).anomalies
 
 
 def anomalies_of(row: Row) -> list[Anomaly]:
-    """Return a trial's anomalies. Stale reads count only if the verdict does not cover them."""
-    anomalies = [Anomaly.LOST_WRITES] if has_lost_writes(row) else []
-    if row.get("linearizable") == "invalid":
-        anomalies.append(Anomaly.NOT_LINEARIZABLE)
-    elif has_stale_reads(row):
-        anomalies.append(Anomaly.STALE_READS)
-    return anomalies
+    """Return the kinds of anomaly under which a summary counts a trial, worst first.
+
+    The list ends with the first anomaly of reads, because the later kinds are other views of it.
+    """
+    kinds = []
+    for kind in findings_of(row).anomalies:
+        kinds.append(kind)
+        if kind.is_of_reads:
+            break
+    return kinds
+
+
+def count_anomalies(rows: Sequence[Row]) -> dict[Anomaly, int]:
+    """Return the number of trials with each kind of anomaly that occurred, worst first."""
+    counts = Counter(kind for row in rows for kind in anomalies_of(row))
+    return {kind: counts[kind] for kind in Anomaly if counts[kind]}
 
 
 def find_hidden_trials(
@@ -95,70 +87,113 @@ def find_hidden_trials(
     hidden: dict[str, list[Anomaly]] = {}
     partly_shown: dict[str, list[Anomaly]] = {}
     for label, own in trials.items():
-        cases = [(anomaly, is_shown(row, anomaly)) for row in own for anomaly in anomalies_of(row)]
-        shown = {anomaly for anomaly, is_visible in cases if is_visible}
-        if Anomaly.NOT_LINEARIZABLE in shown:
-            shown.add(Anomaly.STALE_READS)
-        for anomaly in (it for it in Anomaly if (it, False) in cases):
-            (partly_shown if anomaly in shown else hidden).setdefault(label, []).append(anomaly)
+        cases = {(anomaly, is_shown(row, anomaly)) for row in own for anomaly in anomalies_of(row)}
+        target = hidden
+        for anomaly in Anomaly:
+            if (anomaly, True) in cases:
+                target = partly_shown
+            if (anomaly, False) in cases:
+                target.setdefault(label, []).append(anomaly)
 
     def describe(label: str, anomalies: Sequence[Anomaly]) -> str:
         return _describe_configuration(bracket_qualifier(names[label]), anomalies, trials[label])
 
-    labels = sorted(hidden, key=lambda label: Anomaly.LOST_WRITES not in hidden[label])
+    labels = sorted(hidden, key=lambda label: list(Anomaly).index(hidden[label][0]))
     # Counting a single further configuration would be no shorter than naming it.
     named = labels if len(labels) <= MOST_NAMED + 1 else labels[:MOST_NAMED]
     findings = [describe(label, hidden[label]) for label in named]
     if others := labels[len(named) :]:
         subject = f"{len(others):,} other configurations"
         own = [row for label in others for row in trials[label]]
-        findings.append(f"Of the {len(own):,} trials of {subject}, {_count_anomalies(own)}.")
-    replays = []
-    for label in named:
-        example = next(row for row in trials[label] if hidden[label][0] in anomalies_of(row))
-        if manifest and (replay := _build_replay(manifest, example, names[label])):
-            replays.append(replay)
+        findings.append(f"Of the {len(own):,} trials of {subject}, {_describe_trials(own)}.")
+    replays = (
+        _list_replays(manifest, trials, names, {it: hidden[it][0] for it in named})
+        if manifest
+        else ()
+    )
     if len(partly_shown) > MOST_NAMED:
-        counts = f"Of the sweep's {len(rows):,} trials, {_count_anomalies(rows)}."
+        counts = f"Of the sweep's {len(rows):,} trials, {_describe_trials(rows)}."
     else:
         counts = " ".join(describe(label, own) for label, own in partly_shown.items())
     return HiddenTrials(tuple(findings), tuple(replays), counts, hidden)
 
 
-def _count_trials(rows: Sequence[Row], anomaly: Anomaly) -> int:
-    return sum(anomaly in anomalies_of(row) for row in rows)
+def _list_replays(
+    manifest: Manifest,
+    trials: Mapping[str, Sequence[Row]],
+    names: Mapping[str, str],
+    findings: Mapping[str, Anomaly],
+) -> Iterator[Replay]:
+    """Yield a command for each label's finding, unless last-write-wins caused it by design.
+
+    A custom policy's loss gets a command even if the summary shows it, because only the output of a
+    single trial says whether the policy had reported those writes.
+    """
+    lossy = [label for label, own in trials.items() if any(map(_is_loss_of_custom_policy, own))]
+    losses = dict.fromkeys(lossy[:MOST_NAMED], Anomaly.LOST_WRITES)
+    for label, anomaly in {**findings, **losses}.items():
+        if anomaly is Anomaly.DISCARDED_WRITES:
+            continue
+        name = bracket_qualifier(names[label])
+        trial = (
+            f"such a trial of {name}"
+            if label in findings
+            else f"a trial in which {name} lost writes"
+        )
+        example = next(row for row in trials[label] if anomaly in anomalies_of(row))
+        if replay := _build_replay(manifest, example, trial):
+            yield replay
+
+
+def _is_loss_of_custom_policy(row: Row) -> bool:
+    policy = str(row.get("policy"))
+    return ":" in policy and not policy.startswith("capray.") and has_lost_writes(row)
 
 
 def _format_trial_count(rows: Sequence[Row], anomaly: Anomaly) -> str:
-    """Return the number of trials with an anomaly, as a lower bound if others had not settled."""
-    is_open = any(row.get("unsettled_loss") and not has_lost_writes(row) for row in rows)
-    bound = "at least " if is_open and anomaly is Anomaly.LOST_WRITES else ""
-    return f"{bound}{_count_trials(rows, anomaly):,}"
+    """Return the number of trials with an anomaly, as a lower bound if others may hide a loss."""
+    is_open = anomaly is Anomaly.LOST_WRITES and any(
+        anomaly in findings_of(row).unchecked for row in rows
+    )
+    return f"{'at least ' if is_open else ''}{count_anomalies(rows)[anomaly]:,}"
 
 
 def _describe_configuration(name: str, anomalies: Sequence[Anomaly], rows: Sequence[Row]) -> str:
     """Return a sentence such as `CP was not linearizable in 4 of its 18 trials.`"""
-    if len(rows) == 1:
-        return f"{name} {join_names([it.value for it in anomalies])} in its only trial."
-    first, *others = (f"{it.value} in {_format_trial_count(rows, it)}" for it in anomalies)
-    clauses = [f"{first} of its {len(rows):,} trials", *others]
-    return f"{name} {', and '.join(clauses)}."
+    worst, *others = anomalies
+    trials = f"{_format_trial_count(rows, worst)} of its {len(rows):,} trials"
+    sentence = f"{name} {worst.value} in {trials if len(rows) > 1 else 'its only trial'}"
+    if others:
+        sentence += f", and {describe_other_anomalies(others)}"
+    if len(others) == 1 and len(rows) > 1:
+        sentence += f" in {_format_trial_count(rows, others[0])}"
+    return f"{sentence}."
 
 
-def _count_anomalies(rows: Sequence[Row]) -> str:
+def describe_other_anomalies(kinds: Sequence[Anomaly]) -> str:
+    """Return a predicate that counts the kinds after the worst, or names the only such kind."""
+    return kinds[0].value if len(kinds) == 1 else f"had {len(kinds)} other kinds of anomaly"
+
+
+def _describe_trials(rows: Sequence[Row]) -> str:
     """Return a clause such as `2 lost acknowledged writes and 6 were not linearizable`."""
-    counts = {anomaly: _count_trials(rows, anomaly) for anomaly in Anomaly}
-    return join_names(
-        [
-            f"{_format_trial_count(rows, anomaly)} "
-            f"{anomaly.value if count == 1 else anomaly.value.replace('was', 'were')}"
-            for anomaly, count in counts.items()
-            if count
-        ]
-    )
+    counts = count_anomalies(rows)
+    named = list(counts) if len(counts) <= MOST_NAMED else list(counts)[:1]
+    clauses = [
+        f"{_format_trial_count(rows, kind)} {describe_anomaly(kind, counts[kind])}"
+        for kind in named
+    ]
+    if others := sum(any(kind not in named for kind in anomalies_of(row)) for row in rows):
+        clauses.append(f"{others:,} had other anomalies")
+    return join_names(clauses)
 
 
-def _build_replay(manifest: Manifest, row: Row, name: str) -> Replay | None:
+def describe_anomaly(kind: Anomaly, subjects: int) -> str:
+    """Return a kind's predicate in the singular or the plural."""
+    return kind.value if subjects == 1 else kind.value.replace("was", "were")
+
+
+def _build_replay(manifest: Manifest, row: Row, trial: str) -> Replay | None:
     """Return the command for a simulated trial of a sweep, or None for any other trial."""
     if "key" in row:  # A report may have added the partition's topology to the label.
         row = row | {"label": row["key"].rsplit("|", 3)[0]}
@@ -167,10 +202,4 @@ def _build_replay(manifest: Manifest, row: Row, name: str) -> Replay | None:
     place = format_count(row["nodes"], "node")
     if row["duration_us"]:
         place += " with " + with_article(f"{format_duration(row['duration_us'])} partition")
-    introduction = f"To replay such a trial of {bracket_qualifier(name)}, on {place}, run"
-    command = replay_command(manifest, row)
-    if str(row.get("policy")).startswith(f"{MAIN}:"):
-        return Replay(
-            f"{introduction} this in the results directory:", f"PYTHONPATH={SOURCES} {command}"
-        )
-    return Replay(f"{introduction}:", command)
+    return Replay(f"To replay {trial}, on {place}, run:", replay_command(manifest, row))

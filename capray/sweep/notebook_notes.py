@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator
 from html import escape
 from typing import TYPE_CHECKING
 
+from capray.measures.findings import is_needed_for_findings
 from capray.sweep.anomalous_trials import Replay, find_hidden_trials
 from capray.sweep.never_worked_text import describe_failed_sweep
 from capray.sweep.storage.rows import LazyRows
@@ -13,9 +14,15 @@ from capray.sweep.storage.rows import LazyRows
 if TYPE_CHECKING:
     from capray.sweep.storage.manifest import Manifest
 
-READ_COLUMNS = (  # the prefixes of the columns that the notes need in memory
-    *("label", "policy", "nodes", "duration", "seed", "linearizable", "lost_writes"),
-    *("stale_share", "availability_before", "never_worked", "unsettled_loss"),
+# The prefixes of the columns that the notes need in memory, besides those of the findings.
+READ_COLUMNS = (
+    "label",
+    "policy",
+    "nodes",
+    "duration",
+    "seed",
+    "availability_before",
+    "never_worked",
 )
 
 
@@ -43,4 +50,4 @@ def render_replays(replays: Iterable[Replay]) -> str:
 
 
 def _choose_columns(names: Iterable[str]) -> Iterator[str]:
-    return (name for name in names if name.startswith(READ_COLUMNS))
+    return (name for name in names if name.startswith(READ_COLUMNS) or is_needed_for_findings(name))

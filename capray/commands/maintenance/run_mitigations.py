@@ -24,6 +24,7 @@ from capray.atomic_write import replace_file
 from capray.commands.support.narrate_story import narrate_story, simulate_in_process
 from capray.errors import InputError, duration_us, invalid_value
 from capray.measures.consistency.list_anomalous_operations import LOST, OLD
+from capray.measures.findings import unit_of
 from capray.measures.inputs.phases import is_ok
 from capray.measures.measure import find_column, measure
 from capray.measures.story_expectations import MeasuredRecord, judge
@@ -135,7 +136,7 @@ def describe_watched_outcome(watch: str, narration: NarratedStory, seen: Measure
         if value is None:
             return "never"
         return format_duration(value) if value else "0 s"
-    return percent(value) if "availability" in column or "share" in column else f"{value or 0:,}"
+    return percent(value) if unit_of(column) == "share" else f"{value or 0:,}"
 
 
 def summarize_response(line: StoryLine) -> str:

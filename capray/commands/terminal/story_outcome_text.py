@@ -12,9 +12,11 @@ from collections.abc import Iterator, Sequence
 
 from capray.measures.applications import bank_anomalies
 from capray.measures.applications.locks import find_lock_holds, overlapping_holds
+from capray.measures.findings import findings_of
 from capray.measures.inputs.phases import is_ok
 from capray.measures.inputs.transaction_ledger import BUSY
 from capray.measures.inputs.trial_data import LOCKS
+from capray.measures.measure import measure
 from capray.measures.story_expectations import UNSENT
 from capray.play.animation.anomalies import TrialAnomalies
 from capray.play.animation.remote_clients import without_lock_notifications
@@ -26,7 +28,7 @@ from capray.report.prose.trial_violation import describe_trial_violation, name_n
 from capray.theme import format_duration, join_names
 
 REJECTED, TIMED_OUT, UNKNOWN = "rejected", "timed out", "outcome unknown"
-TIMEOUT_ERRORS = (None, "timeout", "client_timeout", "connect-timeout", UNSENT)
+TIMEOUT_ERRORS = ("timeout", "client_timeout", "connect-timeout", UNSENT)
 CONFLICTING_WRITES = "two conflicting writes were acknowledged"
 # For each anomaly of the bank workload, its description for a size of 1 and for a larger size.
 BANK_ANOMALIES = {
@@ -54,9 +56,16 @@ def classify_failure(operation: Operation) -> str:
     The outcome is unknown after an error that does not rule out the write, such as MongoDB's write
     concern error or a connection reset.
     """
-    if operation.error in TIMEOUT_ERRORS:
+    if operation.error in TIMEOUT_ERRORS or (
+        operation.error is None and not _has_timely_response(operation)
+    ):
         return TIMED_OUT
     return REJECTED if operation.type == "fail" else UNKNOWN
+
+
+def _has_timely_response(operation: Operation) -> bool:
+    complete, deadline = operation.complete, operation.deadline
+    return complete is not None and (deadline is None or complete < deadline)
 
 
 def describe_failure(operation: Operation) -> str:
@@ -66,7 +75,7 @@ def describe_failure(operation: Operation) -> str:
         return f"{kind} (connecting)"
     if operation.f == "read" and operation.error == READ_ONLY:
         return f"{kind} (no primary is reachable)"  # The driver sends its reads to the primary too.
-    return kind if kind == TIMED_OUT else f"{kind} ({operation.error})"
+    return kind if kind == TIMED_OUT or not operation.error else f"{kind} ({operation.error})"
 
 
 def describe_violation(record: Record, anomalies: TrialAnomalies, verdict: Verdict) -> str:
@@ -120,6 +129,8 @@ def summarize_verdict(
         return "Undecided: the linearizability checker could not reach a verdict."
     if HARMLESS_ANOMALY in verdict.reach:
         opening = HARMLESS_ANOMALY
+    elif worst := findings_of(measure(record)).worst:
+        opening = f"The database {worst.value}."
     elif status == "valid":
         opening = "The history is linearizable."
     else:

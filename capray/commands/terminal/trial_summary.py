@@ -86,7 +86,9 @@ def print_trial_summary(
         _whole(console, answer, record, scenario)
         return
     trial = summarize_trial(
-        record, FaultDetails() if scenario is None else extract_fault_details(scenario, record)
+        record,
+        FaultDetails() if scenario is None else extract_fault_details(scenario, record),
+        answer["measurement"],
     )
     name = _display_name(record, scenario)
     notes = [] if scenario is None else fault_notes(scenario, record)
@@ -134,7 +136,8 @@ def _whole(
         fault_details = (
             FaultDetails() if scenario is None else extract_fault_details(scenario, record)
         )
-        trial, name = summarize_trial(record, fault_details), _display_name(record, scenario)
+        trial = summarize_trial(record, fault_details, answer["measurement"])
+        name = _display_name(record, scenario)
         outcome = describe_trial_outcome(trial, name, record, bool(describe_disk_stalls(scenario)))
         console.print(outcome, style="bold", markup=False)
         for label, text in list_verdicts(trial, record, answer["measurement"]):

@@ -290,6 +290,10 @@ def _explain_untested_partition(record: Record, names: Sequence[str]) -> str:
         if silent:
             where = join_names([names[node] for node in silent], "or")
             return f"Nobody asked at {where} while the network was cut."
+    for cut in whole:
+        ends = [op.complete or 0 for op in record.history if _is_during(op, cut)]
+        if cut.until is not None and max(ends) >= cut.until:
+            return "Some answers came only after the cut had healed."
     if whole:
         return "No answer had to cross the cut."
     return "Some links between the sides still worked." if cuts else ""

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from capray.display_table import DisplayTable, TableCell, TableRow
+from capray.measures.findings import unit_of
 from capray.measures.measure import censoring_of
 from capray.plain_data import Row
 from capray.record.record import Record
@@ -55,7 +56,7 @@ def write_run(
     of a failure.
     """
     name, record = trial
-    summary = summarize_trial(record, fault_details)
+    summary = summarize_trial(record, fault_details, row)
     outcome = make_units_nonbreaking(
         describe_trial_outcome(summary, name, record, bool(fault_details.stalls))
     )
@@ -95,7 +96,7 @@ def _measures(row: Row) -> str:
             continue
         shown = str(value)
         if isinstance(value, (int, float)) and not isinstance(value, bool):
-            shown = show_value(value, "us" if column.endswith("_us") else definition.how)
+            shown = show_value(value, unit_of(column))
         meaning = definition.text if definition.measure != previous_metric else ""
         lines.append((TableCell(html=f"<code>{escape(column)}</code>"), shown, meaning))
         previous_metric = definition.measure

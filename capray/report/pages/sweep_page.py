@@ -17,7 +17,6 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 
-from capray.measures.conditions import LOWER_BOUND
 from capray.plain_data import Row
 from capray.record.record import Record
 from capray.report.cap_points import LARGEST
@@ -90,9 +89,15 @@ from capray.sweep.storage.rows import LazyRows
 from capray.theme import database_name
 
 DRAWN_FROM = (  # the columns that are kept in memory, besides those of `expand_columns`
-    *("key", "policy", "record", "duration_us", "fault_touched_nothing", "linearizable"),
-    *("real_server", "machine_busy", "lost_writes_provable", "stale_reads_final"),
-    *("transfers_lost", "unavailable_writes", LOWER_BOUND),
+    *(
+        "key",
+        "policy",
+        "record",
+        "duration_us",
+        "fault_touched_nothing",
+        "real_server",
+        "machine_busy",
+    ),
     *("never_worked_read", "never_worked_write", "waited_for_heal", "waited_for_heal_minority"),
     *UNSETTLED_COLUMNS,
     *COORDINATES,

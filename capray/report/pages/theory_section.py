@@ -20,7 +20,7 @@ NOT_TESTED = """
 <p class=check>These trials do not test the CAP theorem, because no partition lasted longer than the
 clients' timeout.</p>"""
 HOLDS = """
-<p class=check>No configuration stayed both available and linearizable. This covers {groups}
+<p class=check>No configuration was both 100% available and linearizable. This covers {groups}
 combinations of configuration and cluster size, in {trials} trials whose partition lasted longer
 than the clients' timeout.</p>"""
 BROKEN = """

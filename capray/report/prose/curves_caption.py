@@ -6,6 +6,8 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 from typing import TYPE_CHECKING
 
 from capray.errors import InputError
+from capray.measures.definition import Anomaly
+from capray.measures.findings import anomaly_kind_of
 from capray.plain_data import Row
 from capray.policies.profiles import registered_profile
 from capray.report.curve_axes import CurveAxis, line_label, point_of
@@ -26,7 +28,7 @@ from capray.report.prose.unsettled_trials import (
     describe_unsettled_trials,
     may_hide_first_loss,
 )
-from capray.sweep.anomalous_trials import Anomaly, find_hidden_trials
+from capray.sweep.anomalous_trials import find_hidden_trials
 from capray.sweep.never_worked_text import describe_failed_sweep
 from capray.sweep.partition_side_sizes import describe_zones, side_sizes
 from capray.theme import format_count, join_names
@@ -79,10 +81,13 @@ def _describe_hidden_trials(
     if OF_RESULT in rows[0]:  # A comparison has a verdict of its own for each anomaly.
         return []
     drawn_ids = set(map(id, drawn))
+    kinds = {column: anomaly_kind_of(column) for column in columns}
 
     def is_shown(row: Row, anomaly: Anomaly) -> bool:
-        signs = ("lost_write",) if anomaly is Anomaly.LOST_WRITES else ("lost_write", "stale")
-        evidence = (measure_value(row, column) for column in columns if column.startswith(signs))
+        signs = {anomaly}
+        if anomaly.is_of_reads or anomaly is Anomaly.DISCARDED_WRITES:
+            signs |= {Anomaly.LOST_WRITES, Anomaly.STALE_READS}
+        evidence = (measure_value(row, column) for column, kind in kinds.items() if kind in signs)
         return id(row) in drawn_ids and any(evidence)
 
     hidden = find_hidden_trials(rows, names_by_label(rows), is_shown)

@@ -10,6 +10,7 @@ import re
 from collections import Counter
 from collections.abc import Sequence
 
+from capray.measures.definition import Anomaly
 from capray.report.outcomes import has_distinct_outcomes
 from capray.report.prose.spread import format_range
 from capray.report.prose.sweep_faults import describe_partition
@@ -19,7 +20,6 @@ from capray.report.summary_by_database import (
     BOTH,
     ELSEWHERE,
     HEADINGS,
-    LOST,
     NO_RESULT,
     ONE,
     TWO,
@@ -57,12 +57,13 @@ def headline(cut: PartitionSummary, sizes: Sequence[PartitionSummary] = ()) -> t
     results = tuple(it for it in cut.stores if it.heading != NO_RESULT)
     finding, proof = _headline(cut._replace(stores=results)) if results else ("", "")
     if len(cut.stores) == 1:
-        proof = "\n".join(
+        at_other_sizes = (
             f"On {format_count(other.nodes, 'node')}: {_describe_outcome(configuration)}."
             for other in sizes
             for configuration in other.stores
             if other.nodes != cut.nodes and configuration.label == cut.stores[0].label
         )
+        proof = "\n".join(filter(None, (proof, *at_other_sizes)))
     lines = (*cut.never_worked, finding, proof, *cut.hidden.findings, cut.unsettled)
     bold, *others = map(_spell_out_bounds, filter(None, lines))
     return bold, "\n".join(others)
@@ -72,7 +73,11 @@ def describe_conditions(cut: PartitionSummary) -> str:
     """Return the faults as a phrase that follows "with": `2 of 5 nodes partitioned for 60 s`."""
     if not cut.length:
         return cut.broke or f"{format_count(cut.nodes, 'node')} and no faults"
-    what = describe_partition(() if _is_partial(cut) else cut.sides or (cut.nodes,), cut.nodes)
+    sides = cut.sides or (cut.nodes,)
+    splits = {configuration.split for configuration in cut.stores}
+    if len(sides) == 1 and len(splits) == 1:  # The results of remote clients have no sides.
+        sides = splits.pop() or sides
+    what = describe_partition(() if _is_partial(cut) else sides, cut.nodes)
     partition = f"{what} for {format_partition_duration(cut.length)}"
     return f"{partition}, and {cut.broke}" if cut.broke else partition
 
@@ -140,45 +145,50 @@ def _headline(summary: PartitionSummary) -> tuple[str, str]:
     configurations = summary.stores
     if len(configurations) == 1:
         outcome = _describe_outcome(configurations[0])
-        return f"{configurations[0].name}, with {describe_conditions(summary)}: {outcome}.", ""
+        sentence = f"{configurations[0].name}, with {describe_conditions(summary)}: {outcome}."
+        return sentence, _explain_short_partition(summary)
     if not summary.length:
         return _headline_without_partition(f"With {describe_conditions(summary)}, ", configurations)
     during = _describe_partition_period(summary)
     did_both = [it for it in configurations if _group_in_headline(it) == BOTH]
     if len(did_both) == len(configurations):
-        return _headline_where_all_did_both(during, configurations)
+        return _headline_where_all_did_both(during, configurations), _explain_short_partition(
+            summary
+        )
     members = ([it for it in configurations if _group_in_headline(it) == name] for name in HEADINGS)
     groups = list(filter(None, members))
     clauses = _contrast_groups(groups) if len(groups) > 1 else _contrast_members(configurations)
     listed = f"{', '.join(clauses[:-1])}, and {clauses[-1]}" if len(clauses) > 1 else clauses[0]
     if did_both:
-        return f"D{during[1:]}, {listed}.", _explain_consistent_and_available(did_both)
+        return f"D{during[1:]}, {listed}.", _explain_short_partition(summary)
     is_general = (
         summary.shows_theorem
         and len({configuration.policy for configuration in configurations}) > 1
     )
-    proof = [THEOREM, *_relate_groups_to_cap(configurations)] if is_general else []
+    proof = [THEOREM, *_relate_groups_to_cap(summary)] if is_general else []
     return f"D{during[1:]}, {listed}.", "\n".join(proof)
 
 
-def _relate_groups_to_cap(configurations: Sequence[DatabaseSummary]) -> list[str]:
+def _relate_groups_to_cap(summary: PartitionSummary) -> list[str]:
     """Return a line that says which groups correspond to CP and AP, if the headline counts groups.
 
     Giving up consistency does not make a configuration available, so the line names those that were.
     """
+    configurations = summary.stores
     if len(configurations) <= MOST_NAMED or all(it.heading != ONE for it in configurations):
         return []
     above = [it for it in configurations if HEADINGS.index(it.heading) < HEADINGS.index(ONE)]
     groups = "groups" if len({it.heading for it in above}) > 1 else "group"
     available = [bracket_qualifier(it.name) for it in above if it.answers_all]
     cp = "The group that stayed consistent corresponds to CP"
+    size = f" on {summary.nodes} nodes" if summary.other_sizes else ""
     if len(available) == len(above):
-        return [f"{cp}, and the {groups} above it to AP."]
+        return [f"{cp}, and the {groups} above it to AP{size}."]
     if len(available) > MOST_NAMED:
         available = [f"{len(available)} configurations"]
     subject = f"only {join_names(available)}" if available else "no configuration"
     ap = f"The {groups} above it gave up consistency like AP"
-    return [f"{cp}. {ap}, but {subject} stayed available on every side."]
+    return [f"{cp}. {ap}, but{size} {subject} stayed available on every side."]
 
 
 def _group_in_headline(configuration: DatabaseSummary) -> str:
@@ -224,7 +234,7 @@ def _contrast_members(configurations: Sequence[DatabaseSummary]) -> list[str]:
     worst = min(configurations, key=worst_first)
     best = max(configurations, key=worst_first)
     is_consistent = worst.truth is not False
-    if not is_consistent and _what_it_gave_up(worst) != _what_it_gave_up(best):
+    if not is_consistent and len(set(map(_what_it_gave_up, configurations))) > 1:
         if len(configurations) <= MOST_NAMED:
             return [
                 f"{configuration.name} {_what_it_gave_up(configuration)}"
@@ -247,11 +257,11 @@ def _contrast_members(configurations: Sequence[DatabaseSummary]) -> list[str]:
 
 def _shared(members: Sequence[DatabaseSummary]) -> str:
     """Return what all configurations of a group did, as a predicate."""
-    if members[0].group == LOST:
-        return "lost acknowledged writes"
     if members[0].group == TWO:
         is_stale = all(configuration.stale for configuration in members)
         return "served stale reads" if is_stale else "served stale or inconsistent reads"
+    if members[0].truth is False:
+        return members[0].worst.value
     if members[0].heading == ELSEWHERE:
         return _verdict(members)
     if members[0].group == BOTH:
@@ -273,6 +283,8 @@ def _what_it_gave_up(configuration: DatabaseSummary) -> str:
     """Return the worst result of one configuration with its number, as a predicate."""
     if configuration.lost_writes:
         return f"lost {_count_lost_writes(configuration)}{_qualify_loss(configuration)}"
+    if _has_no_column(configuration):
+        return f"{configuration.worst.value} in {_count_worst_trials(configuration)}"
     if configuration.stale:
         return f"served {_describe_stale_reads(configuration, 'stale reads')}"
     if configuration.group == BOTH:
@@ -294,6 +306,23 @@ def _what_it_gave_up(configuration: DatabaseSummary) -> str:
     if configuration.heading == ELSEWHERE:
         return f"was {share}{where} and {_verdict([configuration])}"
     return f"{_verdict([configuration])} but was {share}{where}"
+
+
+def _has_no_column(configuration: DatabaseSummary) -> bool:
+    """Return whether a configuration has a worst anomaly for which the table has no number."""
+    if not configuration.anomalies or configuration.lost_writes:
+        return False
+    worst = configuration.worst
+    return worst is not Anomaly.NOT_LINEARIZABLE and not (worst.is_of_reads and configuration.stale)
+
+
+def _count_worst_trials(configuration: DatabaseSummary) -> str:
+    count = configuration.anomalies[configuration.worst]
+    return (
+        f"{count:,} of {configuration.trials:,} trials"
+        if configuration.trials > 1
+        else "the only trial"
+    )
 
 
 def _count_lost_writes(configuration: DatabaseSummary) -> str:
@@ -330,23 +359,23 @@ def _describe_stale_reads(configuration: DatabaseSummary, words: str) -> str:
     return phrase
 
 
-def _headline_where_all_did_both(
-    during: str, configurations: Sequence[DatabaseSummary]
-) -> tuple[str, str]:
-    """Return the headline and its explanation if no configuration gave anything up."""
+def _headline_where_all_did_both(during: str, configurations: Sequence[DatabaseSummary]) -> str:
+    """Return the headline if no configuration gave anything up."""
     if _are_linearizable(configurations):
-        sentence = f"Every configuration stayed both available and linearizable {during}."
-    else:
-        sentence = f"Every configuration stayed available and showed no anomaly {during}."
-    return sentence, _explain_consistent_and_available(configurations)
+        return f"Every configuration stayed both available and linearizable {during}."
+    return f"Every configuration stayed available and showed no anomaly {during}."
 
 
-def _explain_consistent_and_available(configurations: Sequence[DatabaseSummary]) -> str:
-    """Say why the CAP theorem allowed these configurations to stay available and linearizable."""
-    names = join_names([configuration.name for configuration in configurations])
-    return (
-        f"{names}: the partition did not separate the clients from the replicas that they needed."
-    )
+def _explain_short_partition(summary: PartitionSummary) -> str:
+    """Say if a partition that cost a configuration nothing was too short to test the theorem."""
+    unharmed = [it for it in summary.stores if it.group == BOTH]
+    if not unharmed or summary.forced or not summary.length:
+        return ""
+    relation = "shorter than" if summary.is_shorter_than_timeout else "no longer than"
+    sentence = f"The partition was {relation} the clients' timeout"
+    if any(it.waited_for_heal for it in unharmed):
+        return f"{sentence}, and some requests succeeded only after it had healed."
+    return f"{sentence}, so it does not test the CAP theorem."
 
 
 def _headline_without_partition(
@@ -395,7 +424,7 @@ def _describe_outcome(configuration: DatabaseSummary) -> str:
 
 def _list_anomalies(configuration: DatabaseSummary) -> list[str]:
     """Return a clause for each kind of anomaly, the worst first."""
-    clauses = []
+    clauses = [f"it {_what_it_gave_up(configuration)}"] if _has_no_column(configuration) else []
     if configuration.lost_writes:
         verb = "was" if round(configuration.lost_writes) <= 1 else "were"
         details = _qualify_loss(configuration, with_rpo=True)

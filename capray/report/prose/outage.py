@@ -70,7 +70,11 @@ def describe_outage(
     text = _describe_where(main, where)
     if main.ended and main.is_idle:
         text = f"at most {text} ({describe_idle_gap(kind)})"
-    elif main.ended and _led_anew(record, middle_us, main.until):
+    elif (
+        main.ended
+        and _led_anew(record, middle_us, main.until)
+        and not _outlasts_fault(record, main)
+    ):
         text += ", ended by a failover"
     # The clients of a side that lost writes saw no outage, and the loss has a line of its own.
     losers = {seen.history[position].node for position in seen.lost}
@@ -108,6 +112,13 @@ def _name_side(record: Record, fault: FaultWindow, side: Collection[int]) -> str
 
 def _name_nodes(side: Collection[int]) -> str:
     return f"{'nodes' if len(side) > 1 else 'node'} {','.join(map(str, sorted(side)))}"
+
+
+def _outlasts_fault(record: Record, outage: Outage) -> bool:
+    """Return whether a node or a link returned during an outage, and so may have ended it."""
+    ends = [until for since, until in map(span_of, record.faults) if since < until]
+    ends += [begins for _, begins, _ in record.whole]
+    return any(outage.since < end <= outage.until for end in ends)
 
 
 def _led_anew(record: Record, since: int, until: int) -> bool:

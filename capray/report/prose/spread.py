@@ -61,7 +61,9 @@ def explain_inconsistency_without_stale_reads(stores: Sequence[DatabaseSummary])
     unexplained = [it for it in stores if it.group == TWO and not it.stale]
     if outside := [it for it in unexplained if it.has_any_stale_read]:
         yield f"{_list_names(outside)} served stale reads only before or after the partition."
-    if others := [it for it in unexplained if not it.has_any_stale_read]:
+    if others := [
+        it for it in unexplained if not it.has_any_stale_read and it.linearizable < it.checked
+    ]:
         yield (
             f"{_list_names(others)} violated linearizability without a stale read, as when a read "
             "returns an unacknowledged write that a later read misses."

@@ -10,6 +10,7 @@ from typing import Any
 
 from capray.measures.conditions import is_lower_bound
 from capray.measures.consistency.list_anomalous_operations import LOST
+from capray.measures.definition import Anomaly
 from capray.measures.inputs.phases import FaultTimeline
 from capray.measures.inputs.trial_data import trial_data_of
 from capray.measures.service import never_worked
@@ -28,6 +29,7 @@ from capray.report.prose.trial_faults import (
 from capray.report.prose.trial_violation import describe_trial_violation
 from capray.report.request_tallies import OutcomeRow, tally_requests
 from capray.scenario.fault_kinds import kind_named
+from capray.sweep.anomalous_trials import describe_other_anomalies
 from capray.sweep.never_worked_text import describe_failed_trial
 from capray.theme import format_count, format_duration, percent, with_article
 
@@ -75,8 +77,9 @@ def _describe_requests(trial: TrialSummary, name: str, record: Record, has_stall
         main = tally_requests("", [it for it in trial.requests if it.at >= began])
     elif not main.requests:  # The fault was instantaneous, or nearly so.
         main = after if after.requests else before
-    if not main.requests:
-        return f"{name} received no requests {when}."
+    worst = trial.unmarked_anomaly
+    if not main.requests:  # The operations on locks do not count as requests.
+        return f"{name} {worst.value}." if worst else f"{name} received no requests {when}."
     served = trial.running if trial.running and is_crash else main
     where = " at the running nodes" if served.requests < main.requests else ""
     succeeded = f"{percent(served.share)} of requests{where} succeeded"
@@ -90,16 +93,20 @@ def _describe_requests(trial: TrialSummary, name: str, record: Record, has_stall
         return (
             f"{name} lost {lost} of the {acknowledged} that it acknowledged {when}.{outage}{rest}"
         )
-    if main.wrong:
-        return f"{name} {_describe_anomaly(main)} {when}, and {succeeded}.{outage}"
-    for row, period in (
+    opening = f"{succeeded[0].upper()}{succeeded[1:]} {when}"
+    if worst and not trial.harm:
+        return f"{name} {worst.value}. {opening}.{outage}"
+    periods = (
+        (main, ""),
         (after, "afterwards"),
         (trial.rows.main, "meanwhile"),
         (before, "before that"),
-    ):
-        if row.wrong:
-            opening = f"{succeeded[0].upper()}{succeeded[1:]} {when}"
-            return f"{opening}, but {name} {_describe_anomaly(row)} {period}.{outage}"
+    )
+    row, period = max(periods, key=lambda it: (it[0].lost > 0, it[0].unread > 0, it[0].stale > 0))
+    if row.wrong and period:
+        return f"{opening}, but {name} {_describe_anomaly(row)} {period}.{outage}"
+    if row.wrong:
+        return f"{name} {_describe_anomaly(row)} {when}, and {succeeded}.{outage}"
     if trial.harm:
         return f"{name} broke an invariant {when}: {trial.harm}.{outage}"
     if trial.truth is False:
@@ -180,9 +187,17 @@ def list_verdicts(trial: TrialSummary, record: Record, measurement: Measurement)
         at_least = f"at least {format_count(provable or 0, 'write')}, as the final reads show"
         unknown = f"unknown, because {explain_unknown_loss(measurement, record.policy)}"
         yield "Data loss", at_least if provable else unknown
-    if discarded := measurement.get("discarded_writes") or measurement.get("never_visible_writes"):
+    discarded = measurement.get("discarded_writes") or measurement.get("never_visible_writes")
+    if discarded and Anomaly.DISCARDED_WRITES in trial.anomalies:
         writes = format_count(discarded, "acknowledged write")
         yield "Discarded", f"{writes}, by last-write-wins (not counted as lost)"
+    others = [
+        it
+        for it in trial.anomalies[1:]
+        if not it.is_of_reads and it is not Anomaly.DISCARDED_WRITES
+    ]
+    if others:
+        yield "Anomalies", f"the database also {describe_other_anomalies(others)}"
     if both := describe_writes_on_both_sides(record):
         yield "Both sides", both
 
@@ -204,7 +219,7 @@ def _judge_consistency(trial: TrialSummary, record: Record, status: str | None) 
         )
     elif status == "invalid":
         yield "Linearizable", f"no: {describe_trial_violation(record)}"
-    elif trial.truth is False and not (status or trial.wrong or trial.harm):
+    elif trial.truth is False and not (status or trial.wrong or trial.harm or trial.anomalies):
         yield "Consistent", f"no: {describe_trial_violation(record)}"
     elif status or trial.truth is None:
         reason = "the check did not finish" if status else "no checker covers these operations"

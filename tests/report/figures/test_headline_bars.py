@@ -87,7 +87,7 @@ def test_losses_are_drawn_as_the_rpo_unless_a_trial_lacks_it() -> None:
     [
         ({}, "0 s"),
         ({"lost_writes": 1}, "&lt;1 s"),
-        (CASSANDRA | {"discarded_writes": 40}, "overwritten"),
+        (CASSANDRA | {"discarded_writes": 40, "linearizable": "invalid"}, "overwritten"),
         (CASSANDRA | {"real_server": "Cassandra 5"}, "not measured"),
     ],
 )
@@ -108,8 +108,14 @@ def test_the_rpo_is_zero_only_if_no_write_is_missing(trial: dict[str, Any], cell
             ("n/a", "not measured", "yes"),
         ),
         ([CASSANDRA | {"real_server": "Cassandra 5"}], ("0%", "not measured", "yes")),
-        ([CASSANDRA | {"discarded_writes": 40}], ("0%", "40 overwritten", "yes")),
-        ([CASSANDRA | {"conflicts": 900}], ("0%", "some overwritten", "yes")),
+        (
+            [CASSANDRA | {"discarded_writes": 40, "linearizable": "invalid"}],
+            ("0%", "40 overwritten", "no"),
+        ),
+        (
+            [CASSANDRA | {"conflicts": 900, "linearizable": "invalid"}],
+            ("0%", "some overwritten", "no"),
+        ),
         ([{"lost_writes": count} for count in (0, 300, 320)], ("0%", "207", "yes")),
         ([{"lost_writes": count} for count in (0, 0, 45)], ("0%", "15", "yes")),
     ],

@@ -445,9 +445,9 @@ def test_staying_available_and_linearizable_in_a_partition_is_a_cap_counterexamp
     rows: list[dict[str, Any]],
 ) -> None:
     assert counterexamples(rows, S) == []
+    flawless = {column: 0 for column in ap(20, 0) if column.startswith(("stale", "lost"))}
     magic = [
-        {**ap(20, seed), "label": "magic", "linearizable": "valid", "stale_share_during": 0.0}
-        for seed in range(2)
+        ap(20, seed) | flawless | {"label": "magic", "linearizable": "valid"} for seed in range(2)
     ]
     assert counterexamples([*rows, *magic], S) == ["magic (5 nodes)"]
     assert counterexamples([*rows, {**magic[0], "linearizable": "invalid"}], S) == []

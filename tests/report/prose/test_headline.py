@@ -48,7 +48,6 @@ BOTH_DURING = "stayed both available and linearizable during a 20 s network part
 DURING = "During a 20 s network partition,"
 PREDICTED = "None stayed both available and linearizable, as the CAP theorem predicts."
 EAGER_LINE = "eager: 99% of requests succeeded, but 47% of reads were stale."
-NOT_SEPARATED = "the partition did not separate the clients from the replicas that they needed."
 
 
 @pytest.mark.parametrize(
@@ -92,13 +91,13 @@ NOT_SEPARATED = "the partition did not separate the clients from the replicas th
             [MAGIC, SLOW, EAGER],
             f"{DURING} eager served 47% stale reads, slow stayed linearizable but was only 50% "
             "available in the minority, and magic stayed linearizable and remained available.",
-            f"magic: {NOT_SEPARATED}",
+            "",
             id="one did both",
         ),
         pytest.param(
             [MAGIC, row("luck", 0.99, 1.0)],
             f"Every configuration {BOTH_DURING}.",
-            f"magic and luck: {NOT_SEPARATED}",
+            "",
             id="all did both",
         ),
         pytest.param(
@@ -252,7 +251,7 @@ def test_any_nonzero_stale_read_fraction_gets_a_stale_dot() -> None:
         (
             "patroni",
             {"no_leader_us": 33_800_000},
-            "no primary for 34 s, until the lease expires",
+            "no primary for 34 s",
         ),
         ("somebody's own", {}, ""),
     ],
@@ -345,7 +344,9 @@ def test_the_table_shows_means_with_ranges_also_for_distinct_outcomes() -> None:
 
 def test_the_table_gives_the_shortest_partition_that_lost_a_write() -> None:
     shorter = [
-        LOSER | {"duration": f"{seconds}s", "duration_us": seconds * S, "lost_writes_during": lost}
+        LOSER
+        | {"duration": f"{seconds}s", "duration_us": seconds * S, "lost_writes_during": lost}
+        | {"lost_write_time_us": lost * S}
         for seconds, lost in ((4, 0), (12, 3), (8, 1))
     ]
     text = table_of(LOSER, SLOW | {"lost_writes": 0}, SERVER, *shorter)
@@ -425,10 +426,11 @@ def test_a_report_opens_with_a_loss_that_occurred_without_a_partition() -> None:
     assert "4 acknowledged writes were lost" in build_sweep_overview(rows, {}).sentence
 
 
-@pytest.mark.parametrize("loss", [{"nodes": 9, "lost_writes": 2}, {"lost_writes_provable": 2}])
-def test_the_headline_names_a_loss_that_its_table_lacks(loss: dict[str, int]) -> None:
-    _, proof = headline(cut_of(LOSER, SLOW, SLOW | loss))
-    assert "slow lost acknowledged writes in 1 of its 2 trials." in proof.splitlines()
+def test_the_headline_names_a_loss_that_its_table_lacks() -> None:
+    _, proof = headline(cut_of(LOSER, SLOW, SLOW | {"nodes": 9, "lost_writes": 2}))
+    assert "slow lost acknowledged writes in at least 1 of its 2 trials." in proof.splitlines()
+    bold, _ = headline(cut_of(LOSER, SLOW, SLOW | {"lost_writes_provable": 2}))
+    assert "slow lost acknowledged writes in 1 of 2 trials." in bold
 
 
 def test_the_headline_separates_all_lost_writes_from_those_during_the_partition() -> None:
@@ -486,6 +488,6 @@ def test_remote_clients_are_summarized_together_because_sides_miss_failed_connec
     remote = MAGIC | {"availability_during": 0.7, "client_availability_during_app": 0.7}
     summary, _ = summarize_default_and_sizes([remote], {})
     assert headline(summary)[0] == (
-        "magic, with 5 nodes partitioned for 20 s: every trial was linearizable, but only 70% of "
+        "magic, with 2 of 5 nodes partitioned for 20 s: every trial was linearizable, but only 70% of "
         "requests succeeded."
     )

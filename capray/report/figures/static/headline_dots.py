@@ -21,7 +21,7 @@ from capray.report.prose.headline import (
 )
 from capray.report.summary_by_database import (
     BOTH,
-    GROUPS,
+    HEADINGS,
     NONE_DID,
     SEEN,
     THEOREM,
@@ -199,7 +199,7 @@ class DotsDrawing(Drawing):
         The headings of the groups range from "Lost acknowledged writes" to "Stayed available and
         consistent".
         """
-        for heading in GROUPS:
+        for heading in HEADINGS:
             members = [summary for summary in self.cut.stores if summary.group == heading]
             if members:
                 self.y += 22 if self.wide else 30
@@ -347,7 +347,7 @@ def _describe_anomaly(store: DatabaseSummary) -> tuple[str, str]:
         return f"{count} {'write' if count == '1' else 'writes'} lost", detail
     if store.stale:
         return f"{percent(store.stale)} stale reads", ""
-    return "not linearizable" if store.truth is False else "", ""
+    return "not linearizable" if store.linearizable < store.checked else "", ""
 
 
 def assign_dot_outcomes(served: OutcomeShares, dots: int) -> list[str]:

@@ -1,0 +1,78 @@
+"""A summary gives a cause or a distinction only if the trials show it."""
+
+from __future__ import annotations
+
+import random
+
+import pytest
+from support.headline_rows import EAGER, MAGIC, NEITHER, SERVER, SLOW, cut_of
+
+import capray
+from capray.commands.terminal.story_outcome_text import describe_failure
+from capray.replica import Replica
+from capray.report.outcomes import has_distinct_outcomes
+from capray.report.pages.sweep_page import summarize_default_and_sizes
+from capray.report.prose.headline import headline
+
+
+class Careless(Replica):
+    """Reject every read without an error text, and store only the first write."""
+
+    is_empty = True
+
+    def on_request(self, request):
+        if request.f == "write" and self.is_empty:
+            self.applied(request.key, request.value, (request.value,))
+            self.is_empty = False
+        self.reply(request.id, "ok" if request.f == "write" else "fail")
+
+
+def summarize(policy, duration, directory):
+    variants = [capray.Variant(label="mine", policy=policy)]
+    grids = [capray.Grid(nodes=[3], durations=[duration])]
+    sweep = capray.Sweep(
+        name="causes", variants=variants, grids=grids, seeds=1, at="1s", after="2s"
+    )
+    capray.run_sweep(sweep, directory, "local")
+    results = capray.Results(directory)
+    return summarize_default_and_sizes(results.ordered(), results.manifest())[0]
+
+
+@pytest.mark.extended
+def test_a_partition_that_requests_outlasted_is_called_short(tmp_path):
+    _, proof = headline(summarize("abd", "500ms", tmp_path))
+    assert "shorter than the clients' timeout, and some requests succeeded only after" in proof
+
+
+def test_a_configuration_that_gave_up_nothing_gets_no_cause():
+    summary = cut_of(MAGIC | {"policy": "abd"})
+    assert headline(summary)[1] == ""
+    assert summary.stores[0].why == ""
+
+
+@pytest.mark.extended
+def test_a_loss_of_a_custom_policy_gets_a_command_although_the_table_shows_it(tmp_path):
+    summary = summarize(Careless, "1s", tmp_path)
+    assert summary.stores[0].lost_writes
+    [replay] = summary.hidden.replays
+    assert "in which mine lost writes" in replay.introduction
+
+
+def test_a_rejection_without_an_error_text_is_no_timeout():
+    record = capray.simulate({"policy": Careless, "nodes": 1, "duration": "1s"}, seed=0)
+    assert {describe_failure(op) for op in record.history if op.f == "read"} == {"rejected"}
+
+
+def test_availability_on_every_side_is_claimed_for_one_cluster_size():
+    _, proof = headline(cut_of(EAGER, NEITHER, SERVER, SLOW, EAGER | {"nodes": 3}))
+    assert "on 5 nodes only eager stayed available" in proof
+
+
+@pytest.mark.repeats
+@pytest.mark.parametrize("trials", [6, 3, 4, 5, 7, 8, 9, 10, 11, 12, 20])
+def test_at_most_5_percent_of_normal_samples_have_distinct_outcomes(trials):
+    dice = random.Random(trials)
+    for deviation in (0.05, 10):
+        samples = [[dice.gauss(0.5, deviation) for _ in range(trials)] for _ in range(4000)]
+        for is_fraction in (True, False):
+            assert sum(has_distinct_outcomes(it, is_fraction) for it in samples) <= 200
