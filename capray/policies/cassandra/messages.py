@@ -8,6 +8,8 @@ request that TCP delivers seconds late after a partition therefore has no effect
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 import msgspec
 
 from capray.policies.common.lww_cells import ABSENT, Cell
@@ -116,11 +118,40 @@ class HintAck(Message, frozen=True):
 
 
 # ---- gossip --------------------------------------------------------------------------------------
+class PackedNumbers(msgspec.Struct, frozen=True, gc=False):
+    """Unsigned 32-bit numbers, which replace a tuple in large clusters (gossip_in_arrays.py)."""
+
+    data: bytes
+
+    def __len__(self) -> int:
+        return len(self.data) // 4
+
+    def __iter__(self) -> Iterator[int]:
+        return iter(memoryview(self.data).cast("I"))
+
+
+class PackedHeartbeats(msgspec.Struct, frozen=True, gc=False):
+    """Heartbeats as three columns of unsigned 32-bit numbers."""
+
+    endpoints: bytes
+    generations: bytes
+    versions: bytes
+
+    def __len__(self) -> int:
+        return len(self.endpoints) // 4
+
+    def __iter__(self) -> Iterator[Heartbeat]:
+        return zip(*map(PackedNumbers, (self.endpoints, self.generations, self.versions)))
+
+
+Heartbeats = tuple[Heartbeat, ...] | PackedHeartbeats
+
+
 class GossipSyn(Message, frozen=True):
     """The sender's newest generation and heartbeat version of every node (GOSSIP_DIGEST_SYN)."""
 
-    generations: tuple[int, ...]
-    versions: tuple[int, ...]
+    generations: tuple[int, ...] | PackedNumbers
+    versions: tuple[int, ...] | PackedNumbers
 
     @property
     def size(self) -> int:  # type: ignore[override]
@@ -134,8 +165,8 @@ class GossipAck(Message, frozen=True):
     lacks.
     """
 
-    states: tuple[Heartbeat, ...]
-    wanted: tuple[Heartbeat, ...]
+    states: Heartbeats
+    wanted: Heartbeats
     moves: Moves = ()
 
     @property
@@ -146,7 +177,7 @@ class GossipAck(Message, frozen=True):
 class GossipAck2(Message, frozen=True):
     """The heartbeats that a GossipAck requested (GOSSIP_DIGEST_ACK2)."""
 
-    states: tuple[Heartbeat, ...]
+    states: Heartbeats
     moves: Moves = ()
 
     @property

@@ -101,9 +101,7 @@ class Reads:
         self.tick_phase = below(settings.clock_tick_us)
         # peers that this process has not read yet
         self.unread = set(range(host.nodes)) if settings.first_read_latency_us else set()
-        self.distance = (
-            {n: host.distance(n) for n in range(host.nodes)} if self.snitch.nearest_first else {}
-        )
+        self.distance: dict[int, int] = {}  # This has only the replicas that were read so far.
         self.asks_all = settings.reads_sent_to == "all"
         self.always_speculates = settings.speculative_retry == "always"
         # The number of replicas that are asked for the full row. The others send a digest.
@@ -172,6 +170,10 @@ class Reads:
         if len(needs) == 1 and needs[0][0] != EVERY:
             candidates = tuple([n for n in candidates if host.dc_of[n] == needs[0][0]])
         enough = host.enough(needs, candidates)
+        if self.snitch.nearest_first:
+            for node in replicas:
+                if node not in self.distance:
+                    self.distance[node] = host.distance(node)
         ordered = self.snitch.order(now, replicas, self.distance) if enough else []
         if candidates is not replicas:
             ordered = [n for n in ordered if n in candidates]

@@ -37,10 +37,8 @@ def _describe_wait(host: Cassandra) -> str:
     if not (host.serves or host.drain.is_stopping):
         return "was still waiting for gossip to settle"
     silent_since = host.elapsed - SILENT_ROUNDS * gossiper.interval_us
-    for peer in gossiper.peers:
-        window = gossiper.windows[peer]
-        if gossiper.alive[peer] and window is not None and window.last < silent_since:
-            return f"was still waiting for the failure detector to mark node {peer} as down"
+    if silent := gossiper.find_silent_peers(silent_since):
+        return f"was still waiting for the failure detector to mark node {silent[0]} as down"
     for target in host.hints.targets():
         if gossiper.alive[target]:
             return f"still had hints to deliver to node {target}"

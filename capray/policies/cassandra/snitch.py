@@ -180,6 +180,8 @@ class DynamicSnitch:
         self.phase_us = phase_us
         self.reset_phase_us = reset_phase_us
         self.reservoirs: dict[int, Reservoir] = {}
+        # The latencies from before the trial, which enter a reservoir with its first new sample.
+        self.earlier: dict[int, int] = {}
         self.changed: dict[int, Reservoir] = {}  # the reservoirs with new samples
         # The scores are medians in milliseconds. Cassandra divides them all by the largest, which
         # does not change their order.
@@ -196,6 +198,8 @@ class DynamicSnitch:
             reservoir = self.reservoirs.get(peer)
             if reservoir is None:
                 reservoir = self.reservoirs[peer] = Reservoir()
+                if peer in self.earlier:
+                    reservoir.add(0, self.earlier[peer])
             reservoir.add(now, milliseconds)
             self.changed[peer] = reservoir
 
@@ -205,9 +209,9 @@ class DynamicSnitch:
         Nothing remains of these latencies if the samples have been discarded since then.
         """
         if self.enabled and age_us <= self.reset_phase_us:
-            for peer, milliseconds in latencies.items():
-                self.sample(0, peer, milliseconds)
-                self.scores[peer] = milliseconds
+            self._tick(0)
+            self.earlier = latencies
+            self.scores.update(latencies)
 
     def _tick(self, now: int) -> None:
         """Recompute the replicas' latency scores, or discard all samples, if either is due."""
@@ -221,6 +225,7 @@ class DynamicSnitch:
         if epoch != self.epoch:
             self.epoch = epoch
             self.reservoirs.clear()
+            self.earlier = {}
             self.changed.clear()
             self.scores.clear()
         self.since = slot * self.update_us - self.phase_us

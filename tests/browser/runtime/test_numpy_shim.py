@@ -24,7 +24,11 @@ from capray.play.site.incidents import incidents
 PACKAGE = Path(__file__).parents[3] / "capray"
 # No page reads foreign histories, draws in blocks, or runs on Ray.
 REACHED = "checkers clients guarantees measures play policies record replica scenario searching simulation"
-NOT_REACHED = ("record/importers/", "simulation/batched_random.py")
+NOT_REACHED = (
+    "record/importers/",
+    "simulation/batched_random.py",
+    "policies/cassandra/gossip_in_arrays.py",
+)
 FEW = ("redis-lock-on-both-sides", "dynamo-last-write-wins", "many replicas")
 
 
