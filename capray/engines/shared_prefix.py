@@ -90,6 +90,7 @@ def _simulate_jobs_with_shared_prefix(
     """Yield each job with its record and prediction, from the shortest partition to the longest."""
     *shorter_jobs, longest = sorted(family, key=lambda job: heal_time_us(job.scenario))
     trial = Trial(longest.scenario, longest.seed)
+    trial.skip_unobserved_syncs()
     for job in shorter_jobs:
         # The partition ends before any other event of its instant, so the fork must come earlier.
         _advance_trial_with_watchdog(trial, heal_time_us(job.scenario) - 1, recorder)

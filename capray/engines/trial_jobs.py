@@ -16,7 +16,7 @@ from capray.errors import error_text, trial_failure
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
 from capray.simulation.arrival_recorder import ArrivalRecorder
-from capray.simulation.trial import GC_THRESHOLDS, Trial
+from capray.simulation.trial import GC_THRESHOLDS, Trial, garbage_collection_paused_for
 
 # The trials that run on all fleets at once. With this many, a turn's overhead hardly counts. Each
 # trial needs well under 1 MB per node.
@@ -126,16 +126,24 @@ def run_trial_catching_failure(
     try:
         if isinstance(then, RunsWholeTrials):
             return then.whole(scenario, seed)
-        trial = Trial(scenario, seed)
-        step_us = scenario.end_us // PROGRESS_STEPS + 1
-        with watch_for_stall(lambda: trial.now):
-            while tell is not None and trial.now + step_us < trial.end_us:
-                trial.advance(trial.now + step_us)
-                tell(trial.now, trial.end_us)
-            (recorder or ArrivalRecorder(enabled=False)).run_to_end(trial)
-        return apply_postprocess(scenario, trial.build_record(), then)
+        with garbage_collection_paused_for(scenario):
+            return apply_postprocess(scenario, _simulate(scenario, seed, tell, recorder), then)
     except (Exception, SystemExit) as error:  # noqa: BLE001 (A policy may raise anything.)
         return trial_failure(error_text(error))
+
+
+def _simulate(
+    scenario: Scenario, seed: int, tell: ProgressCallback | None, recorder: ArrivalRecorder | None
+) -> Record:
+    trial = Trial(scenario, seed)
+    trial.skip_unobserved_syncs()
+    step_us = scenario.end_us // PROGRESS_STEPS + 1
+    with watch_for_stall(lambda: trial.now):
+        while tell is not None and trial.now + step_us < trial.end_us:
+            trial.advance(trial.now + step_us)
+            tell(trial.now, trial.end_us)
+        (recorder or ArrivalRecorder(enabled=False)).run_to_end(trial)
+    return trial.build_record()
 
 
 def apply_postprocess(scenario: Scenario, record: Record, then: Then | None) -> Outcome:

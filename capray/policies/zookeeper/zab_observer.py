@@ -44,14 +44,15 @@ class Observer(Learner):
     def on_inform(self, message: Inform) -> None:
         """Apply and log a committed transaction, or buffer it until this observer serves."""
         peer = self.peer
-        if self.stage < SYNCHRONIZING:
-            return
+        txn = message.txn
+        db = peer.db
         if self.stage != SERVING:
-            self.early_informs.append(message)
-        elif peer.db.follows(message.txn.zxid):
-            peer.db.append(message.txn)
-            peer.committed(peer.db.commit())
+            if self.stage >= SYNCHRONIZING:
+                self.early_informs.append(message)
+        elif db.follows(txn.zxid):
+            db.append(txn)
+            peer.committed(db.commit())
             # The write comes last, because later effects would wait for the disk.
-            peer.persist(message.txn)
+            peer.persist(txn)
         else:
             peer.look()

@@ -60,6 +60,7 @@ class Peers:
     def _create_connection_end(self, peer: int, name: str) -> ConnectionEnd:
         if self.ends[peer] is NO_ENDS:
             self.ends[peer] = {}
+        if name and self.open_names[peer] is NO_OPEN_NAMES:
             self.open_names[peer] = set()
         is_open = not name and peer not in self.closed
         epoch = 0 if is_open else -1

@@ -64,7 +64,7 @@ class Process(Machine):
     __slots__ = (
         *("client", "clients_outside", "counter", "kinds_and_sizes", "members", "name_codes"),
         *("actions", "open_actions", "overrides_call_synced", "queue", "versions", "wire"),
-        *("pre_stop_action", "starting", "stopping"),
+        *("pre_stop_action", "skips_unobserved_syncs", "starting", "stopping"),
     )
 
     def __init__(
@@ -97,6 +97,7 @@ class Process(Machine):
         self.stopping: list[tuple[int, FaultWindow, NodeStop]] = []
         self.starting: list[tuple[int, FaultWindow, NodeStop]] = []
         self.pre_stop_action: Action | None = None
+        self.skips_unobserved_syncs = False  # See `Trial.skip_unobserved_syncs`.
         self.replica.disk_journal = self.disk.journal
 
     def _schedule_event(self, at: int, cls: int, *details: Any) -> None:
@@ -299,6 +300,9 @@ class Process(Machine):
         done = disk.sync(t, self.slow_factor)
         if done == t:
             return False
+        if self.skips_unobserved_syncs and effects[-1] is persist:
+            self.counter += 2  # Later events get the same numbers as on every other engine.
+            return True
         waiting: list[tuple[Any, ...]] = []
         at = len(effects)
         # The position is searched here, so that the loop in `apply_effects` need not count.
