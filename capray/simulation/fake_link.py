@@ -15,11 +15,12 @@ The design follows Maelstrom and the testdata of etcd-io/raft (transcripts as te
 from __future__ import annotations
 
 from collections.abc import Iterable
+from operator import index
 from typing import Any, Literal, Union
 
 import msgspec
 
-from capray.errors import InputError, invalid_value
+from capray.errors import InputError, add_policy_hint, invalid_value
 from capray.record.record import Operation, Outcome, Version
 from capray.replica.messages import Message, Request, Settings
 from capray.replica.monotonic_clock import NEVER_US
@@ -127,6 +128,8 @@ class FakeLink:
         sync_us: int = 100,
         seed: int = 0,
     ) -> None:
+        # A compiled simulator rejects numpy's integers.
+        nodes, latency_us, sync_us, seed = map(int, (nodes, latency_us, sync_us, seed))
         if nodes < 1:
             raise invalid_value("nodes", nodes, "an integer from 1")
         if latency_us < 1:
@@ -222,7 +225,9 @@ class FakeLink:
         Raises:
             InputError: The node does not exist.
         """
-        client = self.clients[self._validate_node_number(node)]
+        node = self._validate_node_number(node)
+        session, timeout_us = map(int, (session, timeout_us))
+        client = self.clients[node]
         number = len(self.requests) + 1
         request = Request(number, f, key, value, session, timeout_us)
         self.requests[number] = (node, request, self.now)
@@ -248,7 +253,7 @@ class FakeLink:
         """Run all events up to and including virtual time `until_us`, and advance `now` to it."""
         while self._run_next_event_if_due(until_us):
             pass
-        self.now = max(self.now, until_us)
+        self.now = max(self.now, int(until_us))
 
     def run_for(self, us: int) -> None:
         """Run the cluster for `us` microseconds of virtual time."""
@@ -289,10 +294,13 @@ class FakeLink:
             InputError: The groups or the mode are invalid.
         """
         named = parse_groups(groups) if isinstance(groups, str) else groups
-        sides = [sorted(map(self._validate_node_number, group)) for group in named or ()]
+        sides = [
+            sorted(map(self._validate_node_number, group))
+            for group in (() if named is None else named)
+        ]
         if not any(sides):
             raise invalid_value("groups", groups, "groups of nodes, such as 0|1,2 or [[0], [1, 2]]")
-        side_of = {node: index for index, side in enumerate(sides) for node in side}
+        side_of = {node: number for number, side in enumerate(sides) for node in side}
         every = range(self.nodes)
         sides.append([node for node in every if node not in side_of])
         self.note("cut " + " | ".join(" ".join(map(str, side)) for side in sides if side))
@@ -330,7 +338,7 @@ class FakeLink:
                 are not notified.
         """
         self.note(f"crash {node}{' (host)' if host else ''}")
-        self.network.crash(self.now, self._validate_node_number(node), host, -1)
+        self.network.crash(self.now, self._validate_node_number(node), bool(host), -1)
         self._run_fault_event(node, "crash-host" if host else "crash-process", -1)
 
     def restart(self, node: int) -> None:
@@ -344,12 +352,12 @@ class FakeLink:
         if self.is_up(node):
             raise invalid_value("node", node, "a crashed node")
         self.note(f"restart {node}")
-        self.network.restart(self.now, node)
+        self.network.restart(self.now, index(node))
         self._run_fault_event(node, "end-crash-process")
 
     def skew(self, node: int, skew_us: int) -> None:
         """Set a node's wall clock to virtual time plus `skew_us` from now on."""
-        self._run_fault_event(self._validate_node_number(node), "skew", -1, skew_us)
+        self._run_fault_event(self._validate_node_number(node), "skew", -1, int(skew_us))
 
     # ---- what a test looks at --------------------------------------------------------------------
     def is_up(self, node: int) -> bool:
@@ -419,7 +427,7 @@ class FakeLink:
     def _validate_node_number(self, node: int) -> int:
         if not 0 <= node < self.nodes:
             raise invalid_value("node", node, f"a number from 0 to {self.nodes - 1}")
-        return node
+        return index(node)
 
     def _run_next_event_if_due(self, until: int) -> bool:
         """Run the next event, or return False if no event is due by `until`."""
@@ -436,7 +444,7 @@ class FakeLink:
 
     def _run_fault_event(self, node: int, what: str, *arguments: int) -> None:
         """Apply a fault event, such as a crash or a restart, to `node` now. `what` is its name."""
-        self._run_and_log_node_event((self.now, node, FAULT, -1, 0, what, *arguments))
+        self._run_and_log_node_event((self.now, index(node), FAULT, -1, 0, what, *arguments))
 
     def _block_links(self, pairs: list[tuple[int, int]], mode: Mode | None) -> None:
         if mode not in (None, "drop", "hold"):
@@ -458,6 +466,9 @@ class FakeLink:
             node.handle(event)
         except InputError as error:
             raise ContractError(str(error)) from error
+        except Exception as error:
+            add_policy_hint(error)
+            raise
         _encode_or_raise_contract_error(node.disk.journal[journal_length:])
         for why, _ in node.dropped.items() - dropped_before.items():
             self.log[-1] = self.log[-1].replace(" -> ", " -x ", 1) + f" {why}"

@@ -124,7 +124,7 @@ class Transport(Wire):
         self.degradations: dict[tuple[int, int], list[LinkDegradation]] = {}
         self.degradation_counts: dict[tuple[int, int], int] = {}  # This counts ended ones too.
         self.messages = self.bytes = self.blocked_messages = 0
-        timeout = scenario.policy_class.user_timeout_us(scenario.policy_settings)
+        timeout = int(scenario.policy_class.user_timeout_us(scenario.policy_settings))
         self.sockets = Sockets(self, timeout)
 
     # ---- lanes -----------------------------------------------------------------------------------

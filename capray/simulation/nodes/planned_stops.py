@@ -119,7 +119,7 @@ class StoppableProcess(Process):
             return  # The next start begins to poll again.
         self.replica.now = self.clock(t)
         if not self.paused and self.replica.accepts_clients():
-            has_caught_up = self.replica.has_caught_up()
+            has_caught_up = bool(self.replica.has_caught_up())
             for fault, window, stop in self.starting:
                 if stop.port_open is None:
                     stop.port_open = window.until = t

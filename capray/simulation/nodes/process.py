@@ -136,7 +136,7 @@ class Process(Machine):
                         self.wire.connect(t, me, to, effect[3])
                     kind += name_code
                 if size < 0:
-                    size = message.size
+                    size = int(message.size)
                 self.wire.send(t, me, counter, to, message, kind, size)
             elif tag == SET_TIMER:
                 self._set_timer(t, effect[1], effect[2])
@@ -170,7 +170,7 @@ class Process(Machine):
     def _multicast(self, t: int, dsts: tuple[int, ...], message: Message) -> None:
         kind, size = self.kinds_and_sizes.get(type(message)) or self._message_kind_and_size(message)
         if size < 0:
-            size = message.size
+            size = int(message.size)
         self.wire.multicast(t, self.id, self.counter + 2, dsts, message, kind, size)
         self.counter += 2 * len(dsts)
 
