@@ -7,7 +7,7 @@ the largest possible minority, or splits a cluster of two nodes in half. `plot.h
 availability and the stale reads against the partition's duration, and `over_time.html` follows one
 partition from its start through the recovery.
 
-The stores keep their data only in memory, so they survive partitions but not crashes.
+The stores keep their data only in memory, so a node starts empty after a crash.
 """
 
 import sys
@@ -20,7 +20,7 @@ from capray.replica import MS, Message, Replica, Request, majority
 class Version(Message, frozen=True):
     key: str
     value: Any = None
-    timestamp: tuple[int, ...] = (0,)  # The version with the highest timestamp wins.
+    timestamp: tuple[int, ...] = ()  # The version with the highest timestamp wins.
 
 
 class Store(Replica):
@@ -28,6 +28,9 @@ class Store(Replica):
 
     def on_start(self) -> None:
         self.data: dict[str, Version] = {}
+
+    def on_restart(self, journal: list[Any]) -> None:
+        self.on_start()  # The data was only in memory.
 
     def newest(self, key: str) -> Version:
         return self.data.get(key, Version(key))
@@ -38,6 +41,8 @@ class Store(Replica):
             replaced = (old.value,) if version.key in self.data else ()
             self.data[version.key] = version
             self.applied(version.key, version.value, version.timestamp, replaced)
+        elif version.timestamp and version != old:  # A newer write has overtaken this one.
+            self.applied(version.key, version.value, version.timestamp, late=True)
 
     def peek(self, key: str) -> Any:
         return self.newest(key).value
@@ -123,7 +128,8 @@ class CP(Store):
         elif request.f == "read":
             self.ask_all(request, 2, newest)
         else:
-            timestamp = (newest.timestamp[0] + 1, self.node, request.id)
+            counter = newest.timestamp[0] if newest.timestamp else 0
+            timestamp = (counter + 1, self.node, request.id)
             self.ask_all(request, 2, Version(request.key, request.value, timestamp))
 
 

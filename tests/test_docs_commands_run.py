@@ -22,7 +22,12 @@ from urllib.request import ProxyHandler, build_opener
 
 import pytest
 from generators.doc_pages import ROOT
-from support.doc_commands import PAGES_WITH_COMMANDS, prepare_folder_like_a_clone, record_calls
+from support.doc_commands import (
+    PAGES_WITH_COMMANDS,
+    assert_documented_result,
+    prepare_folder_like_a_clone,
+    record_calls,
+)
 from support.sample_database import install_sample
 
 from capray.browser.course.exercise import fill_in_answer
@@ -55,8 +60,6 @@ SHORTENED = {
     r"--nodes 3,5,9,25,100": "--nodes 3,5",
     r"--trials 100,1000,3000": "--trials 10,30",
 }
-# These commands answer "no" with exit code 1, as their pages say.
-ANSWERS_NO = r"capray check |capray run --config .*--require|--claim (linear|no-lost)|compare \S+ results/fast"
 # Real servers are not deterministic, and other tests may keep the machine too busy for a verdict.
 ANSWERS_EITHER = r"differential|(redis-short-outage|by_cluster_size\.py) --engine real|compare results/my-simulated"
 
@@ -176,8 +179,11 @@ def carry_out(line: str, python_path: str, reader: Reader) -> None:
             assert b"<html" in page.read()
     else:
         done = reader.run(line, python_path)
-        codes = (0, 1) if re.search(ANSWERS_EITHER, line) else (bool(re.search(ANSWERS_NO, line)),)
-        assert done.returncode in codes and "Traceback" not in done.stderr, (line, done.stderr)
+        assert "Traceback" not in done.stderr, (line, done.stderr)
+        if re.search(ANSWERS_EITHER, line):
+            assert done.returncode in (0, 1), (line, done.stderr)
+        else:
+            assert_documented_result(line, done.returncode, done.stdout + done.stderr)
         assert done.stdout.strip() or not line.startswith("capray"), line
 
 

@@ -1,12 +1,14 @@
 """docs/own-policy.md: a user's own policy, run from the command line and tested over a fake link,
 without touching the package. Every block is run."""
 
+import re
 import shlex
 import tomllib
 from pathlib import Path
 
 import pytest
 from generators.doc_pages import code_blocks, unload_page_modules
+from support.doc_commands import assert_documented_result
 
 from capray import Results
 from capray.errors import InputError
@@ -64,8 +66,10 @@ def test_every_block_of_the_guide_runs(policy, monkeypatch, capsys, tmp_path):
             command, *arguments = shlex.split(line)
             assert command == "capray"
             status, out, err = run_cli(monkeypatch, capsys, *arguments)
-            assert status == ("no-lost-writes" in line), (line, err)  # That search finds a bug.
+            assert_documented_result(line, status, out + err)
             assert out.strip(), line
+    [story] = Path("results/search-stores.AP").glob("*.toml")
+    assert re.search("crash|kill", story.read_text())
     rows = Results("results/stores").rows()
     assert {row["policy"] for row in rows} == {"etcd", "stores:AP", "stores:CP"}
     for row in rows:
@@ -75,7 +79,7 @@ def test_every_block_of_the_guide_runs(policy, monkeypatch, capsys, tmp_path):
         assert row["duration"] == "2s" or (row["availability_during_minority"] < 0.1) == is_cp
 
 
-@pytest.mark.parametrize(("file", "most"), [("stores.py", 85), ("own_policy.py", 70)])
+@pytest.mark.parametrize(("file", "most"), [("stores.py", 90), ("own_policy.py", 70)])
 def test_example_files_are_short_and_named_in_the_guide(file, most):
     lines = [line for line in FILES[file].splitlines() if line.strip()]
     assert len(lines) <= most and max(map(len, lines)) <= 100

@@ -1,6 +1,7 @@
 """experiments/textbook.py: its two stores keep their promises, and the script draws both figures."""
 
 import ast
+import os
 import subprocess
 import sys
 from pathlib import Path
@@ -11,6 +12,7 @@ import capray
 from capray.replica.testing import withstands
 
 SCRIPT = Path(__file__).parents[2] / "experiments" / "textbook.py"
+SEEDS = range(200 if os.environ.get("CAPRAY_FULL") else 3)
 
 
 @pytest.fixture
@@ -53,6 +55,33 @@ def test_a_read_without_its_second_phase_would_not_be_linearizable(textbook, mon
 def test_a_search_of_partitions_breaks_no_promise_of_either_store(textbook):
     withstands(textbook.CP, "linearizable", faults=["partition"], schedules=20)
     withstands(textbook.AP, "eventual", faults=["partition"], schedules=20)
+
+
+def test_the_cp_store_loses_no_write_in_partitions(textbook):
+    for seed in SEEDS:
+        assert capray.measure(contended(textbook.CP, 2 + seed % 4, seed))["lost_writes"] == 0
+
+
+def test_the_ap_store_discards_but_loses_no_write_under_clock_skew(textbook):
+    for seed in SEEDS:
+        offset = ("-2s", "2s", "-1h")[seed % 3]  # A slow clock shows a negative time.
+        skew = {"kind": "skew", "nodes": [1], "offset": offset, "at": "100ms", "for": "1s"}
+        scenario = {"policy": textbook.AP, "nodes": 2 + seed % 4, "faults": [skew]}
+        scenario |= {"duration": "2s", "workload": {"total_rate": 80, "keys": 2}}
+        metrics = capray.measure(capray.simulate(scenario, seed))
+        assert metrics["lost_writes"] == 0
+        assert metrics["discarded_writes"] > 0
+
+
+@pytest.mark.parametrize("kind", ["crash-process", "crash-host", "stop"])
+@pytest.mark.parametrize("store", ["AP", "CP"])
+def test_a_restart_of_all_nodes_loses_the_earlier_writes(textbook, store, kind):
+    fault = {"kind": kind, "nodes": [0, 1], "at": "500ms", "for": "200ms"}
+    scenario = {"policy": getattr(textbook, store), "nodes": 2, "faults": [fault], "duration": "2s"}
+    record = capray.simulate(scenario)
+    acked = [op.complete for op in record.history if op.f == "write" and op.type == "ok"]
+    assert 0 < capray.measure(record)["lost_writes"] == sum(at <= 500_000 for at in acked)
+    assert max(acked) > 1_000_000
 
 
 def test_the_script_uses_only_the_public_api():

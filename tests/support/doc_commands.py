@@ -1,6 +1,7 @@
 """Find out which programs the shell blocks of a page call, and with which arguments."""
 
 import os
+import re
 import shutil
 import subprocess
 from pathlib import Path
@@ -23,6 +24,24 @@ _STAND_IN = """#!/bin/sh
 printf '%s\\0' "$PYTHONPATH" "${0##*/}" "$@" >> "$CALLS"
 printf '\\036' >> "$CALLS"
 """
+# The commands that exit with code 1, and the result that each one's page describes. An exception in
+# a policy has the same exit code.
+ANSWERS_NO = {
+    r"capray check history\.edn": r"invalid \(not linearizable\)\. A read returned 2",
+    r"capray check doctors\.jsonl": r"write skew.*G2-item|G2-item.*write skew",
+    r"capray run --config .*--require": r"lost_writes=0 is violated when the primary is isolated",
+    r"--claim linearizable": r"PrimaryCopy: not linearizable",
+    r"--claim no-lost-writes": r"stores:AP: a write that was acknowledged or read is lost",
+    r"compare \S+ results/fast": r"MySQL with failover: lost writes rose from 0",
+}
+
+
+def assert_documented_result(command: str, status: int, output: str) -> None:
+    """Assert that a command of the manual succeeded, or failed for the reason that its page gives."""
+    results = [result for pattern, result in ANSWERS_NO.items() if re.search(pattern, command)]
+    assert status == bool(results), (command, output)
+    for result in results:
+        assert re.search(result, " ".join(output.split())), (command, output)
 
 
 class Call(NamedTuple):

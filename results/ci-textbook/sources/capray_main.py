@@ -2,16 +2,21 @@ from typing import Any
 
 from capray.replica import MS, Message, Replica, Request, majority
 
+
 class Version(Message, frozen=True):
     key: str
     value: Any = None
-    timestamp: tuple[int, ...] = (0,)  # The version with the highest timestamp wins.
+    timestamp: tuple[int, ...] = ()  # The version with the highest timestamp wins.
+
 
 class Store(Replica):
     """A node that keeps the newest version of each key."""
 
     def on_start(self) -> None:
         self.data: dict[str, Version] = {}
+
+    def on_restart(self, journal: list[Any]) -> None:
+        self.on_start()  # The data was only in memory.
 
     def newest(self, key: str) -> Version:
         return self.data.get(key, Version(key))
@@ -22,12 +27,16 @@ class Store(Replica):
             replaced = (old.value,) if version.key in self.data else ()
             self.data[version.key] = version
             self.applied(version.key, version.value, version.timestamp, replaced)
+        elif version.timestamp and version != old:  # A newer write has overtaken this one.
+            self.applied(version.key, version.value, version.timestamp, late=True)
 
     def peek(self, key: str) -> Any:
         return self.newest(key).value
 
+
 class Gossip(Message, frozen=True):
     versions: tuple[Version, ...]
+
 
 class AP(Store):
     """Answers every request at once, and reconciles the replicas by last-write-wins."""
@@ -55,13 +64,16 @@ class AP(Store):
         self.send(self.stream.below(self.nodes), Gossip(tuple(self.data.values())))
         self.later(400 * MS, self.gossip)
 
+
 class Ask(Message, frozen=True):
     round: tuple[int, int]  # The request's id and its phase.
     version: Version
 
+
 class Answer(Message, frozen=True):
     round: tuple[int, int]
     version: Version
+
 
 class CP(Store):
     """Answers a request after two round trips to a majority (Attiya, Bar-Noy and Dolev 1995).
@@ -102,5 +114,6 @@ class CP(Store):
         elif request.f == "read":
             self.ask_all(request, 2, newest)
         else:
-            timestamp = (newest.timestamp[0] + 1, self.node, request.id)
+            counter = newest.timestamp[0] if newest.timestamp else 0
+            timestamp = (counter + 1, self.node, request.id)
             self.ask_all(request, 2, Version(request.key, request.value, timestamp))
