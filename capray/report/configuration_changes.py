@@ -69,16 +69,11 @@ def summarize_changes(
     changes = [_merge_points(lines, len(points[key[0]])) for key, lines in groups.items()]
     size = change_sizer(table)
 
-    def importance(change: ConfigurationChange) -> tuple[bool, bool, bool, float]:
-        is_new_loss, is_new, _, magnitude = size(change.line)
+    def importance(change: ConfigurationChange) -> tuple[int, bool, float]:
+        anomaly_rank, _, magnitude = size(change.line)
         weight = 1 if change.line["worse"] is False else REGRESSION_WEIGHT
         extent = change.changed_points / change.all_points
-        return (
-            is_new_loss,
-            is_new,
-            change.evidence > Evidence.UNDECIDED,
-            weight * extent * magnitude,
-        )
+        return anomaly_rank, change.evidence > Evidence.UNDECIDED, weight * extent * magnitude
 
     by_configuration: dict[str, list[ConfigurationChange]] = {}
     for change in sorted(changes, key=importance, reverse=True):

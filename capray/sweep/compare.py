@@ -16,11 +16,18 @@ from typing import TYPE_CHECKING
 from capray.errors import UNITS_US, InputError, duration_us, invalid_value, spell_options_as
 from capray.measures.conditions import why_unsettled
 from capray.measures.directions import DECLARATION_SUFFIX, is_anomaly_total
+from capray.measures.findings import unit_of
 from capray.measures.measure import find_column
 from capray.plain_data import Row
 from capray.record.stored_records import is_real
 from capray.sweep.adaptive_seeds import standard_metric_names
 from capray.sweep.comparable_spec import describe_spec_differences, find_spec_differences
+from capray.sweep.comparison.code_differences import (
+    describe_code_differences,
+    has_same_code,
+    was_corrected_between,
+)
+from capray.sweep.comparison.paired_trials import compare_paired_trials
 from capray.sweep.comparison.point_differences import (
     SIDES,
     Line,
@@ -42,9 +49,11 @@ from capray.sweep.comparison.point_matching import (
     find_unmatched_points,
     group_by_point,
     match_points,
+    place_of,
     uncensored_metric_value,
 )
-from capray.sweep.comparison.verdicts import is_tolerated
+from capray.sweep.comparison.verdicts import is_damage, is_tolerated
+from capray.sweep.provenance import METRICS_REVISION
 from capray.sweep.results import Results, require_coordinate_columns, resolve_metric_column
 from capray.sweep.stats import (
     describe_censoring,
@@ -81,6 +90,7 @@ NOTEBOOK_COLUMNS = (
     "verdict",
 )
 PROVABLE_LOSSES = "lost_writes_provable"
+CORRECTION_CLAUSE = "capray's correction of this metric may explain the change"
 
 
 def parse_thresholds(texts: Sequence[str]) -> Thresholds:
@@ -111,7 +121,7 @@ def _parse_threshold(text: str, measure: str) -> float:
     A duration such as `500ms` is converted to microseconds.
     """
     column = find_column(measure, standard_metric_names()) or measure
-    is_duration = column.endswith("_us")
+    is_duration = unit_of(column) == "us"
     try:
         if is_duration and text.strip().endswith(tuple(UNITS_US)):
             return float(duration_us(text, "threshold"))
@@ -164,12 +174,7 @@ def without_needless_provable_losses(
         for old, new in match_points(first, second, pairs)
         if first[old].has_all_values("lost_writes") and second[new].has_all_values("lost_writes")
     }
-    return [
-        row | {PROVABLE_LOSSES: None}
-        if (row["label"], row["nodes"], row["duration"]) in known
-        else row
-        for row in a
-    ]
+    return [row | {PROVABLE_LOSSES: None} if place_of(row) in known else row for row in a]
 
 
 def _numeric_columns(rows: Sequence[Row]) -> set[str]:
@@ -192,7 +197,8 @@ class Comparison:
             `configuration_told_apart` says that it is significant over the configuration's points.
             `new_anomaly` marks an anomaly that the baseline lacks, and `in_every_pair` a large
             change in every paired trial. `verdict` sums up these flags in one word, such as
-            `significant` or `tolerated`.
+            `significant` or `tolerated`. `corrected` says that capray corrected the metric between
+            the versions that stored the two results.
         spec_differences: A phrase for each parameter in which the specifications of the two results
             differ, such as the time after the heal. Any of them can explain a difference.
         caveats: The reasons why the comparison cannot rule out a regression, such as missing trials.
@@ -202,6 +208,8 @@ class Comparison:
         only_seeds_differ: Whether the same code simulated the same specification with other seeds.
         inexact_matches: A phrase for each pair of points whose durations are only similar, which
             is possible if a result is real or imported.
+        overview: Clauses that say whether the results are identical or how many paired trials
+            differ, and that name different versions of capray and the user's changed files.
 
     >>> compare_results("results/mine", "results/mine", ["availability"]).significant
     []
@@ -214,6 +222,7 @@ class Comparison:
     never_in_both: list[str]
     only_seeds_differ: bool = False
     inexact_matches: Sequence[str] = ()
+    overview: Sequence[str] = ()
 
     @property
     def significant(self) -> list[Line]:
@@ -267,7 +276,8 @@ class Comparison:
         uniform = [it for it in self.values if it.get("in_every_pair") and not is_significant(it)]
         lines = [*self.significant, *uniform, *self.undecided] or self.values
         table = polars.DataFrame(lines, infer_schema_length=None).select(NOTEBOOK_COLUMNS)
-        return f"<p>{escape(self._summarize())}.</p>{table._repr_html_()}"
+        summary = self._summarize()
+        return f"<p>{escape(summary[0].upper() + summary[1:])}.</p>{table._repr_html_()}"
 
     def _summarize(self) -> str:
         worse = sum(line["worse"] is True for line in self.significant)
@@ -280,7 +290,9 @@ class Comparison:
             parts.append(f"{len(self.undecided)} undecided, so add seeds")
         if self.spec_differences:
             parts.append("the specifications differ in " + "; ".join(self.spec_differences[:3]))
-        return "; ".join([*parts, *self.inexact_matches, *self.caveats])
+        if corrected := [line for line in self.significant if line.get("corrected")]:
+            parts.append(f"corrections of metrics may explain {len(corrected)} of the differences")
+        return "; ".join([*self.overview, *parts, *self.inexact_matches, *self.caveats])
 
 
 @spell_options_as({"--pair": "pairs"})
@@ -300,8 +312,9 @@ def compare_results(
             counts of anomalies and the custom metrics.
         threshold: The largest difference that is tolerated, either for all metrics or by metric.
             Durations are in microseconds. A metric without a threshold may get worse by one
-            percentage point if it is a fraction, and otherwise by a tenth, except for lost writes,
-            lost updates and the RPO. A threshold of 0 tolerates nothing.
+            percentage point if it is a fraction, and otherwise by a tenth, unless it reports an
+            anomaly beyond reads, such as a loss. One number for all metrics only widens the
+            tolerance of a time, but a threshold of 0 tolerates nothing.
         pairs: For each label that differs between the results, its label in the second results.
 
     Returns:
@@ -330,34 +343,31 @@ def compare_results(
     # Real servers are not deterministic, so two trials with the same seed do not form a pair.
     is_paired = not any(side["kind"] == "recorded" or is_real(side) for side in manifests)
     pairs = pairs or {}
+    revision = min(side.get(METRICS_REVISION, 0) for side in manifests)
+    trials = compare_paired_trials(a, b, pairs, revision)
     if PROVABLE_LOSSES in wanted and PROVABLE_LOSSES not in (*named, *limits.own):
         a = without_needless_provable_losses(a, b, pairs)
     table = compare_rows(a, b, wanted, limits, pairs, is_paired)
     if not table:
         accepts = "a metric that both results have values for, at one point or more"
         raise invalid_value("measure", " ".join(wanted[:6]), accepts)
-    only_seeds_differ = is_paired and _differ_only_in_seeds(manifests, table, a, b, pairs)
+    for line in table:
+        line["corrected"] = was_corrected_between(line["measure"], manifests)
+    only_seeds_differ = (
+        is_paired and not trials.differing and _differ_only_in_seeds(manifests, a, b, pairs)
+    )
     caveats = []
     if not manifests[1].get("digest"):
         caveats.append(
             "the second result is incomplete, because trials failed or it was interrupted"
         )
-    missing = [(place, "trials") for place in find_unmatched_points(a, b, pairs)]
-    for place, seeds in find_missing_seeds(a, b, pairs):
-        missing.append((place, f"trials with {len(seeds)} of the seeds"))
-    suspicions = _describe_undeclared_changes(table)
+    # Real servers and imported histories cannot show every loss, but a simulation must.
+    required = wanted + _list_unchecked_damage(b, wanted) if is_paired and not named else wanted
+    caveats += _describe_missing_results(a, b, [] if only_seeds_differ else required, pairs)
+    caveats += _describe_undeclared_changes(table)
     if not only_seeds_differ:  # Otherwise there is no change that could have caused a regression.
-        missing += find_metrics_missing_from_second_table(a, b, wanted, pairs)
-        suspicions += _describe_possible_regressions(table)
-        suspicions += _describe_newly_unsettled_points(a, b, wanted, pairs)[:1]
-    if missing:
-        (label, nodes, duration), what = missing[0]
-        more = f" and {len(missing) - 1} more" if len(missing) > 1 else ""
-        caveats.append(
-            f"the second result has no {what} for {label}, {nodes} nodes, {duration}{more}, "
-            "although the first result has"
-        )
-    caveats += suspicions
+        caveats += _describe_possible_regressions(table)
+        caveats += _describe_newly_unsettled_points(a, b, wanted, pairs)[:1]
     if is_untestable(table):
         caveats.append("single trials with different seeds cannot be compared, so run more seeds")
     return Comparison(
@@ -368,7 +378,30 @@ def compare_results(
         never_in_both=_list_metrics_never_in_both_tables(a, b, wanted, pairs),
         only_seeds_differ=only_seeds_differ,
         inexact_matches=_describe_inexact_matches(a, b, pairs),
+        overview=[*trials.describe(is_paired), *describe_code_differences(*manifests)],
     )
+
+
+def _describe_missing_results(
+    a: Sequence[Row], b: Sequence[Row], measures: Sequence[str], pairs: Mapping[str, str]
+) -> list[str]:
+    """Return a caveat if `b` lacks points, seeds or values of `measures` that the baseline has."""
+    missing = [(place, "trials") for place in find_unmatched_points(a, b, pairs)]
+    for place, seeds in find_missing_seeds(a, b, pairs):
+        missing.append((place, f"trials with {len(seeds)} of the seeds"))
+    missing += find_metrics_missing_from_second_table(a, b, measures, pairs)
+    if not missing:
+        return []
+    (label, nodes, duration), what = missing[0]
+    more = f" and {len(missing) - 1} more" if len(missing) > 1 else ""
+    where = f"{label}, {nodes} nodes, {duration}{more}"
+    return [f"the second result has no {what} for {where}, although the first result has"]
+
+
+def _list_unchecked_damage(rows: Sequence[Row], compared: Sequence[str]) -> list[str]:
+    """Return the totals of damage that are not compared, because a result has no value for them."""
+    columns = {name for row in rows for name in row} - {*compared, PROVABLE_LOSSES}
+    return sorted(name for name in columns if is_anomaly_total(name) and is_damage(name))
 
 
 def is_untestable(table: Sequence[Line]) -> bool:
@@ -381,25 +414,17 @@ def is_untestable(table: Sequence[Line]) -> bool:
 
 
 def _differ_only_in_seeds(
-    manifests: Sequence[Manifest],
-    table: Sequence[Line],
-    a: Sequence[Row],
-    b: Sequence[Row],
-    pairs: Mapping[str, str],
+    manifests: Sequence[Manifest], a: Sequence[Row], b: Sequence[Row], pairs: Mapping[str, str]
 ) -> bool:
     """Return whether two sweeps ran the same scenarios with the same code, but with other seeds."""
     first, second = manifests
-    if not first.get("capray") or any(
-        first.get(it) != second.get(it) for it in ("capray", "sources")
-    ):
+    if not has_same_code(first, second):
         return False
     if any(it.path != "seed_offset" for it in find_spec_differences(first, second, pairs)):
         return False
     # Matched points can still stand for different values of an axis, or for similar durations.
     matches = match_points(group_by_point(a, ()), group_by_point(b, ()), pairs)
     if any(old != new for old, new in matches):
-        return False
-    if any(line["paired"] and line["difference"] for line in table):
         return False
     return {row["seed"] for row in a} != {row["seed"] for row in b}
 
@@ -499,6 +524,7 @@ def _describe_possible_regressions(table: Sequence[Line]) -> list[str]:
         line = always_worse[0]
         how = "much worse" if line["worse_if"] else "very different"
         reason = f"{metric_name(line['measure'])} is {how} in every trial of {name_point(line)}"
+        reason += mention_correction(line)
         if not line["in_every_pair"]:
             reason += ", but the trials are too few for a verdict, so run more seeds"
         reasons.append(reason)
@@ -516,7 +542,7 @@ def _describe_newly_unsettled_points(
 
     def reasons_by_point(rows: Sequence[Row]) -> dict[Place, str]:
         return {
-            (row["label"], row["nodes"], row["duration"]): f"{name_point(row)}, because {reason}"
+            place_of(row): f"{name_point(row)}, because {reason}"
             for row in rows
             for measure in measures
             if (reason := why_unsettled(row, measure))
@@ -529,6 +555,11 @@ def _describe_newly_unsettled_points(
         for first, second in match_points(group_by_point(a, ()), group_by_point(b, ()), pairs)
         if second in new and first not in old
     ]
+
+
+def mention_correction(line: Line) -> str:
+    """Return the words that follow the change of a corrected metric, or "" for any other metric."""
+    return f" ({CORRECTION_CLAUSE})" if line.get("corrected") else ""
 
 
 def name_point(line: Line) -> str:

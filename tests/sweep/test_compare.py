@@ -210,12 +210,13 @@ def test_compare_prints_the_differences_and_exits_with_1_if_any_is_significant(
 ) -> None:
     status, out, err = call(monkeypatch, capsys, "compare", *two, "--all")
     assert status == 1 and "3 paired" in out and "Significant differences: 1 of" in err
-    assert out.splitlines()[0] == "Significant differences: 1 of 1 values, 1 for the worse."
+    assert out.splitlines()[1] == "Significant differences: 1 of 1 values, 1 for the worse."
     status, out, _ = call(monkeypatch, capsys, "compare", two[0], two[0], "--all")
-    assert (status, out.splitlines()[0]) == (0, "No value differs significantly (1 compared).")
+    assert (status, out.splitlines()[1]) == (0, "No value differs significantly (1 compared).")
     status, out, err = call(monkeypatch, capsys, "compare", *two)
     assert (status, err) == (1, "")
     assert out.startswith(
+        "The results differ in 3 of 3 paired trials.\n\n"
         "With b instead of a, availability over the whole trial fell from 87% to 47%.\n"
     )
     assert call(monkeypatch, capsys, "compare", *two, "--threshold", "availability=0.9")[0] == 0
@@ -406,7 +407,7 @@ def test_an_insignificant_regression_fails_only_if_every_trial_shows_it(
     both = store(tmp_path / "a", rows([0.9] * 3)), store(tmp_path / "b", rows(after))
     status, out, _ = call(monkeypatch, capsys, "compare", *both, "--worse")
     assert status == code
-    assert out.startswith("The comparison is undecided.") is (code == 0)
+    assert ("The comparison is undecided." in out) is (code == 0)
     assert ("in every paired trial" if code else "Add seeds") in out
 
 
@@ -481,6 +482,7 @@ def test_the_summary_has_a_line_for_each_configuration(tmp_path, monkeypatch, ca
     status, out, _ = call(monkeypatch, capsys, "compare", before, after, "--out", tmp_path)
     assert status == 1
     assert " ".join(out.split()).startswith(
+        "The results differ in 18 of 21 paired trials. "
         "The specifications differ in after (1s and 2s). store: availability over the whole trial "
         "fell from 90% to 1%, at 6 of 6 points (every paired trial fell). "
         "There is no significant change for steady."

@@ -51,6 +51,19 @@ def store(tmp_path):
         ("lost_writes_during", 1000, 1050, "significant"),
         ("lost_updates", 1000, 1050, "significant"),
         ("lost_write_time_us", 1000, 1050, "significant"),
+        ("transfers_lost", 1000, 1050, "significant"),
+        ("money_lost", 1000, 1050, "significant"),
+        ("forgotten_writes", 1000, 1050, "significant"),
+        ("discarded_writes", 1000, 1050, "significant"),
+        ("never_visible_writes", 1000, 1050, "significant"),
+        ("anomalies", 1000, 1050, "significant"),
+        ("lock_two_holders_us", 1000, 1050, "significant"),
+        ("written_twice", 1000, 1050, "significant"),
+        ("stale_reads", 1000, 1050, "tolerated"),
+        ("fast_fraction", 0.875, 0.835, "significant"),
+        ("slow_fraction", 0.01, 0.02, "tolerated"),
+        ("ok_share", 0.99, 0.9, "significant"),
+        ("shares_sold", 1000, 1050, "tolerated"),
     ],
 )
 def test_a_significant_regression_fails_only_beyond_its_tolerance(
@@ -74,6 +87,34 @@ def test_a_threshold_replaces_the_tolerance_of_the_metrics_that_it_covers(
     both = store(*(trials(availability=[it] * 3, latency_p99_us=[900] * 3) for it in (0.9, 0.895)))
     options = [f"--threshold={it}" for it in thresholds]
     assert run_cli(monkeypatch, capsys, "compare", *both, "--worse", *options)[0] == code
+
+
+@pytest.mark.parametrize(
+    ("metric", "increase_us", "threshold", "passes"),
+    [
+        ("convergence_us", 30, 0.02, True),
+        ("convergence_us", 30, 0, False),
+        ("convergence_us", 30, {"convergence": 10}, False),
+        ("convergence_us", 200_000, 0.02, False),
+        ("convergence_us", 200_000, 300_000, True),
+        ("lost_write_time_us", 30, 0.02, False),
+    ],
+)
+def test_a_bare_threshold_only_widens_the_tolerance_of_a_time(
+    store, metric, increase_us, threshold, passes
+):
+    both = store(*(trials(**{metric: [1_160_000 + it] * 3}) for it in (0, increase_us)))
+    assert compare_results(*both, threshold=threshold).passed is passes
+
+
+@pytest.mark.parametrize("metric", ["lost_writes", "anomalies"])
+def test_a_simulated_result_fails_if_no_trial_could_be_checked_for_damage(store, metric):
+    before = trials(availability=[1, 1], **{metric: [0, 0]})
+    after = trials(availability=[1, 1], **{metric: [None, None]})
+    both = store(before, after)
+    assert not compare_results(*both).passed
+    assert compare_results(*both, ["availability"]).passed
+    assert compare_results(*reversed(both)).passed
 
 
 def test_a_small_change_is_not_tolerated_if_a_trial_no_longer_converges(store):

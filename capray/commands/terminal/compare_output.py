@@ -35,7 +35,7 @@ def print_versus(narration: NarratedComparison, page: Path | None = None) -> Non
     console = Console(file=sys.stdout, highlight=False, soft_wrap=True, markup=False)
     is_ascii = not can_encode(console.encoding, terminal_symbol("stale"))
     width = columns()
-    paragraphs = [_wrap([narration.settings], width)] if narration.settings else []
+    paragraphs = [_wrap([narration.opening], width)] if narration.opening else []
     if narration.configurations:
         paragraphs.append(_configuration_lines(narration, width))
     else:

@@ -102,10 +102,10 @@ def write_comparison(
 
 
 def _summarize_configurations(narration: NarratedComparison) -> str:
-    """Return the settings that differ, and a paragraph on each configuration that changed."""
+    """Say what differs, and add a paragraph on each configuration that changed."""
     changes = (" ".join(configuration.sentences) for configuration in narration.configurations)
     notes = narration.notes if narration.configurations else ()
-    texts = filter(None, (narration.settings, *changes, narration.unchanged, *notes))
+    texts = filter(None, (narration.opening, *changes, narration.unchanged, *notes))
     return "".join(f"<p>{html.escape(text)}</p>" for text in texts)
 
 

@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, Any
 from capray.errors import duration_us
 from capray.plain_data import Row
 from capray.policies.profiles import registered_profile
-from capray.report.change_size import is_decided
 from capray.report.configuration_changes import (
     configuration_of,
 )
@@ -20,16 +19,12 @@ from capray.sweep.comparison.point_differences import (
     Line,
     describe_left_out_trials,
 )
-from capray.sweep.comparison.point_matching import Place
+from capray.sweep.comparison.point_matching import Place, place_of
 from capray.sweep.grid import variant_display_names
-from capray.theme import format_duration
+from capray.theme import format_count, format_duration
 
 if TYPE_CHECKING:
     from capray.sweep.storage.manifest import Manifest
-
-
-def place_of(line: Line) -> Place:
-    return line["label"], line["nodes"], line["duration"]
 
 
 def point_order(line: Mapping[str, Any]) -> tuple[str, int, float]:
@@ -70,7 +65,7 @@ def name_points(table: Sequence[Line], manifest: Manifest, rows: Sequence[Row]) 
         raw, in_words = swept.get(label, ("", ""))
         parts = (
             ((name if is_unique else label).removesuffix(raw) + in_words, labels),
-            (count_noun(nodes, "node"), sizes),
+            (format_count(nodes, "node"), sizes),
             (_describe_duration(duration), durations),
         )
         names[label, nodes, duration] = ", ".join(text for text, own in parts if len(own) > 1)
@@ -88,14 +83,11 @@ def _describe_duration(duration: str) -> str:
 
 
 def describe_scope(rows: Sequence[Sequence[Row]], table: Sequence[Line]) -> str:
-    """Say what was compared, and at how many of several points the results differ."""
+    """Say what was compared."""
     places = set(map(place_of, table))
     if len(places) == 1:
         return _describe_point(rows, min(places), table)
-    scope = _describe_points(table)
-    if differing := {place_of(line) for line in table if is_decided(line)}:
-        scope += f" The results differ at {len(differing)} of these points."
-    return scope
+    return _describe_points(table)
 
 
 def _describe_points(table: Sequence[Line]) -> str:
@@ -103,10 +95,10 @@ def _describe_points(table: Sequence[Line]) -> str:
     places = set(map(place_of, table))
     sizes = {place[1] for place in places}
     durations = {place[2] for place in places}
-    shared = [count_noun(min(sizes), "node")] if len(sizes) == 1 else []
+    shared = [format_count(min(sizes), "node")] if len(sizes) == 1 else []
     shared += [_describe_duration(min(durations))] if len(durations) == 1 else []
     held = f" ({', '.join(shared)})" if shared else ""
-    trials = count_noun(max(map(_trials_of, table)), "trial")
+    trials = format_count(max(map(_trials_of, table)), "trial")
     return f"This compares up to {trials} per result at {len(places)} points{held}."
 
 
@@ -122,17 +114,11 @@ def _describe_point(rows: Sequence[Sequence[Row]], place: Place, table: Sequence
     has_length = duration[:1].isdigit() and duration != "0s"
     length = format_duration(duration_us(duration)) if has_length else ""
     partition = f" with a partition of {length}" if length else ""
-    trials = count_noun(max(map(_trials_of, table)), "trial")
-    return (
-        f"This compares {subject}{count_noun(nodes, 'node')}{partition}, using {trials} per result."
-    )
+    trials = format_count(max(map(_trials_of, table)), "trial")
+    return f"This compares {subject}{format_count(nodes, 'node')}{partition}, using {trials} per result."
 
 
 def _trials_of(line: Line) -> int:
     """Return the number of trials behind a compared value, including those without a value."""
     totals = line.get("first_total"), line.get("second_total")
     return int(min(filter(None, totals)) if describe_left_out_trials(line) else line["trials"])
-
-
-def count_noun(number: int, noun: str) -> str:
-    return f"{number} {noun}" if number == 1 else f"{number} {noun}s"

@@ -12,6 +12,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from capray.errors import show_us
+from capray.measures.findings import anomaly_kind_of, unit_of
 from capray.plain_data import Row
 from capray.policies.profiles import registered_profile
 from capray.report.change_size import censored_change, change_sizer, is_decided
@@ -24,11 +25,9 @@ from capray.report.configuration_changes import (
 from capray.report.metric_titles import title_of
 from capray.report.plot_series import DEFAULT_DEADLINE_US
 from capray.report.prose.compared_points import (
-    count_noun,
     describe_scope,
     name_configurations,
     name_points,
-    place_of,
     point_order,
 )
 from capray.report.summary_by_database import (
@@ -36,21 +35,21 @@ from capray.report.summary_by_database import (
     summarize_partition,
 )
 from capray.sweep.comparable_spec import find_spec_differences
+from capray.sweep.compare import CORRECTION_CLAUSE, mention_correction
 from capray.sweep.comparison.point_differences import (
     SIDES,
     Line,
     describe_left_out_trials,
     is_confirmed_regression,
-    is_fraction,
     is_inconclusive_from_left_out_trials,
     is_significant,
     rests_on_one_pair,
 )
-from capray.sweep.comparison.point_matching import Place
-from capray.sweep.comparison.verdicts import is_tolerated
+from capray.sweep.comparison.point_matching import Place, place_of
+from capray.sweep.comparison.verdicts import is_damage, is_tolerated
 from capray.sweep.stats import describe_censoring
 from capray.sweep.user_measures import is_user_measure_column
-from capray.theme import format_duration, join_names, percent
+from capray.theme import format_count, format_duration, join_names, percent
 from capray.vocabulary import metric_column
 
 if TYPE_CHECKING:
@@ -132,6 +131,7 @@ class NarratedComparison(NamedTuple):
         settings: A sentence on the settings that differ, if any do.
         configurations: The configurations that changed, if several points were compared.
         unchanged: A sentence that names the other configurations.
+        overview: Sentences on how many trials differ, and on the code that differs.
     """
 
     names: tuple[str, str]
@@ -146,6 +146,12 @@ class NarratedComparison(NamedTuple):
     settings: str = ""
     configurations: Sequence[ChangedConfiguration] = ()
     unchanged: str = ""
+    overview: str = ""
+
+    @property
+    def opening(self) -> str:
+        """The sentences on what differs, with which the output begins."""
+        return f"{self.overview} {self.settings}".strip()
 
 
 def narrate_comparison(
@@ -179,14 +185,19 @@ def narrate_comparison(
             )
         return common._replace(headline=headline, notes=tuple(notes))
     if not by_place:
-        return common._replace(same=len(others), notes=tuple(notes))
+        return common._replace(
+            same=sum(not is_significant(it) for it in others), notes=tuple(notes)
+        )
     if only_seeds_differ:
         notes.insert(0, "Only the seeds differ, so these differences are due to chance.")
     shown = [line for lines in by_place.values() for line in lines]
     place = place_of(shown[0])
     common = common._replace(
         changes=list(map(_change, by_place[place])),
-        same=sum(place_of(line) == place and not _is_visible_change(line) for line in others),
+        same=sum(
+            place_of(line) == place and not (_is_visible_change(line) or is_significant(line))
+            for line in others
+        ),
         notes=(*_notes_on_changes(shown), *notes),
     )
     if len(places) == 1:
@@ -235,12 +246,28 @@ def _with_configurations(
 def _describe_configuration(name: str, changes: Sequence[ConfigurationChange]) -> list[str]:
     """Return a sentence for each of the largest changes, and one that names the other metrics."""
     decided = [change for change in changes if change.evidence > Evidence.UNDECIDED]
-    in_full = (decided or changes)[:MOST_NAMED]
+    lines = _one_per_anomaly([change.line for change in decided or changes])[:MOST_NAMED]
+    in_full = [change for line in lines for change in changes if change.line is line]
     first, *clauses = map(_describe_over_points, in_full)
-    lists = _list_further_changes(in_full, changes[len(in_full) :])
+    lists = _list_further_changes(in_full, [it for it in changes if it not in in_full])
     clauses += [". ".join(lists)] if lists else []
     capitalized = (it if it[1].isdigit() else it[0].upper() + it[1:] for it in clauses)
     return [f"{name}: {first}.", *(f"{clause}." for clause in capitalized)]
+
+
+def _one_per_anomaly(lines: Sequence[Line]) -> list[Line]:
+    """Keep one of the changes that show the same kind of anomaly moving in the same direction.
+
+    A new anomaly is preferred, and then a metric that a sweep's summary shows too.
+    """
+    groups: dict[object, list[Line]] = {}
+    for line in lines:
+        subject = anomaly_kind_of(line["measure"]) or (line["measure"], _censoring_decides(line))
+        groups.setdefault((subject, line["worse"], (line["difference"] or 0) > 0), []).append(line)
+    return [
+        max(own, key=lambda it: (bool(it.get("new_anomaly")), it["measure"] in SUMMARY_METRICS))
+        for own in groups.values()
+    ]
 
 
 def _list_further_changes(
@@ -290,6 +317,8 @@ def _describe_over_points(change: ConfigurationChange) -> str:
         if change.all_points > 1
         else ""
     )
+    if line.get("corrected"):
+        evidence += f", but {CORRECTION_CLAUSE}"
     return f"{_describe_change(line, short_subject(line['measure']))}{extent} ({evidence})"
 
 
@@ -317,7 +346,7 @@ def _changes_by_point(table: Sequence[Line]) -> dict[Place, list[Line]]:
 def select_summary_lines(table: Sequence[Line], metrics: Collection[str]) -> list[Line]:
     """Return the compared values of `metrics`, and any others that a summary must not hide.
 
-    Those are new anomalies, changes of linearizability or of a custom metric, and changes
+    Those are new anomalies, changes of damage, linearizability or a custom metric, and changes
     at a point where `metrics` show no change of that kind. The exit code depends on all metrics,
     and every point that makes the command fail must be listed.
     """
@@ -333,6 +362,7 @@ def select_summary_lines(table: Sequence[Line], metrics: Collection[str]) -> lis
             )
             return (
                 is_always_shown
+                or is_damage(line["measure"])
                 or line["new_anomaly"]
                 or (place_of(line), line["worse"]) not in explained
             )
@@ -347,17 +377,30 @@ def select_summary_lines(table: Sequence[Line], metrics: Collection[str]) -> lis
 def _notes_on_changes(shown: Sequence[Line]) -> Iterator[str]:
     if any(line.get("new_anomaly") for line in shown):
         yield NEW_ANOMALY_NOTE
-    if not all(map(is_decided, shown)):
+    if not all(is_decided(line) or line.get("corrected") for line in shown):
         yield UNDECIDED_NOTE
     if any(line["told_apart"] and line.get("first_total") == 1 for line in shown):
         yield ONE_SEED_NOTE
+
+
+def describe_overview(clauses: Sequence[str]) -> str:
+    """Turn the clauses of `Comparison.overview` into sentences."""
+    return " ".join(f"{clause[0].upper()}{clause[1:]}." for clause in clauses)
+
+
+def describe_corrected_metrics(table: Sequence[Line]) -> list[str]:
+    """Return a sentence on the changed metrics that capray has corrected, if there are any."""
+    changed = (line for line in table if is_decided(line) or line["undecided"])
+    names = list(dict.fromkeys(short_subject(it["measure"]) for it in changed if it["corrected"]))
+    opening = "capray's corrections between the two versions may explain the changes in"
+    return [f"{opening} {join_names(names)}."] if names else []
 
 
 def describe_changed_specs(differences: Sequence[str]) -> str:
     """Return a sentence that names the first few differences between two specifications."""
     differences = [phrase.removeprefix("settings.") for phrase in differences]
     more = len(differences) - MOST_SETTINGS
-    rest = [count_noun(more, "more parameter")] if more > 0 else []
+    rest = [format_count(more, "more parameter")] if more > 0 else []
     return f"The specifications differ in {join_names([*differences[:MOST_SETTINGS], *rest])}."
 
 
@@ -401,12 +444,10 @@ def _describe_no_difference(
     names: tuple[str, str], table: Sequence[Line], has_tolerated: bool
 ) -> str:
     """Return the headline for two results that have no visible change at any grid point."""
-    if any(map(is_confirmed_regression, table)):
-        return f"The differences between {names[0]} and {names[1]} are small, but significant."
-    if has_tolerated:
+    if has_tolerated and not any(map(is_confirmed_regression, table)):
         return f"The differences between {names[0]} and {names[1]} are within the tolerance."
     if any(map(is_significant, table)):
-        return f"The differences between {names[0]} and {names[1]} are too small to matter."
+        return f"The differences between {names[0]} and {names[1]} are small, but significant."
     return f"There is no significant difference between {names[0]} and {names[1]}."
 
 
@@ -484,23 +525,28 @@ def _contrast(names: tuple[str, str]) -> str:
 def _select_headline_changes(lines: Sequence[Line]) -> list[Line]:
     """Choose up to four changes of one point, all of which are either significant or undecided."""
     if anomalies := [line for line in lines if line.get("new_anomaly")]:
-        return sorted(anomalies, key=change_sizer(lines), reverse=True)[:MOST_NAMED]
+        anomalies.sort(key=change_sizer(lines), reverse=True)
+        return _one_per_anomaly(anomalies)[:MOST_NAMED]
     lines = list(filter(is_decided, lines)) or lines
     if sides := [line for line in lines if line["measure"] in _SIDES]:
         most_changed = max(sides, key=lambda line: abs(line["difference"] or 0))
         others = [line for line in lines if not line["measure"].startswith("availability")]
         lines = [*others, most_changed]
-    known = [line for line in lines if line["measure"] in _SUBJECTS]
+    known = [line for line in lines if line["measure"] in _SUBJECTS or is_damage(line["measure"])]
     preferred = [
-        line for line in known if not line["measure"].endswith("_us") or _censoring_decides(line)
+        line for line in known if unit_of(line["measure"]) != "us" or _censoring_decides(line)
     ]
-    return list(preferred or known or lines)[:4]
+    return _one_per_anomaly(preferred or known or lines)[:4]
 
 
 def _join_changes(lines: Sequence[Line]) -> str:
     """Describe several changes in one clause, with the improvements before the regressions."""
     better, worse, neutral = (
-        " and ".join(_describe_change(line) for line in lines if line["worse"] is direction)
+        " and ".join(
+            _describe_change(line) + mention_correction(line)
+            for line in lines
+            if line["worse"] is direction
+        )
         for direction in (False, True, None)
     )
     return ", but ".join(filter(None, (better, worse))) or neutral
@@ -584,11 +630,11 @@ def _decimals_of(line: Line) -> int | None:
     The usual formats round to whole numbers, which would show a change of 0.2 s as 11 s and 10 s.
     """
     change = abs(line["difference"] or 0)
-    if line["measure"].endswith("_us"):
+    if unit_of(line["measure"]) == "us":
         if max(line[side] or 0 for side in SIDES) < 100_000:  # These are shown in milliseconds.
             return None
         change /= 1e6
-    elif is_fraction(line["measure"]):
+    elif unit_of(line["measure"]) == "share":
         change *= 100
     if not 0 < change < 3:
         return None
@@ -612,12 +658,12 @@ def _value(
     if signed and value > 0:
         sign = "+"
     size = abs(value)
-    if measure.endswith("_us"):
+    if unit_of(measure) == "us":
         would_vanish = decimals and 0 < size < min(1e5, 5e5 / 10**decimals)
         if would_vanish or (decimals is None and size < 1e8):
             return sign + (f"{round(size / 1e3, 1):g} ms" if size < 1e5 else format_duration(size))
         return f"{sign}{size / 1e6:.{decimals or 0}f} s"
-    if is_fraction(measure):
+    if unit_of(measure) == "share":
         if signed:
             return f"{sign}{100 * size:.{decimals or 0}f} pp"
         return f"{size:.{decimals}%}" if decimals else percent(size)

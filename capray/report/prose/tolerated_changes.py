@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
+from capray.measures.findings import unit_of
 from capray.report.configuration_changes import configuration_of
 from capray.report.prose.compared_points import name_configurations
 from capray.report.prose.comparison import short_subject
-from capray.sweep.comparison.point_differences import Line, is_fraction
+from capray.sweep.comparison.point_differences import Line
 from capray.sweep.comparison.verdicts import Verdict
 
 if TYPE_CHECKING:
@@ -38,7 +39,7 @@ def _describe_tolerated_metric(lines: Sequence[Line]) -> str:
     """Return for example `p99 latency (up to +5% at 2 points)`."""
     measure = lines[0]["measure"]
     changes = [line["difference"] for line in lines]
-    if is_fraction(measure):
+    if unit_of(measure) == "share":
         size = f"{100 * max(changes, key=abs):+.3g} pp"
     elif all(line["first"] for line in lines):
         ratios = (line["difference"] / abs(line["first"]) for line in lines)

@@ -19,7 +19,7 @@
   is worse. If the second result lacks more values for another reason, it is never called equal or
   better, and `told_apart` is None unless the remaining trials already show a regression.
 
-`verdicts.py` turns these findings into one verdict, and says which regressions are tolerated.
+`verdicts.py` turns these facts into one verdict, and says which regressions are tolerated.
 """
 
 from __future__ import annotations
@@ -31,9 +31,9 @@ from itertools import product
 from typing import Any, NamedTuple
 
 from capray.errors import InputError
-from capray.measures.definition import Direction
+from capray.measures.definition import Anomaly, Direction
 from capray.measures.directions import flawless_value, worse_direction
-from capray.measures.measure import definition_of
+from capray.measures.findings import anomaly_kind_of, unit_of
 from capray.plain_data import Row
 from capray.sweep.comparison.configuration_tests import pool_points
 from capray.sweep.comparison.multiple_testing import Hypothesis, reject_hypotheses
@@ -45,13 +45,10 @@ from capray.sweep.comparison.point_matching import (
     match_points,
 )
 from capray.sweep.comparison.verdicts import (
-    FRACTION_TOLERANCE,
-    LOSS_PREFIXES,
-    RELATIVE_TOLERANCE,
-    SESSION_VIOLATIONS,
-    Findings,
+    ChangeFacts,
     is_read_anomaly,
     is_tolerated,
+    is_within_tolerance,
 )
 from capray.sweep.stats import (
     Difference,
@@ -87,18 +84,24 @@ class Thresholds(NamedTuple):
         """Return the difference that a metric must exceed to be significant."""
         return self.own.get(measure, self.every or 0.0)
 
-    def covers(self, measure: str) -> bool:
-        """Return whether the user gave a threshold for a metric, even if it is 0."""
-        return self.every is not None or measure in self.own
+    def replaces_tolerance(self, measure: str) -> bool:
+        """Return whether a metric's threshold applies instead of the default tolerance.
+
+        A number for all metrics, such as 0.02, is next to nothing in microseconds. A time therefore
+        keeps its tolerance as well, unless that number is 0.
+        """
+        if measure in self.own or self.every == 0:
+            return True
+        return self.every is not None and unit_of(measure) != "us"
 
 
 class _MetricTests(NamedTuple):
     """The two significance tests that compare one metric between two sweeps at one grid point.
 
     `mean` compares the means. `censoring` compares the fractions of trials that ended before the
-    measured event, for example before the replicas converged. `has_tolerance` is false if the user
-    gave a threshold, and `was_inconsistent` says that some baseline trial with the point's label was
-    not linearizable.
+    measured event, for example before the replicas converged. `has_tolerance` is false if a
+    threshold replaces the tolerance, and `was_inconsistent` says that some baseline trial with the
+    point's label was not linearizable.
     """
 
     coordinates: Line
@@ -172,7 +175,9 @@ def compare_rows(
         direction = worse_direction(measure, new.example) or worse_direction(measure, old.example)
         # A lost write violates any session guarantee now and then.
         loses_writes = any(old.values.get("lost_writes", {}).values())
-        can_be_new = same_requests and not (loses_writes and measure in SESSION_VIOLATIONS)
+        can_be_new = same_requests and not (
+            loses_writes and anomaly_kind_of(measure) is Anomaly.SESSION
+        )
         compared.append(
             _MetricTests(
                 coordinates,
@@ -182,7 +187,7 @@ def compare_rows(
                 configuration,
                 direction,
                 can_be_new,
-                has_tolerance=not limits.covers(measure),
+                has_tolerance=not limits.replaces_tolerance(measure),
                 was_inconsistent=first_key[0] in inconsistent,
             )
         )
@@ -326,7 +331,7 @@ def _judge_metric(
     }
     # Nothing is tolerated if the trials that the second mean leaves out may be the worst.
     may_tolerate = tests.has_tolerance and not lacks_more_values(observed)
-    findings = Findings(
+    facts = ChangeFacts(
         point_differs=point_differs,
         configuration_differs=bool(
             pooled
@@ -337,7 +342,12 @@ def _judge_metric(
         has_new_anomaly=has_new_anomaly,
         in_every_pair=_is_in_every_pair(tests, observed, is_always_large),
         may_be_large=is_large or is_inconclusive_from_left_out_trials(tested),
-        is_small_regression=may_tolerate and may_be_regression(tested) and _is_small(observed),
+        is_small_regression=(
+            may_tolerate
+            and may_be_regression(tested)
+            and mean.change.mean is not None
+            and is_within_tolerance(measure, numbers["first"], shift)
+        ),
         is_known_anomaly=(
             may_tolerate
             and tests.was_inconsistent
@@ -346,7 +356,7 @@ def _judge_metric(
             and not is_always_large
         ),
     )
-    flags = findings.as_fields()
+    flags = facts.as_fields()
     return {
         **numbers,
         "told_apart": flags["told_apart"],  # This keeps the released order of the fields.
@@ -399,16 +409,6 @@ def _is_in_every_pair(tests: _MetricTests, observed: Line, is_always_large: bool
     if increase_in_left_out_fraction(observed, "censored"):
         return abs(censoring.mean or 0) == 1
     return is_always_large and tests.mean.change.trials == censoring.trials
-
-
-def _is_small(observed: Line) -> bool:
-    """Return whether the difference of two means is within the tolerance of their metric."""
-    measure = observed["measure"]
-    if observed["difference"] is None or measure.startswith(LOSS_PREFIXES):
-        return False
-    relative = round_significant(RELATIVE_TOLERANCE * abs(observed["first"]))
-    tolerance = FRACTION_TOLERANCE if is_fraction(measure) else relative
-    return bool(abs(observed["difference"]) <= tolerance)
 
 
 def _test_verdict(test: Hypothesis, rejected: set[Hypothesis]) -> bool | None:
@@ -471,7 +471,7 @@ def _is_large_change(measure: str, old: float | None, new: float | None, thresho
     distance = round_significant(abs(new - old))
     if distance <= threshold:
         return False
-    if is_fraction(measure):
+    if unit_of(measure) == "share":
         return distance >= LARGE_FRACTION_CHANGE
     return distance >= (LARGE_FACTOR - 1) * min(abs(old), abs(new))
 
@@ -493,18 +493,6 @@ def _is_always_large(measure: str, test: Hypothesis) -> bool:
         and _is_large_change(measure, before, after, test.threshold)
         for before, after in pairs
     )
-
-
-def is_fraction(measure: str) -> bool:
-    """Return whether a metric's values are fractions, which are shown as percentages."""
-    definition = definition_of(measure)
-    is_named_so = (
-        "share" in measure
-        or measure.startswith(("p_fresh", "p_within"))
-        or measure.endswith("_censored")
-        or (definition is not None and definition.how == "share")
-    )
-    return is_named_so and not measure.endswith("_us")
 
 
 def increase_in_left_out_fraction(line: Mapping[str, Any], kind: str) -> float:

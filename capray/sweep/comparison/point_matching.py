@@ -60,6 +60,11 @@ class PointValues(NamedTuple):
         return len(self.values.get(measure, {})) == len(self.censored[measure])
 
 
+def place_of(row: Mapping[str, Any]) -> Place:
+    """Return the point of a trial or of a compared value."""
+    return str(row["label"]), int(row["nodes"]), str(row["duration"])
+
+
 def group_by_point(rows: Iterable[Row], measures: Sequence[str]) -> dict[Place, PointValues]:
     """Group result rows by configuration, cluster size and partition duration.
 
@@ -71,7 +76,7 @@ def group_by_point(rows: Iterable[Row], measures: Sequence[str]) -> dict[Place, 
     censored: dict[Place, dict[str, dict[int, bool]]] = {}
     examples: dict[Place, Row] = {}
     for row in sorted(rows, key=lambda row: str(row.get("key"))):
-        place = (str(row["label"]), int(row["nodes"]), str(row["duration"]))
+        place = place_of(row)
         durations_us.setdefault(place, []).append(row.get("duration_us") or 0)
         examples.setdefault(place, row)
         known = values.setdefault(place, {})

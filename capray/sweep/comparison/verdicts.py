@@ -1,6 +1,6 @@
 """Give each compared value one verdict, which decides whether it fails a regression test.
 
-`point_differences.py` collects the findings about a value, and `Findings.verdict` weighs them.
+`point_differences.py` collects the facts about a value, and `ChangeFacts.verdict` weighs them.
 
 Two kinds of regression are tolerated, because harmless changes cause them all the time:
 
@@ -9,7 +9,8 @@ Two kinds of regression are tolerated, because harmless changes cause them all t
 - A configuration that is not linearizable anyway has rare anomalies of reads, and any changed timer
   moves them to other seeds and points.
 
-A threshold from the user replaces both rules for the metrics that it covers.
+Neither rule applies to damage, which is any anomaly that concerns more than reads. A threshold from
+the user can replace both rules (`Thresholds.replaces_tolerance`).
 """
 
 from __future__ import annotations
@@ -18,21 +19,11 @@ from collections.abc import Mapping
 from enum import StrEnum
 from typing import Any, NamedTuple
 
-from capray.measures.measure import definition_of
+from capray.measures.findings import anomaly_kind_of, unit_of
+from capray.sweep.stats import round_significant
 
 FRACTION_TOLERANCE = 0.01  # one percentage point
 RELATIVE_TOLERANCE = 0.1  # of the baseline's mean, for a metric that is no fraction
-# The names of the metrics without a tolerance begin like this. `lost_write_time_us` is the RPO.
-LOSS_PREFIXES = ("lost_write", "lost_updates")
-SESSION_VIOLATIONS = tuple(
-    f"{name}_violations"
-    for name in ("read_your_writes", "monotonic_reads", "monotonic_writes", "writes_follow_reads")
-)
-READ_ANOMALIES = (
-    *("linearizable", "stale_reads", "stale_reads_ordered"),
-    *("client_monotonic_reads", "client_read_your_writes"),
-    *SESSION_VIOLATIONS,
-)
 
 
 class Verdict(StrEnum):
@@ -51,7 +42,7 @@ class Verdict(StrEnum):
 NEW_ANOMALIES = (Verdict.NEW, Verdict.TOLERATED_ANOMALY)
 
 
-class Findings(NamedTuple):
+class ChangeFacts(NamedTuple):
     """The facts about one metric at one point from which its verdict follows.
 
     Attributes:
@@ -102,8 +93,23 @@ class Findings(NamedTuple):
 
 def is_read_anomaly(measure: str) -> bool:
     """Return whether a metric reports stale reads, session violations or non-linearizability."""
-    definition = definition_of(measure)
-    return definition is not None and definition.measure in READ_ANOMALIES
+    kind = anomaly_kind_of(measure)
+    return kind is not None and kind.is_of_reads
+
+
+def is_damage(measure: str) -> bool:
+    """Return whether a metric reports an anomaly beyond reads, such as a loss or a broken lock."""
+    kind = anomaly_kind_of(measure)
+    return kind is not None and not kind.is_of_reads
+
+
+def is_within_tolerance(measure: str, baseline: float, change: float) -> bool:
+    """Return whether a metric whose mean was `baseline` may get worse by `change`."""
+    if is_damage(measure):
+        return False
+    if unit_of(measure) == "share":
+        return abs(change) <= FRACTION_TOLERANCE
+    return abs(change) <= round_significant(RELATIVE_TOLERANCE * abs(baseline))
 
 
 def is_tolerated(line: Mapping[str, Any]) -> bool:

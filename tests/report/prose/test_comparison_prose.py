@@ -76,6 +76,27 @@ def test_a_new_loss_ranks_above_any_other_change() -> None:
     assert found.headline_metrics == ["lost_writes"]
 
 
+def test_each_kind_of_anomaly_gets_one_sentence_with_the_worst_first() -> None:
+    new = {"stale_reads": 9, "stale_reads_ordered": 9, "discarded_writes": 1, "money_lost": 2}
+    first = [*rows(**dict.fromkeys(new, 0)), *rows("b")]
+    second = [*rows(**new, stale_share_ordered_during=0.9), *rows("b")]
+    table = compare_rows(first, second, [*SUMMARY_METRICS, *new])
+    found = narrate_comparison((first, second), ({}, {}), ("old", "new"), table)
+    for word, sentence in zip(("money", "discarded", "stale"), found.configurations[0].sentences):
+        assert word in sentence.lower()
+    stale = [line for line in table if "stale" in line["measure"]]
+    found = narrate_comparison((first, second), ({}, {}), ("old", "new"), stale)
+    assert " ".join(found.configurations[0].sentences).count(" rose ") == 1
+
+
+def test_a_greater_loss_of_money_is_not_hidden_by_another_regression() -> None:
+    first = rows(money_lost=100)
+    second = rows(money_lost=109, availability_during_minority=0.1)
+    tested = compare_rows(first, second, [*SUMMARY_METRICS, "money_lost"])
+    table = select_summary_lines(tested, SUMMARY_METRICS)
+    assert "100 to 109" in narrate_comparison((first, second), ({}, {}), ("a", "b"), table).headline
+
+
 def test_a_small_change_gets_the_digits_that_explain_it() -> None:
     [change] = narrate(rows(gap_write_us=10.6e6), rows(gap_write_us=10.4e6)).changes
     assert change[1:4] == ("10.6 s", "10.4 s", "\u22120.2 s")
@@ -104,7 +125,7 @@ def test_the_summary_names_the_grid_point_that_changed() -> None:
         found.headline == "b: p99 latency rose from 2 ms to 4 ms, at 1 of 2 points (significant)."
     )
     assert found.points[0].name == "b, 9 s partition"
-    assert found.scope.endswith("at 3 points (5 nodes). The results differ at 1 of these points.")
+    assert found.scope.endswith("at 3 points (5 nodes).")
 
 
 def test_every_point_that_differs_is_listed_with_the_largest_change_first() -> None:
@@ -178,8 +199,8 @@ def test_a_difference_that_disappears_in_rounding_is_not_reported_as_a_change() 
     found = narrate(rows(), rows(**slower))
     assert [change.name for change in found.changes] == ["availability, minority side"]
     found = narrate(rows(), rows(latency_p99_us=2001))
-    assert found.headline == "The differences between old and new are too small to matter."
-    assert (found.partition, found.changes, found.same) == (None, [], len(WELL))
+    assert found.headline == "The differences between old and new are small, but significant."
+    assert (found.partition, found.changes, found.same) == (None, [], len(WELL) - 1)
 
 
 @pytest.mark.parametrize(

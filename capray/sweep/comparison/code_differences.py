@@ -1,0 +1,69 @@
+"""Find out from two manifests how the code behind two results differs, without importing any."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from capray.measures.corrections import CORRECTIONS
+from capray.measures.measure import definition_of
+from capray.sweep.provenance import HAS_UNKNOWN_INPUTS, METRICS_REVISION
+from capray.sweep.storage.manifest import SOURCES, Manifest
+from capray.sweep.user_sources import MAIN_FILE
+from capray.theme import join_names
+
+MOST_NAMES = 6
+
+
+def has_same_code(first: Manifest, second: Manifest) -> bool:
+    """Return whether two results are known to come from the same code and data files."""
+    is_known = "capray" in first and "capray" in second
+    return is_known and not describe_code_differences(first, second)
+
+
+def describe_code_differences(first: Manifest, second: Manifest) -> list[str]:
+    """Return clauses that name different versions of capray and the user's changed files."""
+    clauses = []
+    versions = list(dict.fromkeys(str(manifest.get("version")) for manifest in (first, second)))
+    if len(versions) > 1:
+        clauses.append(f"the results are from capray {join_names(versions)}")
+    elif "capray" in first and "capray" in second and first["capray"] != second["capray"]:
+        clauses.append(f"the results are from different builds of capray {versions[0]}")
+    old, new = map(_user_file_digests, (first, second))
+    files = {
+        "your code or data changed in": [it for it in old if it in new and old[it] != new[it]],
+        "only the first result records": [it for it in old if it not in new],
+        "only the second result records": [it for it in new if it not in old],
+    }
+    clauses += [f"{words} {join_first_names(it)}" for words, it in files.items() if it]
+    if first.get(HAS_UNKNOWN_INPUTS) or second.get(HAS_UNKNOWN_INPUTS):
+        clauses.append("your code may depend on files that the results do not record")
+    return clauses
+
+
+def _user_file_digests(manifest: Manifest) -> dict[str, str]:
+    return {
+        "the script" if name == MAIN_FILE else name: digest
+        for name, digest in manifest.get(SOURCES, {}).items()
+        if not name.startswith("capray/")  # Version 0.6.0 could store capray's own files.
+    }
+
+
+def join_first_names(names: Sequence[str]) -> str:
+    """Join the first few names as an English list, and count the others."""
+    further = names[MOST_NAMES:]
+    return join_names([*names[:MOST_NAMES], f"{len(further)} more"] if further else names)
+
+
+def was_corrected_between(column: str, manifests: Sequence[Manifest]) -> bool:
+    """Return whether capray corrected a metric after one result was stored and before the other.
+
+    Imported results do not record the revision of their metrics, so no correction is known for them.
+    """
+    definition = definition_of(column)
+    if definition is None or any(manifest["kind"] == "recorded" for manifest in manifests):
+        return False
+    older, newer = sorted(manifest.get(METRICS_REVISION, 0) for manifest in manifests)
+    return any(
+        older < correction.revision <= newer and definition.measure in correction.metrics
+        for correction in CORRECTIONS
+    )

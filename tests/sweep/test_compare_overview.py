@@ -1,0 +1,115 @@
+"""What `capray compare` says first: the trials, versions of capray and user's files that differ."""
+
+import json
+
+import pytest
+from support.command_line import run_cli
+
+from capray import Grid, Results, Sweep, Variant, compare_results, run_sweep
+
+RECOVERY = "recovery_first_write_us"  # The revision 5 of the metrics corrected this column.
+ONE_DIFFERS = "the results differ in 1 of 6 paired trials"
+
+
+@pytest.fixture(scope="module")
+def baseline(tmp_path_factory):
+    sweep = Sweep(
+        name="tiny",
+        variants=[Variant(label="abd", policy="abd")],
+        grids=[Grid(nodes=[3], durations=["200ms", "400ms"])],
+        at="200ms",
+        after="1s",
+        seeds=3,
+    )
+    return run_sweep(sweep, tmp_path_factory.mktemp("compare") / "first", engine="local")
+
+
+@pytest.fixture
+def edited(baseline, tmp_path):
+    def store(changes=None, trials=1, **fields):
+        """Copy the baseline with `changes` in its first trials, and `fields` in its manifest."""
+        directory = tmp_path / str(len(list(tmp_path.iterdir())))
+        directory.mkdir()
+        rows = list(Results(baseline.path).ordered())
+        rows[:trials] = [row | (changes or {}) for row in rows[:trials]]
+        (directory / "trials.jsonl").write_text("".join(json.dumps(row) + "\n" for row in rows))
+        (directory / "manifest.json").write_text(json.dumps(baseline.manifest() | fields))
+        return directory
+
+    return store
+
+
+@pytest.mark.parametrize(
+    ("changes", "overview"),
+    [
+        ({}, ["the results are identical"]),
+        ({"wall_s": 9}, ["the results are identical"]),
+        ({"scenario": "other", "record": "other"}, ["the results are identical"]),
+        ({"availability": 0.123}, [ONE_DIFFERS]),
+        ({"record": "other"}, [ONE_DIFFERS]),
+        ({"leader_changes": 7}, [ONE_DIFFERS]),  # Neither the digest nor a test covers it.
+        ({"unsettled_loss": True}, [ONE_DIFFERS]),  # Most rows lack this column.
+        ({"score": 1}, ["the results agree in their 6 paired trials", "only one result has score"]),
+        (
+            {"seed": 9},
+            [
+                "the results agree in their 5 paired trials",
+                "the first result also has 1 unpaired trial",
+                "the second result also has 1 unpaired trial",
+            ],
+        ),
+    ],
+)
+def test_results_are_identical_only_if_all_their_trials_are(baseline, edited, changes, overview):
+    assert compare_results(baseline, edited(changes), ["availability"]).overview == overview
+
+
+def test_imported_trials_are_not_counted_as_pairs(baseline, edited):
+    comparison = compare_results(baseline, edited({"availability": 0.1}, kind="recorded"))
+    assert "cannot be paired" in comparison.overview[0]
+
+
+@pytest.mark.parametrize("options", [(), ("--all",), ("--json",)])
+def test_every_output_begins_with_what_differs(edited, monkeypatch, capsys, options):
+    first = edited(version="0.6.0", sources={"same.py": "1", "stores.py": "1"})
+    sources = {"same.py": "1", "stores.py": "2", "slo.json": "data:1"}
+    second = edited({"availability": 0.123}, version="0.7.0", sources=sources)
+    _, out, error = run_cli(monkeypatch, capsys, "compare", first, second, *options)
+    assert " ".join((error if "--json" in options else out).split()).startswith(
+        "The results differ in 1 of 6 paired trials. The results are from capray 0.6.0 and 0.7.0. "
+        "Your code or data changed in stores.py. Only the second result records slo.json."
+    )
+
+
+@pytest.mark.parametrize("is_unknown", [False, True])
+def test_the_seeds_are_not_the_only_difference_if_an_input_is_unknown(baseline, edited, is_unknown):
+    comparison = compare_results(baseline, edited({"seed": 9}, has_unknown_inputs=is_unknown))
+    assert comparison.only_seeds_differ is not is_unknown
+    assert ("do not record" in repr(comparison)) is is_unknown
+
+
+def test_changed_code_of_one_version_is_named(baseline, edited):
+    assert "different builds" in compare_results(baseline, edited(capray="0"))._repr_html_()
+
+
+@pytest.mark.parametrize(
+    ("metric", "revisions", "is_corrected"),
+    [
+        (RECOVERY, (4, 5), True),
+        (RECOVERY, (5, 4), True),
+        (RECOVERY, (5, 5), False),
+        (RECOVERY, (3, 4), False),
+        ("latency_p99_us", (4, 5), False),
+    ],
+)
+def test_a_corrected_metric_still_fails_and_names_the_correction(
+    edited, monkeypatch, capsys, metric, revisions, is_corrected
+):
+    both = [
+        edited({metric: value_us}, trials=6, metrics_revision=revision)
+        for value_us, revision in zip((1000, 400_000), revisions)
+    ]
+    code, out, error = run_cli(monkeypatch, capsys, "compare", *both, "--worse")
+    assert code == 1
+    assert ("correction of this metric may explain" in " ".join(out.split())) is is_corrected
+    assert ("correction of this metric may explain" in error) is is_corrected
