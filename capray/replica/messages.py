@@ -13,6 +13,7 @@ from typing import Any, ClassVar, Final
 import msgspec
 
 from capray.errors import invalid_value
+from capray.replica.argument_types import Integer
 
 # The kinds of messages. A link can have a separate latency distribution for each kind, which the
 # model of probabilistically bounded staleness (PBS) needs.
@@ -54,7 +55,7 @@ class Message(msgspec.Struct, frozen=True, array_like=True, tag=True, gc=False):
     """
 
     kind: ClassVar[int] = CONTROL
-    size: ClassVar[int] = 100
+    size: ClassVar[Integer] = 100
     client: ClassVar[bool] = False
     between_servers: ClassVar[bool] = False
 

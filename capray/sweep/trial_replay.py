@@ -94,7 +94,8 @@ def replay_command(manifest: Manifest, row: Row, directory: Path | None = None) 
     command = f"capray run --seed {int(row['seed'])} --toml {_quote(format_inline_toml(fields))}"
     if not _needs_stored_code(raw, manifest):
         return command
-    folder = Path(directory or getattr(manifest, "directory", ""), SOURCES)
+    read_from: Path = getattr(manifest, "directory", Path())  # See `StoredManifest`.
+    folder = (directory or read_from) / SOURCES
     if folder.is_relative_to(Path.cwd()):
         folder = folder.relative_to(Path.cwd())
     if sys.platform == "win32":  # In PowerShell, a variable would outlast the command.

@@ -124,6 +124,7 @@ def test_a_violation_at_another_point_keeps_a_configuration_from_being_called_co
 )
 @pytest.mark.parametrize("change", [INVALID, LOSSY], ids=["invalid", "lossy"])
 def test_no_form_of_the_headline_calls_such_configurations_consistent(rows: Rows, change) -> None:
+    rows = [row | {"lost_writes": 0} for row in rows]
     text = terminal_text(*rows, *(row | {"nodes": 9} | change for row in rows))
     for claim in (
         "stayed linearizable",
@@ -139,7 +140,7 @@ def test_no_form_of_the_headline_calls_such_configurations_consistent(rows: Rows
 
 def test_the_trials_of_many_configurations_are_counted_together() -> None:
     rows = [LOSER | {"label": name} for name in "abcd"]
-    text = terminal_text(*rows, *(row | {"nodes": 9} for row in rows), SLOW)
+    text = terminal_text(*rows, *(row | {"nodes": 9} for row in rows), SLOW | {"lost_writes": 0})
     assert "Of the sweep's 9 trials, 8 lost acknowledged writes and 8 were not linear" in text
 
 
@@ -172,7 +173,7 @@ def test_overwritten_writes_are_mentioned_unless_no_client_could_tell() -> None:
     discarded = SLOW | {"discarded_writes": 1, "lost_writes": 0}
     assert not overwrites_conflicting_writes(discarded | {"stale_reads_final": 0})
     assert overwrites_conflicting_writes(discarded | {"stale_reads_final": 0} | INVALID)
-    assert "also discarded 1 acknowledged write." in terminal_text(discarded, SERVER)
+    assert "also discarded 1 acknowledged write." in terminal_text(discarded | INVALID, SERVER)
 
 
 def test_unknown_lost_writes_keep_their_column_and_name_the_missing_call() -> None:
