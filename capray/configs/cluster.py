@@ -21,6 +21,7 @@ from capray.scenario.scenario import from_dict
 from capray.scenario.zones import nodes_in_zones
 
 ASSUMED_NODES = 3
+LATER_FAILOVER = "later-failover"  # The name that accepts a setting of only the first primary.
 
 
 class ClusterConfig(msgspec.Struct, frozen=True, kw_only=True, dict=True):
@@ -75,6 +76,10 @@ class ClusterConfig(msgspec.Struct, frozen=True, kw_only=True, dict=True):
         unsafe_with_several_faults: The keys that leave the answer unconfirmed only in a trial with
             several faults, each with such a clause.
         coordinators: The number of the last nodes that run only etcd, Consul or ZooKeeper.
+        safe_fault_gaps_us: For a key of `unsafe_with_several_faults`, the time between two faults
+            beyond which the key no longer matters.
+        unsafe_with_new_nodes: The keys that leave the answer unconfirmed only in a trial that adds
+            a node, each with a clause as in `reasons`.
 
     >>> config = ClusterConfig(policy="etcd", nodes=3, settings={"election_timeout": "2s"})
     >>> simulate(config.scenario(duration="1s"), seed=1).nodes
@@ -111,6 +116,8 @@ class ClusterConfig(msgspec.Struct, frozen=True, kw_only=True, dict=True):
     warm_settings: dict[str, Any] = {}
     unsafe_with_several_faults: dict[str, str] = {}
     coordinators: int = 0
+    safe_fault_gaps_us: dict[str, int] = {}
+    unsafe_with_new_nodes: dict[str, str] = {}
 
     def scenario(self, **fields: Any) -> dict[str, Any]:
         """Return a scenario for this cluster, as plain data that `simulate` takes.
@@ -265,6 +272,8 @@ class Draft:
     unsafe_with_several_faults: dict[str, str] = field(default_factory=dict)
     coordinators: int = 0
     overrides: Mapping[str, str] = field(default_factory=dict)
+    safe_fault_gaps_us: dict[str, int] = field(default_factory=dict)
+    unsafe_with_new_nodes: dict[str, str] = field(default_factory=dict)
 
     @property
     def entries(self) -> list[Entry]:
@@ -311,6 +320,11 @@ class Draft:
             self.unsafe.append(key)
         if reason:
             self.reasons.setdefault(key, reason)
+
+    def report_for_several_faults(self, key: str, reason: str) -> None:
+        """State a risk in a note, and leave a trial with several faults unconfirmed."""
+        self.notes.append(f"{reason[0].upper()}{reason[1:]}.")
+        self.unsafe_with_several_faults[key] = reason
 
     def decide(self, clause: str, note: str = "", lacking: Sequence[str] = ()) -> None:
         """Record an assumption that decides the result, as a clause and in a longer note.

@@ -6,8 +6,8 @@ import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import lru_cache
-from pathlib import Path
-from typing import NamedTuple
+from pathlib import Path, PurePosixPath
+from typing import Literal, NamedTuple
 
 import msgspec
 
@@ -100,6 +100,20 @@ class Container(NamedTuple):
     replicas: int = 0
 
 
+class Mount(NamedTuple):
+    """A file or a directory that a container mounts.
+
+    Attributes:
+        source: The absolute path on the host, or the `Section.origin` of a file inside YAML.
+        target: The path inside the container.
+        text: The content of a file inside YAML, which may hold secrets.
+    """
+
+    source: Path
+    target: PurePosixPath
+    text: str = ""
+
+
 @dataclass
 class Section:
     """The entries of one file, one Compose service or one Kubernetes resource.
@@ -112,7 +126,8 @@ class Section:
             container, the command follows after a `|`.
         image: The container image, if there is one.
         kind: What the section comes from: `file`, `running` (the output of a server), `variables`
-            (YAML that is not the product's own), `code`, `container`, or an operator or a chart.
+            (YAML that is not the product's own), `code`, `unit` (of systemd), `container`, or an
+            operator or a chart.
         cluster: A name that tells this section's cluster from others in the same files.
         homes: Where a missing key would go, as in `ClusterConfig.homes`.
         hints: The lower-case name, command, variables and mounts of a container.
@@ -134,6 +149,12 @@ class Section:
         switches_over: Whether the deployment moves the leadership before it restarts the leader.
         container: The container that the section comes from, which is empty for other sections.
         is_only_named: Whether nothing but the service's own name suggests the section's product.
+        origin: For a part of a ConfigMap, the path `ConfigMap/NAME/KEY`, which has no KEY for the
+            variables. For an inline file of Compose, the path is `configs/NAME`.
+        volumes: The mounts of a server's container whose sources are known.
+        used_keys: The paths `ConfigMap/NAME/KEY` of the keys that a container's pod uses.
+        unopened: The sections of the given files that a server mounts but does not read.
+        lifetime: For statements in a script, whether they are known to outlast a restart.
     """
 
     entries: list[Entry] = field(default_factory=list)
@@ -162,6 +183,11 @@ class Section:
     stop_commands: list[tuple[str, str]] = field(default_factory=list)
     container: Container = field(default_factory=Container)
     is_only_named: bool = False
+    origin: Path | None = None
+    volumes: list[Mount] = field(default_factory=list)
+    used_keys: set[Path] = field(default_factory=set)
+    unopened: list[Section] = field(default_factory=list)
+    lifetime: Literal["unknown", "transient", "persistent"] = "unknown"
 
 
 @lru_cache(maxsize=4096)

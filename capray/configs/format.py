@@ -70,6 +70,30 @@ class Image(NamedTuple):
     included: str = NEVER
 
 
+class ReadPaths(NamedTuple):
+    """The files that a known image reads although its container's command does not name them.
+
+    Attributes:
+        image: A pattern that is searched in the image's name.
+        paths: A pattern for the whole paths of those files.
+        unless: A pattern for a flag or a mounted path with which the image skips those files.
+    """
+
+    image: str
+    paths: str = NEVER
+    unless: str = NEVER
+
+
+def official_image(name: str) -> str:
+    """Return a pattern that matches one of Docker's official images up to the start of its tag."""
+    return rf"^(?:(?:[\w.]+/)*library/|docker\.io/)?{name}(?:[:@]|$)"
+
+
+def bitnami_paths(files: str) -> ReadPaths:
+    """Return the paths of Bitnami's image, given a pattern for them below either of its roots."""
+    return ReadPaths("bitnami", f"(?:/opt)?/bitnami/(?:{files})")
+
+
 @dataclass(frozen=True)
 class ConfigFormat:
     """How to recognize and read the configuration of one database. Only `names` is required.
@@ -132,6 +156,10 @@ class ConfigFormat:
         fold_key: A function that gives the same result for all spellings of a key that the database
             accepts, such as `str` for one exact spelling, or `str.lower`. The default accepts any
             case and any separators.
+        read_paths: The files that the known images read. All items that match an image add up, and
+            an image without an item is assumed to read every given file.
+        separate_roles: A function that takes the keys in which a primary and its replicas must
+            differ out of the servers' sections, before the servers are compared.
     """
 
     names: str
@@ -173,6 +201,8 @@ class ConfigFormat:
     proxies: Mapping[str, str] = field(default_factory=dict)
     derived_keys: tuple[str, ...] = ()
     fold_key: Callable[[str], str] = normalize
+    read_paths: Sequence[ReadPaths] = ()
+    separate_roles: Callable[[Draft], None] | None = None
 
     @cached_property
     def _prefix(self) -> re.Pattern[str]:

@@ -24,6 +24,7 @@ from capray.configs.products import formats, policy_for_settings
 from capray.configs.reading.conversion import convert_entries, list_other_keys
 from capray.configs.reading.images import drop_ignored_variables
 from capray.configs.reading.mentions import count_explanations, report_unread_mentions
+from capray.configs.reading.mounted_files import drop_unused_config_maps, follow_mounts
 from capray.configs.reading.planned_stops import read_planned_stops
 from capray.configs.reading.selection import select_product
 from capray.configs.reading.servers import compare_servers, drop_namesakes, keep_one_server_per_pod
@@ -154,6 +155,8 @@ def _read(
         unsafe_with_zones=draft.unsafe_with_zones,
         warm_settings=draft.warm_settings,
         unsafe_with_several_faults=draft.unsafe_with_several_faults,
+        safe_fault_gaps_us=draft.safe_fault_gaps_us,
+        unsafe_with_new_nodes=draft.unsafe_with_new_nodes,
     )
     return with_source(config, _source(loaders, nodes, draft))
 
@@ -206,6 +209,8 @@ def _complete_draft(policy: str, draft: Draft, loaders: Sequence[Loader]) -> lis
     inactive = [text for section in draft.sections for text in section.inactive]
     explained = count_explanations(policy, draft)
     drop_namesakes(policy, draft)
+    drop_unused_config_maps(policy, draft)
+    follow_mounts(policy, draft, loaders)
     drop_misspelled_keys(policy, draft)
     if product.prepare:
         product.prepare(draft)
@@ -216,6 +221,8 @@ def _complete_draft(policy: str, draft: Draft, loaders: Sequence[Loader]) -> lis
     keep_one_server_per_pod(policy, draft)
     drop_ignored_variables(policy, draft)
     _adopt_remarks(draft, loaders)
+    if product.separate_roles:
+        product.separate_roles(draft)
     compare_servers(policy, draft)
     others = convert_entries(policy, draft)
     inactive += [text for loader in loaders for text in loader.inactive]

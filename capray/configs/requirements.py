@@ -12,12 +12,14 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Iterable, Sequence
+from itertools import pairwise
 
 from capray.configs.cluster import ClusterConfig
 from capray.configs.entries import normalize
 from capray.configs.source import replace_fields
 from capray.errors import warn_input
 from capray.scenario.fault_kinds import kind_named
+from capray.scenario.faults import Fault
 from capray.theme import join_names
 
 ACCEPT_OPTION = "--accept-unmodelled"
@@ -42,7 +44,8 @@ def accept_unmodelled_keys(config: ClusterConfig, keys: Sequence[str]) -> Cluste
         accepts_manual_promotion=config.accepts_manual_promotion or MANUAL_PROMOTION in risks,
     )
     keys = [key for key in keys if key not in RISKS]
-    unsafe = {normalize(key): key for key in (*config.unsafe, *config.unsafe_with_several_faults)}
+    names = (*config.unsafe, *config.unsafe_with_several_faults, *config.unsafe_with_new_nodes)
+    unsafe = {normalize(key): key for key in names}
     for key in keys:
         if normalize(key) not in unsafe:
             warn_input(
@@ -53,14 +56,15 @@ def accept_unmodelled_keys(config: ClusterConfig, keys: Sequence[str]) -> Cluste
     if not accepted:
         return config
     clause = f"{join_names(accepted)} {'has' if len(accepted) == 1 else 'have'} no effect"
+
+    def remaining(reasons: dict[str, str]) -> dict[str, str]:
+        return {key: reason for key, reason in reasons.items() if key not in accepted}
+
     return replace_fields(
         config,
         unsafe=[key for key in config.unsafe if key not in accepted],
-        unsafe_with_several_faults={
-            key: reason
-            for key, reason in config.unsafe_with_several_faults.items()
-            if key not in accepted
-        },
+        unsafe_with_several_faults=remaining(config.unsafe_with_several_faults),
+        unsafe_with_new_nodes=remaining(config.unsafe_with_new_nodes),
         deciding=[*config.deciding, clause],
         notes=[*config.notes, f"It is assumed that {clause}."],
     )
@@ -86,13 +90,34 @@ def describe_unread_stop_keys(config: ClusterConfig | None) -> str:
     return f"the planned stops ignore {join_names(config.unread_stop_keys)}"
 
 
-def with_risks_of_faults(config: ClusterConfig, kinds: Iterable[str]) -> ClusterConfig:
+def with_risks_of_schedule(config: ClusterConfig, faults: Sequence[Fault]) -> ClusterConfig:
+    """Return the cluster with the keys that are unsafe only in a trial with these faults."""
+    repeated = [fault for fault in faults if fault.period_us]  # Such a fault strikes again.
+    ordered = sorted([*faults, *repeated], key=lambda fault: fault.at_us)
+    # A failover can begin at any time during a fault, so a gap counts only from a known end.
+    gaps_us = (
+        later.at_us - first.at_us - first.for_us if first.for_us and not first.event else 0
+        for first, later in pairwise(ordered)
+    )
+    return with_risks_of_faults(config, (it.kind for it in ordered), min(gaps_us, default=0))
+
+
+def with_risks_of_faults(
+    config: ClusterConfig, kinds: Iterable[str], gap_us: int = 0
+) -> ClusterConfig:
     """Return the cluster with the keys that are unsafe only with faults of these `kinds`.
 
-    Unread hooks matter if one of the faults runs them, and some keys matter from the second fault.
+    Unread hooks matter if one of the faults runs them. Some keys matter if a node joins, and others
+    from the second fault. `gap_us` is the shortest time between two faults, if it is known.
     """
     kinds = list(kinds)
-    added = dict(config.unsafe_with_several_faults) if len(kinds) > 1 else {}
+    added = {
+        key: reason
+        for key, reason in config.unsafe_with_several_faults.items()
+        if len(kinds) > 1 and gap_us <= config.safe_fault_gaps_us.get(key, gap_us)
+    }
+    if any(kind_named(kind).adds_member for kind in kinds):
+        added |= config.unsafe_with_new_nodes
     reason = describe_unread_stop_keys(config)
     if reason and any(kind_named(kind).is_planned for kind in kinds):
         added[STOP_HOOK] = reason

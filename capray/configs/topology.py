@@ -169,7 +169,7 @@ def mounted_files(draft: Draft, server: Section) -> list[Section]:
         exact = [file for file, path in paths if path.is_relative_to(mount)]
         named = [file for file, path in paths if path.name == mount.name]
         own += exact or (named if len(named) == 1 else [])
-    return own
+    return [file for file in own if file not in server.unopened]
 
 
 def container_entries(draft: Draft, server: Section) -> list[Entry]:

@@ -85,7 +85,8 @@ def test_set_option_reads_back_every_recommended_value(policy):
 def test_config_option_reads_back_every_recommended_line(policy, tmp_path):
     wrong = []
     for setting, value in values_with_lines(policy):
-        [lines] = write_settings(ClusterConfig(policy=policy, nodes=7), {setting: value}).values()
+        blocks = write_settings(ClusterConfig(policy=policy, nodes=7), {setting: value})
+        lines = [line for block in blocks.values() for line in block]
         (tmp_path / "pasted").write_text("\n".join(lines))
         try:
             config = capray.read_config(

@@ -22,6 +22,7 @@ OTHER_FILES = {
     "your driver (for Java, in application.conf)": "application.conf",
     "your failover tool": "my.cnf",
     "CHANGE REPLICATION SOURCE TO": "source.cnf",
+    "mysql, only on the current source (a failover must move this)": "source.sql",
     "mongosh on the primary": "reconfig.js",
 }
 

@@ -30,6 +30,8 @@ class Change(NamedTuple):
         file: The product's usual file or command for the setting, such as `my.cnf`.
         lines: The lines for that file.
         place: Where the change belongs in the files that were read, or None for the usual file.
+        script: If the lines are statements that only one server may run, the name of a file in
+            which the reader can check them.
     """
 
     setting: str
@@ -37,6 +39,7 @@ class Change(NamedTuple):
     file: str
     lines: tuple[str, ...]
     place: Place | None
+    script: str = ""
 
     @property
     def is_for_running_server(self) -> bool:
@@ -166,6 +169,10 @@ class Advice:
         `config` is the cluster with all settings of the recommendation applied.
         """
         return change
+
+    def further_changes(self, settings: Settings, config: ClusterConfig) -> Sequence[Change]:
+        """Return the changes that `settings` need on only some servers. `config` is as in `adapt`."""
+        return ()
 
 
 def advice_of(policy: str) -> Advice:

@@ -11,6 +11,7 @@ from __future__ import annotations
 import warnings
 from collections.abc import Sequence
 from dataclasses import replace
+from pathlib import Path
 from typing import Literal, NamedTuple
 
 from capray.configs.advice import Change, Settings, advice_of
@@ -57,11 +58,14 @@ def checked_lines(config: ClusterConfig, settings: Settings) -> CheckedLines:
         ]
     except CannotPaste:
         return _in_words(config, changes)
-    if not _keeps_promise(config.policy, source, replace(source, texts=files.texts()), promised):
+    scripts = {Path(change.script): "\n".join(change.lines) for change in changes if change.script}
+    paths = list(dict.fromkeys([*source.paths, *scripts]))
+    edited = replace(source, paths=paths, texts=files.texts() | scripts)
+    if not _keeps_promise(config.policy, source, edited, promised):
         return _in_words(config, changes)
     examples = [name for name in advice_of(config.policy).example_names if name in str(lines)]
     is_literal = all(any(name in text for text in source.texts.values()) for name in examples)
-    is_tested = is_literal and all(change.place for change in changes)
+    is_tested = is_literal and all(change.place or change.script for change in changes)
     return CheckedLines(group_lines(changes, lines), "passed" if is_tested else "untested")
 
 
@@ -84,8 +88,11 @@ def _keeps_promise(policy: str, source: Source, edited: Source, promised: Settin
 
 def _in_words(config: ClusterConfig, changes: Sequence[Change]) -> CheckedLines:
     sentences = []
+    scripts = {change.file: list(change.lines) for change in changes if change.script}
     for change in changes:
+        if change.script:
+            continue
         pairs = key_value_pairs(config.policy, change) if change.place else []
         for key, value in pairs or [(change.setting, change.value)]:
             sentences.append(f"Set {key} to {value}.")
-    return CheckedLines({IN_WORDS: list(dict.fromkeys(sentences))}, "failed")
+    return CheckedLines({IN_WORDS: list(dict.fromkeys(sentences)), **scripts}, "failed")

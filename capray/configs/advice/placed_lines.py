@@ -87,7 +87,7 @@ def place_changes(config: ClusterConfig, settings: Settings) -> list[Change]:
                 change = change._replace(place=None) if change.is_for_running_server else change
                 if change not in changes:
                     changes.append(change)
-    return changes
+    return [*changes, *advice_of(config.policy).further_changes(settings, after)]
 
 
 def _home(config: ClusterConfig, file: str, beside: Place | None) -> Place | None:

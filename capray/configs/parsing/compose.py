@@ -9,6 +9,7 @@ import io
 import logging
 import re
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from pathlib import Path
 
 from dotenv import dotenv_values
@@ -18,6 +19,7 @@ from capray.configs.parsing.containers import container_sections, is_configurati
 from capray.configs.parsing.loader import MAX_DEPTH, Loader
 from capray.configs.parsing.stop_keys import COMPOSE_GRACE, read_stop_keys
 from capray.configs.parsing.texts import text_sections
+from capray.configs.parsing.volumes import INLINE_CONFIGS, compose_mounts
 from capray.configs.parsing.yaml_cursor import Cursor
 from capray.configs.parsing.yaml_files import (
     REPLACES,
@@ -100,21 +102,21 @@ def project_sections(
     services: Mapped = {}
     owners: dict[str, Loader] = {}
     sections: list[Section] = []
-    mounted: dict[str, str] = {}  # The file of each entry of `configs` that is not inline.
+    configs: dict[str, Cursor] = {}
     for document, loader in [*files, *_override_file(files)]:
         document = as_mapping(_interpolated(document, variables, loader))
         for name, tree in _services(document, loader.path, loader, variables, 0).items():
             services[name] = _merge_service(services.get(name), tree, main)
             owners[name] = loader
         for config in Cursor(document, loader)["configs"].children():
+            configs[config.key] = config
             if content := config["content"]:
-                sections += text_sections(config.key, content.text, loader, content.place("text"))
-            else:
-                mounted[config.key] = config["file"].text or config.key
+                own = text_sections(config.key, content.text, loader, content.place("text"))
+                sections += [replace(one, origin=INLINE_CONFIGS / config.key) for one in own]
     started: dict[bool, list[Section]] = {True: [], False: []}
     for name, tree in services.items():
         service = Cursor(tree, owners[name], ("services", name))
-        started[not service["profiles"]] += _service_sections(service, mounted)
+        started[not service["profiles"]] += _service_sections(service, configs)
     if not any(section.nodes for section in started[True]):
         return [*sections, *started[True], *started[False]]
     main.inactive += [
@@ -125,7 +127,7 @@ def project_sections(
     return [*sections, *started[True]]
 
 
-def _service_sections(service: Cursor, configs: Mapping[str, str]) -> list[Section]:
+def _service_sections(service: Cursor, configs: Mapping[str, Cursor]) -> list[Section]:
     loader, inherited, unread = service.loader, [], []
     for item in service["env_file"].children() or [service["env_file"]]:
         target = item.text or item["path"].text
@@ -136,13 +138,15 @@ def _service_sections(service: Cursor, configs: Mapping[str, str]) -> list[Secti
         elif target and item["required"].is_on(True):
             unread.append(printable(Path(target).name))
     for item in service["configs"].children():
-        source = configs.get(item.text or item["source"].text, "")
+        config = configs.get(item.text or item["source"].text)
+        source = "" if config is None or config["content"] else config["file"].text or config.key
         if source and (is_configuration(source) or is_configuration(item["target"].text)):
             unread.append(printable(str(Path(source))))
     count = service["deploy.replicas"] or service["scale"]
     sections = container_sections(service.key, service, count, inherited)
     sections[0].unread += unread
     if sections[0].nodes:
+        sections[0].volumes = list(compose_mounts(service, configs))
         grace = service["stop_grace_period"]
         sections[0].stop_keys += [] if grace else [("", COMPOSE_GRACE)]
         read_stop_keys(sections[0], grace, service["pre_stop"], service["stop_signal"])

@@ -24,6 +24,7 @@ from capray.configs.parsing.texts import (
     text_sections,
     yaml_section,
 )
+from capray.configs.parsing.volumes import CONFIG_MAPS, pod_mounts, used_keys
 from capray.configs.parsing.yaml_cursor import Cursor
 from capray.configs.parsing.yaml_files import (
     Tree,
@@ -148,7 +149,9 @@ def _pods(workload: Cursor, maps: dict[str, Cursor]) -> list[Section]:
     """Return the sections of all containers in a workload's pods."""
     pod = workload["spec" if workload.resource == "Pod" else "spec.template.spec"]
     sections = []
-    for container in [*pod["initContainers"].children(), *pod["containers"].children()]:
+    containers = [*pod["initContainers"].children(), *pod["containers"].children()]
+    used = {key for container in containers for key in used_keys(container, pod, maps)}
+    for container in containers:
         is_brief = workload.resource == "Job" or "initContainers" in container.path
         known = [maps[name.text] for name in _variable_sources(container) if name.text in maps]
         inherited = [entry for source in known for entry in source["data"].mapping()]
@@ -160,7 +163,7 @@ def _pods(workload: Cursor, maps: dict[str, Cursor]) -> list[Section]:
             _read_server_pod(main, container, pod, maps)
         # A DaemonSet has as many pods as the Kubernetes cluster has machines, which is unknown.
         nodes = 0 if workload.resource == "DaemonSet" else main.nodes
-        own = (replace(main, nodes=nodes), *others)
+        own = (replace(main, nodes=nodes, used_keys=used), *others)
         sections += [replace(section, pod=str(id(workload.tree))) for section in own]
     return sections
 
@@ -179,6 +182,8 @@ def _read_server_pod(
     init_containers = pod["initContainers"].children()
     if init_containers:  # They often copy and edit the server's configuration.
         server.deciding.append(UNSEEN_SETTINGS)
+    copied = {mount.source for user in init_containers for mount in pod_mounts(user, pod, maps)}
+    server.volumes = [it for it in pod_mounts(container, pod, maps) if it.source not in copied]
     volumes = {volume["name"].text: volume for volume in pod["volumes"].children()}
     mounts = [
         it for user in (container, *init_containers) for it in user["volumeMounts"].children()
@@ -233,18 +238,21 @@ def _inspect_mount(server: Section, path: str, volume: Cursor) -> None:
 def _config_map_sections(resource: Cursor) -> list[Section]:
     sections: list[Section] = []
     flat: list[Entry] = []
+    origin = CONFIG_MAPS / resource["metadata.name"].text
     for value in resource["data"].children():
         name, text, place = value.key, value.text, value.place("text")
         if is_secret_key(name):
             continue
         if "\n" not in text and not re.search(r"\.(?:conf|cnf|cfg|properties|ya?ml)$", name):
             flat += placed([Entry(name, text)], resource["data"].place("mapping"))
-        elif name.endswith((".yaml", ".yml")) or (looks_like_yaml(text) and "." not in name):
+            continue
+        if name.endswith((".yaml", ".yml")) or (looks_like_yaml(text) and "." not in name):
             entries = value.document()
-            sections += client_sections(entries) or [yaml_section(name, entries, place)]
+            own = client_sections(entries) or [yaml_section(name, entries, place)]
         else:
-            sections += text_sections(name, text, resource.loader, place)
+            own = text_sections(name, text, resource.loader, place)
+        sections += [replace(section, origin=origin / name) for section in own]
     scripts = "\n".join(entry.value for entry in flat)
     sections += client_sections(flat) or [Section(flat, product_of_file("", flat), kind="file")]
     sections += code_sections(scripts, resource.loader.name)
-    return [section for section in sections if section.product]
+    return [replace(one, origin=one.origin or origin) for one in sections if one.product]

@@ -11,7 +11,7 @@ from capray.configs.parsing.comments import without_comments
 from capray.configs.parsing.line_files import parse_lines, without_templates
 from capray.configs.parsing.loader import Loader
 from capray.configs.parsing.variables import apply_shell_constants
-from capray.configs.products import client_entries, formats, product_of_file
+from capray.configs.products import client_entries, formats, product_by_keys, product_of_file
 from capray.configs.values import keys_by_name
 from capray.errors import InputError, quote
 from capray.policies.common.render_config_files import config_files, config_keys
@@ -19,9 +19,8 @@ from capray.policies.common.render_config_files import config_files, config_keys
 MAX_SCRIPT_VALUES = 5_000
 _SCRIPT_NAME = re.compile(r"(?i)\.(?:env|sh|bash|service|sql)\b|dockerfile")
 _CODE_NAME = re.compile(r"(?i)\.(?:js|cql)\b")
-_SCRIPT_LINE = re.compile(
-    r"(?m)\A#!|^(?:export |ExecStart=|(?i:ALTER SYSTEM|CONFIG SET) |--[a-z]|[A-Z]+_[A-Z_]+=)"
-)
+_SCRIPT_LINE = re.compile(r"(?m)\A#!|^(?:export |ExecStart=|(?i:ALTER SYSTEM|CONFIG SET) |--[a-z])")
+_VARIABLE_LINE = re.compile(r"(?m)^[A-Z]+_[A-Z_]+=")
 
 
 def output_sections(text: str, file: str) -> list[Section]:
@@ -78,17 +77,37 @@ def text_sections(
     product = product_of_file(name, entries)
     syntax = product or policy
     parse = formats()[syntax].parse if syntax in formats() else None
-    if parse and not (_SCRIPT_NAME.search(name) or _SCRIPT_LINE.search(text)):
+    flags = set(re.findall(r"(?:--|-D\w+\.|-c )([\w.-]+)", text))
+    is_script = _SCRIPT_NAME.search(name) or _SCRIPT_LINE.search(text)
+    is_environment = _VARIABLE_LINE.search(text) and not _is_own_file(
+        syntax, name, [entry for entry in entries if entry.key not in flags]
+    )
+    if parse and not (is_script or is_environment):
         path: Path | None = loader.path if place.form == "lines" else None
         entries = parse(text, loader, path)
         # The product's parser has read the lines that were also found as code.
         code = [section for section in code if (section.product, section.role) != (syntax, "lines")]
     elif place.form == "lines":
-        flags = set(re.findall(r"--([\w.-]+)", text))
         entries = [_place_in_script(entry, flags, place.file) for entry in entries]
     entries = placed([*entries, *_match_whole_lines(text, syntax)], place)
-    homes = {} if _SCRIPT_NAME.search(name) else _file_homes(syntax, name, entries, place)
+    sets_variables = is_environment or (is_script and any(e.key.isupper() for e in entries))
+    homes = (
+        {}
+        if sets_variables or _SCRIPT_NAME.search(name)
+        else _file_homes(syntax, name, entries, place)
+    )
     return [Section(entries, product, kind="file", homes=homes), *code]
+
+
+def _is_own_file(policy: str, name: str, entries: Sequence[Entry]) -> bool:
+    """Return whether a file with names of variables is nevertheless in its product's own syntax."""
+    if name.endswith((".properties", ".cnf", ".cfg")) or name in config_files(policy):
+        return True
+    if policy not in formats():
+        return False
+    product = formats()[policy]
+    plain = [e for e in entries if not (e.key.isupper() or product.mark_prefix(e).prefix)]
+    return bool(product_by_keys(plain)) or any(e.names[0] in keys_by_name(policy) for e in plain)
 
 
 def _place_in_script(entry: Entry, flags: set[str], file: str) -> Entry:
@@ -105,8 +124,11 @@ def yaml_section(name: str, entries: list[Entry], place: Place) -> Section:
     product = product_of_file(name, entries)
     if not product:
         return Section(entries, kind="variables")
-    outermost = ((*entry.parents, entry.key)[0].lower() for entry in entries)
-    if not formats()[product].is_yaml or any(key.startswith(f"{product}_") for key in outermost):
+    outermost = ((*entry.parents, entry.key)[0] for entry in entries)
+    prefixed = [key for key in outermost if key.lower().startswith(f"{product}_")]
+    # Ansible's variables are in lower case, and capitals may be a mistake in the product's file.
+    is_mistake = all(map(str.isupper, prefixed)) and _is_own_file(product, name, entries)
+    if not formats()[product].is_yaml or (prefixed and not is_mistake):
         return Section(entries, product, kind="variables")
     return Section(entries, product, kind="file", homes=_file_homes(product, name, entries, place))
 

@@ -48,6 +48,20 @@ def apply_shell_constants(script: str, loader: Loader) -> str:
     return script
 
 
+def apply_environments(text: str, environments: Sequence[Mapping[str, str]]) -> str:
+    """Replace each `$NAME` for which all of the `environments` have the same constant.
+
+    >>> apply_environments("${A} $B", [{"A": "1", "B": "2"}, {"A": "1"}])
+    '1 $B'
+    """
+
+    def substitute(match: re.Match[str]) -> str:
+        values = {variables.get(match[1] or match[2], "") for variables in environments}
+        return min(values) if len(values) == 1 and _CONSTANT.fullmatch(min(values)) else match[0]
+
+    return _SHELL_VARIABLE.sub(substitute, text)
+
+
 def belongs_to_template(
     loader: Loader, sections: Sequence[Section], texts: Mapping[Loader, str]
 ) -> bool:

@@ -9,10 +9,11 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Mapping
 
-from capray.configs.entries import Section, normalize
+from capray.configs.entries import Section, last_value, normalize
 from capray.configs.parsing.comments import without_comments
+from capray.configs.parsing.containers import is_tool
 from capray.configs.parsing.loader import Loader
-from capray.configs.products import formats, product_by_keys
+from capray.configs.products import formats, product_by_keys, product_by_name
 from capray.configs.reading.mentions import find_mentions
 from capray.configs.values import find_keys, keys_by_name
 from capray.errors import InputError
@@ -37,6 +38,10 @@ def select_product(
         _refuse_weak_guess(policy, sections, servers)
     related = (policy, *formats()[policy].manages[:1]) if policy else ()
     has_cluster = any(s.product in related and not s.refused for s in sections)
+    if any(s.product in related and _is_understood(s, policy) for s in sections):
+        for section in sections:  # A unit adds a grace period, but describes no cluster by itself.
+            if not _is_understood(section, policy) and (product := _product_of_unit(section)):
+                section.product, section.kind = product, "unit"
     notes = []
     for loader, own in found.items():
         is_understood = any(_is_understood(section, policy) for section in own)
@@ -60,6 +65,16 @@ def select_product(
     if not has_cluster and not any(not s.product and _is_understood(s, policy) for s in sections):
         raise InputError(f"config: the files do not configure {policy}, which --policy names")
     return policy, notes
+
+
+def _product_of_unit(section: Section) -> str:
+    """Return the product whose server a systemd unit starts, or "" for any other section."""
+    if not (section.path and any(entry.parents == ("Service",) for entry in section.entries)):
+        return ""
+    program = last_value(section.entries, "ExecStart").partition(" ")[0].rpartition("/")[2]
+    if is_tool(f"{section.path.name} {program}"):
+        return ""
+    return product_by_name(program) or section.product
 
 
 def _refuse_unknown_file(loader: Loader, sections: list[Section], policy: str) -> InputError:

@@ -258,7 +258,12 @@ def _compare_key(
     if not any(entries):
         draft.notes.append(f"{name} is ignored, because only servers of another role set it.")
     if (
-        len({_meaning(policy, keys, text) for text in {entry and entry.value for entry in entries}})
+        len(
+            {
+                meaning_of(policy, keys, text)
+                for text in {entry and entry.value for entry in entries}
+            }
+        )
         > 1
     ):
         draft.disputed_settings.add(keys[0].setting)
@@ -277,7 +282,7 @@ def _compare_key(
     )
 
 
-def _meaning(policy: str, keys: Sequence[ConfigKey], given: str | None) -> str:
+def meaning_of(policy: str, keys: Sequence[ConfigKey], given: str | None) -> str:
     """Return a text that is equal for equal values, and that is empty for the default."""
     if given is None:
         return ""

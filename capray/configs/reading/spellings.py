@@ -40,19 +40,25 @@ def _correct_spelling(policy: str, entry: Entry, section: Section) -> str:
     name = _names(policy).get(entry.names[1])
     if not name or not entry.place or section.kind == "variables":
         return ""  # A default needs no check, and the user is free to name an Ansible variable.
-    if section.kind == "code" and entry.key != entry.place.key:
+    if section.kind == "code" and (entry.key != entry.place.key or entry.place.form == "env"):
         return ""  # The application translates its own key for the client library.
-    if _is_variable(entry) and entry.file not in config_files(policy):
+    if _is_variable(entry, section) and entry.file not in config_files(policy):
         return name if _is_misspelled_variable(policy, entry, name) else ""
     fold = formats()[policy].fold_key
     return name if fold(entry.key) != fold(name) else ""
 
 
-def _is_variable(entry: Entry) -> bool:
-    """Return whether an entry has the name of a variable, and stands where a variable can."""
+def _is_variable(entry: Entry, section: Section) -> bool:
+    """Return whether an entry has the name of a variable, and stands where variables are set."""
     place = entry.place
-    is_setting = place and place.form in ("mapping", "running") and place.resource != "ConfigMap"
-    return bool(entry.prefix or (_VARIABLE.fullmatch(entry.key) and not is_setting))
+    if not (place and (entry.prefix or _VARIABLE.fullmatch(entry.key))):
+        return False
+    if place.form == "mapping":
+        return place.resource == "ConfigMap"
+    if section.kind == "container":  # A command may write its lines into an environment file.
+        return place.form in ("env", "lines")
+    is_script = section.kind == "file" and not section.homes
+    return place.form == "env" or (is_script and place.form != "flags")
 
 
 def _is_misspelled_variable(policy: str, entry: Entry, name: str) -> bool:

@@ -10,7 +10,7 @@ look for a host that accepts writes.
 - An operator promotes the first standby at `promote_at`, or repmgr elects a standby if `promotion`
   is `automatic`.
 - A promoted server keeps waiting for synchronous_standby_names (syncrep.c, SyncRepWaitForLSN;
-  observed on 15.18), unless `after_promotion` is `alone`.
+  observed on 15.18), unless `after_promotion` is `alone` or `async`.
 - With `rejoin = "rewind"`, an operator runs pg_rewind on any server that meets a newer timeline.
 - A new standby, or a standby that lost its disk, takes a base backup and then streams (27.2.5;
   repmgr standby clone, register). A primary that lost its disk waits until another server is the

@@ -493,7 +493,7 @@ class Server:
             return
         if len(self.senders.connected) == 1:
             self.owner.later(self.settings.wal_sender_timeout_us // 2, self._look_at_standbys)
-        if self.alone:
+        if self.alone and self.settings.regains_names:
             self._change("joined", self.log.timeline, None)
             self.senders.require(self.names)
 

@@ -113,6 +113,11 @@ class ServerSettings(DiskSettings, frozen=True):
         return None
 
     @property
+    def regains_names(self) -> bool:
+        """Whether a promoted server waits for synchronous standbys once a standby has connected."""
+        return True
+
+    @property
     def keeps_names(self) -> bool:
         """Whether a promoted server waits for synchronous standbys even before any has
         connected.

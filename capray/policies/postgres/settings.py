@@ -22,8 +22,8 @@ class PostgresSettings(ServerSettings, frozen=True):
         default is `manual`, because PostgreSQL has no automatic failover (manual 27.3).
     after_promotion: Whether a new primary keeps waiting for synchronous standbys (`wait`), or
         commits without them until a standby connects (`alone`, as in pg_auto_failover's
-        wait_primary state). The default is `wait`, because a promotion does not reset
-        synchronous_standby_names.
+        wait_primary state). With `async`, it never waits, as if only the first primary had
+        synchronous_standby_names. The default is `wait`, because a promotion does not reset that key.
     promote_at: The time on the first standby's clock at which the operator promotes that standby.
         The default, chosen for capray, is 0, which means never.
     rejoin: Whether an operator runs pg_rewind on a server that meets a newer timeline (`rewind`),
@@ -66,7 +66,7 @@ class PostgresSettings(ServerSettings, frozen=True):
     priorities: tuple[int, ...] = ()
     locations: tuple[str, ...] = ()
     failover_timeout_us: int = 0
-    after_promotion: Literal["wait", "alone"] = "wait"
+    after_promotion: Literal["wait", "alone", "async"] = "wait"
     conninfo_timeout_us: Time = 2_000_000
 
     def priority(self, node: int) -> int:
@@ -93,6 +93,10 @@ class PostgresSettings(ServerSettings, frozen=True):
     @property
     def keeps_names(self) -> bool:
         return self.after_promotion == "wait"
+
+    @property
+    def regains_names(self) -> bool:
+        return self.after_promotion != "async"
 
     def checks(self, nodes: int) -> Iterator[Check]:
         yield from super().checks(nodes)

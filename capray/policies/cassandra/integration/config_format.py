@@ -12,7 +12,14 @@ from typing import get_args
 from capray.configs.cluster import Draft
 from capray.configs.contradictions import report_different_names
 from capray.configs.entries import Entry, Section, defaults
-from capray.configs.format import Chart, ConfigFormat, Image
+from capray.configs.format import (
+    Chart,
+    ConfigFormat,
+    Image,
+    ReadPaths,
+    bitnami_paths,
+    official_image,
+)
 from capray.configs.parsing.bitnami import chart_section
 from capray.configs.parsing.comments import without_comments
 from capray.configs.parsing.stop_keys import CHART_HOOK, read_pod_stop
@@ -20,6 +27,8 @@ from capray.configs.parsing.yaml_cursor import Cursor
 from capray.configs.parsing.yaml_files import as_mapping
 from capray.configs.reading.servers import list_servers
 from capray.configs.topology import drop_entries
+from capray.configs.values import parse_boolean
+from capray.policies.cassandra.integration.config_hints import DISABLED, SIZE_LIMIT, THROTTLE
 from capray.policies.cassandra.integration.config_placement import apply_placement, shipped_tokens
 from capray.policies.cassandra.integration.config_rack_files import (
     GOSSIPING_SNITCH,
@@ -28,14 +37,18 @@ from capray.policies.cassandra.integration.config_rack_files import (
     mark_rack_files,
     parse_rack_file,
 )
+from capray.policies.cassandra.integration.config_tables import keep_one_table, parse_tables
 from capray.policies.cassandra.settings import ReadLevel, WriteLevel
 
 _KEYSPACE = re.compile(
     r"(?i)\bKEYSPACE\s+(?:IF NOT EXISTS\s+)?(\S{1,60})[^{};]{0,200}\{([^{}]{0,999})\}?([^;]{0,99})"
 )
 _FACTOR = re.compile(r"'([\w-]+)'\s*:\s*'?([\w$]+)")
+# The system's tables have columns that are named after the options of a table.
+_OPTION_COLUMN = re.compile(r"\b(?:speculative_retry text|read_repair text|gc_grace_seconds int),")
 _SNITCH = {"endpoint_snitch": GOSSIPING_SNITCH}
 _VARIABLES = "CASSANDRA_(?:ENDPOINT_SNITCH|NUM_TOKENS|RACK)"
+_FILES = r"(?:cassandra\.yaml|cassandra-\w+\.properties|jvm[\w-]*\.options)"
 _DRAIN = re.compile(r"(?:[\w/]*sh -e?c )?(?:exec )?(?:[\w./-]*/)?nodetool drain;?")
 _PAST_READS = 1000  # With this many reads, the p99 latency withstands ten slow ones.
 _WARM_NOTE = (
@@ -52,10 +65,13 @@ def parse_keyspaces(text: str) -> list[Entry]:
     If there are several keyspaces, the one with the fewest replicas is chosen.
 
     With NetworkTopologyStrategy, the factor is the smallest of the data centers' factors, and
-    `keyspace.factors` lists them if they differ. The gc_grace_seconds of tables are returned too.
+    `keyspace.factors` lists them if they differ. The options of tables are returned too.
     """
     text = re.sub(r"(?m)^[ \t]*--.*", "", without_comments(text))
     periods = re.findall(r"(?i)\b(?:WITH|AND) gc_grace_seconds ?= ?([\w$]+)", text)
+    tables = parse_tables(text)
+    if not (_KEYSPACE.search(text) or any(entry.value for entry in tables)):
+        tables = []  # The statements may be another database's SQL.
     keyspaces: dict[str, tuple[list[int], list[Entry]]] = {}  # An ALTER replaces a CREATE.
     for name, body, rest in _KEYSPACE.findall(text):
         factors = {
@@ -77,7 +93,7 @@ def parse_keyspaces(text: str) -> list[Entry]:
         strength = sorted(numbers[factor] for factor in factors.values())
         keyspaces[name] = strength, [Entry(key, value) for key, value in own.items()]
     weakest = min(keyspaces.values(), key=lambda pair: pair[0], default=([], []))[1]
-    return [*(Entry("gc_grace_seconds", seconds) for seconds in periods), *weakest]
+    return [*(Entry("gc_grace_seconds", seconds) for seconds in periods), *tables, *weakest]
 
 
 def _find_statements(text: str) -> list[Section]:
@@ -88,7 +104,8 @@ def _find_statements(text: str) -> list[Section]:
         entries.append(Entry(_DRIVER_LEVEL, level[1]))
     # Only the keyspace with the fewest replicas is simulated, but all of them have been compared.
     keyspaces = [match[0] for match in _KEYSPACE.finditer(text)]
-    return [Section(entries, inactive=keyspaces)] if entries or keyspaces else []
+    inactive = [*keyspaces, *_OPTION_COLUMN.findall(text)]
+    return [Section(entries, inactive=inactive)] if entries or keyspaces else []
 
 
 def _read_datacenter(spec: Cursor, name: str, cluster: str, shared: list[Entry]) -> Section:
@@ -176,6 +193,7 @@ def _read_chart(values: Cursor) -> list[Section]:
 def prepare_cassandra(draft: Draft) -> None:
     """Find the rack files, and keep the keyspace with the smallest replication factor."""
     mark_rack_files(draft)
+    keep_one_table(draft)
     factors = [draft.value("replication_factor", section=section) for section in draft.sections]
     least = min(filter(None, factors), key=lambda text: text.zfill(9), default="")
     stronger = [one for one, factor in zip(draft.sections, factors) if factor not in ("", least)]
@@ -204,6 +222,11 @@ def complete_cassandra(draft: Draft) -> None:
         )
     if draft.value("commit_failure_policy").lower() == "ignore":
         draft.report("commit_failure_policy")  # The node keeps serving without its commit log.
+    if any(
+        parse_boolean(draft.value("auto_bootstrap", section=s)) is False for s in draft.sections
+    ):
+        reason = "a node without auto_bootstrap joins without data, unlike the simulated node"
+        draft.unsafe_with_new_nodes["auto_bootstrap"] = reason  # StorageService.shouldBootstrap
     _compare_nodes(draft)
     _accept_drain_hooks(draft)
     _apply_driver_levels(draft)
@@ -246,6 +269,27 @@ def _apply_driver_levels(draft: Draft) -> None:
                 draft.report(_DRIVER_LEVEL)
 
 
+# These keys of hints, reads, gossip and bootstrap are listed unless they have the given value.
+_LISTED: dict[str, str | None] = {
+    DISABLED: None,
+    SIZE_LIMIT: "0MiB",
+    "max_hints_delivery_threads": "2",
+    "max_hints_file_size": "128MiB",
+    "max_hints_file_size_in_mb": "128",
+    "auto_hints_cleanup_enabled": "false",
+    "transfer_hints_on_decommission": "true",
+    "use_creation_time_for_hint_ttl": "true",
+    "additional_write_policy": "99p",
+    **dict.fromkeys(("read_repair_chance", "dclocal_read_repair_chance"), "0.0"),
+    **dict.fromkeys(("native_transport_timeout", "cql_start_time")),
+    **dict.fromkeys(("auto_bootstrap", "join_ring", "consistent.rangemovement"), "true"),
+    **dict.fromkeys(("initial_token", "allocate_tokens_for_keyspace")),
+    "allocate_tokens_for_local_replication_factor": None,
+    "ring_delay_ms": "30000",
+    "fd_initial_value_ms": "2000",
+    "fd_max_interval_ms": None,
+    "approximate_time_precision_ms": "2",
+}
 FORMAT = ConfigFormat(
     names=r"cassandra|k8ssandra|\.cql$|(?:rackdc|topology)[\w.-]*\.properties",
     priority=70,
@@ -257,6 +301,7 @@ FORMAT = ConfigFormat(
     tools="reaper|stargate|medusa",
     is_yaml=True,
     not_modelled={
+        **_LISTED,
         "paxos_variant": "v1",
         "disk_failure_policy": "ignore",
         "dynamic_snitch_badness_threshold": "1.0",
@@ -265,7 +310,7 @@ FORMAT = ConfigFormat(
         "NetworkTopologyStrategy": None,
     },
     harmless="paxos_variant disk_failure_policy dynamic_snitch_badness_threshold endpoint_snitch "
-    "commit_failure_policy",
+    f"commit_failure_policy {' '.join(_LISTED)}",
     known_keys="""cluster_name partitioner authenticator authorizer role_manager listen_address
         rpc_address broadcast_address broadcast_rpc_address storage_port native_transport_port
         data_file_directories commitlog_directory saved_caches_directory hints_directory
@@ -304,7 +349,11 @@ FORMAT = ConfigFormat(
         # See docker-entrypoint.sh of docker-library/cassandra 0e270a93.
         Image("cassandra", f"{_VARIABLES}|CASSANDRA_DC"),
     ),
-    derived_keys=("dc", "datacenter", "rack", "dc_suffix", LISTED_NODE, OTHER_NODES),
+    derived_keys=("dc", "datacenter", "rack", "dc_suffix", LISTED_NODE, OTHER_NODES, *THROTTLE),
     complete=complete_cassandra,
-    fold_key=str.lower,
+    fold_key=str,
+    read_paths=(
+        ReadPaths(official_image("cassandra"), f"(?:/etc/cassandra|/opt/cassandra/conf)/{_FILES}"),
+        bitnami_paths(f"cassandra/conf/{_FILES}"),
+    ),
 )

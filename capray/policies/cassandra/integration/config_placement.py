@@ -9,6 +9,7 @@ from collections.abc import Iterable
 from capray.configs.cluster import Draft
 from capray.configs.contradictions import MEMBER_LIST
 from capray.configs.topology import count_listed
+from capray.policies.cassandra.integration.config_hints import apply_hints
 from capray.policies.cassandra.integration.config_rack_files import (
     FILE_SNITCH,
     GOSSIPING_SNITCH,
@@ -33,7 +34,7 @@ def shipped_tokens(version: str) -> int:
 
 
 def apply_placement(draft: Draft) -> int:
-    """Set the nodes, data centres, factors, racks and tokens, and return the number of centres."""
+    """Set the nodes, data centres, factors, racks, tokens and hints, and count the centres."""
     snitch = find_snitch(draft)
     centres = _count_servers(list_sites(draft, snitch))
     is_simple_snitch = not snitch or snitch.endswith("SimpleSnitch")
@@ -58,6 +59,8 @@ def apply_placement(draft: Draft) -> int:
         _apply_racks(draft, centres, count, snitch)
     has_racks = draft.is_set("racks") or _CLOUD_SNITCH.search(snitch)
     draft.lacks_racks = not (has_racks or draft.is_set("zones_as_racks"))
+    # SimpleSnitch puts every node into datacenter1.
+    apply_hints(draft, {"datacenter1"} if is_simple_snitch else {*centres} or {""})
     _assume_tokens(draft)
     _report_single_token(draft, count)
     return count

@@ -83,7 +83,9 @@ def list_sites(draft: Draft, snitch: str) -> list[Site]:
     """Return the site of each node, or an empty list if the files do not give the nodes."""
     draft.consulted.update((LISTED_NODE, OTHER_NODES))
     is_own_rack = snitch in ("", "SimpleSnitch", GOSSIPING_SNITCH)
-    if len({draft.value("dc_suffix", section=file) for file in _files(draft, RACKDC)}) > 1:
+    suffixes = {draft.value("dc_suffix", section=file) for file in _files(draft, RACKDC)}
+    # Only the clouds' snitches read the suffix.
+    if len(suffixes) > 1 and not is_own_rack and snitch != FILE_SNITCH:
         draft.report("dc_suffix", reason="the nodes differ in dc_suffix, which is not modelled")
     if not is_own_rack and (files := _files(draft, RACKDC)):
         draft.notes.append(f"The snitch takes no site from {RACKDC}.")

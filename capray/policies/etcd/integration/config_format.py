@@ -5,7 +5,13 @@ from __future__ import annotations
 from capray.configs.cluster import Draft
 from capray.configs.contradictions import report_different_lists, report_unlisted_servers
 from capray.configs.entries import Section
-from capray.configs.format import Chart, ConfigFormat, Image
+from capray.configs.format import (
+    Chart,
+    ConfigFormat,
+    Image,
+    ReadPaths,
+    bitnami_paths,
+)
 from capray.configs.parsing.bitnami import GRACE, VARIABLES, chart_section
 from capray.configs.parsing.yaml_cursor import Cursor
 from capray.configs.topology import count_listed, count_servers, image_version
@@ -54,7 +60,10 @@ def complete_etcd(draft: Draft) -> None:
         if size and draft.value("initial-cluster-state", section=section) != "existing"
     ]
     report_different_lists(draft, founders, "the number of members in initial-cluster")
-    is_joining = draft.value("initial-cluster-state") == "existing"
+    state = draft.entry("initial-cluster-state")
+    is_joining = state and state.value == "existing"
+    if state and is_joining and not founders:
+        draft.apply("initial_cluster_state", "existing", state, "initial-cluster-state")
     if not draft.nodes and listed and (is_joining or listed == 1) and containers <= listed:
         draft.decide(
             "no member has joined since this one",
@@ -93,7 +102,12 @@ FORMAT = ConfigFormat(
     clients="etcdctl",
     tools="etcdkeeper",
     is_yaml=True,
-    not_modelled=dict.fromkeys(("unsafe-no-fsync", "force-new-cluster"), "false"),
+    not_modelled={
+        "unsafe-no-fsync": "false",
+        "force-new-cluster": "false",
+        "raft-read-timeout": "5s",
+    },
+    harmless="raft-read-timeout",
     known_keys="""name data-dir wal-dir listen-peer-urls listen-client-urls advertise-client-urls
         initial-advertise-peer-urls initial-cluster-token listen-metrics-urls quota-backend-bytes
         auto-compaction-mode auto-compaction-retention max-snapshots max-wals cert-file key-file
@@ -111,4 +125,5 @@ FORMAT = ConfigFormat(
     images=(Image("", r"ETCD_\w+"),),  # etcd reads these variables itself.
     complete=complete_etcd,
     fold_key=str.lower,
+    read_paths=(ReadPaths("(?:coreos|etcd-development)/etcd"), bitnami_paths("etcd/conf/[^/]+")),
 )

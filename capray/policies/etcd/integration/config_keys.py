@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from capray.policies.common.render_config_files import Files
+from capray.policies.common.render_config_files import Files, Line
 
 FILES: Files = {
     "etcd.conf.yml": {
@@ -10,6 +10,9 @@ FILES: Files = {
         "election_timeout": "election-timeout: {ms}",
         "pre_vote": "pre-vote: {}",
         "snapshot_count": "snapshot-count: {}",
+        "snapshot_catchup_entries": Line(
+            "snapshot-catchup-entries: {}", ("experimental-snapshot-catchup-entries",)
+        ),
         "strict_reconfig_check": "strict-reconfig-check: {}",
         "initial_election_tick_advance": "initial-election-tick-advance: {}",
     },

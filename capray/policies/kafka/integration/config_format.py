@@ -9,7 +9,13 @@ from itertools import compress
 from capray.configs.cluster import ASSUMED_NODES, Draft
 from capray.configs.contradictions import report_unlisted_servers, report_unplaced_service
 from capray.configs.entries import Entry, Section, last_value
-from capray.configs.format import Chart, ConfigFormat, Image
+from capray.configs.format import (
+    Chart,
+    ConfigFormat,
+    Image,
+    ReadPaths,
+    bitnami_paths,
+)
 from capray.configs.parsing.line_files import parse_properties
 from capray.configs.topology import (
     container_entries,
@@ -39,6 +45,7 @@ _CONTROLLER_SETTINGS = (
     *("broker_session_timeout", "unclean_leader_election_enable"),
     *("controller_quorum_election_timeout", "controller_quorum_fetch_timeout"),
     "leader_imbalance_check_interval",
+    *("controller_quorum_election_backoff_max", "controller_quorum_request_timeout"),
 )
 
 
@@ -467,4 +474,9 @@ FORMAT = ConfigFormat(
     derived_keys=_DERIVED_KEYS,
     complete=complete_kafka,
     fold_key=str,
+    read_paths=(  # Apache's and Confluent's images overwrite the file with which they start Kafka.
+        ReadPaths("apache/kafka", r"(?:/mnt/shared/config|/etc/kafka/docker)/server\.properties"),
+        ReadPaths("confluentinc/cp-", "/etc/confluent/docker/.+"),
+        bitnami_paths(r"kafka/config/(?:kraft/)?server\.properties"),
+    ),
 )

@@ -7,7 +7,14 @@ import re
 from capray.configs.cluster import Draft
 from capray.configs.contradictions import report_different_names, report_unlisted_servers
 from capray.configs.entries import DEFAULT_OF, Entry, Section, as_running, normalize
-from capray.configs.format import Chart, ConfigFormat, Image
+from capray.configs.format import (
+    Chart,
+    ConfigFormat,
+    Image,
+    ReadPaths,
+    bitnami_paths,
+    official_image,
+)
 from capray.configs.reading.servers import list_servers
 from capray.configs.topology import (
     count_listed,
@@ -248,4 +255,5 @@ FORMAT = ConfigFormat(
     images=(Image("bitnami", "MONGODB_EXTRA_FLAGS", is_complete=False), Image("")),
     complete=complete_mongodb,
     fold_key=str.lower,
+    read_paths=(ReadPaths(official_image("mongo")), bitnami_paths(r"mongodb/conf/mongodb\.conf")),
 )

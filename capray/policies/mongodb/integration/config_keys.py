@@ -19,9 +19,12 @@ FILES: Files = {
         "connect_timeout": "connectTimeoutMS={ms}",
         "socket_timeout": "socketTimeoutMS={ms}",
         "heartbeat_frequency": "heartbeatFrequencyMS={ms}",
+        "local_threshold": "localThresholdMS={ms}",
+        "max_staleness": Line("maxStalenessSeconds={s}", words={"-1": "0"}),
     },
     "setParameter in mongod.conf": {
         "shutdown_timeout": "shutdownTimeoutMillisForSignaledShutdown: {ms}",
+        "rollback_time_limit": "rollbackTimeLimitSecs: {s}",
     },
     "settings of rs.reconfig()": {
         "election_timeout": "electionTimeoutMillis: {ms}",

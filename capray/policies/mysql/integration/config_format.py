@@ -11,8 +11,15 @@ from capray.configs.contradictions import (
     report_failover_tools,
     report_tools_beside_one_server,
 )
-from capray.configs.entries import Entry, Section, fold_case_and_dashes, last_value
-from capray.configs.format import Chart, ConfigFormat, Image
+from capray.configs.entries import Entry, Section, last_value
+from capray.configs.format import (
+    Chart,
+    ConfigFormat,
+    Image,
+    ReadPaths,
+    bitnami_paths,
+    official_image,
+)
 from capray.configs.topology import (
     container_entries,
     count_listed,
@@ -27,8 +34,13 @@ from capray.policies.mysql.integration import config_deployments as deployments
 from capray.policies.mysql.integration import config_orchestrator as orchestrator
 from capray.policies.mysql.integration.config_replication import (
     REPLICA_SWITCH,
-    SOURCE_SWITCH,
     check_replication,
+)
+from capray.policies.mysql.integration.config_semisync import (
+    SOURCE_SWITCH,
+    report_later_failovers,
+    report_unacknowledged_source,
+    separate_source_switch,
 )
 from capray.policies.mysql.integration.config_syntax import (
     find_statements,
@@ -47,6 +59,25 @@ _FAILOVER_TOOLS = {
     "mysqlfailover": "mysqlfailover",
     "Pacemaker": "pacemaker",
 }
+_OFFICIAL = official_image("mysql")
+_ONE_FILE = "--defaults-file|--no-defaults"
+# See the Dockerfiles of docker-library/mysql up to 7f30fdb0. Oracle's images include no directory.
+_READ_PATHS = (
+    ReadPaths(
+        rf"{_OFFICIAL}|\bmysql/(?:mysql|community)-server",
+        r"(?:/etc/|/etc/mysql/|/usr/etc/|.*/\.)my\.cnf",
+        _ONE_FILE,
+    ),
+    ReadPaths(_OFFICIAL, r"/etc/mysql/conf\.d/[^/]+\.cnf", rf"{_ONE_FILE}|/etc/my\.cnf(?!\S)"),
+    # The older images, which are based on Debian, do not have their includes in /etc/my.cnf.
+    ReadPaths(
+        rf"{_OFFICIAL}(?:[5$]|8\.0\.[12]|.*(?:debian|bookworm))",
+        r"/etc/mysql/conf\.d/[^/]+\.cnf",
+        _ONE_FILE,
+    ),
+    ReadPaths(rf"{_OFFICIAL}[5$]", r"/etc/mysql/(?:mysql|mysql\.conf\.d/[^/]+)\.cnf", _ONE_FILE),
+    bitnami_paths(r"mysql/conf/(?:my|(?:bitnami/)?my_custom)\.cnf"),  # See libmysql.sh.
+)
 
 
 def refusal(section: Section) -> str:
@@ -123,6 +154,8 @@ def complete_mysql(draft: Draft) -> None:
         _decide_replication(draft, name)
         if draft.nodes > 1:
             check_replication(draft)
+        elif draft.settings.get("replication") == "semisync":
+            report_unacknowledged_source(draft)
     is_group = draft.overrides.get("replication", draft.settings.get("replication")) == "group"
     _apply_version(draft, is_group)
     if draft.value("innodb_flush_method").lower() in ("nosync", "littlesync"):
@@ -177,6 +210,7 @@ def _decide_failover(draft: Draft) -> None:
     if orchestrator.is_recovery_off(draft):
         tools.remove(orchestrator.NAME)
     if draft.is_set("promote_after"):
+        report_later_failovers(draft)
         if orchestrator.NAME in tools or draft.has_kind("orchestrator"):
             orchestrator.report_recovery_block(draft)
         return
@@ -319,5 +353,7 @@ FORMAT = ConfigFormat(
     image_keys=("replication_mode",),
     complete=complete_mysql,
     derived_keys=(*REPLICA_SWITCH, *(f"loose_{name}" for name in REPLICA_SWITCH)),
-    fold_key=fold_case_and_dashes,
+    fold_key=lambda name: name.replace("-", "_"),  # See getopt_compare_strings in my_getopt.cc.
+    read_paths=_READ_PATHS,
+    separate_roles=separate_source_switch,
 )

@@ -35,7 +35,8 @@ FILES: Files = {
     "my.cnf": {
         "replication=semisync": Line(
             "plugin_load_add = semisync_source.so;semisync_replica.so\n"
-            "rpl_semi_sync_replica_enabled = ON\nrpl_semi_sync_source_enabled = ON",
+            "rpl_semi_sync_replica_enabled = ON\n"
+            "# only on the current source:\nrpl_semi_sync_source_enabled = ON",
             _mysql_names("rpl_semi_sync_source_enabled"),
             {"off": "async"},
         ),

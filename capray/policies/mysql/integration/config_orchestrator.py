@@ -11,12 +11,14 @@ import re
 from capray.configs.cluster import Draft
 from capray.configs.entries import Entry, Section
 from capray.errors import InputError
+from capray.replica import SECOND
 
 NAME = "Orchestrator"
 BACKEND_HOST = "MySQLOrchestratorHost"
 BLOCK = "RecoveryPeriodBlockSeconds"
 _FILTERS, _POLL = "RecoverMasterClusterFilters", "InstancePollSeconds"
 _USUAL_POLL_S = 5
+_USUAL_BLOCK_S = 3600
 _OWN_KEY = re.compile(
     rf'(?i)"(?:{_FILTERS}|{_POLL}|{BLOCK}|MySQL(?:Topology|Orchestrator)\w+|BackendDB)"\s*:'
 )
@@ -55,7 +57,7 @@ def parse_orchestrator(text: str) -> list[Section]:
     given = {key.lower(): value for key, value in options.items() if value is not None}
     if not any(_OWN_KEY.match(f'"{key}":') for key in options):  # The keys are nested.
         return []
-    keys = (_FILTERS, _POLL, *_NOT_MODELLED)
+    keys = (_FILTERS, _POLL, BLOCK, *_NOT_MODELLED)
     entries = [Entry(key, json.dumps(given[key.lower()])) for key in keys if key.lower() in given]
     entries.append(Entry(BACKEND_HOST, str(given.get(BACKEND_HOST.lower(), ""))))
     return [Section(entries, role=_ROLE, hints="orchestrator")]
@@ -81,7 +83,7 @@ def _filters(draft: Draft) -> list[str]:
 
 def apply_orchestrator(draft: Draft) -> None:
     """Simulate the Orchestrator of the given file or of Percona's operator, if it fails over."""
-    draft.consulted.update((BACKEND_HOST, _POLL, *_NOT_MODELLED))
+    draft.consulted.update((BACKEND_HOST, _POLL, BLOCK, *_NOT_MODELLED))
     if draft.has_kind("orchestrator"):
         note = "Orchestrator is assumed to rebuild servers that have errant transactions."
         draft.assume(note, errant_transactions="discard")
@@ -126,9 +128,13 @@ def report_recovery_block(draft: Draft) -> None:
 
     See AttemptRecoveryRegistration in Orchestrator's topology_recovery_dao.go.
     """
+    given = draft.value(BLOCK)
+    is_number = re.fullmatch("[1-9][0-9]{0,9}", given)  # With 0, another key gives the period.
+    length = f"{given} s" if is_number else "by default an hour"
     reason = (
-        f"Orchestrator does not fail over again within {BLOCK} (by default an hour), whereas the "
-        "simulated tool does"
+        f"Orchestrator does not fail over again within {BLOCK} ({length}), whereas the simulated "
+        "tool does"
     )
-    draft.notes.append(f"{reason}.")
-    draft.unsafe_with_several_faults[BLOCK] = reason
+    draft.report_for_several_faults(BLOCK, reason)
+    if is_number or (_has_file(draft) and not given):
+        draft.safe_fault_gaps_us[BLOCK] = int(given or _USUAL_BLOCK_S) * SECOND

@@ -14,8 +14,11 @@ from capray.configs.contradictions import report_different_names
 from capray.configs.entries import last_entry
 from capray.configs.reading.servers import Server, list_servers
 from capray.configs.values import parse_boolean
+from capray.policies.mysql.integration.config_semisync import (
+    SOURCE_SWITCH,
+    report_unacknowledged_source,
+)
 
-SOURCE_SWITCH = ("rpl_semi_sync_source_enabled", "rpl_semi_sync_master_enabled")
 REPLICA_SWITCH = ("rpl_semi_sync_replica_enabled", "rpl_semi_sync_slave_enabled")
 GROUP_NAME = "group_replication_group_name"
 
@@ -48,6 +51,7 @@ def _check_replica_switch(draft: Draft, servers: Sequence[Server]) -> None:
     if entry and switches == {False} and not _describes_only_source(draft, servers):
         draft.apply("replication", "async", entry, key)
         draft.notes.append(f"Replication is asynchronous, because {key} is off on the replicas.")
+        report_unacknowledged_source(draft)
     elif switches != {True}:
         draft.report(key, reason=f"the files do not switch on {key} for every replica")
     elif has_known_source and not parse_boolean(primaries[0].value(*REPLICA_SWITCH)):

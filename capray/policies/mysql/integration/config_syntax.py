@@ -19,9 +19,9 @@ from capray.policies.common.render_config_files import ConfigKey
 
 _SERVER_GROUP = re.compile(r"|mysqld|server|mysqld-\d+\.\d+|galera|mariadbd?(?:-[\d.]+)?")
 _BEFORE_COMMENT = re.compile(r"""(?:"(?:\\.|[^"\\])*"?|'(?:\\.|[^'\\])*'?|[^#])*""")
-_MODIFIER = re.compile(r"(?i)(?:loose[-_])?(?:(skip|disable|enable)[-_])?(.*)")
+_MODIFIER = re.compile(r"(?:loose[-_])?(?:(skip|disable|enable)[-_])?(.*)")
 _STATEMENT = re.compile(
-    r"(?i)\bSET\s+(?:GLOBAL\s+|PERSIST(?:_ONLY)?\s+|@@(?:GLOBAL|PERSIST)\.)(\w+)\s*=\s*"
+    r"(?i)\bSET\s+(GLOBAL\s+|PERSIST(?:_ONLY)?\s+|@@(?:GLOBAL|PERSIST)\.)(\w+)\s*=\s*"
     r"""\\?["']?([^;"'\\\s]*)"""
 )
 _INSTALL_SEMISYNC = re.compile(r"(?i)\bINSTALL\s+PLUGIN\s+\w+\s+SONAME\W{1,9}(semisync_[a-z]+)")
@@ -64,7 +64,7 @@ def without_modifiers(entry: Entry) -> Entry:
     match = _MODIFIER.fullmatch(entry.key)
     if match is None or match[2] == entry.key:
         return entry
-    is_off = (match[1] or "").lower() in ("skip", "disable") and entry.value in ("ON", "true", "1")
+    is_off = match[1] in ("skip", "disable") and entry.value in ("ON", "true", "1")
     return entry._replace(key=match[2], value="OFF" if is_off else entry.value, prefix=0)
 
 
@@ -78,7 +78,8 @@ def parse_variables(text: str) -> list[Section]:
     bare = [] if entries else parse_bare_rows(text, "\t")
     if any(re.match("log_bin|innodb_|rpl_semi|group_repl|wsrep_", e.key) for e in bare):
         entries = bare
-    return output_section([entry for entry in entries if entry.value != "NULL"], "sync_binlog")
+    entries = [Entry(entry.key.lower(), entry.value) for entry in entries if entry.value != "NULL"]
+    return output_section(entries, "sync_binlog")
 
 
 def _persisted_variables(text: str) -> list[Entry]:
@@ -99,15 +100,21 @@ def _persisted_variables(text: str) -> list[Entry]:
 
 def find_statements(text: str) -> list[Section]:
     """Return the variables that a script sets, and the kind of replication that it starts."""
-    entries = [Entry(key, value) for key, value in _STATEMENT.findall(text)]
-    entries += [Entry("plugin_load_add", name) for name in _INSTALL_SEMISYNC.findall(text)]
+    transient = Section(lifetime="transient")
+    persistent = Section(lifetime="persistent")
+    for scope, key, value in _STATEMENT.findall(
+        text
+    ):  # Unlike an option, a statement has any case.
+        section = transient if "GLOBAL" in scope.upper() else persistent
+        section.entries.append(Entry(key.lower(), value))
+    entries = [Entry("plugin_load_add", name) for name in _INSTALL_SEMISYNC.findall(text)]
     if _CHANGE_SOURCE.search(text):
         entries.append(Entry("source_host", "given"))
     if re.search(r"\bdba\.create_?[cC]luster\(", text):
         entries.append(Entry("group_replication_group_name", "generated"))
         if re.search(r"multiPrimary\W{1,5}[tT]rue", text):
             entries.append(Entry("group_replication_single_primary_mode", "OFF"))
-    return [Section(entries)] if entries else []
+    return [section for section in (transient, persistent, Section(entries)) if section.entries]
 
 
 def spell_number(key: ConfigKey, text: str) -> str:

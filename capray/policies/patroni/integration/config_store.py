@@ -12,7 +12,9 @@ from capray.configs.cluster import Draft
 from capray.configs.contradictions import COORDINATION, report_unplaced_service
 from capray.configs.entries import Container, Section, last_value, normalize
 from capray.configs.topology import outside_server_pods
+from capray.errors import duration_us
 from capray.policies.zookeeper.integration.config_format import count_voters
+from capray.replica import SECOND
 
 ETCD, CONSUL, ZOOKEEPER, RAFT = "etcd", "Consul", "ZooKeeper", "Raft"
 _STORES = {  # The store that each of Patroni's sections selects.
@@ -23,6 +25,7 @@ _STORES = {  # The store that each of Patroni's sections selects.
     "exhibitor": ZOOKEEPER,
     "raft": RAFT,
 }
+_MAX_SESSION_S = 40  # 20 ticks of 2 s (getMaxSessionTimeout in ZooKeeperServer)
 _CONSUL_IMAGE = re.compile(r"(?:^|/)consul(?:-server|-enterprise)?(?:[:@]|$)")
 _CONSUL_SERVER = re.compile(
     r"""(?<!\S)--?(?:server|dev|bootstrap|bootstrap-expect)(?![\w-]|=false)|"server" *: *true"""
@@ -50,6 +53,8 @@ def place_store(draft: Draft, servers: int, is_operated: bool) -> None:
     store, members = _find_store(draft, named)
     if store != ETCD:
         draft.nearest = f"{store} is simulated by etcd's rules for quorums, leases and watches"
+    if store == ZOOKEEPER:
+        _note_session_limit(draft)
     if store == RAFT:
         _place_raft(draft, servers)
     elif draft.set_nodes(servers + members if servers else 0) and members:
@@ -62,6 +67,17 @@ def place_store(draft: Draft, servers: int, is_operated: bool) -> None:
         if members and (servers or members not in (1, draft.nodes)):
             report_unplaced_service(draft, store, members, "etcd")
         _assume_place(draft, store)
+
+
+def _note_session_limit(draft: Draft) -> None:
+    """Say that ZooKeeper may grant a shorter session than the ttl for which Patroni asks."""
+    given = {**draft.settings, **draft.overrides}
+    ttl = str(given.get("ttl_us", given.get("ttl", 0)))
+    if duration_us(int(ttl) if ttl.isdecimal() else ttl, "ttl") > _MAX_SESSION_S * SECOND:
+        draft.notes.append(
+            f"ZooKeeper limits ttl to its maxSessionTimeout, which is {_MAX_SESSION_S} s by "
+            "default, so the real leader lock may expire sooner than the simulated one."
+        )
 
 
 def _section_names(draft: Draft) -> set[str]:

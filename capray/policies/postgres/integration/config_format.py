@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-from capray.configs.cluster import Draft
+from capray.configs.cluster import LATER_FAILOVER, Draft
 from capray.configs.contradictions import (
     find_tools,
     report_failover_tools,
@@ -13,7 +13,14 @@ from capray.configs.contradictions import (
     report_unlisted_servers,
 )
 from capray.configs.entries import Entry, Section, defaults, fold_case_and_dashes, last_value
-from capray.configs.format import Chart, ConfigFormat, Image
+from capray.configs.format import (
+    Chart,
+    ConfigFormat,
+    Image,
+    ReadPaths,
+    bitnami_paths,
+    official_image,
+)
 from capray.configs.parsing.bitnami import chart_section
 from capray.configs.parsing.stop_keys import CHART_HOOK
 from capray.configs.parsing.yaml_cursor import Cursor
@@ -46,7 +53,7 @@ SERVER_NOT_MODELLED: dict[str, str | None] = {
 SERVER_HARMLESS = (
     "max_slot_wal_keep_size wal_keep_size wal_keep_segments max_standby_streaming_delay "
     "wal_sender_timeout wal_receiver_timeout wal_receiver_status_interval "
-    "wal_retrieve_retry_interval default_transaction_isolation"
+    "wal_retrieve_retry_interval default_transaction_isolation max_pred_locks_per_page"
 )
 SERVER_KEYS = """listen_addresses port max_connections superuser_reserved_connections data_directory
     hba_file ident_file unix_socket_directories ssl ssl_cert_file ssl_key_file password_encryption
@@ -182,15 +189,12 @@ def complete_postgres(draft: Draft) -> None:
         return
     if not draft.is_set("standby"):
         draft.settings["standbys"] = list(range(1, draft.nodes))
-    if re.fullmatch("[1-9]", waits := draft.value("num_synchronous_replicas")):
-        method = "ANY" if draft.value("synchronous_replicas_mode").upper() == "ANY" else "FIRST"
-        note = f"Bitnami's image makes commits wait for {waits} of the standbys."
-        draft.assume(note, synchronous_standby_names=f"{method} {waits} (*)")
     if draft.has_image("postgresql-repmgr"):
         note = (
             "Bitnami's repmgr image fails over automatically, by default after 3 attempts of 5 s."
         )
         draft.assume(note, promotion="automatic", reconnect_attempts=3, reconnect_interval="5s")
+    _apply_synchronous_replicas(draft)
     _apply_connect_timeout(draft)
     check_replication(draft)
     if draft.has_kind("bitnami") and not draft.is_set("promotion"):  # The chart lacks repmgr.
@@ -205,6 +209,33 @@ def complete_postgres(draft: Draft) -> None:
             lacking=["promotion"],
         )
         report_failover_tools(draft, _find_failover_tools(draft), "standby")
+
+
+def _apply_synchronous_replicas(draft: Draft) -> None:
+    """Apply the synchronous_standby_names that Bitnami's images write on their first primary.
+
+    See repmgr_initialize in librepmgr.sh, and postgresql_initialize in libpostgresql.sh.
+    """
+    entry = draft.entry("num_synchronous_replicas")
+    if not (entry and re.fullmatch("[1-9]", entry.value)):
+        return
+    method = "ANY" if draft.value("synchronous_replicas_mode").upper() == "ANY" else "FIRST"
+    if draft.is_set("synchronous_standby_names"):
+        return
+    note = f"Bitnami's image makes commits wait for {entry.value} of the standbys."
+    draft.assume(note, synchronous_standby_names=f"{method} {entry.value} (*)")
+    if not any(map(draft.is_set, ("promotion", "promote_at"))) or draft.is_set("after_promotion"):
+        return
+    if all(server.has_own_image for server in draft.servers):
+        draft.notes.append("Your image is assumed to make a promoted standby wait too.")
+        return
+    draft.settings["after_promotion"] = "async"
+    reason = (
+        f"Bitnami's image applies the synchronous replicas of {entry.file} only to the first "
+        "primary, so a later failover can lose writes unless every server's file sets "
+        "synchronous_standby_names"
+    )
+    draft.report_for_several_faults(LATER_FAILOVER, reason)
 
 
 def _count_servers(draft: Draft) -> int:
@@ -396,4 +427,15 @@ FORMAT = ConfigFormat(
     image_keys=("num_synchronous_replicas", "replication_mode"),
     complete=complete_postgres,
     fold_key=fold_case_and_dashes,
+    read_paths=(
+        ReadPaths(  # initdb copies the sample file into the data directory.
+            f"{official_image('postgres')}|postgis/postgis|pgvector/pgvector",
+            r"/var/lib/postgresql/(?:data|\d+/docker)/postgresql(?:\.auto)?\.conf"
+            r"|/usr/(?:local/)?share/postgresql/(?:\d+/)?postgresql\.conf\.sample",
+        ),
+        bitnami_paths(
+            r"(?:postgresql|repmgr)/conf/(?:postgresql|repmgr|conf\.d/[^/]+)\.conf"
+            r"|postgresql/data/postgresql\.auto\.conf"
+        ),
+    ),
 )

@@ -28,6 +28,7 @@ TRANSACTIONS = {
     "isolation=repeatable-read": "default_transaction_isolation = 'repeatable read'",
     "isolation=serializable": "default_transaction_isolation = 'serializable'",
     "deadlock_timeout": "deadlock_timeout = {ms}",
+    "max_pred_locks_per_page": "max_pred_locks_per_page = {}",
     "lock_timeout": "lock_timeout = {ms}",
     "idle_in_transaction_session_timeout": "idle_in_transaction_session_timeout = {ms}",
     "tcp_keepalives_idle": "tcp_keepalives_idle = {s}",

@@ -12,5 +12,6 @@ FORMAT = ConfigFormat(
     manages=("postgres",),
     parse=POSTGRES.parse,
     spell=POSTGRES.spell,
+    read_paths=POSTGRES.read_paths,
     fold_key=POSTGRES.fold_key,
 )

@@ -13,7 +13,14 @@ from capray.configs.contradictions import (
     report_unlisted_servers,
 )
 from capray.configs.entries import Entry, Section, last_value
-from capray.configs.format import Chart, ConfigFormat, Image
+from capray.configs.format import (
+    Chart,
+    ConfigFormat,
+    Image,
+    ReadPaths,
+    bitnami_paths,
+    official_image,
+)
 from capray.configs.reading.servers import Server, list_servers
 from capray.configs.topology import (
     drop_entries,
@@ -68,14 +75,6 @@ def _is_replica(entries: Sequence[Entry]) -> bool:
     return has_primary or last_value(entries, "replication_mode") in ("slave", "replica")
 
 
-def _ignores_mounted_file(server: Section) -> bool:
-    """Return whether the official image, which reads only a file in its command, is given none."""
-    is_official = re.match(r"(?:docker\.io/)?(?:library/)?redis(?:[:@]|$)", server.image)
-    has_file = any(path.endswith(".conf") for path in server.mounts)
-    may_name_file = re.search(r"\.conf|\.sh\b|\$", server.role.partition("|")[2])
-    return bool(is_official and not server.has_own_image and has_file and not may_name_file)
-
-
 def prepare_redis(draft: Draft) -> None:
     """Keep the settings of only one of the primaries that Sentinel monitors."""
     named = [entry.parents[1:] for entry in draft.entries if entry.key == "monitor"]
@@ -85,9 +84,6 @@ def prepare_redis(draft: Draft) -> None:
         drop_entries(draft.sections, lambda entry: entry.parents[1:] in primaries[1:])
         report_other_clusters(draft, "primaries")
     _find_sentinel_files(draft)
-    if any(map(_ignores_mounted_file, draft.servers)):
-        reason = "a server's command does not name the file that its container mounts"
-        draft.report("command", reason=reason)
     for server in draft.servers:
         if "valkey" in server.image and "bitnami" not in server.image:
             # The image's docker-entrypoint.sh puts VALKEY_EXTRA_FLAGS after the command.
@@ -170,7 +166,7 @@ def _check_passwords(draft: Draft) -> None:
         if not any(server.is_replica for server in lacking):
             draft.only_after_failover.append("masterauth")
     for file in sentinel_files:
-        if not any(e.key == "sentinel" and "auth-pass" in e.value for e in file.entries):
+        if not any(e.key == "sentinel" and "auth-pass" in e.value.lower() for e in file.entries):
             reason = "a Sentinel's file lacks auth-pass, although the servers require a password"
             draft.report("auth-pass", reason=reason)
 
@@ -360,4 +356,9 @@ FORMAT = ConfigFormat(
     image_keys=("replication_mode",),
     complete=complete_redis,
     fold_key=str.lower,
+    read_paths=(
+        ReadPaths(f"{official_image('redis')}|valkey/valkey"),
+        ReadPaths("redis/redis-stack", r"/redis-stack\.conf"),
+        bitnami_paths(r"[\w-]+/(?:conf|etc|mounted-etc)/[^/]+"),
+    ),
 )

@@ -17,7 +17,14 @@ from capray.configs.contradictions import (
     report_unlisted_servers,
 )
 from capray.configs.entries import Entry, Section, defaults, last_value
-from capray.configs.format import Chart, ConfigFormat, Image
+from capray.configs.format import (
+    Chart,
+    ConfigFormat,
+    Image,
+    ReadPaths,
+    bitnami_paths,
+    official_image,
+)
 from capray.configs.parsing.bitnami import GRACE, VARIABLES, chart_section, report_no_effect
 from capray.configs.parsing.line_files import parse_properties
 from capray.configs.parsing.loader import Loader
@@ -33,7 +40,7 @@ _OBSERVER = re.compile(r":observer\b", re.IGNORECASE)
 # A semicolon precedes either the next server, which has two ports, or a server's client address.
 _SEPARATOR = re.compile(r"[,\s]+|;(?=(?:\[[\w:.%]*\]|[^\s,;:\[])+:[^\s,;:]+:[^:])")
 _SERVER_KEY = re.compile(r"server\.\d+")
-_OFFICIAL_IMAGE = r"^(?:(?:[\w.]+/)*library/|docker\.io/)?zookeeper(?:[:@]|$)"
+_OFFICIAL_IMAGE = official_image("zookeeper")
 
 
 def _parse(text: str, loader: Loader, path: Path | None) -> list[Entry]:
@@ -194,9 +201,12 @@ FORMAT = ConfigFormat(
         **dict.fromkeys(("minSessionTimeout", "maxSessionTimeout", "oraclePath")),
         "observerMasterPort": None,
         "leaderServes": "yes",
+        "commitLogCount": "500",
+        "snapshotSizeFactor": "0.33",
         _READ_ONLY: "false",
     },
-    harmless="minSessionTimeout maxSessionTimeout observerMasterPort leaderServes",
+    harmless="minSessionTimeout maxSessionTimeout observerMasterPort leaderServes "
+    "commitLogCount snapshotSizeFactor",
     known_keys="""dataDir dataLogDir clientPort secureClientPort maxClientCnxns standaloneEnabled
         autopurge.snapRetainCount autopurge.purgeInterval 4lw.commands.whitelist snapCount
         admin.enableServer admin.serverPort quorumListenOnAllIPs dynamicConfigFile preAllocSize""",
@@ -222,7 +232,7 @@ FORMAT = ConfigFormat(
         Image(
             "bitnami",
             # libzookeeper.sh of 3.9 preserves the case of the key after ZOO_CFG_.
-            f"{_VARIABLES}|ZOO_RECONFIG_ENABLED|ZOO_CFG_(?:{_FILE_ONLY_KEYS}|cnxTimeout)",
+            f"{_VARIABLES}|ZOO_RECONFIG_ENABLED|ZOO_CFG_(?:{_FILE_ONLY_KEYS}|cnxTimeout|leaderConnect.*)",
             own_file=r"/opt/bitnami/zookeeper/conf/zoo\.cfg",
         ),
         # zookeeper.properties.template (confluentinc/kafka-images 1066d956) lacks reconfigEnabled
@@ -234,4 +244,9 @@ FORMAT = ConfigFormat(
     ),
     complete=complete_zookeeper,
     fold_key=str,
+    read_paths=(
+        ReadPaths(_OFFICIAL_IMAGE, r"/conf/zoo\.cfg|.*dynamic.*"),
+        ReadPaths("confluentinc/cp-", "/etc/confluent/docker/.+"),
+        bitnami_paths(r"zookeeper/conf/zoo\.cfg|.*dynamic.*"),
+    ),
 )

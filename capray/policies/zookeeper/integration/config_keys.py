@@ -12,6 +12,9 @@ FILES: Files = {
         "connect_to_learner_master_limit": "connectToLearnerMasterLimit={}",
         "reconfig_enabled": "reconfigEnabled={}",
         "connection_timeout": "cnxTimeout={ms}",
+        "min_notification": "fastleader.minNotificationInterval={ms}",
+        "max_notification": "fastleader.maxNotificationInterval={ms}",
+        "leader_connect_retry": "leaderConnectDelayDuringRetryMs={ms}",
     },
     "your program": {
         "read_mode=sync": "sync(path) before each read",
