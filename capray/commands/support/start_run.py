@@ -16,7 +16,7 @@ from capray.commands.support.trial_options import (
     require_parent_option,
     trial_from_options,
 )
-from capray.configs.requirements import accept_unmodelled_keys, with_risks_of_faults
+from capray.configs.requirements import accept_unmodelled_keys, with_risks_of_schedule
 from capray.engines.engine import EngineConfig
 from capray.errors import InputError, duration_us, refused_because, require_writable
 from capray.scenario.faults import FIELD_DURATIONS
@@ -145,7 +145,7 @@ def start_run(
     if trial.config is not None:
         from capray.commands.support.config_options import note_config
 
-        config = with_risks_of_faults(trial.config, (it.kind for it in trial.scenario.faults))
+        config = with_risks_of_schedule(trial.config, trial.scenario.faults)
         request = replace(request, config=config)
         note_config(config)
     if seeds is None:
