@@ -142,7 +142,7 @@ WAS, ALWAYS, LINES = ("pause",), ("gap_us",), {"gap": "gap_us"}
 )
 def test_a_metric_definition_accepts_the_argument_order_of_any_release(positional, named):
     definition = Definition(*FIRST_SIX, *positional, **named)
-    assert tuple(definition) == (*FIRST_SIX, ALWAYS, LINES, "other", "line", WAS, "", False)
+    assert tuple(definition) == (*FIRST_SIX, ALWAYS, LINES, "other", "line", WAS, "", False, None)
     assert pickle.loads(pickle.dumps(definition)) == definition
 
 
