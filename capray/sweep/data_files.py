@@ -85,31 +85,36 @@ def find_data_files(
         return found
 
     matches = {text: match_closely(text) for text in strings if FILE_NAME.fullmatch(text)}
+    if uses_files:  # Any word may then be the name of a file without a suffix.
+        words = filter(PLAIN_NAME.fullmatch, strings - matches.keys())
+        matches |= {word: paths for word in words if (paths := _glob([word], folders))}
     outputs = find_strings_of_outputs(used)
     written = {path for text in outputs for path in matches.pop(text, ())}
     read = {path for paths in matches.values() for path in paths if path.suffix != ".py"}
     other_strings = find_strings(statements) - find_strings_of_outputs(statements)
-    full_names = [
-        text
-        for text in (strings - outputs) | other_strings
-        if PLAIN_NAME.fullmatch(text) and (uses_files or FILE_NAME.fullmatch(text))
-    ]
-    patterns = [PLACEHOLDER.sub("*", text) for text in strings - outputs]
-    guessed = set[Path]()
-    if uses_files:
-        endings = (
-            f"*{it}" if it[0] in "._-/" else it for it in patterns if FILE_NAME.fullmatch(it)
-        )
-        guessed |= _glob(endings, folders)
-    if identifiers & LISTING_FUNCTIONS:
-        guessed |= _glob(["*"], folders.difference(roots))
-    if identifiers & IMPORTING_FUNCTIONS:
-        modules = (it for it in patterns if re.fullmatch(r"\w[\w.*]*", it))
-        guessed |= _glob((f"{it.replace('.', '/')}.py" for it in modules), folders)
+    full_names = [it for it in other_strings if FILE_NAME.fullmatch(it) and "*" not in it]
+    guessed = _match_loosely(strings - outputs, identifiers, folders, roots)
     is_all_found = bool(read) and all(matches.values()) and not identifiers & {"environ", "getenv"}
     return DataFiles(
         read, written, _glob(full_names, folders), guessed, uses_files and not is_all_found
     )
+
+
+def _match_loosely(
+    strings: set[str], identifiers: set[str], folders: set[Path], roots: list[Path]
+) -> set[Path]:
+    """Return the files whose names code with these `identifiers` could compute from `strings`."""
+    patterns = [PLACEHOLDER.sub("*", text) for text in strings]
+    found = set[Path]()
+    if any(map(FILE_IDENTIFIER.fullmatch, identifiers)):
+        names = filter(FILE_NAME.fullmatch, patterns)
+        found |= _glob((f"*{it}" if it[0] in "._-/" else it for it in names), folders)
+    if identifiers & LISTING_FUNCTIONS:
+        found |= _glob(["*"], folders.difference(roots))
+    if identifiers & IMPORTING_FUNCTIONS:
+        modules = (it for it in patterns if re.fullmatch(r"\w[\w.*]*", it))
+        found |= _glob((f"{it.replace('.', '/')}.py" for it in modules), folders)
+    return found
 
 
 def _find_folders(strings: set[str], code_files: list[Path], roots: list[Path]) -> set[Path]:

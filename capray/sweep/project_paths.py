@@ -74,18 +74,23 @@ class ProjectPaths:
                     break
         return files
 
-    def find_listed_files(self, entries: Iterable[str]) -> dict[str, Path]:
+    def find_listed_files(
+        self, entries: Iterable[str], code_files: Iterable[Path]
+    ) -> dict[str, Path]:
         """Return the files that a sweep's field `files` lists, by their names.
 
         Raises InputError for an entry that is missing or leads out of the project.
         """
         files: dict[str, Path] = {}
+        # The root of an unrelated library may also have a folder such as `data`, so it comes last.
+        above_code = {folder for path in code_files for folder in path.parents}
+        roots = [*(it for it in self.roots if it in above_code), Path.cwd().resolve(), *self.roots]
         for entry in entries:
             name = Path(entry)
             if name.anchor or not name.parts or ".." in name.parts:
                 accepts = "the relative path of a file or folder in your project, without '..'"
                 raise invalid_value("files", entry, accepts)
-            root = next((it for it in self.roots if os.path.exists(it / name)), Path.cwd())
+            root = next((it for it in roots if os.path.exists(it / name)), Path.cwd())
             path = root / name
             paths = [path] if is_readable_file(path) else list(find_package_files(path).values())
             if not paths:

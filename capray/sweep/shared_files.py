@@ -34,7 +34,6 @@ def choose_shared_files(
     no digest. Raises InputError if the field `files` is invalid.
     """
     project = ProjectPaths()
-    listed = project.find_listed_files(spec.get("files", ()))
     further = _find_further_modules(code)
     texts: dict[str, str | bytes] = {name: path.read_bytes() for name, path in further.items()}
     texts.update(code)
@@ -42,6 +41,8 @@ def choose_shared_files(
     found = find_data_files(
         parse_statements(texts.values()), entry_names, spec, list(modules.values()), project.roots
     )
+    own_modules = (path for name, path in modules.items() if name in code)
+    listed = project.find_listed_files(spec.get("files", ()), own_modules)
     # The code may know a listed file under another name than the sweep does.
     listed = project.name_files(listed.values(), code) | listed
     unlisted = found.read.difference(listed.values())

@@ -166,6 +166,13 @@ def test_an_invalid_entry_of_files_is_refused_before_anything_is_written(project
     assert not Path("out").exists()
 
 
+def test_a_listed_folder_is_not_taken_from_another_library(project, monkeypatch):
+    write_files(project, {"data/mine": "", "lib/data/theirs": "", "lib/unrelated.py": ""})
+    monkeypatch.syspath_prepend(project / "lib")
+    write_metric("1", "import unrelated")
+    assert sweep(files=["data"]) == ({"mine.py", "unrelated.py", "data/mine"},) * 2
+
+
 def test_a_copy_from_an_earlier_run_stays_until_the_user_deletes_it(project, capsys):
     write_files(project, {"limit.csv": "1"})
     write_metric(READS_LIMIT)
@@ -209,13 +216,13 @@ def test_a_file_without_a_digest_is_checked_at_every_point(any_project, name, pa
 
 def test_other_custom_code_is_checked_with_one_trial_of_each_configuration(project, monkeypatch):
     write_files(project, {"limit.csv": "1"})
-    write_metric(f"CALLS.append(record.nodes) or {READS_LIMIT} + len(os.curdir)", "CALLS = []")
+    write_metric(f"CALLS.append(record.nodes) or {READS_LIMIT}", "CALLS = []")
     track(project, ".")
     sweep(2)
     sweep(2)
     assert sys.modules["mine"].CALLS == [2]
     monkeypatch.setattr(sys.modules["mine"], "int", lambda text: 5, raising=False)
-    with pytest.raises(InputError, match="was 2 and is now 6"):
+    with pytest.raises(InputError, match="was 1 and is now 5"):
         run_sweep(build_sweep(3), "out", engine="local")
 
 
