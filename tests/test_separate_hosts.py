@@ -159,9 +159,7 @@ def test_data_files_late_imports_and_cached_functions_work_in_tasks_and_on_actor
     manifest = Results(lab.head.home / "cluster").manifest()
     assert manifest["digest"] == Results(lab.head.home / "local").manifest()["digest"]
     assert manifest["cross_checked"] == 5
-    assert (
-        not {"beside.txt", "mydb/tuning.json"} & manifest["sources"].keys()
-    )  # They are untracked.
+    assert not {"beside.txt", "mydb/tuning.json"} & manifest["sources"].keys()
     assert f"sent {len(SENT)} of your files" in output
     uploads = "ray/session_2*/runtime_resources/working_dir_files/*/"
     folder = next(path for worker in lab.workers for path in worker.tmp.glob(uploads))
@@ -193,7 +191,7 @@ def test_after_the_users_own_init_a_missing_data_file_is_noted_and_detected(lab)
 def test_a_file_that_no_string_names_reaches_the_workers_once_the_sweep_lists_it(lab):
     # The driver checks only the seed 0, which does not need the file.
     metric = (
-        "def limit(record):\n    return {'limit': record.seed and int(open('timil'[::-1]).read())}"
+        "def limit(record):\n    return {'most': record.seed and int(open('timil'[::-1]).read())}"
     )
     sweep = """
         seeds = 2
@@ -207,7 +205,7 @@ def test_a_file_that_no_string_names_reaches_the_workers_once_the_sweep_lists_it
     assert "sweep's field `files`" in lab.head.start(*command.split()).finish(exit_code=1)
     lab.head.write_files({"listed.toml": sweep + 'files = ["limit"]'})
     lab.head.start(*command.split()).finish()
-    assert [row["limit"] for row in Results(lab.head.home / "listed").ordered()] == [0, 7]
+    assert [row["most"] for row in Results(lab.head.home / "listed").ordered()] == [0, 7]
 
 
 def test_a_driver_outside_the_cluster_is_told_how_to_join(lab):

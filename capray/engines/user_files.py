@@ -131,9 +131,7 @@ def read_main_script() -> list[str]:
 def _find_module_file(root: Path, name: str) -> Path | None:
     """Return the file of the module `name` under `root`, or None if there is no such file."""
     stem = root.joinpath(*name.split("."))
-    return next(
-        (path for path in (stem / "__init__.py", stem.with_suffix(".py")) if path.is_file()), None
-    )
+    return next(filter(os.path.isfile, (stem / "__init__.py", stem.with_suffix(".py"))), None)
 
 
 def iter_imported_module_names(text: str, package: str) -> Iterator[str]:

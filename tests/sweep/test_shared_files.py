@@ -226,6 +226,7 @@ def test_other_custom_code_is_checked_with_one_trial_of_each_configuration(proje
         run_sweep(build_sweep(3), "out", engine="local")
 
 
+@pytest.mark.extended
 def test_formatting_docstrings_and_line_endings_are_no_change(project, run_in_folder):
     write_files(project, {"limit.csv": "1\n"})
     write_metric(READS_LIMIT)
