@@ -1,5 +1,8 @@
 """A setting applies only if it reaches the running server."""
 
+import random
+from contextlib import suppress
+
 import pytest
 from support.config_samples import compose, container, read, resource, strimzi
 
@@ -87,6 +90,18 @@ def test_a_server_that_does_not_read_a_shared_file_differs_from_the_others(tmp_p
     assert read(tmp_path, compose(*bodies) | {MY[0]: MY[1]}).unsafe == ["sync_binlog"]
 
 
+@pytest.mark.parametrize("seed", range(3))
+def test_a_malformed_mount_is_read_or_refused(tmp_path, seed):
+    stream = random.Random(seed)
+    parts = [".", "/", ":", "*", "[", "$A", r"\0", "a.sh", "my.cnf", ":/entrypoint.sh", "x" * 300]
+    for _ in range(20):
+        volume = "./" + "".join(stream.choices(parts, k=4))
+        files = compose(f'image: mysql, volumes: ["{volume}"]') | {MY[0]: MY[1]}
+        with suppress(InputError):
+            config = read(tmp_path, files)
+            assert MY[2] in config.settings or config.unsafe, volume
+
+
 def config_map(data):
     return f"---\napiVersion: v1\nkind: ConfigMap\nmetadata: {{name: own}}\ndata: {{{data}}}\n"
 
@@ -136,7 +151,7 @@ def test_a_config_map_needs_a_pod_that_uses_it(tmp_path, text, unsafe):
     ],
 )
 def test_a_statement_of_the_first_start_lasts_only_if_it_persists(tmp_path, image, scope, lasts):
-    files = compose(f"image: {image}, volumes: ['./init:/docker-entrypoint-initdb.d']")
+    files = compose(f"image: {image}, volumes: ['./init:/docker-entrypoint-initdb.d', '.:/app']")
     config = read(tmp_path, files | {"init/a.sql": f"SET {scope}SYNC_BINLOG = 0;"})
     assert ("sync_binlog" in config.settings) == lasts
     assert ("a.sql does not persist" in str(config.notes)) != lasts
@@ -166,11 +181,12 @@ def test_capitals_count_only_where_variables_are_set(tmp_path, name, text, is_ap
 
 
 def test_a_template_takes_the_variables_on_which_its_containers_agree(tmp_path):
-    def with_values(image, *values):
+    def with_values(image, *values, placeholder="${N}"):
         bodies = (f"{container(image, N=n)}, volumes: ['./my.cnf:/etc/my.cnf']" for n in values)
-        return read(tmp_path, compose(*bodies) | {"my.cnf": "sync_binlog = ${N}"})
+        return read(tmp_path, compose(*bodies) | {"my.cnf": f"sync_binlog = {placeholder}"})
 
     assert with_values("shop/mysql", 0, 0).settings["sync_binlog"] == 0
+    assert with_values("shop/mysql", 0, 0, placeholder="${N:-1}").settings["sync_binlog"] == 0
     for arguments in (("shop/mysql", 0, 1), ("mysql", 0, 0)):
         with pytest.raises(InputError, match="placeholder"):
             with_values(*arguments)

@@ -21,7 +21,7 @@ from capray.errors import InputError
 
 FIRST_START = PurePosixPath("/docker-entrypoint-initdb.d")
 _VARIABLE = re.compile(r"\$(?:\{[^{}\n]{0,100}\}|\([^()\n]{0,100}\)|\w+)")
-_INCLUDE = re.compile(r"(?im)^[ \t]*!?include.*")
+_INCLUDE = re.compile(r"(?im)^[ \t]*(?:!?include|init[-_]file).*")
 _SCRIPT_OF_IMAGE = re.compile(
     r"docker-entrypoint\.sh|^/opt/bitnami/|^/(?:entrypoint|run)\.sh|-server-start"
 )

@@ -6,6 +6,7 @@ simulate the cluster that the user intended, instead of the cluster that runs.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 
 from capray.configs.cluster import Draft
@@ -19,6 +20,8 @@ from capray.configs.reading.conversion import unmodelled_key
 from capray.configs.reading.servers import meaning_of
 from capray.configs.values import keys_by_name
 from capray.theme import join_names
+
+_DEFAULTED = re.compile(r"""(?m)^[ \t]*([\w.-]+)[ \t=:"']+\$\{(\w+):?[-=]([\w.-]*)\}""")
 
 
 def drop_unused_config_maps(policy: str, draft: Draft) -> None:
@@ -60,13 +63,14 @@ def follow_mounts(policy: str, draft: Draft, loaders: Sequence[Loader]) -> None:
     files = [s for s in draft.sections if _is_server_file(policy, s) or s.lifetime != "unknown"]
     servers = _containers(draft) if files else []
     starts = [ContainerStart(formats()[policy], server, loaders) for server in servers]
+    texts = {loader.path: loader.texts[loader.path][1] for loader in loaders}
     assumed = []
     for file in files if starts else ():
         users = [start for start in starts if start.targets(location(file))]
         if file.kind == "code":
             _apply_first_start(draft, file, users)
             continue
-        _fill_template(file, users)
+        _fill_template(file, users, texts[file.path] if file.path else "")
         _check_readers(policy, draft, file, users, files)
         if not (users and all(start.is_known for start in users)):
             assumed.append(_name(file))
@@ -140,13 +144,20 @@ def _check_readers(
         draft.notes.append(f"A file has no effect, because {reason}.")
 
 
-def _fill_template(file: Section, users: Sequence[ContainerStart]) -> None:
-    if all(start.renders_templates for start in users):
-        environments = [start.environment for start in users]
-        file.entries = [
-            entry._replace(value=apply_environments(entry.value, environments))
-            for entry in file.entries
-        ]
+def _fill_template(file: Section, users: Sequence[ContainerStart], text: str) -> None:
+    """Put the variables of the containers that mount a file into the file's values."""
+    if not (users and all(start.renders_templates for start in users)):
+        return
+    environments = [start.environment for start in users]
+    # The parsers have applied each placeholder's default, which a container's variable overrides.
+    restored = {
+        (key, default): f"${name}"
+        for key, name, default in _DEFAULTED.findall(text)
+        if any(variables.get(name, "") not in ("", default) for variables in environments)
+    }
+    for number, entry in enumerate(file.entries):
+        value = restored.get((entry.key, entry.value), entry.value)
+        file.entries[number] = entry._replace(value=apply_environments(value, environments))
 
 
 def _apply_first_start(draft: Draft, script: Section, users: Sequence[ContainerStart]) -> None:
@@ -156,7 +167,8 @@ def _apply_first_start(draft: Draft, script: Section, users: Sequence[ContainerS
     one (see _main in docker-entrypoint.sh of the official images).
     """
     mounts = [(start, target) for start in users for target in start.targets(location(script))]
-    if not mounts or any(path.parent != FIRST_START or start.names(path) for start, path in mounts):
+    users = [start for start, path in mounts if path.parent == FIRST_START]
+    if not users or any(start.names(path) for start, path in mounts):  # It may run at each start.
         return
     if script.lifetime == "persistent":
         for start in users:
