@@ -196,6 +196,12 @@ def quote(value: object) -> str:
     return repr(value).replace("\\\\", "\\")
 
 
+def describe_error(error: Exception) -> str:
+    """Return `str(error)`, but with the file name of an OSError as `quote` shows it."""
+    name = getattr(error, "filename", None)
+    return str(error).replace(repr(name), quote(name))
+
+
 def describe_write_error(error: OSError) -> str:
     """Return a one-line message for a failed file write, or "" for any other kind of OSError."""
     if error.errno not in UNWRITABLE:

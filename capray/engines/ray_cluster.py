@@ -39,7 +39,7 @@ from capray.engines.worker_code import (
     runtime_env_of_job,
     runtime_env_with_capray,
 )
-from capray.errors import InputError, invalid_value, print_note, warn_input
+from capray.errors import InputError, describe_error, invalid_value, print_note, warn_input
 from capray.this_machine import has_posix_shell, usable_cpus
 
 # A raylet that contacts its object store too early waits a second by default before it tries again.
@@ -267,7 +267,7 @@ def _print_dashboard_address(address: str | None) -> None:
 def _build_ray_unavailable_error(address: str | None, cause: str) -> InputError:
     """Return the error that says why Ray is unavailable and what the user can do instead."""
     home = os.path.expanduser("~")
-    if os.path.join(home, ".ray") in cause.replace("\\\\", "\\"):  # OSError doubles backslashes.
+    if os.path.join(home, ".ray") in cause:
         accepts = f"a writable folder, because Ray stores its token there ({cause})"
         variable = "USERPROFILE" if sys.platform == "win32" else "HOME"
         return invalid_value(variable, home, f"{accepts}; --engine local runs without Ray")
@@ -319,7 +319,7 @@ def _summarize_error(error: Exception) -> str:
     """Return the first line of Ray's error, followed by its last line if the first ends in a
     colon.
     """
-    lines = [line.strip() for line in str(error).splitlines() if line.strip()]
+    lines = [line.strip() for line in describe_error(error).splitlines() if line.strip()]
     if len(lines) > 1 and lines[0].endswith(":"):
         return f"{lines[0]} {lines[-1]}"
     return lines[0] if lines else type(error).__name__
