@@ -18,7 +18,7 @@ from capray.atomic_write import (
     make_generated_folder,
     replace_generated_file,
 )
-from capray.errors import invalid_value
+from capray.errors import describe_error, invalid_value
 from capray.record.record import Record
 
 RECORDS, DISTURBED = "records", "disturbed.jsonl"
@@ -75,7 +75,9 @@ def read_disturbed_attempts(directory: Path) -> list[dict[str, Any]]:
         text = path.read_bytes() if path.exists() else b""
         return msgspec.json.Decoder(dict[str, Any]).decode_lines(text)
     except (OSError, msgspec.DecodeError) as error:
-        raise invalid_value("file", str(path), f"one result row on each line ({error})") from None
+        raise invalid_value(
+            "file", str(path), f"one result row on each line ({describe_error(error)})"
+        ) from None
 
 
 def store_disturbed_attempts(directory: Path, rows: Sequence[Mapping[str, Any]]) -> None:

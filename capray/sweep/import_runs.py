@@ -40,7 +40,14 @@ from capray.atomic_write import (
     make_generated_folder,
     replace_generated_file,
 )
-from capray.errors import InputError, duration_us, invalid_value, show_us, warn_unitless_duration
+from capray.errors import (
+    InputError,
+    describe_error,
+    duration_us,
+    invalid_value,
+    show_us,
+    warn_unitless_duration,
+)
 from capray.measures.inputs.phases import Groups
 from capray.measures.inputs.register_view import as_registers, initial_of
 from capray.measures.measure import count_nodes, measure
@@ -453,7 +460,7 @@ def read_real_server_run_index(folder: str | Path) -> dict[str, dict[str, Any]]:
     try:
         index: dict[str, dict[str, Any]] = json.loads(read_text(path))
     except (OSError, ValueError) as error:
-        raise InputError(f"{path}: cannot be read: {error}") from None
+        raise InputError(f"{path}: cannot be read: {describe_error(error)}") from None
     if not isinstance(index, dict) or not all(isinstance(run, dict) for run in index.values()):
         raise InputError(f"{path}: the file must hold a JSON object with one object for each run")
     for name, run in index.items():

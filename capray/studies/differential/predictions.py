@@ -14,7 +14,7 @@ from typing import Any
 
 import msgspec
 
-from capray.errors import invalid_value
+from capray.errors import describe_error, invalid_value
 from capray.plain_data import Row
 from capray.real.comparison import compared_metric_as_json, format_comparison
 from capray.scenario.scenario import Scenario
@@ -120,4 +120,6 @@ def read_judged_schedules(directory: Path) -> list[Row]:
         text = path.read_bytes() if path.exists() else b""
         return msgspec.json.Decoder(dict[str, Any]).decode_lines(text)
     except (OSError, msgspec.DecodeError) as error:
-        raise invalid_value("file", str(path), f"one JSON object on each line ({error})") from None
+        raise invalid_value(
+            "file", str(path), f"one JSON object on each line ({describe_error(error)})"
+        ) from None

@@ -16,7 +16,7 @@ from typing import BinaryIO
 from capray.atomic_write import (
     replace_generated_file,
 )
-from capray.errors import invalid_value
+from capray.errors import describe_error, invalid_value
 
 BUFFER_BYTES = 32_768  # A usual line fits, so that reading it takes one system call.
 # Readers jump between rows, which gzip cannot do, so the decompressed text stays in memory.
@@ -63,5 +63,7 @@ def _decompress(path: Path, version: tuple[int, ...]) -> bytes:
                     )
                     raise invalid_value("file", str(path), accepts)
     except (OSError, EOFError, zlib.error) as error:
-        raise invalid_value("file", str(path), f"a complete gzip file ({error})") from None
+        raise invalid_value(
+            "file", str(path), f"a complete gzip file ({describe_error(error)})"
+        ) from None
     return text.getvalue()
