@@ -106,6 +106,7 @@ class CloudNativePgSettings(ServerSettings, frozen=True):
         With `required`, all `standbys` are listed, beginning with those that are `ready`. With
         `preferred`, only the ready standbys are listed, and the number is lowered to fit.
         """
+        ready = set(ready)
         listed = sorted(standbys, key=lambda node: (node not in ready, node))
         if self.data_durability == "preferred":
             listed = [node for node in listed if node in ready]

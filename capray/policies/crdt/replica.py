@@ -299,6 +299,7 @@ class Crdt(Replica):
         """
         if message.boot == self.boot and message.upto > self.acked[src]:
             self.acked[src] = message.upto
-            least = min(self.acked[peer] for peer in self.peers)
-            while self.deltas and self.sequence - len(self.deltas) < least:
+            while self.deltas and all(
+                self.acked[peer] > self.sequence - len(self.deltas) for peer in self.peers
+            ):
                 self.deltas.popleft()

@@ -62,13 +62,8 @@ class Sync:
         host = self.host
         host.later(host.settings.anti_entropy_interval_us, self.begin)
         mine = host.hosted(host.node)
-        partners = [
-            n
-            for n in range(host.nodes)
-            if n != host.node
-            and not host.membership.suspected[n]
-            and set(mine) & set(host.hosted(n))
-        ]
+        sharing = {(owner + i) % host.nodes for owner in mine for i in range(host.count)}
+        partners = [n for n in sorted(sharing - {host.node}) if not host.membership.suspected[n]]
         if partners:
             peer = partners[host.stream.below(len(partners))]
             trees = self._trees(self._common(peer))

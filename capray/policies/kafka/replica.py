@@ -183,7 +183,8 @@ class Kafka(Replica):
     # ---- starting and restarting -----------------------------------------------------------------
     def _first_entries(self) -> tuple[Entry, ...]:
         """Return the initial metadata log, with the brokers and the workload's topic partitions."""
-        servers = [n for n in self.settings.servers(self.nodes) if n in self.first_members]
+        members = set(self.first_members)
+        servers = [n for n in self.settings.servers(self.nodes) if n in members]
         records: list[Record] = [Registration(n, at, 0, False) for at, n in enumerate(servers)]
         for name in initial_partition_names(self.workload_keys):
             replicas = self._replicas_of(name)

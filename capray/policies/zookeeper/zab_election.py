@@ -134,6 +134,8 @@ class Election:
         self.last_result: Notification | None = None  # the result of the previous election
         self.is_delayed = False  # whether an observer is waiting before its next election
         self.received: dict[int, Notification] = {}  # the votes of this round (recvset)
+        self.supporters = 0  # The servers in `received` that agree with `counted_vote`.
+        self.counted_vote: Notification | None = None
         # votes of servers that have a leader (outofelection)
         self.outside: dict[int, Notification] = {}
         self.pause_us = 0
@@ -146,6 +148,7 @@ class Election:
         self.is_delayed = False
         self.round += 1
         self.received.clear()
+        self.counted_vote = None
         self.outside.clear()
         self.finalizing = False
         self.pause_us = self.peer.settings.min_notification_us
@@ -297,7 +300,13 @@ class Election:
     def _record_vote(self, src: int, vote: Notification) -> None:
         """Store a vote, and schedule the election's end if a quorum now votes like this server."""
         self.received[src] = vote
-        if self.peer.is_quorum(self.agreeing()):
+        if self.counted_vote is self.vote:  # Only the sender's entry has changed.
+            self.supporters &= ~(1 << src)
+            self.supporters |= is_same_vote(vote, self.vote) << src
+        else:
+            self.counted_vote = self.vote
+            self.supporters = self.agreeing()
+        if self.peer.is_quorum(self.supporters):
             # Deciding at once could elect a server while a better vote is still in flight.
             self.finalizing = True
             self.peer.later(self.peer.settings.finalize_wait_us, self.on_timer)
@@ -309,6 +318,7 @@ class Election:
         """
         if vote.round == self.round:
             self.received[src] = vote
+            self.counted_vote = None
             if self._is_established_leader(self.received, vote):
                 self._decide(vote)
                 return True
