@@ -7,7 +7,10 @@ first message as an InputError. The parts of a scenario, such as a fault, check 
 from __future__ import annotations
 
 from collections.abc import Iterator
+from math import ceil, log
 from typing import TYPE_CHECKING
+
+from msgspec.structs import replace
 
 from capray.errors import UNITS_US, invalid_value, show_us
 from capray.replica import SECOND
@@ -15,7 +18,7 @@ from capray.replica.messages import Settings
 from capray.scenario.fault_triggers import unknown_message_problems
 from capray.scenario.faults import Fault
 from capray.scenario.transaction_clients import transaction_problems
-from capray.scenario.workload import FOR_THE_NAMED
+from capray.scenario.workload import FOR_THE_NAMED, Workload
 
 if TYPE_CHECKING:
     from capray.scenario.scenario import Scenario
@@ -27,6 +30,9 @@ AT_LEAST_0 = "0 or more microseconds"
 MAX_OPERATIONS = 20_000_000
 MAX_COPIES = 50_000_000  # The limit for writes times replicas, for the same reason.
 MAX_US = 366 * 86_400_000_000  # Even an idle trial has to simulate heartbeats and timers.
+# At a suggested rate, this is the probability that some client sends nothing for this long.
+SILENT_CLIENT_RISK = 0.01
+LONGEST_SILENCE_US = 20 * SECOND
 CUT_MODES = ("policy", "drop", "deliver", "hold", "tcp")
 
 
@@ -198,8 +204,12 @@ def _too_many_copies(scenario: Scenario) -> Iterator[str]:
 def _length_problem(scenario: Scenario, most_us: int, reason: str) -> str:
     """Return an error for a workload that lasts longer than `most_us`, naming the field to reduce.
 
-    Without a `duration`, the length follows from the fault that ends last.
+    That field is the rate if it has its default and a lower one suffices. Without a `duration`, the
+    length follows from the fault that ends last.
     """
+    if scenario.workload.rate == Workload().rate and (total := suggest_total_rate(scenario)):
+        accepts = f"a lower rate, such as --total-rate {total}, because {reason}"
+        return _problem("workload.rate", scenario.workload.rate, accepts)
     field = "duration"
     given_us = scenario.load_us
     if scenario.faults and not scenario.duration_us:
@@ -210,6 +220,27 @@ def _length_problem(scenario: Scenario, most_us: int, reason: str) -> str:
         return f"the trial is too large, because {reason}. Use a lower rate or a shorter trial"
     accepts = f"at most {_show_length(allowed_us // SECOND * SECOND)}, because {reason}"
     return _problem(field, _show_length(given_us), accepts)
+
+
+def suggest_total_rate(scenario: Scenario) -> int | None:
+    """Return a lower total rate at which every client still sends a request after the last fault.
+
+    The result is None if no such rate keeps the trial within its limits, or if a total rate does
+    not apply.
+    """
+    clients = sum(map(bool, scenario.rates))
+    has_own_rates = any(group.rate for group in scenario.clients)
+    if not clients or has_own_rates or scenario.policy_settings.problems(scenario.nodes):
+        return None
+    healed_us = max((fault.at_us + fault.for_us for fault in scenario.faults), default=0)
+    after_us = scenario.load_us - healed_us
+    if not 0 < after_us < LONGEST_SILENCE_US:
+        after_us = LONGEST_SILENCE_US
+    # A client that expects r requests sends none with a probability of exp(-r).
+    total = ceil(clients * log(clients / SILENT_CLIENT_RISK) * SECOND / after_us)
+    lower = replace(scenario, workload=replace(scenario.workload, rate=total / clients))
+    fits = scenario.load_us <= min(lower.longest_load_us, MAX_US - scenario.quiet_us)
+    return total if fits and total < round(sum(scenario.rates)) else None
 
 
 def _describe_rate(scenario: Scenario) -> str:
