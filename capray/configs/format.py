@@ -160,6 +160,8 @@ class ConfigFormat:
             an image without an item is assumed to read every given file.
         separate_roles: A function that takes the keys in which a primary and its replicas must
             differ out of the servers' sections, before the servers are compared.
+        unread_file_risk: The name with which a user accepts a mounted file that no server reads.
+            The default is the file's own name.
     """
 
     names: str
@@ -203,6 +205,7 @@ class ConfigFormat:
     fold_key: Callable[[str], str] = normalize
     read_paths: Sequence[ReadPaths] = ()
     separate_roles: Callable[[Draft], None] | None = None
+    unread_file_risk: str = ""
 
     @cached_property
     def _prefix(self) -> re.Pattern[str]:

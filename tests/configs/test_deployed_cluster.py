@@ -134,7 +134,7 @@ def test_a_value_that_is_dropped_is_reported_to_have_no_effect(tmp_path, files, 
         (
             container("redis", more="volumes: ['./redis.conf:/etc/redis.conf']")
             | {"redis.conf": "appendonly yes"},
-            "redis.conf",
+            "command",
         ),
         ({"sentinel.conf": "sentinel monitor a h 1 2\nsentinel monitor b h 2 2"}, "other-clusters"),
         (SAMPLES["spotahome"], "emptyDir"),

@@ -54,7 +54,9 @@ def test_a_mounted_file_counts_only_where_it_is_read(tmp_path, file, image, righ
     assert config.unsafe == []
     config = mounted_in(wrong)
     assert setting not in config.settings
-    assert f"mounts {name} at a path" in config.reasons[name]
+    risk = "command" if name == "redis.conf" else name  # Users' CI jobs accept Redis's risk so.
+    assert risk in config.unsafe
+    assert f"mounts {name} at a path" in config.reasons[risk]
 
 
 def postgres(start, *more):

@@ -138,8 +138,10 @@ def _check_readers(
         "path that neither its image nor its command reads"
     )
     # The comparison of the servers finds what one service lacks, but it gives pods all files.
-    if (is_unread or ignoring[0].server.pod) and _changes_cluster(policy, draft, file):
-        draft.report(_name(file), reason=reason)
+    is_risk = (is_unread or ignoring[0].server.pod) and _changes_cluster(policy, draft, file)
+    name = formats()[policy].unread_file_risk or _name(file)
+    if is_risk and name not in draft.unsafe:
+        draft.report(name, reason=reason)
     else:
         draft.notes.append(f"A file has no effect, because {reason}.")
 

@@ -341,6 +341,7 @@ FORMAT = ConfigFormat(
     ),
     container_homes=(("^(?!.*bitnami)", "redis.conf", ""),),
     dump="`CONFIG GET *` and `SENTINEL MASTER`",
+    unread_file_risk="command",
     server_files=("redis.conf", "sentinel.conf"),
     is_replica=_is_replica,
     uses=_uses,
