@@ -283,10 +283,13 @@ def _build_ray_unavailable_error(address: str | None, cause: str) -> InputError:
 
 def _explain_driver_outside_cluster(address: str) -> str:
     head = "HEAD:6379" if address == "auto" else address
+    # Ray refuses to add a Mac or a Windows machine to a cluster by default.
+    join = f"join it with `ray start --address {head} --num-cpus 0`, "
     return (
-        f"This machine is not part of the Ray cluster at {address}. Join it with `ray start --address "
-        f"{head} --num-cpus 0`, connect through `--address ray://{head.rpartition(':')[0]}:10001`, or "
-        "submit the command with `ray job submit`."
+        f"This machine is not part of the Ray cluster at {address}. You can "
+        f"{join if sys.platform == 'linux' else ''}connect through "
+        f"`--address ray://{head.rpartition(':')[0]}:10001`, or submit the command with "
+        "`ray job submit`."
     )
 
 
