@@ -57,6 +57,7 @@ SHORTENED = {
     r"by_cluster_size\.py --engine real": r"\g<0> --scale ci",
     r"--schedules 12 --power$": "--schedules 1 --policy etcd redis",
     r"--for 10min": "--for 5s",
+    r"--nodes 999": "--nodes 9",
     r"--nodes 3,5,9,25,100": "--nodes 3,5",
     r"--trials 100,1000,3000": "--trials 10,30",
 }

@@ -23,6 +23,7 @@ import msgspec
 
 from capray.engines.engine import REAL, Engine, EngineConfig, make_engine_config
 from capray.engines.job_ledger import JobLedger
+from capray.engines.trial_cost import warn_about_large_trials
 from capray.engines.trial_jobs import FirstJob, Job, Outcome, Site, run_local
 from capray.engines.worker_bootstrap import MISSING_FILE_REMEDY
 from capray.errors import TrialFailure, TrialsFailed, invalid_value, spell_options_as
@@ -412,6 +413,8 @@ class _RunningSweep:
         """
         self.total += sum(map(len, stage.places))
         jobs, on_actors = self.select_jobs_still_to_run(stage, engine)
+        if isinstance(engine, Engine) and not self.has_run_trials:
+            warn_about_large_trials([job.scenario for job in jobs])
         self.progress(len(self.index), self.total, self.messages, None, self.failed)
         if not jobs:
             return
