@@ -91,7 +91,9 @@ def assign_line_styles(
 
 
 def hollow_marker(marker: str) -> str:
-    """Return plotly's name for the hollow form of `marker`."""
+    """Return plotly's name for the hollow form of `marker`, which may already be hollow."""
+    if "-open" in marker:
+        return marker
     return marker.removesuffix("-dot") + "-open" + ("-dot" if marker.endswith("-dot") else "")
 
 
