@@ -72,6 +72,15 @@ def join_titles(titles: Sequence[str]) -> str:
     return join_names([first, *map(_uncapitalize, others)])
 
 
+def title_against(titles: Sequence[str], horizontal: str) -> str:
+    """Return the title of a figure that plots metrics against another metric.
+
+    >>> title_against(["Availability"], "Stale reads")
+    'Availability against stale reads'
+    """
+    return f"{join_titles(titles)} against {_uncapitalize(horizontal)}"
+
+
 def _label_of(definition: Definition, stem: str) -> str:
     """Return the label that `capray run` prints for a column, or else the words of its name."""
     for label, column in definition.lines.items():
