@@ -208,8 +208,8 @@ def remarks(schedules: Sequence[Row]) -> Iterator[str]:
         yield f"Real servers lost writes in {_names(unforeseen)}, where no simulated trial did."
     elif losses := sum(bool(it.real) for it in predictions(schedules, LOSS)):
         yield (
-            f"Real servers lost writes in {format_count(losses, 'schedule')}, and never where no "
-            "simulated trial did."
+            f"Real servers lost writes in {format_count(losses, 'schedule')}. In each, some "
+            "simulated trial lost writes too."
         )
     outages = predictions(schedules, OUTAGE)
     if false_alarms := [it for it in outages if it.real < LEAST_OUTAGE_S <= it.predicted]:
@@ -256,15 +256,14 @@ def _describe_ranges(schedules: Sequence[Row]) -> Iterator[str]:
     shares = [sum(it.is_in_range for it in own) / len(own) for own in (outages, availabilities)]
     seeds = len(outages[0].simulated)
     yield (
-        f"The range of the {seeds} simulated trials contained {shares[0]:.0%} of these outages and "
-        f"{shares[1]:.0%} of the availabilities, where a perfect model would have "
-        f"{(seeds - 1) / (seeds + 1):.0%}."
+        f"The real value was within the simulated range for {shares[0]:.0%} of the outages and "
+        f"{shares[1]:.0%} of the availability values. With {seeds} simulated trials, a perfect "
+        f"model would reach {(seeds - 1) / (seeds + 1):.0%}."
     )
     chance = errors_by_chance(outages)
     yield (
-        f"Outages also vary by chance: one simulated trial differs from the median of the others "
-        f"by a median of {chance.median:.2f} s, and by at most {chance.percentile_90:.1f} s in "
-        "nine of ten."
+        "Outages also vary by chance. Predicting one simulated trial from the others gives a "
+        f"median error of {chance.median:.2f} s and a p90 error of {chance.percentile_90:.1f} s."
     )
 
 
