@@ -15,8 +15,8 @@ transfers_lost: The number of acknowledged write transactions that are missing f
     primary.
 paid_twice: The number of transfers that were applied more than once because the client retried. It
     is null if the workload has no transfers.
-nobody_on_call: The number of pairs or cycles of doctors who all went off call while relying on each
-    other to stay (write skew). It is null if no doctor tried to leave.
+nobody_on_call: The number of write skews in the workload `on_call`, in which doctors go off call
+    because each expects another to stay. It is null if no doctor tried to leave.
 harmful: The number of transaction attempts that were lost, applied twice, overdrew an account, left
     nobody on call, or overwrote a transfer that they had not seen.
 aborted: The fraction of transaction attempts that failed with a retryable error, which is SQLSTATE

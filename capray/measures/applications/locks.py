@@ -14,7 +14,7 @@ lock_unfenced: The number of pairs of simultaneous lock holders where the later 
     a higher fencing token, so fencing would not have stopped the earlier holder. [Kleppmann 2016]
 lock_next: The longest time from the first fault until a lock that was held at that moment passed to
     another client, in microseconds. It is null if no such lock changed hands.
-lock_nobody: The total time in which a client waited for a lock between two holders, in
+lock_nobody: The total time in which a lock was free although a client was waiting for it, in
     microseconds.
 """
 

@@ -10,11 +10,11 @@ reads that were still stale after the quiet period.
 linearizable: The verdict of the linearizability checker, which is `valid`, `invalid`, or `unknown`
     if the search budget ran out or no operation succeeded. It is null if the operations are not
     those of a register, counter or set. [Herlihy & Wing 1990; Gibbons & Korach 1997]
-stale_reads: The number of successful reads that returned a value that an acknowledged write had
-    overwritten before the read began. An empty read is attributed to the latest possible delete.
-    A read that returns several siblings counts only in `stale_reads_ordered`.
-    The final reads are left out, and `stale_reads_final` counts those. It is null without reads or
-    if written values are not unique.
+stale_reads: The number of successful reads whose value had already been overwritten by an
+    acknowledged write. A read that finds no value is assumed to have seen the latest possible
+    delete. A read that returns several siblings counts only in `stale_reads_ordered`. The final
+    reads are left out, and `stale_reads_final` counts those. It is null without reads or if written
+    values are not unique.
 stale_share: The fraction of successful reads that the client history alone proves stale, which is a
     lower bound. It is null if no read succeeded or written values are not unique.
 staleness_max: The age of the stalest read, measured from the completion of the first write that it
@@ -24,7 +24,7 @@ versions_behind_max: The largest number of writes that a single read missed. It 
     was stale. [k-atomicity: Aiyer et al. 2005]
 gamma: The smallest time g, in microseconds, for which the history becomes linearizable if every
     request is extended by g/2 at both ends. It is null if the history has deletes or its written
-    values are not unique, and so are the four counts of session violations. [Golab et al. 2014]
+    values are not unique. The four `_violations` metrics are null then too. [Golab et al. 2014]
 read_your_writes_violations: The number of reads that missed an earlier write of the same process.
     [Terry et al. 1994]
 monotonic_reads_violations: The number of reads that returned an older value than an earlier read of
@@ -34,10 +34,10 @@ monotonic_writes_violations: The number of times that the writes of one process 
 writes_follow_reads_violations: The number of times that a write was observed without the writes
     that its process had read before.
 lost_writes_provable: The number of acknowledged writes and deletes that the client history alone
-    proves lost. It is null if no read shows the final state or written values are not unique. In
-    a trial without final reads, a read shows that state only if it follows its key's last write and
-    the convergence of the replicas. If replica versions are unknown, it must begin at least 30 s
-    after the last fault. [Jepsen]
+    proves lost. It is null if no read shows the final state or written values are not unique.
+    Without final reads, capray uses the reads after a key's last write, once the replicas have
+    converged. If replica versions are unknown, it assumes convergence 30 s after the last fault.
+    [Jepsen]
 """
 
 from __future__ import annotations

@@ -10,8 +10,8 @@ compare-and-set has that value as its condition. These columns exist only for re
 update, increment or compare-and-set.
 
 lost_updates: The number of acknowledged updates that were overwritten by a client that had not read
-    them. For increment commands, it is the amount missing from the final totals. Otherwise it is
-    null if replica versions are unknown. [P4: Berenson et al. 1995]
+    them. For increment commands, it is the amount missing from the final totals. For other updates,
+    it is null if replica versions are unknown. [P4: Berenson et al. 1995]
 increments_twice: The amount by which the final totals exceed the sum of all increments that may
     have been applied, for example because a client retried an increment.
 conditions_unknown: The number of conditional writes (compare-and-set) whose outcome the client

@@ -13,36 +13,34 @@ The metrics are computed from the versions that replicas applied, with these rul
 - Commuting updates (counter increments, set additions) are merged, so two such updates conflict
   only if exactly one was lost.
 
-lost_writes: The number of acknowledged writes that were lost, which means that the cluster that
-    serves at the end has neither the write nor a write that replaced it. In a split brain, the
-    leader that was promoted last serves, so a copy on a deposed leader does not count. A successful
-    compare-and-set counts as a write, and a delete does not. For a log, it is the number of
-    acknowledged records missing at the end. It is null if the final state of the replicas is
-    unknown. A real last-write-wins database keeps no log, so if a key was written twice, the count
-    is a lower bound (`lost_writes_is_lower_bound`), and it is null instead of 0. The same
-    holds if there are `unavailable_writes`. [Jepsen]
-unavailable_writes: The number of acknowledged writes that only stopped, paused or crashed servers
-    had at the end, while no leader had taken over. The trial does not show whether they survive. A
-    write counts as lost instead if its host has crashed for good while other replicas run on. It is
+lost_writes: The number of acknowledged writes that are missing at the end and were not overwritten.
+    In a split brain, only the newest leader's data counts. A successful compare-and-set counts as a
+    write, and a delete does not. For a log, it is the number of acknowledged records missing at the
+    end. It is null if the final state of the replicas is unknown. The count is only a lower bound
+    (`lost_writes_is_lower_bound`) if there are `unavailable_writes`, or if a key was overwritten in
+    a real last-write-wins database, which keeps no log. A lower bound of 0 is stored as null.
+    [Jepsen]
+unavailable_writes: The number of acknowledged writes that exist only on stopped, paused or crashed
+    servers when a trial ends without a leader. The trial does not show whether they survive. It is
     null if replica versions are unknown.
 lost_writes_during: The number of lost writes that were scheduled during the faults, overall and by
-    side. It is null if no write was scheduled there or `lost_writes` is null.
-lost_write_time: The length of time in which the writes of some client were acknowledged and then
+    side. It is null without such requests, or if `lost_writes` is null.
+lost_write_time: The length of the period in which at least one client's acknowledged writes were
     lost (the achieved RPO), in microseconds. It runs from the start of the first lost write to the
-    acknowledgement of the last. A client's loss pauses if one of its own writes fails or survives,
-    but the writes of other clients never interrupt it. The value can exceed the length of a
-    partition, because an old leader may keep acknowledging writes after the partition heals. It is
-    0 only if no write was lost, and null if `lost_writes` is null.
+    acknowledgement of the last. A client's loss is interrupted only when one of its own writes
+    fails or survives. The value can exceed the length of a partition, because an old leader may
+    keep acknowledging writes after the partition heals. It is 0 only if no write was lost, and null
+    if `lost_writes` is null.
 never_visible_writes: The number of acknowledged writes that were stored but could never be read,
     because they were ordered before an existing value, for example by a slow clock. It is null if
     replica versions are unknown.
 discarded_writes: The number of acknowledged writes that last-write-wins discarded. Such a write
     never became visible, or it was replaced only by writes that had not seen it, for example from
-    the other side of a partition. Writes that had been overwritten normally before do not count, and
-    neither do `lost_writes`. It is null if replica versions are unknown, and for real databases.
-conflicts: The number of pairs of acknowledged writes to one key where neither write was visible
-    when the other was accepted, and the database kept one of them or both as siblings. It is null
-    if replica versions are unknown, and for real databases. [DeCandia et al. 2007]
+    the other side of a partition. Normal overwrites and `lost_writes` do not count. It is null if
+    replica versions are unknown, and for real databases.
+conflicts: The number of pairs of acknowledged writes to one key that did not see each other. A pair
+    counts if the database kept at least one of its writes. It is null if replica versions are
+    unknown, and for real databases. [DeCandia et al. 2007]
 """
 
 from __future__ import annotations

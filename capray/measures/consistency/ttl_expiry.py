@@ -5,8 +5,8 @@ between the invocation and the acknowledgement of the write, so both metrics are
 server that lacks an acknowledged write cannot be distinguished from a server that expired the key
 early.
 
-gone_early: The longest TTL that a key provably still had when a read found the key missing, in
-    microseconds. It is null if no key disappeared early.
+gone_early: The longest time by which a key provably expired too early, in microseconds. It is null
+    if no key disappeared early.
 there_late: The longest time by which a key had provably outlived its TTL when a read still returned
     the key, in microseconds. It is null if no key expired late.
 """

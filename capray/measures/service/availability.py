@@ -26,22 +26,20 @@ unanswered_share: The fraction of scheduled requests that timed out or whose out
 operations: The number of scheduled requests. It is null for a phase or side without requests.
 boot: The time from the first request to the first successful read or write, or to the first fault
     if that comes earlier, in microseconds. Requests scheduled in this time are excluded from
-    availability and latency. The column is absent if none of them failed.
+    availability and latency. The column is absent if no request failed during the start.
 failover: The time from the start of the first fault until a request sent after that moment succeeds
     on the largest side, in microseconds. It is null if there is no fault or no such request
     succeeds.
 gap: The longest time without a durable write, or without a successful read, between the first fault
-    and the last request, in microseconds. Only the serving side of each fault counts, a write that
-    is later lost does not end an outage, and the worst shard, equal side or local data centre
-    decides. If an outage never ended, the value is a lower bound and the `_censored` flag is true.
-    It is null if there is no fault or no later request.
+    and the last request, in microseconds. It is measured for the worst shard and group of clients
+    on the serving side. If an outage never ended, the value is a lower bound and the `_censored`
+    flag is true. It is null if there is no fault or no later request.
 outage_unresolved: True if no request failed or waited during the longest write outage (`_write`) or
     read outage (`_read`). That outage is then only a gap between requests, and an upper bound of
     the real outage. It is null if the outage is null.
-recovery_first: The time from the end of the last fault until a new request has succeeded on every
-    node that received one, in microseconds. If a node's first success did not have to wait, the
-    idle time before that request is left out. It is null if a fault never ends or a node does not
-    recover during the trial.
+recovery_first: The time from the end of the last fault until every node with clients has served a
+    new request, in microseconds. Idle time before a promptly served request does not count. It is
+    null if a fault never ends or a node does not recover during the trial.
 recovery_last: The time from the end of the last fault to the scheduled start of the last
     unsuccessful request, in microseconds. It is 0 if all later requests succeed, and null if a
     fault never ends or no request follows.

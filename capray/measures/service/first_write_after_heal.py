@@ -1,8 +1,8 @@
 """The time until a database accepts writes again after its faults have ended.
 
 first_write: The time from the end of the last fault until a write sent after that moment is
-    acknowledged by any node, in microseconds. If that write did not have to wait, the idle time
-    before it is left out. It is null if a fault never ends or no such write succeeds.
+    acknowledged by any node, in microseconds. Idle time before a promptly served write does not
+    count. It is null if a fault never ends or no such write succeeds.
 """
 
 from __future__ import annotations

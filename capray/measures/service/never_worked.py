@@ -1,9 +1,9 @@
 """Whether the cluster failed before any fault. Only trials in which it did have these columns.
 
-never_worked: The number of reads or of writes that were due before the first fault, if none of
-    them succeeded. Requests that waited for the first election do not count if later ones
-    succeeded. `never_worked_error` is the most frequent error, `never_worked_other_errors` lists
-    the next ones, and `never_worked_symptom` is `no leader` or `late responses` if that applies.
+never_worked: The number of failed requests in a cluster that served no read, or no write, even
+    before the first fault. Waiting for the first election does not count. `never_worked_error` and
+    `never_worked_other_errors` give the most frequent errors. `never_worked_symptom` can be
+    `no leader` or `late responses`.
 """
 
 from __future__ import annotations

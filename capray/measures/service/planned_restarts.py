@@ -2,9 +2,9 @@
 
 restart_time: The time from the first stop of a rolling restart until its last step was over, in
     microseconds. With several rolling restarts, it is the longest. It is null if a rolling restart
-    did not finish, and such a trial meets no requirement.
-failed_requests: The number of requests since the first fault that failed or timed out, apart from
-    those of a client whose own node was down or being stopped. Remote clients always count.
+    did not finish, which fails every check.
+failed_requests: The number of requests since the first fault that failed or timed out. A local
+    client does not count while its node is down or stopping. Remote clients always count.
 """
 
 from __future__ import annotations

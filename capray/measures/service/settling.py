@@ -1,9 +1,8 @@
 """Whether the cluster had settled when the trial ended. Only trials that had not have these columns.
 
-unsettled: What was still under way when the workload ended, as text. The flags `unsettled_loss` and
-    `unsettled_outage` say that it could still have lost writes or caused an outage, so that the
-    trial confirms no limit on them. `unsettled_remedy` says what an operator must do if the cluster
-    cannot recover by itself.
+unsettled: What was still under way when the workload ended, as text. If it could still lose writes
+    or cause an outage, `unsettled_loss` or `unsettled_outage` is true, and the corresponding check
+    fails. `unsettled_remedy` says what an operator must do if the cluster cannot recover by itself.
 """
 
 from __future__ import annotations

@@ -3,9 +3,9 @@
 A request belongs to the phase in which it was scheduled. If the partition heals before the client's
 timeout, a blocked request can still succeed, which raises the availability of a short partition.
 
-waited_for_heal: The fraction of the requests during the faults that were scheduled during a network
-    partition and succeeded only after it had healed. These requests count towards availability. It
-    is null if no request was scheduled during a fault.
+waited_for_heal: The fraction of requests during the faults that succeeded only after a partition
+    had healed. These requests count towards availability. It is null if no request was scheduled
+    during a fault.
 """
 
 from __future__ import annotations

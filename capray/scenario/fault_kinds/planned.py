@@ -71,7 +71,7 @@ def _sample_stop(sampler: FaultSampler) -> Fields:
 
 class Stop(_Planned, frozen=True):
     """The process gets SIGTERM and shuts down by the product's own rules. It is started again after
-    the duration `for`, or at its exit if that is later. See [Planned restarts](planned-restarts.md).
+    the duration `for`, but never before it has exited. See [Planned restarts](planned-restarts.md).
     """
 
     at_leader = is_node_down = can_stop_node = ends_process = True
