@@ -196,6 +196,17 @@ def database_name(policy: str, settings: Mapping[str, Any], nodes: int, plain: b
     return (profile.plain_name if plain else profile.display_name)(settings, nodes)
 
 
+def spell_out_policy(label: str) -> str:
+    """Replace the policy at the start of a label by the name of its database, for a sentence.
+
+    >>> spell_out_policy("redis, min-replicas 2"), spell_out_policy("one server")
+    ('Redis, min-replicas 2', 'one server')
+    """
+    policy = re.split("[ ,]", label)[0]
+    profile = registered_profile(policy)
+    return (profile.product or profile.title or policy) + label.removeprefix(policy)
+
+
 def format_count(count: int, noun: str) -> str:
     """Return a count followed by a noun whose plural is regular.
 

@@ -41,7 +41,7 @@ from capray.report.figures.interactive.style import LineStyle
 from capray.report.figures.static.curves_svg import draw_curves_svg
 from capray.report.pages.curves_html import curves_as_page
 from capray.report.plot_series import Estimate
-from capray.report.prose.curves_caption import describe_real_servers
+from capray.report.prose.curves_caption import name_real_servers
 from capray.studies.differential.partition_sides import SIDES, agrees, compare_sides, tabulate_sides
 from capray.studies.differential.predictions import VERDICTS
 from capray.theme import bracket_qualifier, format_count, join_names
@@ -84,7 +84,7 @@ REAL_SIZES = {
 }
 REAL_KEYS = 24  # The real engine polls every key, which takes CPU time away from the servers.
 REAL_RING_PARTITION = "20s"
-LEAST_GAIN = 0.05  # A smaller rise in the successful writes can come from the seeds.
+LEAST_GAIN = 0.05  # A smaller change in the successful writes can come from the seeds.
 REPLICAS = 3
 REPLICAS_NEEDED = {"Cassandra ONE, RF=3": 1, "Cassandra QUORUM, RF=3": 2}
 
@@ -256,32 +256,39 @@ def answer(trials: pl.DataFrame) -> str:
     """Compare the majority side's successful writes in the smallest and the largest clusters."""
     writes = with_writes_by_side(trials)
     improved = {}
-    sentences = []
+    declines = {ZONE: [], THIRD: []}
     for name in DEPLOYMENTS:
         own = writes.filter(name=name)
         few, many = own["nodes"].min(), own["nodes"].max()
-        changes = []
-        for line in sorted({ZONE, THIRD} & set(own["line"]), reverse=True):
+        for line in declines.keys() & set(own["line"]):
             before, after = (
                 own.filter(line=line, nodes=nodes)["availability_during_majority"].mean()
                 for nodes in (few, many)
             )
             if after - before > LEAST_GAIN:
                 improved[bracket_qualifier(name)] = None
-            changes.append(f"from {before:.0%} to {after:.0%} without the {line.lower()}")
-        sentences.append(
-            f"For {bracket_qualifier(name)} on {few} to {many} nodes, they go "
-            f"{' and '.join(changes)}."
+            elif before - after > LEAST_GAIN:
+                change = f"from {before:.0%} on {few} nodes to {after:.0%} on {many}"
+                declines[line].append((before - after, f"{bracket_qualifier(name)}, {change}"))
+    isolated = {ZONE: "the leader's zone", THIRD: "a random third of the nodes with the leader"}
+    sentences = [
+        f"If the partition isolates {isolated[line]}, the majority's write availability clearly falls "
+        + (
+            f"in {len(own)} of {len(DEPLOYMENTS)} configurations. It falls most"
+            if own[1:]
+            else "only"
         )
+        + f" for {max(own)[1]}."
+        for line, own in declines.items()
+        if own
+    ]
     finding = (
-        "No, more nodes do not help the majority side while three of them vote or hold each key."
+        "No, more nodes do not help the majority side if only three nodes vote or hold each key."
     )
     if improved:
         finding = f"Yes, more nodes help the majority side of {join_names(list(improved))}."
-    return (
-        f"{finding} The experiment counts that side's successful writes. {' '.join(sentences)} "
-        "The trials contain no reads, so they are no test of linearizability."
-    )
+    limit = "The trials contain no reads, so they do not test linearizability."
+    return " ".join([finding, *sentences, limit])
 
 
 # ---- The figure ----------------------------------------------------------------------------------
@@ -358,8 +365,8 @@ def size_curves(results: capray.Results) -> Curves:
     real = read_real_trials(results)
     if real:
         caption += (
-            " Each marker is one real trial, in which every node has a client that lists all hosts. "
-            f"{describe_real_servers(real)}"
+            " On real servers, every node has a client that lists all hosts. "
+            f"{name_real_servers(real)}"
         )
     panels = [
         [with_real_markers(build_side_panel(writes, name, side), real) for side in SIDES]

@@ -81,16 +81,19 @@ def build_sweep(small: bool) -> capray.Sweep:
 
 def answer(trials: pl.DataFrame) -> str:
     """Say how many trials converged with each mechanism, how fast, and how many reads were stale."""
-    counts, details = [], []
+    counts, stale = [], []
     for label in MECHANISMS:
         own = trials.filter(label=label)
-        times = own["convergence"] / 1e6  # The time is null if a trial did not converge.
-        took = f" within {times.max():.0f} s" if times.count() else ""
-        counts.append(f"{times.count()} of {len(own)} trials")
-        stale = f"{own['stale_read_fraction_after'].mean():.1%} of the later reads were stale"
-        details.append(f"With {label.lower()}, {counts[-1]} converged{took}, and {stale}.")
-    first, *_, last = (f"{count} with {label.lower()}" for count, label in zip(counts, MECHANISMS))
-    return " ".join([f"Replicas converged in {first}, and in {last}.", *details])
+        converged = own["convergence"].count()  # The time is null if a trial did not converge.
+        counts.append(f"{converged} of {len(own)} trials with {label.lower()}")
+        stale.append(f"{own['stale_read_fraction_after'].mean():.1%} with {label.lower()}")
+    sentences = [f"Replicas converged in {counts[0]}, and in {counts[-1]}."]
+    if others := counts[1:-1]:
+        sentences.append(f"They converged in {', and in '.join(others)}.")
+    if longest_us := trials["convergence"].max():
+        sentences.append(f"Convergence took at most {longest_us / 1e6:.0f} s.")
+    fractions = f"{', '.join(stale[:-1])} and {stale[-1]}"
+    return " ".join([*sentences, f"After the heal, the fraction of stale reads was {fractions}."])
 
 
 if __name__ == "__main__":

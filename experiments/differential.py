@@ -1,4 +1,4 @@
-"""How far are the models from real servers under fault schedules that nobody chose?
+"""How far are the models from real servers under random fault schedules?
 
     python experiments/differential.py --policy etcd redis --schedules 3
 

@@ -21,10 +21,10 @@ from capray.report.figures.static.curves_svg import draw_curves_svg
 from capray.report.pages.sweep_page import add_display_names
 from capray.report.plot_series import normalize_rows
 from capray.studies.partition_sweep import SET_UPS
-from capray.theme import bracket_qualifier
+from capray.theme import bracket_qualifier, join_names
 
 TITLE = "Probability that a network partition loses an acknowledged write"
-LOST_A_WRITE = Metric("lost_a_write", "Trials that lost a write", "% of trials", "share")
+LOST_A_WRITE = Metric("lost_writes", "Trials that lost a write", "% of trials", "share")
 # The shortest and the longest partition of each configuration, in seconds. Each range begins where
 # no seed loses a write, and ends where the fraction of such seeds has stopped growing.
 RANGES = {
@@ -67,10 +67,9 @@ def answer(trials: pl.DataFrame) -> str:
     ]
     if not firsts:
         return "No trial lost an acknowledged write."
-    return (
-        f"The first losses range from {firsts[0]} to {firsts[-1]}. "
-        f"The shortest partition that lost a write in any trial lasted {', '.join(firsts)}."
-    )
+    ends = join_names(list(dict.fromkeys([firsts[0], firsts[-1]])))
+    others = f" The others lie in between, with {join_names(firsts[1:-1])}." if firsts[2:] else ""
+    return f"The shortest partition that lost a write lasted {ends}.{others}"
 
 
 def loss_curves(results: capray.Results) -> Curves:

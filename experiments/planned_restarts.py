@@ -181,10 +181,11 @@ def answer(trials: pl.DataFrame) -> str:
     with_loss = set(trials.filter(pl.col("lost_writes") > 0)["label"])
     planned = PROCEDURES.keys() - {KILL}
     lossy = {it.name for it in DATABASES for row in planned if f"{it.name}: {row}" in with_loss}
-    rest = f" and at most {others:.1f} s for the others" if len(stops) > 1 else ""
+    rest = f" and for at most {others:.1f} s in the other databases" if len(stops) > 1 else ""
     return (
-        f"A clean stop of the leader pauses writes for {stops[worst]:.1f} s for {worst}{rest}, "
-        f"and a kill for up to {kill:.0f} s. Planned procedures lost acknowledged writes in "
+        f"Stopping the leader cleanly pauses writes for {stops[worst]:.1f} s in {worst}{rest}, "
+        f"whereas killing it pauses them for up to {kill:.1f} s. "
+        "Planned procedures lost acknowledged writes in "
         f"{' and '.join(sorted(lossy)) or 'no database'}."
     )
 

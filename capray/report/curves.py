@@ -34,11 +34,10 @@ from capray.report.figures.interactive.style import DASHES, MARKERS, LineStyle
 from capray.report.metric_titles import title_of
 from capray.report.plot_series import LINE_NAME, ZONES, Estimate, merge_names_across_sizes
 from capray.report.prose.curves_caption import (
-    DISTINCT_OUTCOMES,
     describe_curves,
     describe_missing_values,
     describe_omitted_points,
-    describe_real_servers,
+    name_real_servers,
 )
 from capray.report.prose.unsettled_trials import GROWTH_MARK, can_grow
 from capray.report.summary_by_database import default_size_and_duration
@@ -287,8 +286,6 @@ def build_curves(
     if not metrics:
         notes += [_describe_absence(own[0].metric) for own in columns if _is_harmless(own)]
         columns = [own for own in columns if not _is_harmless(own)]
-    if any(side.singles for panel in chain(*columns) for side in panel.drawn):
-        notes.insert(0, DISTINCT_OUTCOMES)
     if not metrics and _mixes_even_and_uneven_splits(axes):
         notes.append("Availability covers all clients, because an even split has no minority.")
     notes += _describe_waiting_for_heal(chain(*columns))
@@ -336,7 +333,7 @@ def _describe_waiting_for_heal(panels: Iterable[Panel]) -> list[str]:
                 rises.append(fmean(row.get(column) or 0 for row in point.trials))
     if max(rises) < NOTABLE_RISE:
         return []
-    cause = "Requests that succeeded only after the partition had healed"
+    cause = "Requests that succeeded only after the heal"
     return [
         f"{cause} raise the availability by as much as {100 * max(rises):.0f} percentage points."
     ]
@@ -539,9 +536,9 @@ def add_real_trials(curves: Curves, rows: Sequence[Row]) -> Curves:
         return panel._replace(real_points=points, sides=list(map(with_real_points, panel.sides)))
 
     of_lines = curves.caption_of_lines or curves.caption
-    caption = f"{of_lines} Each filled marker is one real trial. {describe_real_servers(rows)}"
     columns = (panel.metric.column for panel in curves.panels[0])
-    caption = " ".join([caption, *describe_missing_values(rows, columns, "on real servers")])
+    missing = describe_missing_values(rows, columns, "on real servers")
+    caption = " ".join([of_lines, name_real_servers(rows), *missing])
     panels = [[with_real_points(panel) for panel in row] for row in curves.panels]
     return curves._replace(panels=panels, caption=caption, caption_of_lines=caption)
 

@@ -321,18 +321,19 @@ def summarize_outcomes(table: Sequence[OutcomeCell]) -> str:
     shape_names = {shape.name: shape.source_name for shape in SHAPES}
     tried = list(dict.fromkeys(cell.policy for cell in table))
     failing = {cell.policy for cell in table if cell.outcome != SERVES.name}
-    safe = "</b> and <b>".join(
-        html.escape(bracket_qualifier(name)) for name in tried if name not in failing
-    )
+    names = [name for name in tried if name not in failing]
+    if OMNI in names and PAPER in names:  # The protocol's name then covers both of its elections.
+        names.remove(PAPER)
+    safe = "</b> and <b>".join(html.escape(bracket_qualifier(name)) for name in names)
     whom = f"<b>{safe}</b>" if safe else "No configuration"
     whom = f"Only {whom}" if safe and failing else whom
     served = (
-        f"{whom} stayed available in all of these partial partitions. That means that a majority "
-        "of the nodes served requests, and that no write was lost."
+        f"{whom} stayed available in every partial partition that was tried. Available means "
+        "that a majority of the nodes served requests, and that no write was lost."
     )
     changing = [
         (
-            f"In the {shape_names[cell.shape]} topology, <b>{html.escape(cell.policy)}</b> changed "
+            f"In the topology “{shape_names[cell.shape]}”, <b>{html.escape(cell.policy)}</b> changed "
             f"leaders {cell.changes:.0f} times in {CUT_US // 1_000_000} s."
         )
         for cell in table

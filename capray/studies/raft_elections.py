@@ -67,6 +67,7 @@ from capray.studies.framework.page import Page
 from capray.studies.framework.study import Study, all_answers_section
 from capray.sweep.adaptive_seeds import SeedStoppingRule
 from capray.sweep.grid import Grid, Sweep, Variant
+from capray.theme import join_names
 
 # Each range of timeouts runs this many elections first. If none of them ends, no more are run.
 PILOT = 30
@@ -544,7 +545,7 @@ def describe_medians(answers: Sequence[Answer]) -> str:
         return f"The median time without a leader is {phrases[0]}. " if phrases else ""
     return (
         f"The median time without a leader is {min(medians):.0f} to {max(medians):.0f} ms, depending "
-        f"on the timeouts. It is {', '.join(phrases)}. "
+        f"on the election timeouts. It is {join_names(phrases)}. "
     )
 
 

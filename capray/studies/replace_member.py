@@ -353,6 +353,10 @@ def format_case_cell(answer: Answer) -> str:
 
 # ---- The report ----------------------------------------------------------------------------------
 QUESTION = "Should you add a replacement server first, or remove the failed server first?"
+IN_A_SENTENCE = {
+    "etcd, unchecked": "etcd without strict-reconfig-check",
+    "ZooKeeper, restarts": "ZooKeeper with rolling restarts",
+}
 ANSWER = (
     "Remove the failed server first. If you add the new server first, it counts towards "
     "the quorum before it is running. In that case, {stopping} accepted no writes until "
@@ -373,7 +377,8 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]) -> Page:
     stopping = dict.fromkeys(
         answer["store"] for answer in answers if answer.simulated == STOPS.name
     )
-    names = " and ".join(f"<b>{html.escape(bracket_qualifier(name))}</b>" for name in stopping)
+    titles = (IN_A_SENTENCE.get(name) or bracket_qualifier(name) for name in stopping)
+    names = " and ".join(f"<b>{html.escape(title)}</b>" for title in titles)
     heads = ("configuration", "case", "order", "outcome", "deciding rule")
     lines = [
         (

@@ -6,6 +6,7 @@ from typing import NamedTuple
 from capray.plain_data import Row
 from capray.real.comparison import ComparedMetric, compare_with_simulation
 from capray.report.curve_axes import point_of
+from capray.report.prose.curves_caption import name_real_servers
 from capray.sweep.results import Results
 from capray.sweep.trial_replay import scenario_of_row
 from capray.theme import format_duration, percent
@@ -75,7 +76,8 @@ def tabulate_real_tradeoff() -> str:
         for row, metrics in compare_tradeoff_trials()
     ]
     heads = ("Available, minority", "Available, majority", "Stale reads", "RPO", "Time to converge")
-    return markdown_table(("Configuration", "Partition", *heads), body)
+    servers = name_real_servers([row.trial for row in compare_tradeoff_trials()])
+    return f"{servers}\n\n" + markdown_table(("Configuration", "Partition", *heads), body)
 
 
 def _format_metric(metric: ComparedMetric) -> str:

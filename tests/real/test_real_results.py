@@ -140,9 +140,7 @@ def test_a_real_sweep_resumes_and_its_directory_works_with_every_command(servers
     capray.run_sweep(msgspec.structs.replace(spec, seeds=2), "simulated", engine="local")
     assert capray_command(f"compare {real} simulated --figure both.svg")[0] in (0, 1)
     assert "The lines are simulated" in (svg := Path("both.svg").read_text())
-    assert (
-        "The lines join means of 2 seeds" in svg and "Each filled marker is one real trial" in svg
-    )
+    assert "The lines join means of 2 seeds" in svg and "Trial on real servers" in svg
     assert Path("both.csv").read_text().count('single, real",single,availability_during') == 2
 
 

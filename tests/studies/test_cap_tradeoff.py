@@ -80,3 +80,17 @@ def test_cassandra_converges_at_one_through_its_hints_and_not_through_read_repai
 
     assert 5e6 < time_to_converge() == time_to_converge(read_repair="none") < 30e6
     assert time_to_converge(hinted_handoff=False) is None
+
+
+def test_mysql_converges_sooner_only_if_it_drops_its_connection_and_retries_quickly():
+    def time_to_converge(**changes):
+        return measure("without failover", 3, 40, after_s=40, **changes)["convergence_us"]
+
+    default = time_to_converge()
+    assert time_to_converge(source_connect_retry="1s") == default
+    assert time_to_converge(replica_net_timeout="8s") > 2 * default
+    assert time_to_converge(replica_net_timeout="8s", source_connect_retry="1s") < default / 4
+
+
+def test_the_minoritys_reads_at_one_fail_again_after_the_snitch_resets():
+    assert availability("ONE", 9, 5, "minority", dynamic_snitch_reset_interval="4s") < 0.95

@@ -106,8 +106,8 @@ def test_the_report_shows_the_violation_and_its_replay_command(table):
 
 def test_the_finding_names_the_fault_under_which_a_configuration_lost_writes():
     stored = read_study_results(Path(__file__).parents[2] / "results/ci-ladder")
-    [sentence] = [it for it in stored.page.answer.split(". ") if "cassandra SERIAL" in it]
-    assert sentence.startswith("Under “power failure”, ")
+    [sentence] = [it for it in stored.page.answer.split(". ") if "Cassandra SERIAL" in it]
+    assert sentence.endswith("under the fault “power failure”")
 
 
 def test_an_unknown_policy_or_fault_is_rejected():

@@ -72,6 +72,6 @@ def test_the_report_explains_the_quorum_loss_from_adding_a_member_first() -> Non
         for variant in sweep.variants
     ]
     said = page(sweep, rows, answers(sweep, rows))
-    assert "<b>etcd (unchecked)</b> accepted no writes" in said.answer
+    assert "<b>etcd without strict-reconfig-check</b> accepted no writes" in said.answer
     assert said.parts[0].text.count("3 of 4 voters are running, and the quorum is 3") == 0
     assert said.parts[0].text.count("2 of 4 voters are running, and the quorum is 3") == 1

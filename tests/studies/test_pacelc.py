@@ -56,7 +56,7 @@ def test_configurations_below_the_lipton_sandberg_bound_are_not_linearizable(don
 
 def test_the_report_states_the_added_latency_and_the_configurations_that_never_wait(done):
     assert "adds <b>20 to 60 ms</b>" in done[1]
-    assert "With <b>cassandra ONE</b> and <b>crdt</b>, no request waits" in done[1]
+    assert "With <b>Cassandra ONE</b> and <b>CRDT</b>, no request waits" in done[1]
 
 
 def test_seeing_no_violation_does_not_contradict_a_published_pa_el_class(done):

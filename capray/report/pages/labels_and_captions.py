@@ -97,10 +97,8 @@ class Caption(NamedTuple):
 OUTAGES = ("read_outage_us", "write_outage_us")
 POINT_RULE = "Each point is a mean over seeds with its 95% confidence interval."
 MENU_CAPTION = (
-    f"The menu chooses the metric, and the legend shows further configurations. {POINT_RULE} Hollow "
-    "markers are single trials. A marker lies at “never” if the timed event did not happen in some "
-    "trial, and a count such as 2/3 says in how many. A count beside any other point says how many "
-    "trials have a value."
+    f"{POINT_RULE} Hollow markers are single trials. A count such as 2/3 says how many trials have "
+    "a value or, at “never”, in how many the event did not happen."
 )
 CAPTIONS = {
     "times": Caption(

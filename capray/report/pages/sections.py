@@ -25,8 +25,8 @@ from capray.sweep.storage.manifest import Manifest
 
 CAPTION = """
 <p class=caption>{text}</p>
-<p class=caption>The data is in <a href='#trials' data-rows="{rows}">the table of trials</a>, and a
-click on a point lists its trials. These metrics are plotted: {links}.</p>"""
+<p class=caption>Click a point to see <a href='#trials' data-rows="{rows}">the trials</a>. The metrics
+are {links}.</p>"""
 
 RUN = """
 <section id=run><h2>Reproducing these results</h2>{command}{replay}

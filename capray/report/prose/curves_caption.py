@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from typing import TYPE_CHECKING
 
 from capray.errors import InputError
@@ -37,9 +37,6 @@ if TYPE_CHECKING:
     from capray.sweep.storage.manifest import Manifest
 
 
-DISTINCT_OUTCOMES = "Rings show the single trials of a point if their outcomes are distinct."
-
-
 def describe_curves(
     axes: Sequence[CurveAxis],
     manifest: Manifest,
@@ -61,9 +58,8 @@ def describe_curves(
         describe_failed_sweep(every_row, names_by_label(every_row)).finding,
         _describe_source(manifest, columns, rows, has_real_markers),
         *_describe_fixed_values(axes),
-        *_describe_each_dimension(axes, _describe_partition),
+        *_describe_scenario(axes),
         "The trials also contain other faults." if any(BROKE in row for row in rows) else "",
-        *_describe_each_dimension(axes, _describe_workload),
         _describe_seeds(seed_counts, has_medians, has_real_markers),
         *describe_missing_values(rows, columns),
         *_describe_hidden_trials(rows, omitted, columns),
@@ -94,18 +90,22 @@ def _describe_hidden_trials(
     return [*hidden.findings, hidden.counts]
 
 
-def _describe_each_dimension(
-    axes: Sequence[CurveAxis], describe: Callable[[Sequence[Row]], str]
-) -> list[str]:
-    """Describe the trials once, or for each horizontal dimension if the descriptions differ."""
+def _describe_scenario(axes: Sequence[CurveAxis]) -> list[str]:
+    """Describe the partition and the workload, for each horizontal dimension if they differ."""
     by_noun: dict[str, list[Row]] = {}
     for axis in axes:
         by_noun.setdefault(axis.noun, []).extend(axis.rows)
-    sentences = {noun: text for noun, rows in by_noun.items() if (text := describe(rows))}
-    if len(set(sentences.values())) == 1:
-        return list(sentences.values())[:1]
-    return [
-        f"In the plots by {noun}, {text[0].lower()}{text[1:]}" for noun, text in sentences.items()
+    common: list[str] = []
+    clauses: dict[str, list[str]] = {}
+    for describe in (_describe_partition, _describe_workload):
+        sentences = {noun: text for noun, rows in by_noun.items() if (text := describe(rows))}
+        if len(distinct := set(sentences.values())) == 1:
+            common += distinct
+            continue
+        for noun, text in sentences.items():
+            clauses.setdefault(noun, []).append(text[0].lower() + text[1:].removesuffix("."))
+    return common + [
+        f"In the plots by {noun}, {', and '.join(own)}." for noun, own in clauses.items()
     ]
 
 
@@ -161,15 +161,18 @@ def _join_values(axis: CurveAxis, values: Collection[str]) -> str:
     return join_names([words for value, words in axis.fixed_in_sentence if value in values])
 
 
+def name_real_servers(rows: Sequence[Row]) -> str:
+    """Name the real servers that produced the rows, or return "" if there were none."""
+    servers = list(dict.fromkeys(str(row["real_server"]) for row in rows if row.get("real_server")))
+    return f"The real trials ran on {join_names(servers)}." if servers else ""
+
+
 def describe_real_servers(rows: Sequence[Row]) -> str:
     """Name the real servers that produced the rows, and warn if the machine was too busy.
 
     The text is empty for simulated or imported rows.
     """
-    servers = list(dict.fromkeys(str(row["real_server"]) for row in rows if row.get("real_server")))
-    if not servers:
-        return ""
-    sentence = f"The real trials ran on {join_names(servers)}."
+    sentence = name_real_servers(rows)
     if busy := sum(bool(row.get("machine_busy")) for row in rows):
         sentence += (
             f" The machine was too busy in {busy} of {len(rows)} trials, which are unreliable."

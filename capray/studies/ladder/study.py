@@ -66,7 +66,7 @@ from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.run import build_sweep_manifest
 from capray.sweep.storage.manifest import Manifest
 from capray.sweep.trial_replay import replay_command
-from capray.theme import bracket_qualifier, join_names
+from capray.theme import bracket_qualifier, join_names, spell_out_policy
 
 QUIET_US = 8_000_000  # This is longer than TCP's backoff after a partition of 8 s.
 MOST_NAMED_FAULTS = 3  # The main finding only counts the faults if there are more.
@@ -363,13 +363,15 @@ def summarize_ladder(table: Sequence[LadderCell]) -> str:
     weak = {cell.rung.name for cell in table if cell.level != CHAIN[0] or cell.loses}
     linearizable = _list_in_bold([name for name in names if name not in weak] or ["none"])
     return (
-        f"Under every fault, these stayed linearizable and lost no write: {linearizable}. "
+        f"Under every fault, these configurations stayed linearizable and lost no write: "
+        f"{linearizable}. "
         f"{_describe_losses(table)}<br><span class='faint caption'>{promises_kept(table)}</span>"
     )
 
 
 def _list_in_bold(names: Sequence[str]) -> str:
-    return join_names([f"<b>{html.escape(bracket_qualifier(name))}</b>" for name in names])
+    titles = (bracket_qualifier(spell_out_policy(name)) for name in names)
+    return join_names([f"<b>{html.escape(title)}</b>" for title in titles])
 
 
 def _describe_losses(table: Sequence[LadderCell]) -> str:
@@ -380,10 +382,12 @@ def _describe_losses(table: Sequence[LadderCell]) -> str:
             faults_by_name.setdefault(cell.rung.name, []).append(f"“{cell.fault.name}”")
     names_by_cause: dict[str, list[str]] = {}
     for name, faults in faults_by_name.items():
-        cause = join_names(faults) if len(faults) <= MOST_NAMED_FAULTS else f"{len(faults)} faults"
+        cause = f"the fault{'s' if faults[1:] else ''} {join_names(faults)}"
+        if len(faults) > MOST_NAMED_FAULTS:
+            cause = f"{len(faults)} of the faults"
         names_by_cause.setdefault(cause, []).append(name)
     sentences = [
-        f"Under {html.escape(cause)}, {_list_in_bold(names)} lost acknowledged writes."
+        f"{_list_in_bold(names)} lost acknowledged writes under {html.escape(cause)}."
         for cause, names in names_by_cause.items()
     ]
     return " ".join(sentences) or "No configuration lost an acknowledged write."

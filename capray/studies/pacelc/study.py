@@ -68,7 +68,7 @@ from capray.studies.pacelc.trials import (
 )
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.stats import Summary, summarize
-from capray.theme import LINES, join_names
+from capray.theme import LINES, join_names, spell_out_policy
 
 DELAYS = {
     "ci": ("2ms", "10ms", "40ms"),
@@ -369,7 +369,7 @@ def summarize_pacelc(lines: Sequence[Slope], plane: Sequence[PacelcPoint]) -> st
     """
     writes = [line.found.mean or 0 for line in lines if line.kind == "write"]
     longer = sorted({round(10 * delays) for delays in writes if delays >= 1})
-    early = [place.pattern.name for place in plane if place.below_bound and place.broken]
+    early = [spell_out_policy(it.pattern.name) for it in plane if it.below_bound and it.broken]
     close = sum(line.within is True for line in lines)
     finding = EXACTLY.format(close=close, all=len(lines), tolerance=TOLERANCE)
     if early:

@@ -43,6 +43,7 @@ from capray.studies.pbs.study import (
     pool_batches,
 )
 from capray.sweep.results import Results
+from capray.theme import join_names
 
 QUESTION = "How soon after a write does a read with partial quorums return it?"
 READING = """
@@ -318,6 +319,19 @@ def load_pools_and_published(results: Results) -> tuple[list[PooledBatches], lis
     return pool_batches(rows, msgspec.convert(manifest["spec"], Study)), anchors
 
 
+def _describe_fit(fit: str) -> str:
+    """Return a latency distribution in words, as HTML."""
+    if fit.startswith("exp-"):
+        return f"a mean write latency of {html.escape(fit.removeprefix('exp-'))} ms"
+    measured = {
+        "lnkd-ssd": "LinkedIn's SSDs",
+        "lnkd-disk": "LinkedIn's spinning disks",
+        "ymmr": "Yammer's latencies",
+        "wan": "a wide-area network",
+    }
+    return measured.get(fit, f"the latencies of {html.escape(fit)}")
+
+
 def describe_immediate_reads(answers: Sequence[Answer]) -> str:
     """Return a sentence on how often an immediate read is fresh with N=3 and R=W=1.
 
@@ -328,14 +342,14 @@ def describe_immediate_reads(answers: Sequence[Answer]) -> str:
         for answer in answers
         if answer.measure == "p_fresh_0" and (answer["n"], answer["r"], answer["w"]) == (3, 1, 1)
     }
-    shares = [f"<b>{share:.0%}</b> on {html.escape(fit)}" for fit, share in fresh.items()]
+    shares = [f"<b>{share:.0%}</b> with {_describe_fit(fit)}" for fit, share in fresh.items()]
     opening = "If requests wait for only one of three replicas, a read right after a write is fresh"
     if len(shares) < 2:
         return f"{opening} with a probability of {shares[0]}. " if shares else ""
     least, most = min(fresh.values()), max(fresh.values())
     return (
         f"{opening} {least:.0%} to {most:.0%} of the time, depending on the latencies. "
-        f"By latency model, the probability is {', '.join(shares)}. "
+        f"The probability is {join_names(shares)}. "
     )
 
 

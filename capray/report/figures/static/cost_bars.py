@@ -16,7 +16,7 @@ from capray.measures.conditions import never_ended
 from capray.plain_data import Row
 from capray.report.figures.interactive.style import LineStyle
 from capray.report.figures.static.canvas import Drawing
-from capray.report.figures.static.plot_frame import MARGIN, Pen, draw_legend
+from capray.report.figures.static.plot_frame import BUSY_TRIAL, MARGIN, REAL_TRIAL, Pen, draw_legend
 from capray.theme import LIGHT, LINES, format_count, format_duration
 
 WIDTH, ROW, BAR, LABEL_LEFT = 830, 18, 10, 118  # pixels
@@ -56,9 +56,9 @@ def draw_cost_bars(
     figure.text(MARGIN, title, 17, weight=700)
     entries = [("Range of the simulated trials", Pen(LineStyle(colours["ink"], "", "solid"), 1, 0))]
     if any(row.real for row in rows):
-        entries.append(("Trial on real servers", _real_pen(figure, False)))
+        entries.append((REAL_TRIAL, _real_pen(figure, False)))
     if any(trial.get("machine_busy") for row in rows for trial in row.real):
-        entries.append(("The same on a busy machine", _real_pen(figure, True)))
+        entries.append((BUSY_TRIAL, _real_pen(figure, True)))
     draw_legend(figure, entries)
     figure.y += 20
     trials = [trial for row in rows for trial in (*row.simulated, *row.real)]

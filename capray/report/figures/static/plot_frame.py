@@ -76,6 +76,7 @@ class PlotArea(NamedTuple):
 
 
 REAL_RADIUS = 3.6  # The radius of a real trial's marker, in pixels.
+REAL_TRIAL, BUSY_TRIAL = "Trial on real servers", "The same on a busy machine (unreliable)"
 
 
 class Pen(NamedTuple):
@@ -124,9 +125,15 @@ def single_trial_pen(colour: str) -> Pen:
     return Pen(LineStyle(colour, "circle-open", "solid"), 0, 1.3)
 
 
-def real_trial_pen(colour: str) -> Pen:
-    """Return the pen of the dot that stands for one trial on real servers."""
+def real_trial_pen(colour: str, is_busy: bool = False) -> Pen:
+    """Return the pen of one trial on real servers: a dot, or an open diamond on a busy machine."""
+    if is_busy:
+        return Pen(LineStyle(colour, "diamond-open", "solid"), 0, 2.8)
     return Pen(LineStyle(colour, "circle", "solid"), 0, REAL_RADIUS)
+
+
+def _was_busy(point: CurvePoint) -> bool:
+    return any(trial.get("machine_busy") for trial in point.trials)
 
 
 def trial_legend(panels: Sequence[Panel], colour: str) -> list[tuple[str, Pen]]:
@@ -136,7 +143,10 @@ def trial_legend(panels: Sequence[Panel], colour: str) -> list[tuple[str, Pen]]:
     if any(points for side in drawn for points in side.singles.values()):
         entries.append(("Single trial", single_trial_pen(colour)))
     if any(side.real_points for side in drawn):
-        entries.append(("Trial on real servers", real_trial_pen(colour)))
+        entries.append((REAL_TRIAL, real_trial_pen(colour)))
+    real = (point for side in drawn for points in side.real_points.values() for point in points)
+    if any(map(_was_busy, real)):
+        entries.append((BUSY_TRIAL, real_trial_pen(colour, is_busy=True)))
     return entries
 
 
@@ -249,7 +259,8 @@ class PlotFrame:
         parts += [single_trial_pen(pen.style.colour).marker(*place) for place in places]
         self.figure.parts.append(pen.group("".join(parts), "curve"))
         for point in panel.real_points.get(label, ()):  # The outline sets it off from its line.
-            marker = real_trial_pen(pen.style.colour).marker(*self._place(panel, point))
+            real_pen = real_trial_pen(pen.style.colour, _was_busy(point))
+            marker = real_pen.marker(*self._place(panel, point))
             self.figure.parts.append(f'<g stroke="{self.figure.colours["ink"]}">{marker}</g>')
         self._draw_censored(panel, label, name, pen)
         for point in points if self.figure.in_page else ():
