@@ -20,6 +20,7 @@ from capray.report.figures.interactive.style import LineStyle
 from capray.report.figures.static.canvas import Drawing, wrap_evenly
 from capray.report.figures.static.curve_grid import GridDrawing
 from capray.report.figures.static.curve_rows import draw_configuration_rows
+from capray.report.figures.static.paths_svg import draw_metric_paths
 from capray.report.figures.static.plot_frame import (
     LANE,
     LETTER,
@@ -31,6 +32,7 @@ from capray.report.figures.static.plot_frame import (
     trial_legend,
     wrap_axis_title,
 )
+from capray.report.metric_paths import MetricPaths
 from capray.theme import LIGHT, make_units_nonbreaking
 
 WIDE, NARROW = 900, 372  # pixels
@@ -80,7 +82,12 @@ def _lay_out(curves: Curves, width: float, colours: Mapping[str, str], titled: b
     figure.y = MARGIN / 2
     if titled and curves.title:
         _write_paragraph(figure, curves.title, 18 if width > NARROW else 15, "ink", 700)
-    (_draw_overlay if curves.is_overlay else draw_configuration_rows)(figure, curves)
+    if isinstance(curves, MetricPaths):
+        draw_metric_paths(figure, curves)
+    elif curves.is_overlay:
+        _draw_overlay(figure, curves)
+    else:
+        draw_configuration_rows(figure, curves)
     if titled and curves.caption:
         _write_paragraph(figure, curves.caption, 12, "faint")
     figure.y += MARGIN / 2
