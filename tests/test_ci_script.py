@@ -64,6 +64,12 @@ def test_the_macos_job_runs_the_two_commands_of_the_readme():
     assert commands == [text for text in blocks if text.startswith("python3 -m venv")]
 
 
+def test_the_windows_job_installs_capray_as_the_manual_says():
+    job = yaml.safe_load((ROOT / ".github/workflows/ci.yml").read_text())["jobs"]["windows"]
+    installation = next(step["run"] for step in job["steps"] if "run" in step)
+    assert installation in (ROOT / "docs/getting-started.md").read_text()
+
+
 @pytest.mark.extended
 def test_every_test_is_in_exactly_one_part():
     def collect(part):
