@@ -24,7 +24,7 @@ from capray.studies.partition_sweep import SET_UPS
 from capray.theme import bracket_qualifier, join_names
 
 TITLE = "Probability that a network partition loses an acknowledged write"
-LOST_A_WRITE = Metric("lost_writes", "Trials that lost a write", "% of trials", "share")
+LOST_A_WRITE = Metric("lost_a_write", "Trials that lost a write", "% of trials", "share")
 # The shortest and the longest partition of each configuration, in seconds. Each range begins where
 # no seed loses a write, and ends where the fraction of such seeds has stopped growing.
 RANGES = {

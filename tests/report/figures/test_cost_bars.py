@@ -15,7 +15,7 @@ def test_a_real_trial_is_drawn_at_its_value_and_the_caption_counts_what_is_unkno
     real = [trial(8, None), trial(4, None, machine_busy=True)]
     svg = draw_cost_bars([CostRow("A <db>", "Stop", simulated, real)], "Title", "Caption.")
     text = " ".join(ElementTree.fromstring(svg).itertext())
-    assert "A <db>" in text and "The same on a busy machine" in text
+    assert "A <db>" in text and "Real trial on a busy machine" in text
     assert "In 1 trial, the rolling restart did not finish." in text
     assert "In 2 trials, lost writes could not be measured." in text
     left, length = PANELS[0].left, PANELS[0].length

@@ -76,7 +76,7 @@ class PlotArea(NamedTuple):
 
 
 REAL_RADIUS = 3.6  # The radius of a real trial's marker, in pixels.
-REAL_TRIAL, BUSY_TRIAL = "Trial on real servers", "The same on a busy machine (unreliable)"
+REAL_TRIAL, BUSY_TRIAL = "Trial on real servers", "Real trial on a busy machine (unreliable)"
 
 
 class Pen(NamedTuple):
