@@ -11,8 +11,8 @@ linearizable: The verdict of the linearizability checker, which is `valid`, `inv
     if the search budget ran out or no operation succeeded. It is null if the operations are not
     those of a register, counter or set. [Herlihy & Wing 1990; Gibbons & Korach 1997]
 stale_reads: The number of successful reads whose value had already been overwritten by an
-    acknowledged write. A read that finds no value is assumed to have seen the latest possible
-    delete. A read that returns several siblings counts only in `stale_reads_ordered`. The final
+    acknowledged write. A read that finds no value is stale only if no delete can explain that
+    result. A read that returns several siblings counts only in `stale_reads_ordered`. The final
     reads are left out, and `stale_reads_final` counts those. It is null without reads or if written
     values are not unique.
 stale_share: The fraction of successful reads that the client history alone proves stale, which is a

@@ -16,10 +16,10 @@ The metrics are computed from the versions that replicas applied, with these rul
 lost_writes: The number of acknowledged writes that are missing at the end and were not overwritten.
     In a split brain, only the newest leader's data counts. A successful compare-and-set counts as a
     write, and a delete does not. For a log, it is the number of acknowledged records missing at the
-    end. It is null if the final state of the replicas is unknown. The count is only a lower bound
-    (`lost_writes_is_lower_bound`) if there are `unavailable_writes`, or if a key was overwritten in
-    a real last-write-wins database, which keeps no log. A lower bound of 0 is stored as null.
-    [Jepsen]
+    end. It is null if the final state of the replicas is unknown. If there are
+    `unavailable_writes`, the count is only a lower bound (`lost_writes_is_lower_bound`). The same
+    holds on real last-write-wins servers once a key is overwritten, because they keep no trace of
+    the earlier write. A lower bound of 0 is stored as null. [Jepsen]
 unavailable_writes: The number of acknowledged writes that exist only on stopped, paused or crashed
     servers when a trial ends without a leader. The trial does not show whether they survive. It is
     null if replica versions are unknown.
@@ -27,10 +27,10 @@ lost_writes_during: The number of lost writes that were scheduled during the fau
     side. It is null without such requests, or if `lost_writes` is null.
 lost_write_time: The length of the period in which at least one client's acknowledged writes were
     lost (the achieved RPO), in microseconds. It runs from the start of the first lost write to the
-    acknowledgement of the last. A client's loss is interrupted only when one of its own writes
-    fails or survives. The value can exceed the length of a partition, because an old leader may
-    keep acknowledging writes after the partition heals. It is 0 only if no write was lost, and null
-    if `lost_writes` is null.
+    acknowledgement of the last. The time between two lost writes of a client counts, unless another
+    of its writes failed or survived in between. The value can exceed the length of a partition,
+    because an old leader may keep acknowledging writes after the partition heals. It is 0 only if
+    no write was lost, and null if `lost_writes` is null.
 never_visible_writes: The number of acknowledged writes that were stored but could never be read,
     because they were ordered before an existing value, for example by a slow clock. It is null if
     replica versions are unknown.

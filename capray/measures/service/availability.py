@@ -38,8 +38,9 @@ outage_unresolved: True if no request failed or waited during the longest write 
     read outage (`_read`). That outage is then only a gap between requests, and an upper bound of
     the real outage. It is null if the outage is null.
 recovery_first: The time from the end of the last fault until every node with clients has served a
-    new request, in microseconds. Idle time before a promptly served request does not count. It is
-    null if a fault never ends or a node does not recover during the trial.
+    new request, in microseconds. If that request succeeded without waiting, the idle time before
+    the client sent it is subtracted. It is null if a fault never ends or a node does not recover
+    during the trial.
 recovery_last: The time from the end of the last fault to the scheduled start of the last
     unsuccessful request, in microseconds. It is 0 if all later requests succeed, and null if a
     fault never ends or no request follows.

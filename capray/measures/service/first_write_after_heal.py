@@ -1,8 +1,9 @@
 """The time until a database accepts writes again after its faults have ended.
 
 first_write: The time from the end of the last fault until a write sent after that moment is
-    acknowledged by any node, in microseconds. Idle time before a promptly served write does not
-    count. It is null if a fault never ends or no such write succeeds.
+    acknowledged by any node, in microseconds. If that write succeeded without waiting, the idle
+    time before the client sent it is subtracted. It is null if a fault never ends or no such write
+    succeeds.
 """
 
 from __future__ import annotations
