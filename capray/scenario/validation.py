@@ -30,8 +30,8 @@ AT_LEAST_0 = "0 or more microseconds"
 MAX_OPERATIONS = 20_000_000
 MAX_COPIES = 50_000_000  # The limit for writes times replicas, for the same reason.
 MAX_US = 366 * 86_400_000_000  # Even an idle trial has to simulate heartbeats and timers.
-# At a suggested rate, this is the probability that some client sends nothing for this long.
-SILENT_CLIENT_RISK = 0.01
+# At a suggested rate, this is the probability that some client sends no read for this long.
+SILENT_CLIENT_RISK = 0.1
 LONGEST_SILENCE_US = 20 * SECOND
 CUT_MODES = ("policy", "drop", "deliver", "hold", "tcp")
 
@@ -223,7 +223,7 @@ def _length_problem(scenario: Scenario, most_us: int, reason: str) -> str:
 
 
 def suggest_total_rate(scenario: Scenario) -> int | None:
-    """Return a lower total rate at which every client still sends a request after the last fault.
+    """Return a lower total rate at which every client still sends requests after the last fault.
 
     The result is None if no such rate keeps the trial within its limits, or if a total rate does
     not apply.
@@ -236,8 +236,9 @@ def suggest_total_rate(scenario: Scenario) -> int | None:
     after_us = scenario.load_us - healed_us
     if not 0 < after_us < LONGEST_SILENCE_US:
         after_us = LONGEST_SILENCE_US
-    # A client that expects r requests sends none with a probability of exp(-r).
-    total = ceil(clients * log(clients / SILENT_CLIENT_RISK) * SECOND / after_us)
+    # A client that expects r reads sends none with a probability of exp(-r). The recovery of writes
+    # is measured separately, so they need as many requests again.
+    total = ceil(2 * clients * log(clients / SILENT_CLIENT_RISK) * SECOND / after_us)
     lower = replace(scenario, workload=replace(scenario.workload, rate=total / clients))
     fits = scenario.load_us <= min(lower.longest_load_us, MAX_US - scenario.quiet_us)
     return total if fits and total < round(sum(scenario.rates)) else None
