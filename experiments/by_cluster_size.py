@@ -9,7 +9,7 @@ the writes that succeed on each side. The application stays the same at every si
 
 By default, the clusters have up to 30 nodes. `--scale full` goes up to 99 nodes, and to 300 for
 Cassandra and Kafka. The first seed of every point with up to 99 nodes runs with one Ray actor for
-each node, which then needs 7 GB of memory. `--engine local` gives the same results without Ray.
+each node, which then needs 8 GB of memory. `--engine local` gives the same results without Ray.
 
 `--engine real` runs clusters of up to 9 nodes on real servers, which takes half an hour. The figure
 shows these trials as markers if they are in `cluster-size-real` beside the simulated results.

@@ -35,7 +35,7 @@ if TYPE_CHECKING:
 # A cluster runs without actors if its nodes need more actors than this. The cost of a trial on
 # actors grows faster than its cluster, and each actor takes a second to start.
 MOST_NODE_ACTORS = 9
-MOST_LARGE_ACTORS = 100  # The limit with `--on-actors large`. That many actors need 7 GB of memory.
+MOST_LARGE_ACTORS = 100  # The limit with `--on-actors large`. That many actors need 8 GB of memory.
 # The fractions of each machine's memory that the actors may use, by default and with `large`.
 MEMORY_FRACTION = 0.5
 LARGE_MEMORY_FRACTION = 0.9

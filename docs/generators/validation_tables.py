@@ -130,7 +130,7 @@ def tabulate_planned_restarts() -> str:
     )
     summary = (
         f"In {len(real) - len(missed)} of {len(real)} procedures, the simulated median is within "
-        "0.5 s or a fifth of the real one. The others are bold."
+        "0.5 s or 20% of the real one. The others are bold."
     )
     return f"{table}\n{_paragraph(summary)}"
 
