@@ -99,7 +99,7 @@ def test_the_report_is_rendered_from_the_stored_trials(tmp_path: Path) -> None:
         (tmp_path / name).write_bytes((STORED / name).read_bytes())
     text = draw(tmp_path).read_text()
     assert text.count("deciding rule") == 1 and "Pre-vote prevents" in text
-    assert "hanging followers topology, <b>Raft</b> changed leaders 11 times" in text
+    assert "“hanging followers”, <b>Raft</b> changed leaders 11 times" in text
     assert "5 of 5 nodes" in format_outcome_cell(
         next(cell for cell in stored() if cell.policy == OMNI)
     )
