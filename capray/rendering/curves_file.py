@@ -13,9 +13,10 @@ from capray.atomic_write import (
     clear_links,
     write_file,
 )
-from capray.errors import InputError, invalid_value, require_writable
+from capray.errors import InputError, invalid_value, require_writable, unknown_name
 from capray.plain_data import Row
-from capray.report.curve_axes import line_label, select_trials
+from capray.report.curve_axes import CONFIGURATION, dimension_name, line_label, select_trials
+from capray.report.curve_dimensions import find_dimensions
 from capray.report.curve_points import STATISTICS
 from capray.report.curves import (
     AVAILABILITY,
@@ -36,6 +37,7 @@ from capray.report.figures.files import (
     write_pictures,
 )
 from capray.report.figures.interactive.curves_plot import plot_curves_figure
+from capray.report.figures.interactive.paths_plot import plot_metric_paths
 from capray.report.figures.interactive.restylable import build_restylable_figure
 from capray.report.figures.static.curves_svg import (
     LEAST_WIDTH,
@@ -43,6 +45,7 @@ from capray.report.figures.static.curves_svg import (
     draw_curves_svg,
     fit_to_height,
 )
+from capray.report.metric_paths import MetricPaths, build_metric_paths
 from capray.report.metric_titles import join_titles
 from capray.report.pages.curves_html import curves_as_page
 from capray.report.pages.sweep_page import add_display_names, variants_of
@@ -116,7 +119,12 @@ class CurvesFigure:
             A figure in which the configurations are overlaid. Each line takes one colour of a
             `colorway` or a template, in the order of the legend.
         """
-        figure = build_restylable_figure(plot_curves_figure(self._changed()))
+        curves = self._changed()
+        figure = build_restylable_figure(
+            plot_metric_paths(curves)
+            if isinstance(curves, MetricPaths)
+            else plot_curves_figure(curves)
+        )
         return figure.update_layout(font_family=self.font) if self.font else figure
 
     def show(self, renderer: str | None = None, **options: Any) -> None:
@@ -206,6 +214,10 @@ def plot_curves(
     the trials of a point have distinct outcomes, each is also drawn as a ring. Trials that never
     recovered are counted in a band above the axis.
 
+    If `x` is a metric, such as `stale_read_fraction_during`, each configuration is a labelled path
+    through its partition durations, and each cluster size gets a panel. `metrics` is then the
+    availability by default, and more than six configurations are spread over several panels.
+
     Args:
         results: A results directory, a `Results` object, or what `run_sweep` returns.
         path: The file to write, beside which the numbers are written as CSV. The formats `.html` and
@@ -221,7 +233,7 @@ def plot_curves(
         font: The font family of a picture.
         overlay: Whether the configurations share their panels instead of having a row each. By
             default they do if `metrics` is given and there are at most six configurations.
-        x: The horizontal axis: `duration`, `nodes` or a name in `Grid.over`.
+        x: The horizontal axis: `duration`, `nodes`, a name in `Grid.over` or a metric.
         by: The axis whose values become the lines, or `configuration`.
         where: The points to plot, as a value or a list of values for some axes. An example is
             `{"nodes": 5, "duration": ["10s", "20s"]}`.
@@ -281,6 +293,8 @@ def _require_format(path: Path, width: float, font: str, height: float) -> str:
 
 
 def _with_real_trials(curves: Curves, real: ResultsSource) -> Curves:
+    if isinstance(curves, MetricPaths):
+        raise invalid_value("real", str(real)[:80], "results only if x is an axis of the sweep")
     curves = add_real_trials(curves, normalize_rows(_read(real)[0]))
     panels = (panel for row in curves.panels for panel in row)
     if not any(points for panel in panels for points in panel.real_points.values()):
@@ -316,10 +330,17 @@ def load_curves(
             [row for row in rows if not labels or line_label(row) in labels], where
         )
     chosen = [require_metric(name, rows) for name in metrics]
-    for metric in chosen:
+    horizontal = _find_horizontal_metric(x, rows)
+    for metric in filter(None, (*chosen, horizontal)):
         if statistic != "mean" and any(isinstance(row.get(metric.column), bool) for row in rows):
             accepts = f"only mean for {metric.column}, which is true or false"
             raise invalid_value("statistic", statistic, accepts)
+    if horizontal:
+        if by not in ("", CONFIGURATION):
+            raise invalid_value("by", by, f"only {CONFIGURATION} if x is a metric")
+        chosen = chosen or [AVAILABILITY]
+        paths = build_metric_paths(rows, manifest, horizontal, chosen, labels, overlay, statistic)
+        return paths._replace(title=title or paths.title)
     curves = build_curves(
         rows, manifest, chosen, title or _default_title(chosen), labels, overlay, x, by, statistic
     )
@@ -327,6 +348,23 @@ def load_curves(
         columns = ", ".join(metrics) or AVAILABILITY.column
         raise invalid_value("metrics", columns, "metrics that the plotted trials have values for")
     return curves
+
+
+def _find_horizontal_metric(x: str, rows: Sequence[Row]) -> Metric | None:
+    """Return the metric that `x` names, or None if `x` is empty or names an axis of the sweep."""
+    if not x:
+        return None
+    axes = [dimension.name for dimension in find_dimensions(rows)]
+    typed = dimension_name(x)
+    if typed in axes:
+        return None
+    try:
+        return require_metric(str(x), rows)
+    except InputError:
+        also = "a metric with values, such as stale_read_fraction_during"
+        raise unknown_name(
+            "x", str(x), axes, "an axis of the sweep", also=also, typed=typed
+        ) from None
 
 
 def _default_title(metrics: Sequence[Metric]) -> str:

@@ -157,9 +157,14 @@ def _is_same_duration(first: object, second: object) -> bool:
         return False
 
 
+def dimension_name(typed: str) -> str:
+    """Return the name of a dimension for a user's spelling, such as `election-timeout`."""
+    return str(typed).replace("-", "_").replace(".", "_").removesuffix("_us")
+
+
 def _require_dimension(field: str, name: str, dimensions: Sequence[Dimension]) -> Dimension:
     known = {dimension.name: dimension for dimension in dimensions}
-    typed = str(name).replace("-", "_").replace(".", "_").removesuffix("_us")
+    typed = dimension_name(name)
     if typed in known:
         return known[typed]
     names = [*known, *([CONFIGURATION] if field == "by" else [])]

@@ -7,12 +7,23 @@ cover more cluster sizes and partition durations than its figure shows.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
+import plotly.graph_objects as go
+
+from capray.errors import InputError
 from capray.plain_data import Row
 from capray.report.curve_points import summarize_point
-from capray.report.curves import Curves, build_curves, curves_as_csv
-from capray.report.figures.interactive.sweep_figures import plot_sweep_figures
+from capray.report.curves import (
+    AVAILABILITY,
+    STALE_READS,
+    WORST_NODE,
+    Curves,
+    build_curves,
+    curves_as_csv,
+)
+from capray.report.figures.interactive.sweep_figures import plot_detail_figures
 from capray.report.figures.static.by_duration import (
     ACROSS,
     draw_bound_panels,
@@ -25,6 +36,7 @@ from capray.report.figures.static.by_duration import (
 from capray.report.figures.static.canvas import render_svg_versions
 from capray.report.figures.static.curves_svg import LEAST_WIDTH, draw_curves_svg
 from capray.report.figures.static.headline_bars import draw_headline_bars
+from capray.report.metric_paths import build_metric_paths, drop_stale_reads_of_logs
 from capray.report.pages.labels_and_captions import CAPTIONS, SUMMARY
 from capray.report.pages.sweep_page import add_display_names, variants_of
 from capray.report.plot_series import (
@@ -74,6 +86,7 @@ DOTS = tuple(  # the result columns behind the bar figure
     )
     for kind in kinds
 )
+TRADE_OFF = (STALE_READS.column, AVAILABILITY.column, WORST_NODE.column)
 
 KEYS = {
     "answered": "The lines show availability on the majority side (thick) and on the minority side "
@@ -107,7 +120,9 @@ def build_print_figures(
     }
     if width:  # In a paper, the caption replaces the headline.
         svgs = {"headline": draw_headline_bars(summary, width >= NARROW_PX)}
-    drawn: dict[str, Any] = plot_sweep_figures(normalized, deadline_us, names, width)
+    drawn: dict[str, Any] = {
+        name: go.Figure(figure) for name, figure in plot_detail_figures(normalized).items()
+    }
     lengths = durations_by_size(normalized)[nodes]
     summaries = [
         summarize_partition(normalized, nodes, duration, deadline_us) for duration in lengths
@@ -132,19 +147,21 @@ def build_print_figures(
     curves = build_curves(normalized, manifest, x=x, by=by)
     if curves.panels:
         numbers["curves"] = curves_as_csv(curves)
-        svgs |= _draw_line_plots(curves, width)
+        svgs["curves"] = _draw_for_width(curves, width)
+        if not width:
+            svgs["curves-dark"] = draw_curves_svg(curves, colours=DARK)
+    with suppress(InputError):  # A sweep without any value for stale reads has no such figure.
+        paths = build_metric_paths(normalized, manifest, STALE_READS, [AVAILABILITY])
+        svgs["signature"] = _draw_for_width(paths, width)
+        numbers["signature"] = as_csv(drop_stale_reads_of_logs(normalized), TRADE_OFF)
     return {**svgs, **drawn}, numbers
 
 
-def _draw_line_plots(curves: Curves, width: int) -> dict[str, str]:
-    """Draw a sweep's line plots as SVG, and return the drawings by file name.
-
-    If `width` is not 0, there is one untitled drawing for a paper's column of that many pixels.
-    Otherwise there is a drawing for a light theme and a drawing for a dark theme.
-    """
+def _draw_for_width(curves: Curves, width: int) -> str:
+    """Draw an untitled SVG for a paper's column of `width` pixels, or one for a screen if it is 0."""
     if width:
-        return {"curves": draw_curves_svg(curves, max(width, LEAST_WIDTH), titled=False)}
-    return {"curves": draw_curves_svg(curves), "curves-dark": draw_curves_svg(curves, colours=DARK)}
+        return draw_curves_svg(curves, max(width, LEAST_WIDTH), titled=False)
+    return draw_curves_svg(curves)
 
 
 def as_csv(rows: Sequence[Row], columns: Sequence[str]) -> str:
