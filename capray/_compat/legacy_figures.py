@@ -12,6 +12,7 @@ from typing import Any
 
 import plotly.graph_objects as go
 
+from capray._compat.legacy_cap_plane import STILL, frame_of, plot_cap_plane
 from capray._compat.legacy_triangle_figure import triangle
 from capray.atomic_write import clear_links
 from capray.plain_data import Row
@@ -27,16 +28,19 @@ from capray.report.figures.interactive.style import (
     page_layout,
     show_value,
 )
-from capray.report.figures.interactive.sweep_figures import length_axis
+from capray.report.figures.interactive.sweep_figures import length_axis, plot_detail_figures
 from capray.report.figures.interactive.timeline import timeline
 from capray.report.pages.labels_and_captions import MeasureColumn
 from capray.report.plot_series import (
+    DEFAULT_DEADLINE_US,
     Estimate,
     Point,
     SymlogScale,
     estimate,
     expand_columns,
     main_size,
+    normalize_rows,
+    sort_rows,
 )
 from capray.report.prose.story_formatting import NarratedStory
 
@@ -249,3 +253,40 @@ def project_columns(rows: Iterable[Row], columns: Iterable[str]) -> list[Row]:
     return [
         {name: row[name] for name in kept(tuple(row)) if row.get(name) is not None} for row in rows
     ]
+
+
+def plot_sweep_figures(
+    rows: Sequence[Row],
+    deadline_us: int = DEFAULT_DEADLINE_US,
+    names: Sequence[str] = (),
+    width: int = 0,
+) -> dict[str, go.Figure]:
+    """Return the figures `signature` (the CAP plane), `lengths` and `sizes` of a sweep, by name.
+
+    A figure is omitted if the rows have no data for it. `names` orders the configurations, which
+    are otherwise sorted alphabetically. `width` is the width of the CAP plane in pixels.
+    """
+    tidied = normalize_rows(sort_rows(rows, names))
+    if not tidied:
+        return {}
+    drawn = {
+        "signature": plot_cap_plane(tidied, deadline_us, frame_of(width) if width else STILL),
+        **{name: go.Figure(figure) for name, figure in plot_detail_figures(tidied).items()},
+    }
+    return SweepFigures(
+        {name: figure for name, figure in drawn.items() if figure is not None}, tidied, deadline_us
+    )
+
+
+class SweepFigures(dict[str, go.Figure]):
+    """A sweep's figures by name, with the rows and the client timeout that they were drawn from."""
+
+    def __init__(self, drawn: dict[str, go.Figure], rows: Sequence[Row], deadline_us: int) -> None:
+        super().__init__(drawn)
+        self.rows, self.deadline_us = rows, deadline_us
+
+    def __missing__(self, name: str) -> Any:
+        """Draw a figure that only the first releases returned."""
+        if name not in ("availability", "inconsistency", "heatmap", "allowed", "triangle"):
+            raise KeyError(name)
+        return globals()[name](self.rows, self.deadline_us)

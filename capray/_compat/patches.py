@@ -14,20 +14,6 @@ if TYPE_CHECKING:
     from types import ModuleType
     from typing import Any
 
-REMOVED_FIGURES = ("availability", "inconsistency", "heatmap", "allowed", "triangle")
-
-
-def draw_removed_figures_on_demand(module: ModuleType) -> None:
-    """Let a program index a sweep's figures with the name of a figure that only a release drew."""
-
-    def draw_missing(figures: Any, name: str) -> Any:
-        if name not in REMOVED_FIGURES:
-            raise KeyError(name)
-        draw = getattr(import_module("capray._compat.legacy_figures"), name)
-        return draw(figures.rows, figures.deadline_us)
-
-    module.SweepFigures.__missing__ = draw_missing
-
 
 def accept_both_definition_orders(module: ModuleType) -> None:
     """Let `Definition` take its positional arguments in the order of any release.
@@ -127,5 +113,4 @@ PATCHES = {
     "capray.theme": restore_display_name_tables,
     "capray.report.pages.first_screen": restore_duration_section,
     "capray.measures.definition": accept_both_definition_orders,
-    "capray.report.figures.interactive.sweep_figures": draw_removed_figures_on_demand,
 }

@@ -28,7 +28,7 @@ RENAMED: dict[str, dict[str, str]] = {
         "write_drawn": "write_svg_or_html",
     },
     "capray.report.figures.for_print": {"printed_figures": "build_print_figures"},
-    "capray.report.figures.interactive.cap_plane": {
+    "capray._compat.legacy_cap_plane": {
         "plane": "build_cap_plane_dict",
         "signature": "plot_cap_plane",
     },

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from capray.report.figures.interactive.cap_plane import NARROW, build_cap_plane_dict
+from capray._compat.legacy_cap_plane import NARROW, build_cap_plane_dict
 from capray.report.figures.interactive.label_placement import (
     Box,
     box_around,

@@ -1,4 +1,4 @@
-"""Plot the detailed figures of a sweep: the CAP plane, and the metrics by duration and by size.
+"""Plot the detailed figures of a sweep: the metrics by duration and by size.
 
 The metrics are those of the report's summary table, including any custom metrics. `measure_vs_axis.py`
 draws them. In the report, a click on a point lists its trials.
@@ -8,11 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
 
-import plotly.graph_objects as go
-
 from capray.plain_data import Row
 from capray.report.curve_axes import DURATION, NODES, value_with_most
-from capray.report.figures.interactive.cap_plane import STILL, frame_of, plot_cap_plane
 from capray.report.figures.interactive.measure_vs_axis import (
     Axis,
     Plain,
@@ -20,42 +17,8 @@ from capray.report.figures.interactive.measure_vs_axis import (
 )
 from capray.report.pages.labels_and_captions import select_measure_columns
 from capray.report.plot_series import (
-    DEFAULT_DEADLINE_US,
-    normalize_rows,
     pick_size_and_duration,
-    sort_rows,
 )
-
-
-def plot_sweep_figures(
-    rows: Sequence[Row],
-    deadline_us: int = DEFAULT_DEADLINE_US,
-    names: Sequence[str] = (),
-    width: int = 0,
-) -> dict[str, go.Figure]:
-    """Return the figures `signature` (the CAP plane), `lengths` and `sizes` of a sweep, by name.
-
-    A figure is omitted if the rows have no data for it. `names` orders the configurations, which
-    are otherwise sorted alphabetically. `width` is the width of the CAP plane in pixels.
-    """
-    tidied = normalize_rows(sort_rows(rows, names))
-    if not tidied:
-        return {}
-    drawn = {
-        "signature": plot_cap_plane(tidied, deadline_us, frame_of(width) if width else STILL),
-        **{name: go.Figure(figure) for name, figure in plot_detail_figures(tidied).items()},
-    }
-    return SweepFigures(
-        {name: figure for name, figure in drawn.items() if figure is not None}, tidied, deadline_us
-    )
-
-
-class SweepFigures(dict[str, go.Figure]):
-    """A sweep's figures by name, with the rows and the client timeout that they were drawn from."""
-
-    def __init__(self, drawn: dict[str, go.Figure], rows: Sequence[Row], deadline_us: int) -> None:
-        super().__init__(drawn)
-        self.rows, self.deadline_us = rows, deadline_us
 
 
 def plot_detail_figures(

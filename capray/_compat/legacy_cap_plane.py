@@ -4,7 +4,8 @@ Each configuration has a small marker for the healthy network and a large number
 partition. `capray.report.cap_points` computes the positions (see also docs/measures.md).
 
 The figure has a fixed size, because overlaps between labels can only be avoided in pixel
-coordinates. A narrow version has a legend instead of labels. `capray.save_figures` exports it.
+coordinates. A narrow version has a legend instead of labels. Only programs for released versions
+still draw it, because `capray.report.metric_paths` has replaced it.
 """
 
 from __future__ import annotations
