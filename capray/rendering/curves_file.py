@@ -361,7 +361,7 @@ def _find_horizontal_metric(x: str, rows: Sequence[Row]) -> Metric | None:
     try:
         return require_metric(str(x), rows)
     except InputError:
-        also = "a metric with values, such as stale_read_fraction_during"
+        also = "a metric for which some trial has a number"
         raise unknown_name(
             "x", str(x), axes, "an axis of the sweep", also=also, typed=typed
         ) from None

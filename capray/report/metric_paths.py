@@ -18,12 +18,9 @@ from capray.report.applicability import stale_reads_apply
 from capray.report.curve_axes import CONFIGURATION, DURATION, Tick, line_label
 from capray.report.curves import MOST_OVERLAID, STALE_READS, Curves, Metric, Panel, build_curves
 from capray.report.metric_titles import title_against
-from capray.report.prose.curves_caption import DISTINCT_OUTCOMES
 from capray.sweep.storage.manifest import Manifest
 
-PATHS = (
-    "Each path joins a configuration's partition durations, and its large marker is the longest."
-)
+PATHS = "Each path leads from the shortest partition to the longest, which has the large marker."
 NO_VALUE, NEVER = "n/a", "never"  # The bands beside a scale, for the points without a value.
 NO_STALE_READS = f"Stale reads do not apply ({NO_VALUE}) to a log, or if no read succeeded."
 MIXED_OUTCOMES = "Some points combine trials with distinct outcomes."
@@ -50,7 +47,7 @@ def build_metric_paths(
     """Compute the figure of `metrics` against `x` from normalized rows.
 
     By default, at most `MOST_OVERLAID` configurations share a panel. Raises InputError if no
-    plotted trial has a value for one of the metrics.
+    plotted trial has a value for one of `metrics`.
     """
     # Without labels, the curves would leave out a configuration that has only one point.
     labels = labels or list(dict.fromkeys(map(line_label, rows)))
@@ -60,14 +57,19 @@ def build_metric_paths(
         rows, manifest, [x, *metrics], title, labels, True, DURATION, CONFIGURATION, statistic
     )
     known = {panel.metric.column for panel in chain(*curves.panels)}
-    for metric in (x, *metrics):
+    for metric in metrics:
         if metric.column not in known:
             accepts = "a metric that the plotted trials have values for"
-            raise invalid_value("x" if metric is x else "metrics", metric.column, accepts)
+            raise invalid_value("metrics", metric.column, accepts)
+    if x.column not in known:  # All markers then lie in a band.
+        curves = curves._replace(
+            panels=[(Panel(row[0].axis, x, {}), *row) for row in curves.panels]
+        )
     most = MOST_OVERLAID if overlay is None else len(labels) if overlay else 1
     sentences = [
         PATHS if curves.varies else "",
-        curves.caption.replace(DISTINCT_OUTCOMES, MIXED_OUTCOMES),
+        curves.caption,
+        MIXED_OUTCOMES if any(panel.singles for row in curves.panels for panel in row) else "",
         *_describe_bands(curves),
     ]
     return MetricPaths(*curves)._replace(
@@ -109,4 +111,6 @@ def _split_row(row: Sequence[Panel], most: int) -> Iterator[list[Panel]]:
     for first in range(count):
         # Neighbours in a sweep tend to be similar, so they would overlap in the same panel.
         axis = row[0].axis.restricted_to(labels[first::count])
+        if count > 1:
+            axis = axis._replace(fixed=(*axis.fixed, f"part {first + 1} of {count}"))
         yield [panel._replace(axis=axis, singles={}) for panel in row]

@@ -2,7 +2,12 @@
 
 RENAMED: dict[str, dict[str, str]] = {
     "capray._compat.legacy_cli_functions": {"told_in_the_end": "format_story_verdict"},
-    "capray._compat.legacy_figures": {"narrow": "project_columns", "thinned": "thin_ticks"},
+    "capray._compat.legacy_figures": {
+        "Drawn": "SweepFigures",
+        "figures": "plot_sweep_figures",
+        "narrow": "project_columns",
+        "thinned": "thin_ticks",
+    },
     "capray.browser.course.exercise": {
         "Answers": "AnswerKey",
         "Wrong": "WrongAnswer",

@@ -72,10 +72,8 @@ RENAMED: dict[str, dict[str, str]] = {
         "written": "make_annotation",
     },
     "capray.report.figures.interactive.sweep_figures": {
-        "Drawn": "SweepFigures",
         "by_length": "plot_by_duration",
         "by_size": "plot_by_cluster_size",
-        "figures": "plot_sweep_figures",
         "further_figures": "plot_detail_figures",
     },
     "capray.report.figures.interactive.timeline": {

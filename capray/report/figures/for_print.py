@@ -150,7 +150,7 @@ def build_print_figures(
         svgs["curves"] = _draw_for_width(curves, width)
         if not width:
             svgs["curves-dark"] = draw_curves_svg(curves, colours=DARK)
-    with suppress(InputError):  # A sweep without any value for stale reads has no such figure.
+    with suppress(InputError):  # A sweep without any measured availability has no such figure.
         paths = build_metric_paths(normalized, manifest, STALE_READS, [AVAILABILITY])
         svgs["signature"] = _draw_for_width(paths, width)
         numbers["signature"] = as_csv(drop_stale_reads_of_logs(normalized), TRADE_OFF)

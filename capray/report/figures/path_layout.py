@@ -1,8 +1,8 @@
 """Lay out the plots of one metric against another, for both the SVG and the Plotly figure.
 
 Every marker lies at its value. A point that lacks one of its values lies in a band beside that
-scale, so that a store without a successful read is still shown. If paths end at the same place, the
-later ones get hollow markers that enclose the earlier ones. Pixels count from the upper left corner
+scale, so that a store without a successful read is still shown. If markers of several paths coincide,
+the later ones are hollow and enclose the earlier ones. Pixels count from the upper left corner
 of the plot area.
 """
 
@@ -21,7 +21,7 @@ from capray.report.figures.interactive.label_placement import (
     box_around,
     place_label,
 )
-from capray.report.figures.interactive.style import format_trial_coverage, hollow_marker
+from capray.report.figures.interactive.style import format_trial_coverage
 from capray.report.figures.static.canvas import wrap_evenly
 from capray.report.figures.static.plot_frame import format_point, text_width
 from capray.report.metric_paths import NEVER, NO_VALUE, MetricPaths, find_bands
@@ -30,9 +30,19 @@ from capray.report.plot_series import describe_missing
 Pixel = tuple[float, float]
 # The distance of a band from its scale, and the room at each end, as fractions of the scale.
 BAND_GAP, PADDING = 0.2, 0.07
-SMALL_RADIUS, LARGE_RADIUS, RING_GAP = 2.6, 5.0, 3.0  # pixels
-NOTE_SIZE = 10  # The font size of the durations.
-NAME_LENGTH = 24  # A longer name is wrapped.
+HEADROOM = 0.2  # The room above a vertical scale, for the name of a path along its top.
+SMALL_RADIUS, LARGE_RADIUS = 2.8, 5.0  # pixels
+RING_GROWTH = 0.65
+NAME_SIZE, NOTE_SIZE = 11, 10  # The font sizes of the names and of the durations.
+DIRECTIONS = (
+    (0, 1),
+    (0, -1),
+    (0.7, 1),
+    (-0.7, -1),
+    (1, 0),
+    (-1, 0),
+)  # from a marker to its duration
+NAME_LENGTHS = (26, 18)  # A name is wrapped at the length that gives it the better place.
 
 
 class Coordinate(NamedTuple):
@@ -48,7 +58,7 @@ class Coordinate(NamedTuple):
 class Scale:
     """The axis of one metric, which all plots share."""
 
-    def __init__(self, paths: MetricPaths, panels: Sequence[Panel]) -> None:
+    def __init__(self, paths: MetricPaths, panels: Sequence[Panel], room_at_end: float) -> None:
         self.metric = panels[0].metric
         shown = [(panel, line.label) for panel in panels for line in paths.lines_on(panel.axis)]
         estimates = [value for panel, label in shown for value in panel.estimates([label])]
@@ -58,7 +68,7 @@ class Scale:
         places = {NO_VALUE: -BAND_GAP, NEVER: 1 + BAND_GAP}
         self._bands = {name: place for name, place in places.items() if name in needed}
         used = [0, 1, *self._bands.values()]
-        self.ends = self._value_at(min(used) - PADDING), self._value_at(max(used) + PADDING)
+        self.ends = self._value_at(min(used) - PADDING), self._value_at(max(used) + room_at_end)
 
     @property
     def title(self) -> str:
@@ -103,21 +113,29 @@ class Scale:
                 yield Coordinate(value, value, value, f"{metric.title}: {reason}")
 
     def _value_at(self, fraction: float) -> float:
-        low, high = self.ticks[0].position, self.ticks[-1].position
+        return self.interpolate(self.ticks[0].position, self.ticks[-1].position, fraction)
+
+    def interpolate(self, low: float, high: float, fraction: float) -> float:
+        """Return the value that is drawn at a fraction of the way from `low` to `high`."""
         return (
             low * math.pow(high / low, fraction) if self.is_log else low + (high - low) * fraction
         )
 
 
 class PathMarker(NamedTuple):
-    """One point of the sweep."""
+    """One point of the sweep. `ring` is 0 for a filled marker, and counts hollow ones outwards."""
 
     duration: str
     x: Coordinate
     y: Coordinate
     pixel: Pixel
-    radius: float
+    size: float
+    ring: int
     growth_mark: str
+
+    @property
+    def radius(self) -> float:
+        return self.size * (1 + RING_GROWTH * self.ring)
 
     @property
     def box(self) -> Box:
@@ -129,15 +147,10 @@ class PathMarker(NamedTuple):
 
 
 class ConfigurationPath(NamedTuple):
-    """The markers of one configuration. `ring` is 0 for filled markers, and grows outwards."""
+    """The markers of one configuration."""
 
     line: CurveLine
     markers: Sequence[PathMarker]
-    ring: int
-
-    @property
-    def symbol(self) -> str:
-        return hollow_marker(self.line.style.marker) if self.ring else self.line.style.marker
 
     @property
     def runs(self) -> list[list[PathMarker]]:
@@ -168,7 +181,7 @@ class PathPlot:
         self.area = area
         axis = panels[0].axis
         ticks = axis.restricted_to([line.label for line in lines]).ticks
-        self.heading = ", ".join([*axis.fixed, _describe_durations(ticks)])
+        self.heading = ", ".join([*axis.fixed[:1], _describe_durations(ticks), *axis.fixed[1:]])
         self.paths: list[ConfigurationPath] = []
         for line in lines:
             self.paths.append(self._build_path(line, *panels))
@@ -189,23 +202,28 @@ class PathPlot:
     def pixel_y(self, value: float) -> float:
         return round(self.area.bottom * (1 - self.y.fraction(value)), 1)
 
+    def values_at(self, x: float, y: float) -> tuple[float, float]:
+        """Convert a pixel to the units of the axes."""
+        across, up = x / self.area.right, 1 - y / self.area.bottom
+        return self.x.interpolate(*self.x.ends, across), self.y.interpolate(*self.y.ends, up)
+
     def _build_path(self, line: CurveLine, horizontal: Panel, vertical: Panel) -> ConfigurationPath:
-        places = [*zip(self.x.locate(horizontal, line.label), self.y.locate(vertical, line.label))]
-        pixels = [(self.pixel_x(x.value), self.pixel_y(y.value)) for x, y in places]
-        used = {
-            path.ring
-            for path in self.paths
-            if math.dist(path.markers[-1].pixel, pixels[-1]) < LARGE_RADIUS
-        }
-        ring = next(ring for ring in count() if ring not in used)
-        radii = [SMALL_RADIUS + ring * RING_GAP / 2] * (len(places) - 1)
-        radii.append(LARGE_RADIUS + ring * RING_GAP)
         ticks = sorted(horizontal.axis.trials[line.label])
-        markers = [
-            PathMarker(_format_duration(tick), x, y, pixel, radius, self._growth_mark(x, y))
-            for tick, (x, y), pixel, radius in zip(ticks, places, pixels, radii, strict=True)
-        ]
-        return ConfigurationPath(line, markers, ring)
+        xs, ys = self.x.locate(horizontal, line.label), self.y.locate(vertical, line.label)
+        markers = []
+        for tick, x, y in zip(ticks, xs, ys, strict=True):
+            pixel = self.pixel_x(x.value), self.pixel_y(y.value)
+            size = LARGE_RADIUS if tick == ticks[-1] else SMALL_RADIUS
+            ring = self._find_free_ring(pixel, size)
+            mark = self._growth_mark(x, y)
+            markers.append(PathMarker(_format_duration(tick), x, y, pixel, size, ring, mark))
+        return ConfigurationPath(line, markers)
+
+    def _find_free_ring(self, pixel: Pixel, size: float) -> int:
+        """Return the innermost ring at which a marker hides no marker of an earlier path."""
+        alike = (it for path in self.paths for it in path.markers if it.size == size)
+        used = {it.ring for it in alike if math.dist(it.pixel, pixel) < 0.7 * size}
+        return next(ring for ring in count() if ring not in used)
 
     def _growth_mark(self, x: Coordinate, y: Coordinate) -> str:
         points = ((x.point, self.x.metric), (y.point, self.y.metric))
@@ -218,11 +236,29 @@ class PathPlot:
         end, name = path.markers[-1], path.line.name
         if end.duration != _format_duration(longest):
             name += f" ({end.duration})"
-        text = wrap_evenly(name, min(NAME_LENGTH, int(self.area.right / 9))) or [""]
-        position = place_label(end.box, text, self.area, self._taken, self._strokes)
+        obstacles = [box for box in self._taken if not box.shared(box_around(*end.pixel, 1))]
+
+        def leader(spot: LabelPosition) -> Iterator[Box]:
+            return _boxes_along(end.pixel, (end.pixel[0] + spot.dx, end.pixel[1] + spot.dy))
+
+        def count_crossings(spot: LabelPosition) -> float:
+            steps = sum(any(map(step.shared, obstacles)) for step in leader(spot))
+            return steps / 2 + any(map(spot.box.shared, self._strokes))
+
+        def rank(spot: LabelPosition) -> tuple[float, float]:
+            covered = sum(map(spot.box.shared, self._taken))
+            return covered, count_crossings(spot) + math.hypot(spot.dx, spot.dy) / 100
+
+        options = []
+        for length in NAME_LENGTHS:
+            text = wrap_evenly(name, min(length, int(self.area.right / 9))) or [""]
+            spot = place_label(
+                end.box, text, self.area, self._taken, self._strokes, count_crossings
+            )
+            options.append((text, spot))
+        text, position = min(options, key=lambda option: rank(option[1]))
         self._taken.append(position.box)
-        anchor = end.pixel[0] + position.dx, end.pixel[1] + position.dy
-        self._strokes += _boxes_along(end.pixel, anchor)
+        self._strokes += leader(position)
         return text, position
 
     def _place_durations(self) -> Iterator[tuple[PathMarker, Pixel]]:
@@ -230,11 +266,11 @@ class PathPlot:
         markers = [marker for path in self.paths for marker in path.markers]
         for marker in (it for path in self.paths if path.markers[1:] for it in path.markers[::-1]):
             x, y = marker.pixel
-            half_width, half_height = text_width(marker.duration, NOTE_SIZE) / 2, NOTE_SIZE / 2
+            half_width, half_height = text_width(marker.duration, NOTE_SIZE) / 2 + 1, NOTE_SIZE / 2
             dx, dy = (half + 1.2 * marker.radius + 2 for half in (half_width, half_height))
             if any(it is not marker and math.dist(it.pixel, (x, y)) < NOTE_SIZE for it in markers):
                 continue
-            for a, b in ((x, y + dy), (x + dx, y), (x, y - dy), (x - dx, y)):
+            for a, b in ((x + right * dx, y + down * dy) for right, down in DIRECTIONS):
                 box = Box(a - half_width, b - half_height, a + half_width, b + half_height)
                 is_inside = math.isclose(box.shared(self.area), box.area)
                 if is_inside and not any(map(box.shared, (*self._taken, *self._strokes))):
@@ -245,10 +281,12 @@ class PathPlot:
 
 def lay_out_plots(paths: MetricPaths, width: float, height: float) -> list[PathPlot]:
     """Return the figure's plots, each for a plot area of this size in pixels."""
-    scales = {panels[0].metric: Scale(paths, panels) for panels in zip(*paths.printed_panels)}
+    first, *others = zip(*paths.printed_panels)
+    horizontal = Scale(paths, first, PADDING)
+    vertical = {panels[0].metric: Scale(paths, panels, HEADROOM) for panels in others}
     area = Box(0, 0, width, height)
     return [
-        PathPlot(paths.lines_on(x.axis), (x, y), (scales[x.metric], scales[y.metric]), area)
+        PathPlot(paths.lines_on(x.axis), (x, y), (horizontal, vertical[y.metric]), area)
         for x, y in paths.pairs
     ]
 
@@ -260,6 +298,8 @@ def _format_duration(tick: Tick) -> str:
 
 
 def _describe_durations(ticks: Sequence[Tick]) -> str:
+    if not ticks[-1].position:
+        return "no partition"
     shortest, longest = _format_duration(ticks[0]), _format_duration(ticks[-1])
     return f"partitions of {shortest} to {longest}" if ticks[1:] else f"partition of {longest}"
 

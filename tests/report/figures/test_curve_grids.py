@@ -172,7 +172,10 @@ def test_a_configuration_that_lacks_a_setting_is_plotted_along_its_own_axis() ->
 @pytest.mark.parametrize(
     ("options", "message"),
     [
-        ({"x": "los"}, "x: 'los'.*duration, nodes, election_timeout, loss. Did you mean loss"),
+        (
+            {"x": "los"},
+            "x: 'los'.*duration, nodes, election_timeout, loss, or a .*Did you mean loss",
+        ),
         ({"x": "configuration"}, "x: 'configuration'"),
         ({"x": "loss", "by": "loss"}, "by: 'loss'.*another axis than x"),
         ({"by": "loss", "overlay": True}, "only configuration"),

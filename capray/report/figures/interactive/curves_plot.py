@@ -27,7 +27,12 @@ from capray.report.figures.interactive.style import (
     scatter,
 )
 from capray.report.figures.static.curves_svg import shared_value_ticks
-from capray.report.figures.static.plot_frame import format_point, wrap_axis_title
+from capray.report.figures.static.plot_frame import (
+    BUSY_TRIAL,
+    REAL_TRIAL,
+    format_point,
+    wrap_axis_title,
+)
 from capray.report.plot_series import describe_missing
 
 PLOT_HEIGHT, ABOVE, BELOW = 165, 28, 48  # pixels: a plot area, its title and its axis
@@ -214,7 +219,7 @@ def line_traces(panel: Panel, line: CurveLine, value_ticks: Sequence[Tick]) -> l
         **shared,
     )
     others = [
-        (tick.position, estimate.mean / metric.divisor, f"seed {trial['seed']}", "", trial)
+        (tick.position, estimate.mean / metric.divisor, _name_trial(trial), "", trial)
         for group in (panel.singles, panel.real_points)
         for tick, estimate, [trial], _ in group.get(line.label, ())
     ]
@@ -228,6 +233,13 @@ def line_traces(panel: Panel, line: CurveLine, value_ticks: Sequence[Tick]) -> l
     places = [list(point_of(row)) for row in rows]
     singles = scatter(x, y, mode="markers+text", marker=look, text=counts, **shared)
     return [means, {**singles, "hovertext": tooltips, "customdata": places}]
+
+
+def _name_trial(trial: Row) -> str:
+    seed = f"seed {trial['seed']}"
+    if not trial.get("real_server"):
+        return seed
+    return f"{BUSY_TRIAL if trial.get('machine_busy') else REAL_TRIAL}, {seed}"
 
 
 def _count(known: int, trials: Sequence[Row]) -> str:

@@ -7,7 +7,7 @@ is estimated from its number of characters, because the font is not known here.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from itertools import combinations
 from typing import NamedTuple
 
@@ -92,12 +92,18 @@ def bounding_box(boxes: Sequence[Box]) -> Box:
 
 
 def place_label(
-    mark: Box, lines: Sequence[str], plot: Box, taken: Sequence[Box], faint: Sequence[Box]
+    mark: Box,
+    lines: Sequence[str],
+    plot: Box,
+    taken: Sequence[Box],
+    faint: Sequence[Box],
+    penalty: Callable[[LabelPosition], float] = lambda _: 0,
 ) -> LabelPosition:
     """Return the best position for a label beside the marker `mark`.
 
     In order of importance, the label should lie inside `plot`, avoid the `taken` areas, avoid the
-    `faint` areas, and be close to the marker.
+    `faint` areas, and be close to the marker. A `penalty` of 1 weighs as much as 100 pixels of
+    distance.
     """
     wide, high = LETTER * max(map(len, lines)) + 6, LINE * len(lines) + 2
 
@@ -106,7 +112,7 @@ def place_label(
         covers = sum(spot.box.shared(other) for other in taken) / spot.box.area
         crosses = sum(spot.box.shared(other) for other in faint) / spot.box.area
         far = abs(spot.dx) + abs(spot.dy)
-        return 1000 * outside + 100 * covers + 30 * crosses + 0.01 * far
+        return 1000 * outside + 100 * covers + 30 * crosses + 0.01 * far + penalty(spot)
 
     return min(_spots(mark, wide, high), key=cost)
 

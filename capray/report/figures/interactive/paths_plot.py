@@ -10,16 +10,19 @@ import math
 from collections.abc import Iterator, Sequence
 from typing import Any
 
+from capray.report.configuration_styles import GREY
 from capray.report.figures.interactive.curves_plot import PHONE_WIDTH
 from capray.report.figures.interactive.restylable import layout_with_template, make_panel_title
 from capray.report.figures.interactive.style import (
-    FAINT,
     escape_for_plotly,
+    hollow_marker,
     legend_room,
+    make_line_shape,
     scatter,
     with_opacity,
 )
 from capray.report.figures.path_layout import (
+    NAME_SIZE,
     NOTE_SIZE,
     ConfigurationPath,
     Coordinate,
@@ -31,7 +34,7 @@ from capray.report.figures.path_layout import (
 from capray.report.figures.static.canvas import wrap_evenly
 from capray.report.metric_paths import MetricPaths
 
-PLOT_HEIGHT, ABOVE, BELOW = 280, 40, 56  # pixels: a plot area, its heading and its axis
+PLOT_HEIGHT, ABOVE, BELOW = 310, 40, 56  # pixels: a plot area, its heading and its axis
 LEFT, RIGHT, TOP = 72, 8, 70  # pixels around the plots
 TITLE_LENGTH = 38  # The characters that fit on a phone, because Plotly does not wrap text.
 
@@ -43,6 +46,7 @@ def plot_metric_paths(paths: MetricPaths) -> dict[str, Any]:
     below = legend_room([line.name for line in paths.printed_lines], PHONE_WIDTH)
     layout = layout_with_template(_wrap(paths.title), TOP + height + below)
     layout["title"] |= {"xref": "container", "pad": {"l": 8}, "y": 1 - 40 / layout["height"]}
+    layout["legend"]["itemsizing"] = "constant"
     layout["margin"] = {"l": LEFT, "r": RIGHT, "t": TOP, "b": below}
     layout |= {"annotations": [], "shapes": []}
     data = []
@@ -55,7 +59,9 @@ def plot_metric_paths(paths: MetricPaths) -> dict[str, Any]:
         layout[f"xaxis{suffix}"] = _build_axis(plot.x) | {"anchor": y}
         layout[f"yaxis{suffix}"] = _build_axis(plot.y) | {"anchor": x, "domain": domain}
         layout["annotations"].append(make_panel_title(f"<b>{_wrap(plot.heading)}</b>", 0.5, top))
-        layout["annotations"] += [text | {"xref": x, "yref": y} for text in _annotate(plot)]
+        axes = {"xref": x, "yref": y}
+        _add_names(layout, plot, axes)
+        layout["annotations"] += [text | axes for text in _annotate_durations(plot)]
         layout["shapes"] += _shade_bands(plot, x, y)
         for path in plot.paths:
             rank = paths.printed_lines.index(path.line) + 1
@@ -92,7 +98,7 @@ def _build_axis(scale: Scale) -> dict[str, Any]:
 
 
 def _shade_bands(plot: PathPlot, x: str, y: str) -> Iterator[dict[str, Any]]:
-    look = {"fillcolor": with_opacity(FAINT, 0.12), "line": {"width": 0}, "layer": "below"}
+    look = {"fillcolor": with_opacity(GREY, 0.12), "line": {"width": 0}, "layer": "below"}
     bands = [(*band, *plot.y.ends) for band in plot.x.bands]
     bands += [(*plot.x.ends, *band) for band in plot.y.bands]
     for band in bands:
@@ -100,38 +106,44 @@ def _shade_bands(plot: PathPlot, x: str, y: str) -> Iterator[dict[str, Any]]:
         yield {"type": "rect", "xref": x, "yref": y, **edges, **look}
 
 
-def _annotate(plot: PathPlot) -> Iterator[dict[str, Any]]:
-    """Yield the names of the paths and the durations of their markers."""
-
-    def at(marker: PathMarker) -> dict[str, Any]:
-        return {"x": _on_axis(plot.x, marker.x.value), "y": _on_axis(plot.y, marker.y.value)}
-
+def _add_names(layout: dict[str, Any], plot: PathPlot, axes: dict[str, str]) -> None:
+    """Add each name with a line to its path. A name has coordinates, so it moves with the paths."""
     for path, lines, position in plot.names:
-        yield at(path.markers[-1]) | {
-            "text": _join_lines(lines),
-            "ax": position.dx,
-            "ay": position.dy,
+        end = path.markers[-1]
+        anchor = plot.values_at(end.pixel[0] + position.dx, end.pixel[1] + position.dy)
+        sides = {
             "xanchor": position.xanchor,
             "yanchor": position.yanchor,
             "align": position.xanchor,
-            "arrowhead": 0,
-            "arrowwidth": 0.6,
-            "standoff": path.markers[-1].radius,
         }
+        layout["annotations"].append(_annotate(plot, *anchor, lines, NAME_SIZE) | sides | axes)
+        line = {"color": GREY, "width": 0.8}
+        layout["shapes"].append(
+            make_line_shape((end.x.value, end.y.value), anchor, line, opacity=1, **axes)
+        )
+
+
+def _annotate(
+    plot: PathPlot, x: float, y: float, lines: Sequence[str], size: int
+) -> dict[str, Any]:
+    place = {"x": _on_axis(plot.x, x), "y": _on_axis(plot.y, y)}
+    return {**place, "text": _join_lines(lines), "font": {"size": size}, "showarrow": False}
+
+
+def _annotate_durations(plot: PathPlot) -> Iterator[dict[str, Any]]:
     for marker, (x, y) in plot.durations:
-        yield at(marker) | {
-            "text": escape_for_plotly(marker.duration),
+        yield _annotate(plot, marker.x.value, marker.y.value, [marker.duration], NOTE_SIZE) | {
             "xshift": x - marker.pixel[0],
             "yshift": marker.pixel[1] - y,
-            "font": {"size": NOTE_SIZE},
             "opacity": 0.7,
-            "showarrow": False,
         }
 
 
 def _build_trace(path: ConfigurationPath, run: Sequence[PathMarker]) -> dict[str, Any]:
     sizes = [2.2 * marker.radius for marker in run]
-    outline = {"width": 1.4 if path.ring else 0}
+    shape = path.line.style.marker
+    symbols = [hollow_marker(shape) if marker.ring else shape for marker in run]
+    outline = {"width": [1.4 if marker.ring else 0 for marker in run]}
     return scatter(
         [marker.x.value for marker in run],
         [marker.y.value for marker in run],
@@ -141,7 +153,7 @@ def _build_trace(path: ConfigurationPath, run: Sequence[PathMarker]) -> dict[str
         text=[marker.growth_mark for marker in run],
         textposition="top center",
         line={"color": path.line.style.colour, "dash": path.line.style.dash, "width": 1.6},
-        marker={"symbol": path.symbol, "size": sizes, "opacity": 1, "line": outline},
+        marker={"symbol": symbols, "size": sizes, "opacity": 1, "line": outline},
         error_x=_build_error_bars([marker.x for marker in run]),
         error_y=_build_error_bars([marker.y for marker in run]),
         hovertext=[_join_lines(marker.tooltip) for marker in run],

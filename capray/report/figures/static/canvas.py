@@ -111,7 +111,9 @@ def wrap_evenly(text: str, most: int) -> list[str]:
     """
     whole = make_units_nonbreaking(text)
     count = len(textwrap.wrap(whole, most))
-    tried = (textwrap.wrap(whole, width) for width in range(len(text) // max(1, count), most + 1))
+    if not count:
+        return []
+    tried = (textwrap.wrap(whole, width) for width in range(len(text) // count, most + 1))
     lines = next((wrapped for wrapped in tried if len(wrapped) == count), [text])
     return [line.replace("\u00a0", " ") for line in lines]
 

@@ -6,7 +6,13 @@ import math
 from html import escape
 
 from capray.report.figures.interactive.label_placement import LINE
-from capray.report.figures.path_layout import NOTE_SIZE, ConfigurationPath, PathPlot, lay_out_plots
+from capray.report.figures.path_layout import (
+    NAME_SIZE,
+    NOTE_SIZE,
+    ConfigurationPath,
+    PathPlot,
+    lay_out_plots,
+)
 from capray.report.figures.static.canvas import Drawing, wrap_evenly
 from capray.report.figures.static.plot_frame import MARGIN, Pen
 from capray.report.metric_paths import MetricPaths
@@ -14,6 +20,7 @@ from capray.report.metric_paths import MetricPaths
 LEFT = 50  # pixels for the ticks of a vertical axis
 LEAST_CELL, LEAST_CELL_FOR_SHORT_NAMES = 330, 220  # The least width of a plot with its axes.
 SHORT_NAME = 12  # characters
+INK_FRACTION = 0.3
 TEXT_ANCHORS = {"left": "start", "center": "middle", "right": "end"}
 
 
@@ -25,7 +32,7 @@ def draw_metric_paths(figure: Drawing, paths: MetricPaths) -> None:
     across = math.ceil(len(paths.pairs) / row_count)
     cell = figure.width // across
     width = cell - LEFT - MARGIN
-    height = paths.plot_height or min(340, max(190, round(0.78 * width)))
+    height = paths.plot_height or min(340, max(210, round(0.86 * width)))
     plots = lay_out_plots(paths, width, height)
     for start in range(0, len(plots), across):
         row = plots[start : start + across]
@@ -59,22 +66,31 @@ def _write_row(
 
 def _draw_plot(plot: PathPlot, colours: dict[str, str]) -> str:
     """Return the elements of one plot, whose origin is the upper left corner of its plot area."""
-    own_colours = {path.line.style.colour: path.line.style.colour for path in plot.paths}
-    drawing = Drawing(plot.area.right, colours | own_colours)
+    drawing = Drawing(plot.area.right, dict(colours))
     _draw_axes(drawing, plot)
     for path in plot.paths:
         _draw_lines(drawing, plot, path)
     for path, lines, position in plot.names:
         x, y = path.markers[-1].pixel
         drawing.path(f"M{x:g} {y:g}l{position.dx:.1f} {position.dy:.1f}", "faint", 0.6)
-        colour, anchor = path.line.style.colour, TEXT_ANCHORS[position.xanchor]
+        drawing.colours["name"] = _mix_with_ink(drawing, path.line.style.colour)
+        anchor = TEXT_ANCHORS[position.xanchor]
         for number, line in enumerate(lines, 1):
             baseline = position.box.top + LINE * number - 3
-            drawing.text(x + position.dx, line, 12, colour, 600, anchor, baseline)
+            drawing.text(x + position.dx, line, NAME_SIZE, "name", 600, anchor, baseline)
     _draw_markers(drawing, plot)
     for marker, (x, y) in plot.durations:
         drawing.text(x, marker.duration, NOTE_SIZE, "faint", anchor="middle", down=y + 3.5)
     return "".join(drawing.parts)
+
+
+def _mix_with_ink(drawing: Drawing, colour: str) -> str:
+    """Return a shade of a line's colour that has enough contrast for text."""
+    ink = drawing.colours["ink"]
+    if drawing.in_page:
+        return f"color-mix(in srgb, {colour}, {ink} {INK_FRACTION:.0%})"
+    channels = zip(bytes.fromhex(colour[1:]), bytes.fromhex(ink[1:]), strict=True)
+    return "#" + bytes(round(a + INK_FRACTION * (b - a)) for a, b in channels).hex()
 
 
 def _draw_axes(drawing: Drawing, plot: PathPlot) -> None:
@@ -101,7 +117,8 @@ def _draw_lines(drawing: Drawing, plot: PathPlot, path: ConfigurationPath) -> No
         f"M{it.pixel[0]:g} {plot.pixel_y(it.y.low):g}V{plot.pixel_y(it.y.high):g}"
         for it in path.markers
     )
-    drawing.path("".join(bars), path.line.style.colour, 1, 'opacity=".35"')
+    pale = Pen(path.line.style._replace(dash="solid"), 1, opacity=0.35)
+    drawing.parts.append(pale.group(pale.stroke("".join(bars)), "intervals"))
     for run in path.runs:
         corners = (f"{x:g} {y:g}" for x, y in (marker.pixel for marker in run))
         drawing.parts.append(Pen(path.line.style, 1.6).stroke("M" + "L".join(corners)))
@@ -112,7 +129,7 @@ def _draw_markers(drawing: Drawing, plot: PathPlot) -> None:
     markers = [(marker, path) for path in plot.paths for marker in path.markers]
     for marker, path in sorted(markers, key=lambda pair: -pair[0].radius):
         x, y = marker.pixel
-        shape = Pen(path.line.style, radius=marker.radius).marker(x, y, path.ring > 0)
+        shape = Pen(path.line.style, radius=marker.radius).marker(x, y, marker.ring > 0)
         if drawing.in_page:
             tooltip = escape("\n".join([path.line.name, *marker.tooltip]))
             shape = f'<g pointer-events="all"><title>{tooltip}</title>{shape}</g>'
