@@ -1,17 +1,25 @@
 """Regenerate the manual's screenshots and its Kafka figure."""
 
+import json
+import re
+import sys
+from collections.abc import Mapping
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+from capray import plot_over_time
 from capray.commands.experiment import parse_request
 from capray.play.animation.select_compared_policies import build_session_from_file
 from capray.play.player_page import render_player_page
 from capray.play.site.story_page import story_page
 from capray.play.site.story_presentation import load_presentation
 from capray.report.figures.static.canvas import render_svg_versions
+from capray.report.figures.static.curves_svg import NARROW
+from capray.report.pages.curves_html import OWN_PAGE
+from capray.studies.framework.scripts import load_script
 from capray.studies.kafka_unclean_election import draw_outcomes_svg
 from capray.sweep.run import run_sweep
-from generators.chromium import open_browser
+from generators.chromium import Browser, open_browser
 from generators.doc_pages import DOCS, code_blocks
 
 
@@ -26,8 +34,33 @@ def draw_kafka_outcomes() -> None:
         (DOCS / name).write_text(svg, encoding="utf-8")
 
 
+def draw_textbook_over_time(browser: Browser, page: Path) -> None:
+    """Open the plot over time of experiments/textbook.py as `page`, and save it as SVG in docs/."""
+    script = load_script("textbook")
+    sys.modules[script.__name__] = script  # A scenario finds its policy by the name of the module.
+    records = {name: script.simulate_one_partition(store) for name, store in script.STORES.items()}
+    figure = plot_over_time(records)
+    figure.write_html(page)
+    browser.open(page.as_uri())
+
+    def export(is_wide: bool, colours: Mapping[str, str]) -> str:
+        figure.update_layout(
+            font_color=colours["ink"], paper_bgcolor=colours["paper"], plot_bgcolor=colours["paper"]
+        )
+        figure.update_yaxes(gridcolor=colours["rule"])
+        size = {"width": OWN_PAGE if is_wide else NARROW, "height": figure.layout.height}
+        options = json.dumps({"format": "svg", "imageDataOnly": True, **size})
+        svg: str = browser.js(f"return Plotly.toImage({figure.to_json()}, {options})")
+        # Plotly's random ids would change the file at every run.
+        [random_id] = re.findall(r'id="defs-(\w+)"', svg)
+        return re.sub(r" trace[0-9a-f]{6}\b", "", svg.replace(random_id, "plot"))
+
+    for name, svg in render_svg_versions("textbook-over-time", export).items():
+        (DOCS / name).write_text(svg, encoding="utf-8")
+
+
 def take_screenshots() -> None:
-    """Open a story and the lesson in Chromium, and save their screenshots into docs/."""
+    """Open a story, the lesson and a plot in Chromium, and save their pictures into docs/."""
     with TemporaryDirectory() as folder, open_browser() as browser:
         story, story_html, lesson = (
             Path(folder) / name for name in ("bicycle.toml", "bicycle.html", "lesson.html")
@@ -50,3 +83,4 @@ def take_screenshots() -> None:
         browser.open(lesson.as_uri())
         browser.js("page.next(); page.go(page._end(4))")  # Ann reads who has the seat.
         browser.screenshot(DOCS / "play.png", 0, 0, 1300, 800)
+        draw_textbook_over_time(browser, Path(folder, "over_time.html"))
