@@ -7,13 +7,12 @@ cover more cluster sizes and partition durations than its figure shows.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 import plotly.graph_objects as go
 
-from capray.errors import InputError
 from capray.plain_data import Row
+from capray.report.cap_points import STALE
 from capray.report.curve_points import summarize_point
 from capray.report.curves import (
     AVAILABILITY,
@@ -150,7 +149,8 @@ def build_print_figures(
         svgs["curves"] = _draw_for_width(curves, width)
         if not width:
             svgs["curves-dark"] = draw_curves_svg(curves, colours=DARK)
-    with suppress(InputError):  # A sweep without any measured availability has no such figure.
+    has_reads = any(best_estimate(normalized, column) for column in STALE)
+    if has_reads and any(it.metric == AVAILABILITY for row in curves.panels for it in row):
         paths = build_metric_paths(normalized, manifest, STALE_READS, [AVAILABILITY])
         svgs["signature"] = _draw_for_width(paths, width)
         numbers["signature"] = as_csv(drop_stale_reads_of_logs(normalized), TRADE_OFF)

@@ -15,7 +15,7 @@ pytestmark = pytest.mark.extended
 RESULTS = ROOT / "results"
 STORED = [
     StoredResult(file.parent, capray.Results(file.parent).manifest())
-    for file in sorted(_tracked_manifests(RESULTS))
+    for file in sorted(_tracked_manifests(RESULTS) or RESULTS.glob("*/manifest.json"))
 ]
 BY_SIZE = {"x": "duration", "by": "nodes"}
 IS_FULL = bool(os.environ.get("CAPRAY_FULL"))
