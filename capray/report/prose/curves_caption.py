@@ -37,9 +37,6 @@ if TYPE_CHECKING:
     from capray.sweep.storage.manifest import Manifest
 
 
-DISTINCT_OUTCOMES = "Rings show the single trials of a point if their outcomes are distinct."
-
-
 def describe_curves(
     axes: Sequence[CurveAxis],
     manifest: Manifest,
