@@ -181,7 +181,9 @@ class PathPlot:
         self.area = area
         axis = panels[0].axis
         ticks = axis.restricted_to([line.label for line in lines]).ticks
-        self.heading = ", ".join([*axis.fixed[:1], _describe_durations(ticks), *axis.fixed[1:]])
+        is_partitioned = any(row["duration_us"] for row in axis.rows)
+        durations = _describe_durations(ticks) if is_partitioned else "no partition"
+        self.heading = ", ".join([*axis.fixed[:1], durations, *axis.fixed[1:]])
         self.paths: list[ConfigurationPath] = []
         for line in lines:
             self.paths.append(self._build_path(line, *panels))
@@ -292,14 +294,11 @@ def lay_out_plots(paths: MetricPaths, width: float, height: float) -> list[PathP
 
 
 def _format_duration(tick: Tick) -> str:
-    return (
-        f"{tick.text} s" if tick.text[0].isdigit() else tick.text
-    )  # The latter is a distribution.
+    """Return a duration with its unit, or the name of a distribution of durations."""
+    return f"{tick.text} s" if tick.text[0].isdigit() else tick.text
 
 
 def _describe_durations(ticks: Sequence[Tick]) -> str:
-    if not ticks[-1].position:
-        return "no partition"
     shortest, longest = _format_duration(ticks[0]), _format_duration(ticks[-1])
     return f"partitions of {shortest} to {longest}" if ticks[1:] else f"partition of {longest}"
 

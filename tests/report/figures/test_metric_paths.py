@@ -93,6 +93,11 @@ def test_a_sweep_of_only_logs_has_the_figure_too():
     assert "n/a" in texts_of(capray.plot_curves(trials("a", **{STALE: 0}, reader_lag_us=9), x=X))
 
 
+def test_a_heading_names_no_partition_that_did_not_happen():
+    rows = trials("a", shape="none", duration_us=0, availability=1.0, stale_share_ordered=0.1)
+    assert "3 nodes, no partition" in texts_of(capray.plot_curves(rows, x=X))
+
+
 def test_an_event_that_never_happened_lies_beyond_a_log_scale():
     rows = trials("a", convergence_us=10**4) + trials("b", convergence_us=10**7)
     rows += trials("c", convergence_us=None, convergence_censored=True)
