@@ -105,6 +105,10 @@ class InputWarning(UserWarning):
     """A note that an input was accepted but may not do what the user intended."""
 
 
+class ClusterSizeWarning(InputWarning):
+    """A note that a database's settings do not suit the number of its nodes."""
+
+
 Check = tuple[str, Any, bool, str]  # Field, value, whether the value is valid, accepted values.
 NOTED: list[str] = []  # The notes printed so far, which are also stored with the results.
 
@@ -114,9 +118,9 @@ def print_note(text: str) -> None:
     print(f"capray: note: {text}", file=sys.stderr, flush=True)
 
 
-def warn_input(text: str) -> None:
+def warn_input(text: str, category: type[InputWarning] = InputWarning) -> None:
     """Issue a note about the input, as an `InputWarning` that the command line prints as a line."""
-    warnings.warn(_respell(text), InputWarning, stacklevel=3)
+    warnings.warn(_respell(text), category, stacklevel=3)
 
 
 @contextmanager

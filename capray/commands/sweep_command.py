@@ -8,6 +8,7 @@ starts quickly.
 
 from __future__ import annotations
 
+import warnings
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
@@ -15,7 +16,7 @@ import typer
 
 from capray.commands.support import options
 from capray.commands.support.options import command_line
-from capray.errors import warn_input
+from capray.errors import ClusterSizeWarning, warn_input
 
 if TYPE_CHECKING:
     from capray.commands.support.sweep_axes import SweepAxes
@@ -91,6 +92,8 @@ def sweep(
     wanted, directory = resolve_name_and_directory(wanted, plain, out)
     if engine == "real" and out is None:  # Keep the simulated results of the same sweep.
         directory = directory.with_name(f"{directory.name}-real")
+    if not (spec or config or nodes):  # The main experiment has large clusters on purpose.
+        warnings.simplefilter("ignore", ClusterSizeWarning)
     if check:
         _check_and_exit(wanted, directory, where, json_, fresh, open_)
     sweep_and_report(wanted, directory, where, json_, command_line(), open_, fresh, all_, all_)

@@ -15,7 +15,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from capray.engines.watchdog import watch_for_stall
-from capray.errors import UNITS_US, warn_input
+from capray.errors import UNITS_US, ClusterSizeWarning, warn_input
 from capray.scenario.scenario import Scenario
 from capray.scenario.validation import suggest_total_rate
 from capray.scenario.workload import ScheduledRequest
@@ -61,7 +61,7 @@ class Traffic(NamedTuple):
 def warn_about_large_trials(scenarios: Sequence[Scenario]) -> None:
     """Issue the notes for a run that has one trial for each of the resolved `scenarios`."""
     for note in _describe_oversized_clusters(scenarios):
-        warn_input(note)
+        warn_input(note, ClusterSizeWarning)
     if note := _describe_cost(scenarios):
         warn_input(note)
 

@@ -4,6 +4,7 @@ import re
 import warnings
 
 import pytest
+from support.command_line import run_cli
 
 import capray
 from capray.engines import trial_cost
@@ -118,3 +119,17 @@ def test_a_sweep_prints_a_note_once_and_only_if_it_has_trials_to_run(tmp_path):
     [note] = notes_of(capray.run_sweep, sweep, tmp_path, engine="local")
     assert note.startswith("etcd has 11 voters")
     assert notes_of(capray.run_sweep, sweep, tmp_path, engine="local") == []
+
+
+@pytest.mark.parametrize(("options", "is_noted"), [((), False), (("--nodes", "21"), True)])
+def test_only_sizes_that_the_user_chose_get_a_note(
+    tmp_path, monkeypatch, capsys, options, is_noted
+):
+    def stop(*_):
+        raise capray.InputError("stopped before the first trial")
+
+    monkeypatch.setattr("capray.sweep.run.JobLedger", stop)
+    command = ("sweep", "--policy", "etcd", "--engine", "local", "--out", tmp_path, *options)
+    _, _, err = run_cli(monkeypatch, capsys, *command)
+    assert "stopped before the first trial" in err
+    assert ("21 voters" in err) == is_noted
