@@ -333,7 +333,8 @@ def summarize_outcomes(table: Sequence[OutcomeCell]) -> str:
     )
     changing = [
         (
-            f"In the topology “{shape_names[cell.shape]}”, <b>{html.escape(cell.policy)}</b> changed "
+            f"In the partial partition called “{shape_names[cell.shape]}”, "
+            f"<b>{html.escape(cell.policy)}</b> changed "
             f"leaders {cell.changes:.0f} times in {CUT_US // 1_000_000} s."
         )
         for cell in table

@@ -271,7 +271,7 @@ def _shared(members: Sequence[DatabaseSummary]) -> str:
 
 def _verdict(members: Sequence[DatabaseSummary]) -> str:
     if members[0].heading == ELSEWHERE:
-        return "had anomalies in other trials"
+        return "had anomalies elsewhere in the sweep"
     return "stayed linearizable" if _are_linearizable(members) else "showed no anomaly"
 
 

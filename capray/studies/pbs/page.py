@@ -349,7 +349,7 @@ def describe_immediate_reads(answers: Sequence[Answer]) -> str:
     least, most = min(fresh.values()), max(fresh.values())
     return (
         f"{opening} {least:.0%} to {most:.0%} of the time, depending on the latencies. "
-        f"The probability is {join_names(shares)}. "
+        f"Using the latency distributions of Bailis et al., the probability is {join_names(shares)}. "
     )
 
 

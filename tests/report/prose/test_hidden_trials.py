@@ -106,7 +106,7 @@ def test_every_summary_mentions_a_random_trial_that_was_made_worse(seed: int, tm
 def test_a_violation_at_another_point_keeps_a_configuration_from_being_called_consistent() -> None:
     rows = EAGER, SERVER, SERVER | {"nodes": 9} | INVALID, SERVER | {"nodes": 3}
     bold, proof = headline(cut_of(*rows))
-    assert "server was unavailable in the minority and had anomalies in other trials" in bold
+    assert "server was unavailable in the minority and had anomalies elsewhere in the sweep" in bold
     assert "server was not linearizable in 1 of its 3 trials." in proof.splitlines()
     assert f"{ELSEWHERE}\n  server" in terminal_text(*rows)
 
