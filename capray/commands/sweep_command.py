@@ -92,8 +92,6 @@ def sweep(
     wanted, directory = resolve_name_and_directory(wanted, plain, out)
     if engine == "real" and out is None:  # Keep the simulated results of the same sweep.
         directory = directory.with_name(f"{directory.name}-real")
-    if not (spec or config or nodes):  # The main experiment has large clusters on purpose.
-        warnings.simplefilter("ignore", ClusterSizeWarning)
     if check:
         _check_and_exit(wanted, directory, where, json_, fresh, open_)
     sweep_and_report(wanted, directory, where, json_, command_line(), open_, fresh, all_, all_)
@@ -135,6 +133,8 @@ def _load_sweep(
     from capray.sweep.grid import sweep_from_dict
 
     if spec is None and not config:
+        if not axes.nodes:  # The built-in sweep has large clusters on purpose.
+            warnings.simplefilter("ignore", ClusterSizeWarning)
         axes = fit_to_zones(axes, zones)
         built_in = build_partition_sweep(scale, seeds)
         return sweep_over_axes(built_in, axes, seeds) if any(axes) else built_in
