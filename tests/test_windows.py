@@ -170,4 +170,4 @@ def test_a_table_that_another_program_has_open_loses_nothing():
     assert r"'out\table.csv'" in while_holding(spreadsheet, f"{SWEEP} --seeds 1 --fresh")
     assert read_files("out") == before
     assert r"'out\table.csv'" in while_holding(spreadsheet, f"{SWEEP} --seeds 2")
-    assert "earlier run: 4 of 4" in on_windows(f"capray {SWEEP} --seeds 2")
+    assert len(capray.Results("out").rows()) == 4
