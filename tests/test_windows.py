@@ -22,6 +22,8 @@ pytestmark = [
     pytest.mark.timeout(900),
     pytest.mark.skipif(not WINDOWS, reason="needs Wine: .ci/run windows"),
 ]
+# Every command takes seconds to start, because Wine opens files slowly.
+long_form = pytest.mark.skipif(not os.environ.get("CAPRAY_FULL"), reason="needs CAPRAY_FULL=1")
 SWEEP = "sweep --policy abd --durations 1s,2s --nodes 3 --engine local --out out"
 # This program runs capray with its own arguments, while it holds a file or a lock.
 HOLDER = """
@@ -111,9 +113,12 @@ def test_results_from_linux_are_reproduced():
     "arguments",
     [
         "run redis --partition leader-minority --for 60s",
-        "run --config patroni.yml --fault isolate-leader=5s",
-        "run own_policy.py:PrimaryCopy --nodes 3 --fault isolate-leader=2s --seeds 3",
-        "search --policy abd --schedules 20",
+        pytest.param("run --config patroni.yml --fault isolate-leader=5s", marks=long_form),
+        pytest.param(
+            "run own_policy.py:PrimaryCopy --nodes 3 --fault isolate-leader=2s --seeds 3",
+            marks=long_form,
+        ),
+        pytest.param("search --policy abd --schedules 20", marks=long_form),
         "why redis --nodes 3 --rate 1 --set down_after=2s --partition isolate-leader --for 6s",
         "play --page play.html",
     ],
@@ -133,16 +138,19 @@ def test_a_command_that_needs_linux_refuses_in_one_line(arguments):
     assert "WSL" in line
 
 
+@long_form
 def test_an_error_shows_a_path_as_it_was_typed():
     assert r"'C:\no\such.toml'" in on_windows(r"capray run 'C:\no\such.toml'", status=2)
 
 
+@long_form
 def test_wildcards_are_expanded():
     on_linux("run etcd --nodes 3 --for 1s --partition majority --history first.jsonl")
     shutil.copy("first.jsonl", "second.jsonl")
     assert on_windows("capray check *.jsonl").count(".jsonl: valid") == 2
 
 
+@long_form
 def test_an_interrupted_sweep_resumes():
     Path("interrupter.py").write_text(INTERRUPTER)
     assert "To resume" in on_windows(f"python interrupter.py {SWEEP} --seeds 1", status=130)
@@ -156,6 +164,7 @@ def test_a_second_writer_is_refused():
     assert not read_files("out")
 
 
+@long_form
 def test_a_rejected_directory_stays_unchanged():
     Path("out").mkdir()
     Path("out/notes.txt").touch()
