@@ -48,6 +48,8 @@ class Locks:
         """Remove `owner` from all queues because its session has ended, and return the new
         grants.
         """
+        if not self.lines:
+            return []
         return [grant for key in list(self.lines) for grant in self.release(key, owner)]
 
     def holder(self, key: str) -> int | None:

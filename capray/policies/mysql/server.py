@@ -66,6 +66,14 @@ class Server:
     counts those that are visible.
     """
 
+    # Beyond 30 attributes, CPython gives each object a large dictionary, which slows large clusters.
+    __slots__ = (
+        *("applied", "commit_groups", "commits", "epoch", "executed", "flushed", "handlers"),
+        *("innodb", "is_closed", "is_redo_sync_due", "is_stopping", "is_writable", "last_number"),
+        *("locks", "log", "others", "owner", "queries", "settings", "truncations", "unaccepted"),
+        *("unacknowledged", "values", "waits_for_space", "written"),
+    )
+
     def __init__(self, owner: Replica, settings: MySqlSettings) -> None:
         self.owner, self.settings = owner, settings
         self.others = tuple(node for node in range(owner.nodes) if node != owner.node)

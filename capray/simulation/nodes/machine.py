@@ -8,9 +8,10 @@ etcd and PostgreSQL).
 
 from __future__ import annotations
 
+from array import array
 from collections.abc import Iterator
 from copy import copy
-from functools import lru_cache
+from functools import lru_cache, partial
 from itertools import chain, islice, tee
 from typing import Any
 
@@ -223,6 +224,7 @@ def _build_restart_marker_effect(forgot: bool) -> tuple[Any, ...]:
 
 
 PPM = 1_000_000
+CACHED_DISKS = 128
 
 
 def clock_reading(t: int, offset_us: int, drift_ppm: int) -> int:
@@ -248,15 +250,20 @@ def _sample_sync_durations(times: InverseCdf, stream: Stream) -> Iterator[int]:
         yield times.least if times.constant else times.drawn(stream.word())
 
 
-@lru_cache(maxsize=128)
-def _cached_sync_durations(times: InverseCdf, seed: int, node: int) -> Iterator[int]:
+def _sync_durations(times: InverseCdf, seed: int, node: int) -> Iterator[int]:
     stream = Stream(seed, "disk", node)
     samples = _sample_sync_durations(times, stream)
-    if IN_BLOCKS and not times.constant:
-        samples = chain(
-            islice(samples, ALONE), chain.from_iterable(sample_time_batches(times, stream))
-        )
-    return tee(samples, 1)[0]  # A tee can be copied, so each trial reads from the start.
+    if not IN_BLOCKS or times.constant:
+        return samples
+    # An array takes a fifth of a list's memory, so that the CPU can cache those of many disks.
+    batches = map(partial(array, "q"), sample_time_batches(times, stream))
+    return chain(islice(samples, ALONE), chain.from_iterable(batches))
+
+
+@lru_cache(maxsize=CACHED_DISKS)
+def _cached_sync_durations(times: InverseCdf, seed: int, node: int) -> Iterator[int]:
+    # A tee can be copied, so each trial reads from the start.
+    return tee(_sync_durations(times, seed, node), 1)[0]
 
 
 def sync_times(times: InverseCdf, seed: int, node: int) -> Iterator[int]:
@@ -264,6 +271,8 @@ def sync_times(times: InverseCdf, seed: int, node: int) -> Iterator[int]:
 
     Trials with the same seed get the same durations, so the samples are cached in the process.
     """
+    if node >= CACHED_DISKS:  # These disks would only push the others out of the cache.
+        return _sync_durations(times, seed, node)
     return copy(_cached_sync_durations(times, seed, node))
 
 
