@@ -10,15 +10,17 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
+from math import log
 from typing import NamedTuple
 
 from msgspec.structs import replace
 
 from capray.engines.watchdog import watch_for_stall
 from capray.errors import UNITS_US, ClusterSizeWarning, warn_input
-from capray.scenario.scenario import Scenario
+from capray.scenario.scenario import DEFAULT_AFTER_US, Scenario
 from capray.scenario.validation import suggest_total_rate
 from capray.scenario.workload import ScheduledRequest
+from capray.simulation.net.settling import LIMIT_US
 from capray.simulation.trial import Trial, garbage_collection_paused_for
 
 SECOND = UNITS_US["s"]
@@ -43,7 +45,7 @@ MOST_PILOT_MESSAGES = 300_000
 
 
 class Cost(NamedTuple):
-    """The estimated cost of a trial. Without `is_complete`, the time is only a lower bound."""
+    """The estimated cost of a trial. Without `is_complete`, the time is only a guess."""
 
     cpu_s: float
     memory_bytes: float
@@ -88,8 +90,9 @@ def _describe_cost(scenarios: Sequence[Scenario]) -> str:
     if cpu_s < (LONG_SWEEP_S if is_sweep else LONG_TRIAL_S) and memory_bytes < MUCH_BYTES:
         return ""
     subject = f"these {len(scenarios):,} trials" if is_sweep else "this trial"
-    about = "roughly" if all(cost.is_complete for _, cost in costs) else "probably more than"
-    needs = f"{about} {_show_time(cpu_s)} of CPU time"
+    needs = f"roughly {_show_time(cpu_s)} of CPU time"
+    if not all(cost.is_complete for _, cost in costs):
+        needs += " (or far more or less, because the cluster's start was too busy to sample)"
     if memory_bytes >= MUCH_BYTES / 2:
         needs += f" and {memory_bytes / 1e9:.0f} GB of memory"
         needs += " for the largest trial" if is_sweep else ""
@@ -99,6 +102,8 @@ def _describe_cost(scenarios: Sequence[Scenario]) -> str:
 
 
 def _list_remedies(scenario: Scenario) -> list[str]:
+    if _estimate_extension_us(scenario) > scenario.load_us:
+        return ["a fixed time after the fault (--after, or `after` in a sweep)"]
     if scenario.final_read_count > sum(scenario.rates) * scenario.load_us / SECOND:
         return ["fewer keys", "final_reads = false"]
     if rate := suggest_total_rate(scenario):
@@ -110,10 +115,24 @@ def _show_time(seconds: float) -> str:
     return f"{max(1, seconds / 60):.0f} min" if seconds < 7200 else f"{seconds / 3600:.0f} h"
 
 
+def _estimate_extension_us(scenario: Scenario) -> float:
+    """Estimate how long a trial is extended because its clients rarely send a request.
+
+    A trial waits until each client has written again. The last of n clients does so after about ln(n)
+    times the mean interval between writes, which are usually half of the requests.
+    """
+    rates = [rate for rate in scenario.rates if rate]
+    if not (rates and scenario.faults and scenario.runs_until_settled):
+        return 0
+    wait_us = 2 * log(len(rates)) * SECOND / min(rates)
+    return max(0, min(wait_us, LIMIT_US) - DEFAULT_AFTER_US)
+
+
 def estimate_cost(scenario: Scenario, pilots: dict[str, Traffic]) -> Cost:
-    """Estimate what one trial costs if it is not extended. `pilots` caches the pilots' results."""
-    seconds = scenario.end_us / SECOND
-    requests = sum(scenario.rates) * scenario.load_us / SECOND
+    """Estimate what one trial costs. `pilots` caches the pilots' results."""
+    extension_us = _estimate_extension_us(scenario)
+    seconds = (scenario.end_us + extension_us) / SECOND
+    requests = sum(scenario.rates) * (scenario.load_us + extension_us) / SECOND
     operations = requests + scenario.final_read_count
     replicas = len(scenario.placement("k0"))
     copies = replicas * requests * (1 - scenario.workload.read_share)
@@ -161,7 +180,7 @@ def _build_pilot(scenario: Scenario) -> Scenario:
 
 
 def _measure_traffic(pilot: Scenario, usual: Traffic) -> Traffic:
-    """Run a pilot trial and return its traffic, or a lower bound if it sends too many messages."""
+    """Run a pilot trial and return its traffic, or a guess if it sends too many messages."""
     trial = Trial(pilot, 0)
     trial.skip_unobserved_syncs()
     network = trial.network

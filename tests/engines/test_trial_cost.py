@@ -94,7 +94,7 @@ def test_the_pilot_finds_the_two_round_trips_of_a_quorum_register():
 def test_an_abandoned_pilot_gives_only_a_lower_bound(monkeypatch):
     monkeypatch.setattr(trial_cost, "MOST_PILOT_MESSAGES", 10)
     [note] = notes(scenario("abd", 100))
-    assert "probably more than" in note
+    assert "too busy to sample" in note
 
 
 def test_a_failure_in_the_pilot_is_left_to_the_trial(monkeypatch):
@@ -133,3 +133,15 @@ def test_only_sizes_that_the_user_chose_get_a_note(
     _, _, err = run_cli(monkeypatch, capsys, *command)
     assert "stopped before the first trial" in err
     assert ("21 voters" in err) == is_noted
+
+
+def test_the_estimate_includes_the_wait_for_clients_with_a_low_rate():
+    def memory(total_rate, until_settled):
+        raw = {"policy": "abd", "nodes": 30, "duration": "40s", "until_settled": until_settled}
+        raw["faults"] = [{"kind": "partition", "shape": "majority", "at": "10s", "for": "10s"}]
+        return estimate_cost(
+            from_dict(raw | {"workload": {"total_rate": total_rate}}), {}
+        ).memory_bytes
+
+    assert memory(1, True) > 3 * memory(1, False)
+    assert memory(60, True) == memory(60, False)

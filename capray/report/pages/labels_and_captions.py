@@ -110,11 +110,7 @@ CAPTIONS = {
     ),
     "signature": Caption(
         "Consistency and availability",
-        "Each configuration has a small marker for the healthy network and a large marker for the "
-        "partition. Markers further right had fewer stale reads, and markers further up had a "
-        "higher availability at their worst node. A hollow marker means that at least one trial "
-        "was not linearizable. The CAP theorem rules out a large filled marker in the upper right "
-        "corner.",
+        "Each configuration is a path through its partition durations.",
         ("stale_share_ordered_during", "availability_worst_node_during", "linearizable"),
     ),
     "lengths": Caption(
