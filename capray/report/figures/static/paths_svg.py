@@ -20,7 +20,7 @@ from capray.report.metric_paths import MetricPaths
 LEFT = 50  # pixels for the ticks of a vertical axis
 LEAST_CELL, LEAST_CELL_FOR_SHORT_NAMES = 330, 220  # The least width of a plot with its axes.
 SHORT_NAME = 12  # characters
-INK_FRACTION = 0.3
+INK_FRACTION = 0.45
 TEXT_ANCHORS = {"left": "start", "center": "middle", "right": "end"}
 
 
