@@ -91,7 +91,7 @@ def test_the_pilot_finds_the_two_round_trips_of_a_quorum_register():
     assert traffic.request_s / trial_cost.MESSAGE_S == pytest.approx(4 * 59, rel=0.05)
 
 
-def test_an_abandoned_pilot_gives_only_a_lower_bound(monkeypatch):
+def test_an_abandoned_pilot_says_that_its_estimate_is_uncertain(monkeypatch):
     monkeypatch.setattr(trial_cost, "MOST_PILOT_MESSAGES", 10)
     [note] = notes(scenario("abd", 100))
     assert "too busy to sample" in note
