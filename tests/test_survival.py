@@ -199,7 +199,7 @@ def test_trial_that_kills_its_process_fails_alone_and_gets_a_replay_command(
         failures = [json.loads(line) for line in results.failures_path.read_text().splitlines()]
         assert {row["seed"] for row in failures} == {0, 1}
         assert all(
-            "died 3 times" in row["error"] and row["replay"].startswith("capray run")
+            "died 3 times" in row["error"] and "/sources capray run" in row["replay"]
             for row in failures
         )
 
