@@ -16,10 +16,11 @@ import sys
 import polars as pl
 
 import capray
-from capray.report.curves import Curves, Metric, build_curves
+from capray.report.curves import ALL_LOST_WRITES, Curves, Metric, build_curves
 from capray.report.figures.static.curves_svg import draw_curves_svg
 from capray.report.pages.sweep_page import add_display_names
 from capray.report.plot_series import normalize_rows
+from capray.report.prose.unsettled_trials import GROWTH_NOTE
 from capray.studies.partition_sweep import SET_UPS
 from capray.theme import bracket_qualifier, join_names
 
@@ -76,7 +77,15 @@ def loss_curves(results: capray.Results) -> Curves:
     """Return the fraction of trials that lost a write against the duration of the partition."""
     rows = [row | {LOST_A_WRITE.column: row["lost_writes"] > 0} for row in results.ordered()]
     named = normalize_rows(add_display_names(rows, results.manifest()))
-    return build_curves(named, results.manifest(), [LOST_A_WRITE], TITLE)
+    # capray does not know that our metric shows the losses, so its own caption would list them.
+    caption = build_curves(named, results.manifest(), [ALL_LOST_WRITES]).caption
+    caption = caption.replace(f" {GROWTH_NOTE}", "")  # This figure has no such marks.
+    if at_risk := sum(bool(row.get("unsettled_loss")) for row in rows if not row["lost_writes"]):
+        caption += (
+            f" The fractions are lower bounds, because {at_risk} of the trials without a loss"
+            " had not settled."
+        )
+    return build_curves(named, results.manifest(), [LOST_A_WRITE], TITLE)._replace(caption=caption)
 
 
 def draw_plot(results: capray.Results) -> str:

@@ -254,6 +254,14 @@ def test_the_durations_enclose_the_transition_of_every_configuration_that_loses_
     assert (shared := main.keys() & own.keys()) and all(main[key] == own[key] for key in shared)
 
 
+def test_the_caption_of_the_loss_probability_counts_the_trials_that_may_hide_a_loss() -> None:
+    results = Results(LOSSES)
+    caption = load_script("loss_probability").loss_curves(results).caption
+    at_risk = len(results.frame().filter(unsettled_loss=True, lost_writes=0))
+    assert f"lower bounds, because {at_risk} of the trials" in caption and "16 seeds" in caption
+    assert "lost acknowledged writes" not in caption and "+" not in caption
+
+
 def test_the_curves_by_duration_have_ten_seeds_of_the_trials_that_their_command_runs() -> None:
     sweep = replace(load_script("by_partition_duration").build_sweep(False), seeds=10)
     rows = Results(DURATIONS).rows()

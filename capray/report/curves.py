@@ -194,6 +194,9 @@ class Curves(NamedTuple):
     statistic: str = "mean"
     plot_height: float = 0  # The height of each panel in pixels, or 0 to let the layout choose.
     caption_of_lines: str = ""  # The caption to use once real trials are added as markers.
+    # A report shows this shorter caption, and folds away the other sentences of `caption`.
+    caption_in_report: str = ""
+    folded_notes: Sequence[str] = ()
 
     @property
     def varies(self) -> bool:
@@ -289,14 +292,12 @@ def build_curves(
     if not metrics and _mixes_even_and_uneven_splits(axes):
         notes.append("Availability covers all clients, because an even split has no minority.")
     notes += _describe_waiting_for_heal(chain(*columns))
-    if not metrics or any(metric.is_loss for metric in metrics):
-        notes += _describe_overwriting(lines, drawn)
     plotted = [own[0].metric.column for own in columns]
-    shows_medians = has_medians(chain(*columns))
-    caption = describe_curves(axes, manifest, plotted, shows_medians, omitted=omitted)
-    of_lines = describe_curves(
-        axes, manifest, plotted, shows_medians, has_real_markers=True, omitted=omitted
-    )
+    caption = describe_curves(axes, manifest, plotted, has_medians(chain(*columns)), omitted)
+    caption = caption.extended(notes)
+    if not metrics or any(metric.is_loss for metric in metrics):
+        is_in_panel = any(own[0].metric.is_loss for own in columns)
+        caption = caption.extended(_describe_overwriting(lines, drawn), is_folded=is_in_panel)
     if overlay is None:
         overlay = bool(metrics or by) and len(shown) <= MOST_OVERLAID
     if overlay and not series:
@@ -308,13 +309,15 @@ def build_curves(
         title,
         [line._replace(is_shown=line.label in shown) for line in lines],
         list(zip(*columns)),
-        " ".join([caption, *notes]),
+        " ".join(caption.standalone),
         find_axis_marks(axes, manifest) if has_marks else {},
         overlay or bool(series),
         [CurveLine(*named, _series_style(number)) for number, named in enumerate(series.items())],
         omitted,
         statistic=statistic,
-        caption_of_lines=" ".join([of_lines, *notes]),
+        caption_of_lines=" ".join(caption.of_lines),
+        caption_in_report=" ".join(caption.in_report),
+        folded_notes=caption.folded,
     )
 
 
@@ -334,9 +337,7 @@ def _describe_waiting_for_heal(panels: Iterable[Panel]) -> list[str]:
     if max(rises) < NOTABLE_RISE:
         return []
     cause = "Requests that succeeded only after the heal"
-    return [
-        f"{cause} raise the availability by as much as {100 * max(rises):.0f} percentage points."
-    ]
+    return [f"{cause} raise the availability by up to {100 * max(rises):.0f} percentage points."]
 
 
 def _describe_overwriting(lines: Sequence[CurveLine], rows: Sequence[Row]) -> list[str]:

@@ -227,8 +227,9 @@ def _draw_overlay(
     ]
     samples = _both_lines(CurveLine("", "", LineStyle(GREY, "circle", "")), names)
     legend = [(line.name, Pen(line.style)) for line in samples] + trial_legend(panels, GREY)
-    caption = describe_curves(
-        [axis], NO_MANIFEST, [metric.column for metric in metrics], has_medians(panels)
+    columns = [metric.column for metric in metrics]
+    caption = " ".join(
+        describe_curves([axis], NO_MANIFEST, columns, has_medians(panels)).standalone
     )
     return _Overlay(
         axis, rows, legend, caption + (ZERO_NOTE if len(panels) < len(measured) else "")

@@ -7,7 +7,7 @@ from html import escape
 from capray.report.curves import CurveLine, Curves
 from capray.report.figures.static.canvas import PAGE, render_responsive
 from capray.report.figures.static.curves_svg import NARROW, draw_curves_svg, draw_line_sample
-from capray.report.pages.html import page_text
+from capray.report.pages.html import folded_notes, page_text
 from capray.theme import make_units_nonbreaking
 
 HINT = " Click a point to list its trials."
@@ -22,6 +22,12 @@ def curves_as_html(curves: Curves, hint: str = HINT, width: int = DESKTOP) -> st
     )
     caption = f"<figcaption class=hint>{escape(make_units_nonbreaking(curves.caption) + hint)}</figcaption>"
     return f"<figure class=curves id=curves>{drawn}{caption}</figure>"
+
+
+def curves_in_report(curves: Curves) -> str:
+    """Return the figure with a short caption, and the rest of its caption as folded notes."""
+    figure = curves_as_html(curves._replace(caption=curves.caption_in_report))
+    return figure + folded_notes(curves.folded_notes)
 
 
 def curves_as_page(curves: Curves) -> str:

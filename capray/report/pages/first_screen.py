@@ -14,10 +14,11 @@ from capray.errors import duration_us
 from capray.plain_data import Row
 from capray.report.figures.static.canvas import PAGE
 from capray.report.figures.static.headline_bars import draw_headline_bars
-from capray.report.pages.html import collapsible_section, embed_json
+from capray.report.pages.html import collapsible_section, embed_json, folded_notes
 from capray.report.pages.summary_table import render_summary_table
 from capray.report.plot_series import deadline_of
 from capray.report.prose.headline import format_partition_duration, headline
+from capray.report.prose.headline_cells import explain_terms
 from capray.report.prose.spread import describe_hidden_results
 from capray.report.summary_by_database import (
     PartitionSummary,
@@ -34,7 +35,8 @@ FIRST = """
 <section id=answer>{heading}<p class=lead id=proof>{proof}</p>
 <div id=replays>{replays}</div>{menus}
 <div class="figure desk"><div id=dots>{dots}</div></div><div class=phone id=dots-narrow>{narrow}</div>
-<p class=hint id=dots-notes>{notes}</p>{links}{curves_heading}{curves}{data}</section>"""
+<p class=hint id=dots-notes>{notes}</p><div id=dots-terms>{terms}</div>
+{links}{curves_heading}{curves}{data}</section>"""
 CURVES_HEADING = "<h2>Results along each axis of the sweep</h2>"
 DOTS_HINT = "Click a configuration to see every request of one of its trials."
 NUMBERS = "<div id=numbers-at>{numbers}</div>"
@@ -67,6 +69,7 @@ class SweepOverview(NamedTuple):
             curves_heading=CURVES_HEADING if curves else "",
             curves=curves,
             notes=place["dots-notes"],
+            terms=place["dots-terms"],
             proof=place["proof"],
             replays=place["replays"],
             menus=self._menus(),
@@ -175,6 +178,7 @@ def _pieces_of(summary: PartitionSummary, sizes: Sequence[PartitionSummary]) -> 
         "proof": "".join(f"<span>{escape(line)}</span>" for line in proof.splitlines()),
         "replays": render_replays(summary.hidden.replays),
         "dots-notes": escape(" ".join(filter(None, notes))),
-        "dots": draw_headline_bars(summary, True, PAGE),
-        "dots-narrow": draw_headline_bars(summary, False, PAGE),
+        "dots-terms": folded_notes(explain_terms(summary)),
+        "dots": draw_headline_bars(summary, True, PAGE, explains_terms=False),
+        "dots-narrow": draw_headline_bars(summary, False, PAGE, explains_terms=False),
     }

@@ -16,7 +16,7 @@ import json
 import re
 import time
 import zlib
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from functools import cache
 from pathlib import Path
 from string import Template
@@ -24,6 +24,7 @@ from typing import Any, NamedTuple
 
 from capray import theme
 from capray.atomic_write import replace_file
+from capray.theme import make_units_nonbreaking
 
 LESSON = "lesson.html"  # the lesson of `capray play`, which is written beside a sweep's report
 INSIDE = {  # short descriptions of the sections, for folded headings and for links
@@ -207,3 +208,10 @@ def extract_embedded_data(page: str) -> dict[str, Any]:
     match = re.search(r"<script type='text/plain' id='packed-data'>(.*?)</script>", page)
     lines = zlib.decompress(base64.b64decode(match[1])).decode().split("\n") if match else []
     return {name: json.loads(text) for name, _, text in (line.partition("\t") for line in lines)}
+
+
+def folded_notes(sentences: Iterable[str]) -> str:
+    """Return the details that would make a figure's caption too long, or "" if there are none."""
+    if not (text := html.escape(make_units_nonbreaking(" ".join(sentences)))):
+        return ""
+    return f"<details class=hint><summary>Notes on this figure</summary>{text}</details>"

@@ -29,7 +29,7 @@ from capray.report.figures.interactive.outage_vs_timeout import (
     plot_outage_vs_timeout,
 )
 from capray.report.figures.static.by_duration import draw_bound_panels
-from capray.report.pages.curves_html import curves_as_html
+from capray.report.pages.curves_html import curves_in_report
 from capray.report.pages.figure_html import adapt_for_phone, figure_as_html
 from capray.report.pages.first_screen import SweepOverview, build_sweep_overview
 from capray.report.pages.html import (
@@ -245,7 +245,7 @@ def _setting_sections(tidied: Sequence[Row], shown: tuple[int, str]) -> dict[str
 
 def _curves(curves: Curves) -> str:
     """Return the curves figure, or nothing if the trials do not vary along any axis."""
-    return curves_as_html(curves) if curves.varies else ""
+    return curves_in_report(curves) if curves.varies else ""
 
 
 def _limits_section(tidied: Sequence[Row], overview: SweepOverview) -> str:

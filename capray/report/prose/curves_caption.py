@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from capray.errors import InputError
 from capray.measures.definition import Anomaly
@@ -28,7 +28,7 @@ from capray.report.prose.unsettled_trials import (
     describe_unsettled_trials,
     may_hide_first_loss,
 )
-from capray.sweep.anomalous_trials import find_hidden_trials
+from capray.sweep.anomalous_trials import HiddenTrials, find_hidden_trials
 from capray.sweep.never_worked_text import describe_failed_sweep
 from capray.sweep.partition_side_sizes import describe_zones, side_sizes
 from capray.theme import format_count, join_names
@@ -37,45 +37,77 @@ if TYPE_CHECKING:
     from capray.sweep.storage.manifest import Manifest
 
 
+class CurvesCaption(NamedTuple):
+    """The sentences of a caption, for each place in which the figure can appear."""
+
+    standalone: Sequence[str]
+    of_lines: Sequence[str]  # For a figure whose markers are real trials.
+    # A report has already named the source of its trials and counted all their anomalies.
+    in_report: Sequence[str]
+
+    @property
+    def folded(self) -> list[str]:
+        """The sentences that a report shows only on request."""
+        return [sentence for sentence in self.standalone if sentence not in self.in_report]
+
+    def extended(self, sentences: Sequence[str], is_folded: bool = False) -> CurvesCaption:
+        """Return the caption with further sentences at its end."""
+        longer = CurvesCaption(*([*own, *sentences] for own in self))
+        return longer._replace(in_report=self.in_report) if is_folded else longer
+
+
 def describe_curves(
     axes: Sequence[CurveAxis],
     manifest: Manifest,
     columns: Sequence[str],
     has_medians: bool = False,
-    has_real_markers: bool = False,
     omitted: Sequence[Row] = (),
-) -> str:
+) -> CurvesCaption:
     """Return the caption for a figure of the metrics `columns` against these axes.
 
-    If the figure's markers are real trials (`has_real_markers`), the caption covers only the lines.
     `omitted` has the trials that the figure leaves out, whose anomalies the caption counts too.
     """
     points = [rows for axis in axes for ticks in axis.trials.values() for rows in ticks.values()]
     rows = list({id(row): row for point in points for row in point}.values())  # Axes can cross.
     seed_counts = [len({row["seed"] for row in point}) for point in points]
     every_row = [*rows, *omitted]
-    sentences = [
-        describe_failed_sweep(every_row, names_by_label(every_row)).finding,
-        _describe_source(manifest, columns, rows, has_real_markers),
-        *_describe_fixed_values(axes),
-        *_describe_scenario(axes),
-        "The trials also contain other faults." if any(BROKE in row for row in rows) else "",
-        _describe_seeds(seed_counts, has_medians, has_real_markers),
-        *describe_missing_values(rows, columns),
-        *_describe_hidden_trials(rows, omitted, columns),
+    failure = describe_failed_sweep(every_row, names_by_label(every_row)).finding
+    conditions = [_describe_measured_period(columns, rows), *_describe_fixed_values(axes)]
+    faults = "The trials also contain other faults." if any(BROKE in row for row in rows) else ""
+    missing = describe_missing_values(rows, columns)
+    unsettled = [
         GROWTH_NOTE if any(can_grow(rows, column) for column in columns) else "",
         describe_unsettled_trials(rows, with_example=False) if may_hide_first_loss(rows) else "",
     ]
-    return " ".join(sentence for sentence in sentences if sentence)
+
+    def assemble(
+        source: str, anomalies: Sequence[str], opening: str = "Points are", is_brief: bool = False
+    ) -> list[str]:
+        scenario = *conditions, *_describe_scenario(axes, is_brief), faults
+        seeds = _describe_seeds(seed_counts, has_medians, opening)
+        sentences = failure, source, *scenario, seeds, *missing, *anomalies, *unsettled
+        return list(filter(None, sentences))
+
+    hidden = of_drawn_lines = _find_unplotted_anomalies(rows, omitted, columns)
+    drawn_labels = set(map(line_label, rows))
+    further_points = [row for row in omitted if line_label(row) in drawn_labels]
+    if len(further_points) < len(omitted):
+        of_drawn_lines = _find_unplotted_anomalies(rows, further_points, columns)
+    anomalies = [*hidden.findings, hidden.counts]
+    return CurvesCaption(
+        assemble(_describe_source(manifest, rows, "trials"), anomalies),
+        assemble(_describe_source(manifest, rows, "lines"), anomalies, "The lines join"),
+        assemble(_warn_of_busy_machine(rows), of_drawn_lines.findings, is_brief=True),
+    )
 
 
-def _describe_hidden_trials(
+def _find_unplotted_anomalies(
     drawn: Sequence[Row], omitted: Sequence[Row], columns: Sequence[str]
-) -> list[str]:
+) -> HiddenTrials:
     """Count the anomalous trials in which no plotted metric shows the anomaly."""
     rows = [*drawn, *omitted]
     if OF_RESULT in rows[0]:  # A comparison has a verdict of its own for each anomaly.
-        return []
+        return HiddenTrials()
     drawn_ids = set(map(id, drawn))
     kinds = {column: anomaly_kind_of(column) for column in columns}
 
@@ -86,27 +118,32 @@ def _describe_hidden_trials(
         evidence = (measure_value(row, column) for column, kind in kinds.items() if kind in signs)
         return id(row) in drawn_ids and any(evidence)
 
-    hidden = find_hidden_trials(rows, names_by_label(rows), is_shown)
-    return [*hidden.findings, hidden.counts]
+    return find_hidden_trials(rows, names_by_label(rows), is_shown)
 
 
-def _describe_scenario(axes: Sequence[CurveAxis]) -> list[str]:
-    """Describe the partition and the workload, for each horizontal dimension if they differ."""
+def _describe_scenario(axes: Sequence[CurveAxis], is_brief: bool) -> list[str]:
+    """Describe the first dimension's partition and workload, and those of the others that differ.
+
+    A brief description says only that they differ.
+    """
     by_noun: dict[str, list[Row]] = {}
     for axis in axes:
         by_noun.setdefault(axis.noun, []).extend(axis.rows)
-    common: list[str] = []
-    clauses: dict[str, list[str]] = {}
-    for describe in (_describe_partition, _describe_workload):
-        sentences = {noun: text for noun, rows in by_noun.items() if (text := describe(rows))}
-        if len(distinct := set(sentences.values())) == 1:
-            common += distinct
-            continue
-        for noun, text in sentences.items():
-            clauses.setdefault(noun, []).append(text[0].lower() + text[1:].removesuffix("."))
-    return common + [
-        f"In the plots by {noun}, {', and '.join(own)}." for noun, own in clauses.items()
-    ]
+    sentences: list[str] = []
+    differences: dict[str, dict[str, str]] = {}
+    for topic, describe in (("partition", _describe_partition), ("workload", _describe_workload)):
+        texts = {noun: text for noun, rows in by_noun.items() if (text := describe(rows))}
+        sentences.append(first := next(iter(texts.values()), ""))
+        for noun, text in texts.items():
+            if text != first:
+                clause = text[0].lower() + text[1:].removesuffix(".")
+                differences.setdefault(noun, {})[topic] = clause
+    for noun, clauses in differences.items():
+        if is_brief:
+            sentences.append(f"The plots by {noun} have a different {' and '.join(clauses)}.")
+        else:
+            sentences.append(f"In the plots by {noun}, {', and '.join(clauses.values())}.")
+    return sentences
 
 
 def describe_missing_values(
@@ -172,29 +209,29 @@ def describe_real_servers(rows: Sequence[Row]) -> str:
 
     The text is empty for simulated or imported rows.
     """
-    sentence = name_real_servers(rows)
+    return f"{name_real_servers(rows)} {_warn_of_busy_machine(rows)}".strip()
+
+
+def _warn_of_busy_machine(rows: Sequence[Row]) -> str:
     if busy := sum(bool(row.get("machine_busy")) for row in rows):
-        sentence += (
-            f" The machine was too busy in {busy} of {len(rows)} trials, which are unreliable."
-        )
-    return sentence
+        return f"The machine was too busy in {busy} of {len(rows)} trials, which are unreliable."
+    return ""
 
 
-def _describe_source(
-    manifest: Manifest, columns: Sequence[str], rows: Sequence[Row], has_real_markers: bool
-) -> str:
-    simulated = "The lines are simulated." if has_real_markers else "The trials are simulated."
-    sources = {"sweep": simulated, "recorded": "The histories were recorded."}
-    source = sources.get(manifest.get("kind", ""), "")
-    source = describe_real_servers(rows) or source
+def _describe_source(manifest: Manifest, rows: Sequence[Row], subject: str) -> str:
+    sources = {"sweep": f"The {subject} are simulated.", "recorded": "The histories were recorded."}
+    return describe_real_servers(rows) or sources.get(manifest.get("kind", ""), "")
+
+
+def _describe_measured_period(columns: Sequence[str], rows: Sequence[Row]) -> str:
     partitioned = [bool(row["duration_us"]) for row in rows]
     whole_trial = [column for column in columns if "_during" not in column]
     is_default = len(columns) == 3 and whole_trial in (["lost_write_time_us"], ["lost_writes"])
     if not any(partitioned) or (whole_trial and not is_default):
-        return source
+        return ""
     whole = "" if all(partitioned) else ", or over the whole trial if there is none"
     subject = "Availability and stale reads" if whole_trial else "The metrics"
-    return f"{source} {subject} are measured during the partition{whole}.".lstrip()
+    return f"{subject} are measured during the partition{whole}."
 
 
 def _describe_partition(rows: Sequence[Row]) -> str:
@@ -247,12 +284,11 @@ def _describe_workload(rows: Sequence[Row]) -> str:
     return f"The workload is {workloads[0]}." if workloads else ""
 
 
-def _describe_seeds(counts: Sequence[int], has_medians: bool, has_real_markers: bool) -> str:
+def _describe_seeds(counts: Sequence[int], has_medians: bool, opening: str) -> str:
     fewest, most = min(counts), max(counts)
     if most == 1:
         return "Each point is a single trial and therefore has no confidence interval."
     seeds = str(most) if fewest == most else f"{fewest} to {most}"
-    opening = "The lines join" if has_real_markers else "Points are"
     if has_medians:
         return f"{opening} medians of {seeds} seeds, and bars show their range."
     return f"{opening} means of {seeds} seeds with 95% confidence intervals."

@@ -88,15 +88,10 @@ def list_results(store: DatabaseSummary, as_rpo: bool = False) -> str:
     return ", ".join(parts)
 
 
-def describe_figure(cut: PartitionSummary, has_real: bool, has_trials: bool) -> Iterator[str]:
-    """Yield the sentences of the caption."""
+def describe_figure(cut: PartitionSummary, has_real: bool) -> Iterator[str]:
+    """Yield the sentences that state the figure's conditions and qualify its numbers."""
     configurations = cut.stores
     yield describe_cluster_and_workload(cut)
-    logs = [it for it in configurations if it.consumer_lag_us and not it.stale_shares]
-    if any(configuration.leader_in_minority for configuration in logs):
-        yield "A log has a leader for each key, so the majority can keep some of its leaders."
-    if has_rpo(configurations) and any(it.lost_writes for it in configurations):
-        yield "The RPO is the time that the lost writes span."
     if not has_rpo(configurations) or any(it.can_lose_more for it in configurations):
         yield from explain_growth_mark(configurations)  # The RPO has no count of overwrites.
     fewest, most = (
@@ -105,10 +100,29 @@ def describe_figure(cut: PartitionSummary, has_real: bool, has_trials: bool) -> 
     if most > 1:
         trials = f"{most}" if fewest == most else f"{fewest} to {most}"
         yield f"Values are means of {trials} trials."
-    if has_trials:
-        yield "Dots show the single trials if their outcomes are distinct."
     if has_real:
         yield "Each diamond is one trial on real servers."
+    if any(
+        configuration.lost_writes and format_verdict(configuration) == "yes"
+        for configuration in configurations
+    ):
+        yield "A trial that loses writes is still linearizable if no read exposes the loss."
+    least = min(configuration.before.answered for configuration in configurations)
+    stalest = max(configuration.before.wrong for configuration in configurations)
+    if cut.length and least < 0.99:
+        yield f"Before the partition, availability was as low as {percent(least)}."
+    if cut.length and stalest >= SEEN:
+        yield f"Before the partition, up to {percent(stalest)} of reads were stale."
+
+
+def explain_terms(cut: PartitionSummary) -> Iterator[str]:
+    """Yield the sentences that explain the figure's terms and its surprising rows."""
+    configurations = cut.stores
+    if has_rpo(configurations) and any(it.lost_writes for it in configurations):
+        yield "The RPO is the time that the lost writes span."
+    logs = [it for it in configurations if it.consumer_lag_us and not it.stale_shares]
+    if any(configuration.leader_in_minority for configuration in logs):
+        yield "A log has a leader for each key, so the majority can keep some of its leaders."
     if logs:
         yield "The consumers of a log lag instead of reading stale values."
     if any(
@@ -116,15 +130,4 @@ def describe_figure(cut: PartitionSummary, has_real: bool, has_trials: bool) -> 
         for configuration in configurations
     ):
         yield "Overwritten writes lost a last-write-wins conflict."
-    if any(
-        configuration.lost_writes and format_verdict(configuration) == "yes"
-        for configuration in configurations
-    ):
-        yield "A trial that loses writes is still linearizable if no read exposes the loss."
     yield from explain_inconsistency_without_stale_reads(configurations)
-    least = min(configuration.before.answered for configuration in configurations)
-    stalest = max(configuration.before.wrong for configuration in configurations)
-    if cut.length and least < 0.99:
-        yield f"Before the partition, availability was as low as {percent(least)}."
-    if cut.length and stalest >= SEEN:
-        yield f"Before the partition, up to {percent(stalest)} of reads were stale."

@@ -112,6 +112,6 @@ def test_the_caption_says_how_much_of_a_minoritys_availability_came_after_the_he
     waiting = run(tmp_path / "tcp", [3], ["500ms"])
     [row] = waiting.rows()
     points = round(100 * row["availability_during_minority"])  # ABD's minority can only wait.
-    assert f"raise the availability by as much as {points} " in load_curves(waiting).caption
+    assert f"raise the availability by up to {points} " in load_curves(waiting).caption
     dropped = run(tmp_path / "drop", [3], ["500ms"], cut_mode="drop")
     assert "raise the availability" not in load_curves(dropped).caption

@@ -23,6 +23,7 @@ from capray.report.prose.headline import (
 from capray.report.prose.headline_cells import (
     NOT_MEASURED,
     describe_figure,
+    explain_terms,
     format_loss_in_figure,
     format_stale_reads,
     format_verdict,
@@ -72,12 +73,13 @@ def draw_headline_bars(
     titled: bool = False,
     clicks: bool = True,
     real: PartitionSummary | None = None,
+    explains_terms: bool = True,
 ) -> str:
     """Return the figure as SVG.
 
     `titled` adds the headline, for a picture that is used alone. With `clicks`, a click on a row in
     the report shows one of its trials. `real` summarizes trials of the same configurations on real
-    servers, which become markers.
+    servers, which become markers. A page that explains the terms itself turns off `explains_terms`.
     """
     figure = BarsDrawing(cut, WIDE if wide else NARROW, colours, real)
     if titled:
@@ -99,7 +101,7 @@ def draw_headline_bars(
                 )
                 tooltip = f"{configuration.name}{label}, second by second"
                 figure.make_button(first, top, tooltip, store=configuration.name)
-    figure.draw_caption()
+    figure.draw_caption(explains_terms)
     figure.parts.insert(0, f'<rect width="100%" height="100%" fill="{colours["paper"]}"/>')
     return figure.svg(TITLE)
 
@@ -208,10 +210,11 @@ class BarsDrawing(Drawing):
         self._write_lines(notes, 11.5, "faint")
         self.y += 6 if notes or not self.is_wide else 0
 
-    def draw_caption(self) -> None:
+    def draw_caption(self, explains_terms: bool) -> None:
         """State the conditions, and what the numbers and markers stand for."""
-        has_trials = any(map(self._shows_trials, self.cut.stores))
-        sentences = list(describe_figure(self.cut, bool(self.real), has_trials))
+        sentences = list(describe_figure(self.cut, bool(self.real)))
+        if explains_terms:
+            sentences += explain_terms(self.cut)
         if not self.in_page:  # A page has these sentences beside the figure.
             sentences += [self.cut.never_worked.finding, *self.cut.hidden.findings]
             sentences.append(self.cut.hidden.counts)
