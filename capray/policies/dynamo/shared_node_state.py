@@ -94,6 +94,7 @@ class Server(Replica):
         order = vector_clock.version_sort_key(version)
         if self.settings.client == "last-write-wins":
             # Timestamps order siblings. A write from a slow clock still replaces its ancestors, so
-            # the latest timestamp in its vector clock takes the place of its own.
+            # the latest timestamp in its vector clock takes the place of its own. A sibling with a
+            # timestamp between those two wins, but is ordered earlier: no order fits such a cycle.
             order = (max([stamp for _, _, stamp in version[0]]), *order)
         return order

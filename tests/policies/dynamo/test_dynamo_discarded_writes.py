@@ -36,3 +36,24 @@ def test_a_write_from_a_slow_clock_overwrites_the_versions_that_it_has_seen():
     assert metrics["linearizable"] == "valid"
     assert metrics["stale_reads_ordered"] == 0
     assert metrics["discarded_writes"] == 0
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_stand_in_whose_clock_is_set_back_still_overwrites_its_own_write(restarts):
+    # Nodes 3 and 4 stand in twice for the replicas of k0, and hand off the first write in between.
+    faults = [{"shape": "0,1,2|3,4", "at": at, "for": "8s"} for at in ("1s", "31s")]
+    faults.append({"kind": "skew", "nodes": [3], "offset": "60s", "at": "1s", "for": "8s"})
+    if restarts:
+        faults.append({"kind": "crash-process", "nodes": [3], "at": "25s", "for": "1s"})
+    steps = {"2s": None, "6s": "old", "32s": None, "36s": "new", "59s": None}
+    requests = [
+        {"at": at, "node": 3, "f": "write" if value else "read", "key": "k0", "value": value}
+        for at, value in steps.items()
+    ]
+    settings = {"client": "last-write-wins", "partitioner": "key_number"}
+    scenario = {**SCENARIO, "settings": settings, "faults": faults, "duration": "60s"}
+    record = capray.simulate({**scenario, "requests": requests, "workload": {"rate": 0}})
+    assert [op.type for op in record.history if op.f == "write"] == ["ok", "ok"]
+    assert [op.result for op in record.history if op.invoke == 59_000_000] == ["new"]
+    metrics = capray.measure(record)
+    assert metrics["stale_reads_ordered_after"] == 0
