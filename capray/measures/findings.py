@@ -42,12 +42,33 @@ class Findings(NamedTuple):
         return next(iter(self.anomalies), None)
 
 
+class RemembersFindings:
+    """The base class of a read-only row, which `findings_of` then needs to judge only once.
+
+    A report asks for the findings of every trial again for each choice in its menus.
+    """
+
+    __slots__ = ("known_findings",)
+
+    def __init__(self) -> None:
+        """Create a row that has not been judged yet."""
+        self.known_findings: Findings | None = None
+
+
 def findings_of(row: Metrics) -> Findings:
     """Return the anomalies of a trial, and the checks that could not be made.
 
     >>> findings_of({"anomalies": 15, "money_lost": 164, "conflicts": 2}).worst.name
     'MONEY'
     """
+    if not isinstance(row, RemembersFindings):
+        return _judge(row)
+    if row.known_findings is None:
+        row.known_findings = _judge(row)
+    return row.known_findings
+
+
+def _judge(row: Metrics) -> Findings:
     anomalies: dict[Anomaly, tuple[str, ...]] = {}
     for column, kind in _anomaly_columns(tuple(row)):
         if row[column] and _is_finding(row, column, kind):
@@ -57,7 +78,15 @@ def findings_of(row: Metrics) -> Findings:
         Anomaly.NOT_LINEARIZABLE: is_linearizable(row),
     }
     unchecked = (kind for kind in is_checked if not is_checked[kind] and kind not in anomalies)
-    return Findings(anomalies, tuple(unchecked))
+    return _shared_findings(tuple(anomalies.items()), tuple(unchecked))
+
+
+@lru_cache(maxsize=1024)
+def _shared_findings(
+    anomalies: tuple[tuple[Anomaly, tuple[str, ...]], ...], unchecked: tuple[Anomaly, ...]
+) -> Findings:
+    """Return one object for all trials with equal findings, to save memory in a large result."""
+    return Findings(dict(anomalies), unchecked)
 
 
 def is_linearizable(row: Metrics) -> bool:

@@ -2,11 +2,14 @@
 
 import json
 from pathlib import Path
+from unittest.mock import Mock
 
 import numpy as np
 import pytest
 
 from capray.errors import InputError
+from capray.measures import findings
+from capray.measures.definition import Anomaly
 from capray.report.pages import sweep_page
 from capray.sweep.results import Results
 from capray.sweep.storage.compact_rows import CompactRow, column_names, compact_row
@@ -111,3 +114,15 @@ def test_a_stored_row_reads_back_as_if_the_json_module_had_written_it(tmp_path, 
         append_row(file.fileno(), row)
     stored = json.loads((tmp_path / "trials.jsonl").read_text("ascii"))
     assert json.dumps(stored) == json.dumps(row, sort_keys=True)
+
+
+def test_a_row_is_judged_once_and_a_changed_copy_is_judged_again(monkeypatch):
+    rows = STORED.ordered().load(lambda _: ["seed"])
+    expected = [findings.findings_of(dict(row)) for row in STORED.ordered()]
+    judge = Mock(wraps=findings._judge)
+    monkeypatch.setattr(findings, "_judge", judge)
+    assert [findings.findings_of(row) for row in rows * 2] == expected * 2
+    assert judge.call_count == len(rows)
+
+    harmless = next(row for row in rows if not findings.findings_of(row).anomalies)
+    assert findings.findings_of(harmless | {"lost_writes": 1}).worst is Anomaly.LOST_WRITES

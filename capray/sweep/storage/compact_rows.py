@@ -16,6 +16,7 @@ from itertools import chain
 from pathlib import Path
 from typing import Any, cast
 
+from capray.measures.findings import RemembersFindings
 from capray.plain_data import Row
 from capray.sweep.storage.trial_lines import changed_file_error, stream_rows
 
@@ -47,7 +48,7 @@ def _extend_layout(layout: _Layout, added: Names) -> _Layout:
     return extended
 
 
-class CompactRow(Mapping[str, Any]):
+class CompactRow(RemembersFindings, Mapping[str, Any]):
     """A read-only result row. `row | {...}` returns a compact copy with further or other values.
 
     The class does not inherit from `dict`, because code written in C reads a dictionary's entries
@@ -60,6 +61,7 @@ class CompactRow(Mapping[str, Any]):
         self, layout: _Layout, values: tuple[Any, ...], line: tuple[Path, int] | None = None
     ) -> None:
         """Create a row. If some columns are not loaded, `line` gives its file and byte offset."""
+        super().__init__()
         self._layout = layout
         self._values = values
         self._line = line
