@@ -33,6 +33,7 @@ from capray.report.curve_points import PointSummary, summarize_point
 from capray.report.figures.interactive.style import DASHES, MARKERS, LineStyle
 from capray.report.metric_titles import title_of
 from capray.report.plot_series import LINE_NAME, ZONES, Estimate, merge_names_across_sizes
+from capray.report.prose.absent_anomalies import describe_absent_anomaly
 from capray.report.prose.curves_caption import (
     describe_curves,
     describe_missing_values,
@@ -279,7 +280,7 @@ def build_curves(
     if not series and not labels:
         axes = _without_lone_points(lines, axes)
     axes = axes[:MOST_ROWS]
-    drawn = [row for axis in axes for row in axis.rows]
+    drawn = list({id(row): row for axis in axes for row in axis.rows}.values())  # Axes can cross.
     shown, drawn_points = set(map(line_label, drawn)), set(map(point_of, drawn))
     omitted = [row for row in rows if point_of(row) not in drawn_points]
     columns = [[build_panel(axis, metric, statistic) for axis in axes] for metric in metrics]
@@ -287,8 +288,9 @@ def build_curves(
     columns = [in_fitting_unit(own) for own in columns if any(map(_has_trials, own))]
     notes = describe_omitted_points(omitted, shown)
     if not metrics:
-        notes += [_describe_absence(own[0].metric) for own in columns if _is_harmless(own)]
-        columns = [own for own in columns if not _is_harmless(own)]
+        absent = (own[0].metric.column for own in columns if _shows_no_anomaly(own))
+        notes += [describe_absent_anomaly(drawn, column) for column in absent]
+        columns = [own for own in columns if not _shows_no_anomaly(own)]
     if not metrics and _mixes_even_and_uneven_splits(axes):
         notes.append("Availability covers all clients, because an even split has no minority.")
     notes += _describe_waiting_for_heal(chain(*columns))
@@ -297,7 +299,7 @@ def build_curves(
     caption = caption.extended(notes)
     if not metrics or any(metric.is_loss for metric in metrics):
         is_in_panel = any(own[0].metric.is_loss for own in columns)
-        caption = caption.extended(_describe_overwriting(lines, drawn), is_folded=is_in_panel)
+        caption = caption.extended(describe_overwriting(lines, drawn), is_folded=is_in_panel)
     if overlay is None:
         overlay = bool(metrics or by) and len(shown) <= MOST_OVERLAID
     if overlay and not series:
@@ -321,12 +323,6 @@ def build_curves(
     )
 
 
-def _describe_absence(anomaly: Metric) -> str:
-    if anomaly.is_loss:
-        return "No plotted trial lost an acknowledged write."
-    return "No plotted trial had a stale read."
-
-
 def _describe_waiting_for_heal(panels: Iterable[Panel]) -> list[str]:
     """Say by how much the requests that succeeded after the heal raise a plotted availability."""
     rises = [0.0]
@@ -340,12 +336,12 @@ def _describe_waiting_for_heal(panels: Iterable[Panel]) -> list[str]:
     return [f"{cause} raise the availability by up to {100 * max(rises):.0f} percentage points."]
 
 
-def _describe_overwriting(lines: Sequence[CurveLine], rows: Sequence[Row]) -> list[str]:
+def describe_overwriting(lines: Sequence[CurveLine], rows: Sequence[Row]) -> list[str]:
     """Name the configurations that discarded writes which do not count as lost."""
     # In a linearizable trial, no client can tell a discarded write from an ordinary overwrite.
     suspect = (row for row in rows if row.get("linearizable") != "valid")
     labels = {line_label(row) for row in suspect if overwrites_conflicting_writes(row)}
-    names = [bracket_qualifier(line.name) for line in lines if line.label in labels]
+    names = list(dict.fromkeys(bracket_qualifier(it.name) for it in lines if it.label in labels))
     if not names:
         return []
     return [f"{join_names(names)} overwrote conflicting writes, which do not count as lost."]
@@ -461,8 +457,8 @@ def _has_trials(panel: Panel) -> bool:
     return bool(panel.points or panel.censored)
 
 
-def _is_harmless(panels: Sequence[Panel]) -> bool:
-    """Return whether the panels show a kind of anomaly that no trial had."""
+def _shows_no_anomaly(panels: Sequence[Panel]) -> bool:
+    """Return whether the panels measure an anomaly, and all their values are zero."""
     is_zero = all(panel.is_zero(label) for panel in panels for label in panel.axis.trials)
     return panels[0].metric.is_anomaly and is_zero
 

@@ -25,6 +25,7 @@ from capray.report.curves import (
     build_lines,
     build_panel,
     default_plotted_metrics,
+    describe_overwriting,
     has_medians,
     in_fitting_unit,
     metric_for,
@@ -37,6 +38,7 @@ from capray.report.figures.static.plot_frame import MARGIN, Pen, PlotArea, draw_
 from capray.report.pages.html import collapsible_section, page_text
 from capray.report.pages.sweep_page import add_display_names, variants_of
 from capray.report.plot_series import normalize_rows, sort_rows
+from capray.report.prose.absent_anomalies import describe_absent_anomaly
 from capray.report.prose.comparison import NarratedComparison
 from capray.report.prose.curves_caption import describe_curves
 from capray.report.summary_by_database import default_size_and_duration
@@ -48,7 +50,6 @@ from capray.theme import DARK, LIGHT
 
 WIDTH = 240  # pixels of a panel
 AREA = PlotArea(left=56, top=44, width=174, height=112)
-ZERO_NOTE = " Stale reads and lost writes have no panels if both results have none."
 MOST_ACROSS = 5  # panels in a row of a picture
 
 
@@ -228,12 +229,14 @@ def _draw_overlay(
     samples = _both_lines(CurveLine("", "", LineStyle(GREY, "circle", "")), names)
     legend = [(line.name, Pen(line.style)) for line in samples] + trial_legend(panels, GREY)
     columns = [metric.column for metric in metrics]
-    caption = " ".join(
-        describe_curves([axis], NO_MANIFEST, columns, has_medians(panels)).standalone
-    )
-    return _Overlay(
-        axis, rows, legend, caption + (ZERO_NOTE if len(panels) < len(measured) else "")
-    )
+    caption = describe_curves([axis], NO_MANIFEST, columns, has_medians(panels))
+    shown = {panel.metric for panel in panels}
+    absent = (panel.metric.column for panel in measured if panel.metric not in shown)
+    notes = list(dict.fromkeys(describe_absent_anomaly(axis.rows, column) for column in absent))
+    if any(metric.is_loss for metric in metrics):
+        named = [line._replace(name=own.name) for own, both in lines.items() for line in both]
+        notes += describe_overwriting(named, axis.rows)
+    return _Overlay(axis, rows, legend, " ".join([*caption.standalone, *notes]))
 
 
 def _draw_panel(
