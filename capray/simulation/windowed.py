@@ -129,7 +129,11 @@ class HostedNode:
                 # The arrivals are sorted, so merging them with the queue is cheaper than pushing
                 # them, of which a predicted window has hundreds.
                 while queue and queue[0] < arrival:
-                    node.handle(pop(queue))
+                    event = pop(queue)
+                    if event[2] == TIMER:  # This saves a call for most of the node's own events.
+                        node.handle_timer(event[0], event)
+                    else:
+                        node.handle(event)
                 node.handle(arrival)
         while queue:
             due: int = queue[0][0]

@@ -137,6 +137,8 @@ class NetworkActor(InteractiveTrial):
         self.ray_calls = ray_calls
         self.source_digest = source_digest or loaded_source_digest()
         self.machine = current_ray_node_id()
+        # Ray inspects and exports the class anew for each call of `ray.remote`, which is slow.
+        self.node_actor_class: Any = ray.remote(NodeActor)
         self.node_actors: list[Any] = []
         self.starts: Counter[int] = Counter()  # How often each node actor was started.
         self.process_id_calls: dict[int, ray.ObjectRef[int]] = {}  # By the node actor's index.
@@ -220,7 +222,7 @@ class NetworkActor(InteractiveTrial):
         name = self.title.replace("{}", name)
         options: dict[str, Any] = {"name": name} if self.title else {}
         options |= node_actor_options(self.placement, index)
-        actor: Any = ray.remote(NodeActor).options(num_cpus=0, **options).remote(name)
+        actor = self.node_actor_class.options(num_cpus=0, **options).remote(name)
         # The id is requested now, because an actor that serves a socket accepts no other call.
         self.process_id_calls[index] = actor.process_id.remote()
         return actor

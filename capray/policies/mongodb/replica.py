@@ -355,10 +355,10 @@ class MongoDB(Replica):
         Only an entry of the current term can become the commit point. Entries of earlier terms are
         committed along with it.
         """
-        reported = [self.progress(), *(peer.progress for peer in self.election.voters)]
+        reported = [self.progress(), *[peer.progress for peer in self.election.voters]]
         by_journal = self.settings.write_concern_majority_journal_default
         positions = sorted(
-            progress.durable if by_journal else progress.written for progress in reported
+            [progress.durable if by_journal else progress.written for progress in reported]
         )
         if (majority_position := positions[-self.write_majority])[0] == self.term:
             self.committed = max(self.committed, majority_position)
