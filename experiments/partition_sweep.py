@@ -27,6 +27,12 @@ import capray
 # The report prints these notes on each configuration. A copy of the script works without the file.
 NOTES_FILE = Path(__file__).with_name("partition_sweep_notes.toml")
 NOTES = tomllib.loads(NOTES_FILE.read_text("utf-8")) if NOTES_FILE.exists() else {}
+# The summary says what these examples of the CAP theorem did, and `--policy ca,cp,ap` selects them.
+EXAMPLES = {
+    "rdbms, server in minority": "CA",
+    "zookeeper, leader in minority": "CP",
+    "cassandra ONE, RF n": "AP",
+}
 
 
 def configuration(
@@ -38,8 +44,15 @@ def configuration(
     `name`.
     """
     note = "Theory: {theory} As built: {as_built}".format(**NOTES[label]) if label in NOTES else ""
+    about = {"cap": EXAMPLES[label]} if label in EXAMPLES else {}
     return capray.Variant(
-        label=label, name=name, policy=policy, shape=shape, settings=settings, note=note
+        label=label,
+        name=name,
+        policy=policy,
+        shape=shape,
+        settings=settings,
+        note=note,
+        about=about,
     )
 
 

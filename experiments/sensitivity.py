@@ -55,7 +55,7 @@ def build_sweep(options: Namespace) -> capray.Sweep:
     is_short = options.scale == "ci"
     by_label = {variant.label: variant for variant in SET_UPS}
     variants = [
-        replace(by_label[label], label=f"{name}: {change}", name="", note="", **fields)
+        replace(by_label[label], label=f"{name}: {change}", name="", note="", about={}, **fields)
         for label, name in DATABASES.items()
         if not is_short or label == "mysql, semisync"
         for change, fields in CHANGES.items()
