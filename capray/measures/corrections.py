@@ -6,19 +6,40 @@ of a released version, add an entry with the next revision number to `CORRECTION
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from typing import NamedTuple
+from collections.abc import Callable, Iterable, Sequence
+from typing import Any, NamedTuple, Protocol
 
 from capray.measures.measure import current_name, definition_of
+from capray.scenario.fault_kinds import kind_named
 from capray.vocabulary import metric_names
 
 
+class ScenarioFaults(Protocol):
+    """The part of a `Scenario` that corrections read, because this layer cannot import the class."""
+
+    @property
+    def faults(self) -> Sequence[Any]: ...
+
+
 class Correction(NamedTuple):
-    """One correction: its revision, the metrics whose values it can change, and today's rule."""
+    """One correction of metrics.
+
+    Attributes:
+        revision: The first revision that has the correction.
+        metrics: The metrics whose values can change.
+        rule: A sentence that says how the metrics are computed now.
+        applies: A function that says whether the correction can change a scenario's results.
+    """
 
     revision: int
     metrics: tuple[str, ...]
     rule: str
+    applies: Callable[[ScenarioFaults], bool] = lambda _: True
+
+
+def _can_move_replicas(scenario: ScenarioFaults) -> bool:
+    kinds = (kind_named(fault.kind) for fault in scenario.faults)
+    return any(kind.changes_members and not kind.erases_disk for kind in kinds)
 
 
 CORRECTIONS = (
@@ -139,10 +160,22 @@ CORRECTIONS = (
         ("unsettled",),
         "A standby that needs removed WAL is no longer blamed on use_pg_rewind.",
     ),
+    Correction(
+        6,
+        ("gap", "lost_write_time"),
+        "Keys now form one shard only if they had the same replicas throughout the trial.",
+        _can_move_replicas,
+    ),
+    Correction(
+        6,
+        ("allowed_availability", "allowed_worst_node"),
+        "The bound is now unknown if a membership change moves replicas.",
+        _can_move_replicas,
+    ),
 )
 REVISION = max(correction.revision for correction in CORRECTIONS)
 # For a revision, the latest `since` date of the metrics that all its results could have.
-NEWEST_METRICS = {3: "2026-12-29", 5: "2026-12-31"}
+NEWEST_METRICS = {3: "2026-12-29", 5: "2026-12-31", 6: "2026-12-31"}
 
 
 def is_known_at_revision(column: str, revision: int) -> bool:
@@ -152,14 +185,31 @@ def is_known_at_revision(column: str, revision: int) -> bool:
     return bool(dates and definition and definition.since <= max(dates))
 
 
-def describe_corrections(since_revision: int, columns: Iterable[str]) -> list[str]:
-    """Return one line for each correction after `since_revision` that concerns any of `columns`."""
+def corrections_since(
+    revision: int, scenarios: Sequence[ScenarioFaults] | None = None
+) -> list[Correction]:
+    """Return the corrections after `revision` that apply to any of `scenarios`.
+
+    If the scenarios are unknown (None), every later correction may apply.
+    """
+    return [
+        correction
+        for correction in CORRECTIONS
+        if correction.revision > revision
+        and (scenarios is None or any(map(correction.applies, scenarios)))
+    ]
+
+
+def describe_corrections(
+    since_revision: int, columns: Iterable[str], scenarios: Sequence[ScenarioFaults] | None = None
+) -> list[str]:
+    """Return one line for each correction of `corrections_since` that concerns any of `columns`."""
     definitions = (definition_of(current_name(column)) for column in set(columns))
     present = {definition.measure for definition in definitions if definition is not None}
     lines = []
-    for correction in CORRECTIONS:
+    for correction in corrections_since(since_revision, scenarios):
         names = [it for name in correction.metrics if name in present for it in metric_names(name)]
-        if names and correction.revision > since_revision:
+        if names:
             subject = f"{', '.join(names)} {'was' if len(names) == 1 else 'were'}"
             lines.append(f"{subject} corrected after these results were stored. {correction.rule}")
     return lines

@@ -287,7 +287,7 @@ class Record(msgspec.Struct, kw_only=True):
         faults: The faults as they occurred.
         versions: The effect of each write on each replica, or None if that is unknown, as for a
             real database.
-        placement: The nodes that hold a replica of each key.
+        placement: The nodes that hold a replica of each key at the end of the trial.
         counters: The trial's counters, such as the number of messages.
         end: The time at which the trial ended.
         trace: The messages in the time window that the scenario asked to trace.
@@ -306,6 +306,8 @@ class Record(msgspec.Struct, kw_only=True):
             need an operator. Stories and trials on real servers do not record this.
         local_datacenters: The nodes of each data centre, for each kind of request (`read` or
             `write`) whose consistency level confines it to the client's data centre.
+        other_placements: The placements besides the final one that membership changes left or
+            prepared. They include the pending replicas of a change that failed.
 
     >>> trial = {"policy": "abd", "nodes": 3, "duration": "2s"}
     >>> record = simulate(trial, seed=1)
@@ -334,6 +336,7 @@ class Record(msgspec.Struct, kw_only=True):
     extension_us: int = 0
     unsettled: list[Unsettled] = []
     local_datacenters: dict[str, tuple[tuple[int, ...], ...]] = {}
+    other_placements: list[dict[str, tuple[int, ...]]] = []
 
     @property
     def scheduled_faults(self) -> list[FaultWindow]:
