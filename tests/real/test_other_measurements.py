@@ -9,7 +9,7 @@ from capray.measures.measure import measure
 from capray.real.comparison import SIMULATED_SEEDS
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
-from capray.studies.framework.real_comparison import judge_measurement
+from capray.studies.framework.real_comparison import is_in_simulated_range
 from capray.studies.framework.real_measurements import parse_measurements
 
 STORED = parse_measurements((ROOT / "tests/data/other_measurements.toml").read_text())
@@ -24,5 +24,7 @@ def value_of(row, metric):
 def test_a_real_value_agrees_unless_the_file_gives_the_cause_of_its_difference(real):
     rows = [measure(simulate(from_dict(real.scenario), seed)) for seed in range(SIMULATED_SEEDS)]
     for metric, value in real.values.items():
-        agrees = judge_measurement(STORED, real, metric, [value_of(row, metric) for row in rows])
+        agrees = is_in_simulated_range(
+            STORED, real, metric, [value_of(row, metric) for row in rows]
+        )
         assert agrees or value.cause, metric

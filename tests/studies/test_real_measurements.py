@@ -6,8 +6,8 @@ import pytest
 
 from capray.studies.framework.measured_vs_published import answers_table, print_answers
 from capray.studies.framework.real_comparison import (
+    ENOUGH_TRIALS,
     compare_measurement,
-    count_agreement,
     describe_real_agreement,
 )
 from capray.studies.framework.real_measurements import parse_measurements
@@ -38,8 +38,8 @@ values.p50 = { median = 4 }
 STORED = parse_measurements(TEXT)
 
 
-def compare(metric, simulated):
-    return compare_measurement(STORED, STORED.named("partition"), metric, simulated)
+def compare(metric, simulated, repeats=ENOUGH_TRIALS):
+    return compare_measurement(STORED, STORED.named("partition"), metric, simulated * repeats)
 
 
 @pytest.mark.parametrize(
@@ -63,8 +63,16 @@ def test_agreement_depends_on_the_metrics_kind_and_stored_precision(metric, simu
 
 def test_an_unknown_verdict_is_counted_but_a_metric_that_is_not_judged_is_not():
     answers = [compare(*case) for case in (("lost", [1]), ("lost", [None]), ("p50", [4]))]
-    assert count_agreement(answers) == (1, 0, 1)
-    assert "For 1 of them, no simulated trial has a value" in describe_real_agreement(answers)
+    assert "matches 1 of 2 values" in describe_real_agreement(answers)
+    assert "undecided for 1, because no simulated trial" in describe_real_agreement(answers)
+
+
+def test_too_few_trials_leave_a_difference_undecided_and_do_not_make_it_an_agreement():
+    answers = [compare("lost", [lost], ENOUGH_TRIALS - 1) for lost in (1, 9)]
+    assert [answer.within for answer in answers] == [True, None]
+    assert "matches 1 of 2 values" in describe_real_agreement(answers)
+    assert "undecided for 1, because this run has too few" in describe_real_agreement(answers)
+    assert "undecided against our real servers: 1" in answers_table(answers)
 
 
 def test_a_cause_is_shown_only_for_values_that_differ():

@@ -1,6 +1,8 @@
 """Compare stored measurements of real servers with simulated trials, as the answers of a study.
 
 Every verdict comes from `judge_agreement`, which also judges the trials of `--engine real`.
+That rule asks whether a real value lies in the range of the trials. More trials can only widen the
+range, so an agreement holds with any number of trials, but a difference needs `ENOUGH_TRIALS`.
 """
 
 from __future__ import annotations
@@ -15,14 +17,20 @@ from capray.plain_data import Row
 from capray.real.agreement import NEVER, judge_agreement
 from capray.record.record import Record
 from capray.studies.framework.measured_vs_published import (
+    REAL_SERVERS,
     Answer,
     answer_from_summary,
     clamp_summary_interval,
+    describe_agreement,
 )
 from capray.studies.framework.real_measurements import Measurement, MeasurementFile
 from capray.sweep.stats import summarize
 
 NEVER_TEXT = "never"  # JSON has no infinity, so an answer holds this text in place of NEVER.
+# Even with a perfect model, a real run falls outside the range of n trials with probability
+# 2 / (n + 1). That is 67% for 2 trials, and 12% for the 16 with which the models were validated.
+ENOUGH_TRIALS = 16
+TOO_FEW_TRIALS = f"this run has too few trials to show a difference (use --seeds {ENOUGH_TRIALS})"
 
 
 def recovery_with_idle_time(record: Record) -> Row:
@@ -55,10 +63,10 @@ def value_as_measured(row: Row, column: str) -> Any:
 Values = Sequence[float | None]  # One value for each simulated trial.
 
 
-def judge_measurement(
+def is_in_simulated_range(
     stored: MeasurementFile, measurement: Measurement, metric: str, simulated: Values
 ) -> bool | None:
-    """Return whether a real median agrees with the trials, or None if that is unknown or not judged."""
+    """Return whether a real median lies in the trials' range, or None if unknown or not judged."""
     definition = stored.metrics[metric]
     if not definition.is_judged:
         return None
@@ -66,6 +74,20 @@ def judge_measurement(
         simulated = [NEVER if value is None else value for value in simulated]
     real, precision = measurement.values[metric].median, stored.precision_of(measurement, metric)
     return judge_agreement(real, simulated, precision, is_loss=definition.is_loss).agrees
+
+
+def judge_measurement(
+    stored: MeasurementFile, measurement: Measurement, metric: str, simulated: Values
+) -> bool | None:
+    """Return whether a real median agrees with the trials, or None if undecided or not judged."""
+    return compare_measurement(stored, measurement, metric, simulated).within
+
+
+def require_enough_trials(answer: Answer, trials: int) -> Answer:
+    """Return the answer, but leave a difference undecided if it rests on too few trials."""
+    if answer.within is False and trials < ENOUGH_TRIALS:
+        return replace(answer, within=None, undecided_because=TOO_FEW_TRIALS)
+    return answer
 
 
 def summarize_trials(
@@ -96,7 +118,7 @@ def compare_measurement(
     """
     answer = summarize_trials(stored, metric, simulated, place or measurement.name, **about)
     real, source = measurement.values[metric], stored.sources[measurement.source]
-    within = judge_measurement(stored, measurement, metric, simulated)
+    within = is_in_simulated_range(stored, measurement, metric, simulated)
     details = {
         "why": stored.causes.get(real.cause) if within is False else None,
         "measurement": measurement.title or measurement.name,
@@ -106,7 +128,16 @@ def compare_measurement(
         "is_judged": stored.metrics[metric].is_judged,
     }
     published = NEVER_TEXT if real.median == NEVER else real.median
-    return replace(answer, published=published, within=within, about=answer.about | details)
+    answer = replace(
+        answer,
+        published=published,
+        within=within,
+        expected_from=REAL_SERVERS,
+        about=answer.about | details,
+    )
+    if within is None and details["is_judged"]:
+        return replace(answer, undecided_because="no simulated trial has a value")
+    return require_enough_trials(answer, len(simulated))
 
 
 def select_judged(answers: Iterable[Answer]) -> list[Answer]:
@@ -114,19 +145,7 @@ def select_judged(answers: Iterable[Answer]) -> list[Answer]:
     return [answer for answer in answers if answer.about.get("is_judged")]
 
 
-def count_agreement(answers: Iterable[Answer]) -> tuple[int, int, int]:
-    """Return how many real values agree, differ and have an unknown verdict."""
-    verdicts = [answer.within for answer in select_judged(answers)]
-    return verdicts.count(True), verdicts.count(False), verdicts.count(None)
-
-
 def describe_real_agreement(answers: Iterable[Answer]) -> str:
-    """Return an HTML sentence with the counts of `count_agreement`, or "" without real values."""
-    agree, differ, unknown = counts = count_agreement(answers)
-    if not any(counts):
-        return ""
-    undecided = f" For {unknown} of them, no simulated trial has a value." if unknown else ""
-    return (
-        f"Of {sum(counts)} values measured on real servers, the simulation agrees with "
-        f"<b>{agree}</b> and differs from <b>{differ}</b>.{undecided}"
-    )
+    """Return the sentences that count the verdicts on real values, or "" if there are none."""
+    judged = select_judged(answers)
+    return describe_agreement(judged) if judged else ""

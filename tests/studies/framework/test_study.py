@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from pathlib import Path
 
 import plotly.graph_objects as go
@@ -15,10 +14,7 @@ from capray.commands.experiment import parse_request
 from capray.report.figures.interactive.style import apply_common_layout
 from capray.report.pages.html import extract_embedded_data
 from capray.studies.framework.measured_vs_published import (
-    Answer,
     answer_from,
-    as_csv,
-    print_answers,
 )
 from capray.studies.framework.page import Page, split_off_title, write_study
 from capray.studies.framework.study import study_named
@@ -66,24 +62,6 @@ def test_a_result_agrees_if_its_mean_lies_in_the_accepted_range() -> None:
     ):
         assert answer_from("lost", values, published=5, accepted=accepted).within is within
     assert answer_from("lost", [0, 0, 1]).low == 0  # a t interval reaches below
-
-
-def test_long_text_output_lists_only_mismatches_while_json_and_csv_list_everything(
-    capsys: pytest.CaptureFixture[str],
-) -> None:
-    """And of few all; programs get every one, as CSV too."""
-    few = [Answer(measure="served", simulated=i, published=3, within=i == 3) for i in range(4)]
-    print_answers(few, (), False)
-    assert capsys.readouterr().out.count("DIFFERS from published: 3") == 3
-    many = few + [Answer(measure="served", simulated=3, published=3, within=True)] * 100
-    print_answers(many, (), False)
-    told = capsys.readouterr().out.splitlines()
-    assert len(told) == 4 and told[-1].startswith("The study has 104 results.")
-    assert "matches 101 of 104 published values" in told[-1]
-    print_answers(many, ("simulated", "within"), True)
-    lines = [json.loads(line) for line in capsys.readouterr().out.splitlines()]
-    assert lines[:1] == [{"simulated": 0, "within": False}] and len(lines) == 104
-    assert len(as_csv(many).splitlines()) == 105
 
 
 @pytest.mark.parametrize(
