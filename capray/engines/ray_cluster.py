@@ -34,11 +34,8 @@ from capray.engines.ray_internals import (
     omit_unused_ray_processes,
     require_ray_node_on_this_machine,
 )
-from capray.engines.worker_code import (
-    JOB_CONFIG_VARIABLE,
-    runtime_env_of_job,
-    runtime_env_with_capray,
-)
+from capray.engines.ray_job import JOB_CONFIG_VARIABLE, runtime_env_of_job
+from capray.engines.worker_code import runtime_env_with_capray
 from capray.errors import InputError, describe_error, invalid_value, print_note, warn_input
 from capray.this_machine import has_posix_shell, usable_cpus
 

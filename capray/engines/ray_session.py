@@ -6,7 +6,7 @@ This module imports Ray only when it connects, because the import takes about a 
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Generator, Iterable, Iterator
+from collections.abc import Callable, Generator, Iterable, Iterator, Sized
 from weakref import WeakSet
 
 from capray.engines.cross_check import PredictionStore
@@ -33,6 +33,8 @@ class RaySession:
         self.show_status = show_status
         self.timed_out = False  # Whether Ray's start timed out, so that trials run locally.
         self.runs: WeakSet[Generator[JobResult, None, None]] = WeakSet()
+        self.stored_rows: Sized | None = None  # The trials that the caller has stored so far.
+        self.used_cluster = ""  # The address, once trials have gone to a running cluster.
 
     def follow_run(
         self, run: Generator[JobResult, None, None], sites: dict[int, Site]

@@ -8,8 +8,6 @@ trial. `worker_bootstrap.py` is the workers' side.
 
 from __future__ import annotations
 
-import json
-import os
 import shutil
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -22,6 +20,7 @@ from ray import cloudpickle
 
 from capray.engines import worker_bootstrap
 from capray.engines.pickle_by_value import discard_outdated_pickles
+from capray.engines.ray_job import runtime_env_of_job
 from capray.engines.sent_files import working_dir_with_user_files
 from capray.engines.worker_bootstrap import (
     call_if_code_matches,
@@ -33,16 +32,10 @@ from capray.errors import InputError
 
 # Compiled modules stay behind, because they fit only the driver's platform and C library.
 UNSENT_FILES = ("*.so", "*.pyd", "__pycache__", ".*")
-JOB_CONFIG_VARIABLE = "RAY_JOB_CONFIG_JSON_ENV_VAR"  # Ray sets this for the driver of a job.
 
 cloudpickle.register_pickle_by_value(worker_bootstrap)
 # By default, Ray must not retry a task, because the trial that killed it would run beside others.
 _verified_task = ray.remote(num_cpus=1, max_retries=0, name="capray")(call_if_code_matches)
-
-
-def runtime_env_of_job() -> dict[str, Any]:
-    """Return the runtime environment of the Ray job that runs this driver, or {} outside a job."""
-    return json.loads(os.environ.get(JOB_CONFIG_VARIABLE, "{}")).get("runtime_env") or {}
 
 
 @contextmanager

@@ -10,7 +10,7 @@ import ray
 
 from capray.engines import ray_cluster
 from capray.engines.ray_internals import CONSTANTS, SERVICES, UV_RUN_VARIABLE
-from capray.engines.worker_code import JOB_CONFIG_VARIABLE
+from capray.engines.ray_job import JOB_CONFIG_VARIABLE
 from capray.errors import InputError
 
 JOB_WITH_FILES = json.dumps({"runtime_env": {"working_dir": "gcs://files.zip"}})

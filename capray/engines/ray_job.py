@@ -1,0 +1,27 @@
+"""Tell whether this program runs as a Ray job, and what the job has uploaded, without importing Ray."""
+
+from __future__ import annotations
+
+import json
+import os
+from itertools import pairwise
+from pathlib import Path
+from typing import Any
+
+JOB_CONFIG_VARIABLE = "RAY_JOB_CONFIG_JSON_ENV_VAR"  # Ray sets this for the driver of a job.
+UPLOAD_FOLDERS = ("runtime_resources", "working_dir_files")  # These lie in Ray's session folder.
+
+
+def is_ray_job() -> bool:
+    """Return whether this program was submitted to a cluster as a Ray job."""
+    return JOB_CONFIG_VARIABLE in os.environ
+
+
+def runtime_env_of_job() -> dict[str, Any]:
+    """Return the runtime environment of the Ray job that runs this driver, or {} outside a job."""
+    return json.loads(os.environ.get(JOB_CONFIG_VARIABLE, "{}")).get("runtime_env") or {}
+
+
+def is_in_uploaded_folder(path: Path) -> bool:
+    """Return whether `path` lies in Ray's temporary copy of an uploaded working directory."""
+    return UPLOAD_FOLDERS in pairwise(path.resolve().parts)

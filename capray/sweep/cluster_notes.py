@@ -1,0 +1,37 @@
+"""Tell the user which Ray cluster a sweep has used, and where a Ray job has stored its results.
+
+Neither fact goes into the results, because users share those and an address can be private.
+"""
+
+from __future__ import annotations
+
+import socket
+from collections.abc import Iterator, Sized
+from contextlib import contextmanager
+from pathlib import Path
+
+from capray.engines.ray_job import is_in_uploaded_folder, is_ray_job
+from capray.engines.ray_session import RaySession
+from capray.errors import print_note, quote
+
+
+@contextmanager
+def report_cluster_use(session: RaySession | None, directory: Path, rows: Sized) -> Iterator[None]:
+    """Print the notes before and after a block that runs trials and stores them in `directory`.
+
+    `rows` grows with the stored trials, so that the error for a lost cluster can count them.
+    """
+    place = f"{quote(str(directory.resolve()))} on the machine {socket.gethostname()}"
+    if is_in_uploaded_folder(directory):
+        print_note(
+            f"The results go to {place}. That is Ray's temporary working directory, which Ray may "
+            "delete and which changes with every edit of your files. To keep the results and resume "
+            "from them, give --out an absolute path."
+        )
+    if session is not None:
+        session.stored_rows = rows
+    yield
+    if session is not None and session.used_cluster:
+        print_note(f"The trials ran on the Ray cluster at {session.used_cluster}.")
+    if is_ray_job():
+        print_note(f"The job's results are in {place}.")
