@@ -122,6 +122,12 @@ def page_text(
     )
 
 
+def figure_page_text(title: str, figure: str) -> str:
+    """Return a page on which the HTML of one figure fills the window's width."""
+    kind = "alone" if title else "alone untitled"
+    return page_text(title or "A figure", "", (), [f"<div class='{kind}'>{figure}</div>"])
+
+
 @cache
 def _library() -> str:
     return embed_compressed("packed-plotly", plotly_js())
