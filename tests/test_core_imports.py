@@ -9,7 +9,17 @@ from support.extended import extended
 from support.layers import PART_LAYERS
 
 CORE = {
-    *("replica", "policies", "clients", "scenario", "simulation", "engines", "sweep", "record"),
+    *(
+        "replica",
+        "policies",
+        "clients",
+        "scenario",
+        "simulation",
+        "engines",
+        "user_files",
+        "sweep",
+        "record",
+    ),
     *("checkers", "measures", "report", "rendering", "commands", "studies", "_compat"),
 }
 # The checkers need these tables of names, but none of the readers of files.

@@ -463,7 +463,7 @@ MOVED = {
     "capray.sweep.recorded": "capray.sweep.import_runs",
     "capray.sweep.replay": "capray.sweep.trial_replay",
     "capray.sweep.sides": "capray.sweep.partition_side_sizes",
-    "capray.sweep.sources": "capray.sweep.user_sources",
+    "capray.sweep.sources": "capray.user_files.user_sources",
     "capray.sweep.tables": "capray.sweep.export_tables",
     "capray.sweep.until": "capray.sweep.adaptive_seeds",
     "capray.tables": "capray.scenario.latency.inverse_cdf",

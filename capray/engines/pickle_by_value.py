@@ -20,12 +20,12 @@ from typing import Any, Final, get_type_hints
 
 import msgspec
 
-from capray.engines.sent_files import Delivery, current_delivery
-from capray.engines.user_files import is_user_module
 from capray.errors import InputError, print_note
 from capray.scenario.fault_kinds import KINDS
 from capray.scenario.faults import RECEIVED, load_user_fault_kind
 from capray.scenario.scenario import VALIDATED, Scenario
+from capray.user_files.module_files import is_user_module
+from capray.user_files.sent_files import Delivery, current_delivery
 
 STRUCT: Final = type(msgspec.Struct)
 FIELD: Final = {  # Maps each argument of `msgspec.field` to its attribute in a FieldInfo.

@@ -21,7 +21,6 @@ from ray import cloudpickle
 from capray.engines import worker_bootstrap
 from capray.engines.pickle_by_value import discard_outdated_pickles
 from capray.engines.ray_job import runtime_env_of_job
-from capray.engines.sent_files import working_dir_with_user_files
 from capray.engines.worker_bootstrap import (
     call_if_code_matches,
     find_problem,
@@ -29,6 +28,7 @@ from capray.engines.worker_bootstrap import (
     loaded_source_digest,
 )
 from capray.errors import InputError
+from capray.user_files.sent_files import working_dir_with_user_files
 
 # Compiled modules stay behind, because they fit only the driver's platform and C library.
 UNSENT_FILES = ("*.so", "*.pyd", "__pycache__", ".*")

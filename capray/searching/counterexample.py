@@ -53,7 +53,7 @@ from capray.searching.story_conversion import (
 )
 from capray.simulation.trial import Trial
 from capray.sweep.trial_replay import format_toml
-from capray.sweep.user_sources import MAIN_FILE, extract_definitions_from_main_script
+from capray.user_files.user_sources import MAIN_FILE, extract_definitions_from_main_script
 from capray.vocabulary import claim_name
 
 # The numbers of requests to keep from a race, and the seeds to try for each.

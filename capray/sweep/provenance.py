@@ -26,7 +26,7 @@ from capray.scenario.remote_clients import ClientGroup, library_of
 from capray.scenario.scenario import Scenario
 from capray.sweep.study_registry import import_study_module
 from capray.sweep.user_measures import load_user_measure
-from capray.sweep.user_sources import (
+from capray.user_files.user_sources import (
     DATA_PREFIX,
     MAIN_FILE,
     digest_sources,
@@ -94,7 +94,9 @@ def _describe_user_files(
     lacks_code = not code and any(it.__module__.partition(".")[0] != "capray" for it in definitions)
     if not code and not spec.get("files"):
         return {HAS_UNKNOWN_INPUTS: lacks_code}
-    from capray.sweep.shared_files import choose_shared_files  # Reading results does not need it.
+    from capray.user_files.shared_files import (
+        choose_shared_files,  # Reading results does not need it.
+    )
 
     # The function around a local definition may run the sweep and name its output.
     names = {it.__qualname__.rpartition("<locals>.")[2].partition(".")[0] for it in definitions}

@@ -12,7 +12,7 @@ from capray.sweep.grid import sweep_from_dict
 from capray.sweep.provenance import changed_sources, custom_policy_source_files
 from capray.sweep.results import Results
 from capray.sweep.run import run_sweep
-from capray.sweep.user_sources import code_digest
+from capray.user_files.user_sources import code_digest
 
 POLICY = """
 from capray.replica import Replica

@@ -382,7 +382,7 @@ RENAMED: dict[str, dict[str, str]] = {
         "numbers_of": "evaluate_user_measures",
         "with_own": "row_builder_with_user_measures",
     },
-    "capray.sweep.user_sources": {
+    "capray.user_files.user_sources": {
         "PLAIN": "IGNORED_TOKENS",
         "sources_from": "read_module_and_local_import_sources",
         "sources_of_main": "extract_definitions_from_main_script",

@@ -8,8 +8,8 @@ from capray.measures.corrections import CORRECTIONS
 from capray.measures.measure import definition_of
 from capray.sweep.provenance import HAS_UNKNOWN_INPUTS, METRICS_REVISION
 from capray.sweep.storage.manifest import SOURCES, Manifest
-from capray.sweep.user_sources import MAIN_FILE
 from capray.theme import join_names
+from capray.user_files.user_sources import MAIN_FILE
 
 MOST_NAMES = 6
 

@@ -13,11 +13,11 @@ from contextlib import suppress
 from importlib.util import decode_source
 from pathlib import Path
 
-from capray.engines.user_files import is_readable_file
-from capray.sweep.project_paths import ProjectPaths
 from capray.sweep.provenance import HAS_UNKNOWN_INPUTS, capray_source_digest, changed_sources
 from capray.sweep.storage.manifest import SOURCES, Manifest
-from capray.sweep.user_sources import Source, UncopiedFile, code_digest, digest_sources
+from capray.user_files.module_files import is_readable_file
+from capray.user_files.project_paths import ProjectPaths
+from capray.user_files.user_sources import Source, UncopiedFile, code_digest, digest_sources
 
 
 def find_changed_files(

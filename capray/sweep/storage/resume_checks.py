@@ -15,7 +15,7 @@ from capray.sweep.growth import describe_obstacle_to_growth
 from capray.sweep.storage.changed_files import find_changed_files
 from capray.sweep.storage.manifest import SOURCES, Manifest, read_manifest
 from capray.sweep.storage.trials_file import stored_file
-from capray.sweep.user_sources import MAIN_FILE
+from capray.user_files.user_sources import MAIN_FILE
 
 
 def describe_why_sweep_cannot_resume(directory: Path, manifest: Manifest) -> str:

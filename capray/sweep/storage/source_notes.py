@@ -8,10 +8,10 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from pathlib import Path
 
-from capray.engines.user_files import list_file_names
 from capray.errors import print_note
 from capray.sweep.storage.manifest import SOURCES, Manifest
-from capray.sweep.user_sources import MAIN_FILE, MOST_STORED_BYTES, UncopiedFile
+from capray.user_files.module_files import list_file_names
+from capray.user_files.user_sources import MAIN_FILE, MOST_STORED_BYTES, UncopiedFile
 
 _is_silent = ContextVar("is_silent", default=False)
 

@@ -11,7 +11,8 @@ import sys
 from collections.abc import Iterable
 from pathlib import Path
 
-from capray.engines.user_files import (
+from capray.errors import invalid_value
+from capray.user_files.module_files import (
     INSTALLED,
     PYTHON,
     find_package_files,
@@ -21,8 +22,7 @@ from capray.engines.user_files import (
     list_user_import_path,
     loaded_user_modules,
 )
-from capray.errors import invalid_value
-from capray.sweep.user_sources import MAIN_FILE
+from capray.user_files.user_sources import MAIN_FILE
 
 CAPRAY = Path(__file__).resolve().parents[1]
 

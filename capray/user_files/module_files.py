@@ -2,7 +2,7 @@
 
 A file's name is its path relative to the entry of Python's import path that holds it, such as
 `mydb/tuning.json`. The file has that name on a Ray worker (`sent_files.py`) and in the folder
-`sources/` of a results directory (`capray.sweep.user_sources`).
+`sources/` of a results directory (`capray.user_files.user_sources`).
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from pathlib import Path
 from types import ModuleType
 from typing import Final
 
-from capray.engines.git_status import select_ignored
+from capray.user_files.git_status import select_ignored
 
 # The names of the folders that hold installed packages.
 INSTALLED: Final = {"site-packages", "dist-packages"}

@@ -22,12 +22,16 @@ from tempfile import TemporaryDirectory
 from types import ModuleType
 from typing import Any, Final, NamedTuple
 
-from capray.engines.user_files import find_files_of_program, list_file_names, loaded_user_modules
 from capray.errors import print_note
+from capray.user_files.module_files import (
+    find_files_of_program,
+    list_file_names,
+    loaded_user_modules,
+)
 
 MOST_SENT_BYTES: Final = 50_000_000
 RECONNECT_REMEDY: Final = "Call ray.shutdown() before the sweep, so that capray connects again."
-# A sweep adds the files that its trials need, may need and write (`capray.sweep.shared_files`).
+# A sweep adds the files that its trials need, may need and write (`capray.user_files.shared_files`).
 FILES_READ_BY_TRIALS: Final[dict[str, Path]] = {}
 FILES_MATCHED_BY_STRINGS: Final[dict[str, Path]] = {}
 FILES_WRITTEN_BY_TRIALS: Final[set[Path]] = set()

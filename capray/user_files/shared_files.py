@@ -13,13 +13,13 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from capray.engines import sent_files
-from capray.engines.git_status import select_ignored, select_tracked
-from capray.engines.user_files import find_modules_on_import_path, iter_imported_module_names
-from capray.sweep.code_strings import find_names_of_dynamic_imports, parse_statements
-from capray.sweep.data_files import DataFiles, find_data_files
-from capray.sweep.project_paths import ProjectPaths
-from capray.sweep.user_sources import MOST_STORED_BYTES, Source, UncopiedFile, digest_data_file
+from capray.user_files import sent_files
+from capray.user_files.code_strings import find_names_of_dynamic_imports, parse_statements
+from capray.user_files.data_files import DataFiles, find_data_files
+from capray.user_files.git_status import select_ignored, select_tracked
+from capray.user_files.module_files import find_modules_on_import_path, iter_imported_module_names
+from capray.user_files.project_paths import ProjectPaths
+from capray.user_files.user_sources import MOST_STORED_BYTES, Source, UncopiedFile, digest_data_file
 
 
 def choose_shared_files(

@@ -14,14 +14,14 @@ from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from capray.engines.user_files import is_readable_file
-from capray.sweep.code_strings import (
+from capray.user_files.code_strings import (
     IMPORTING_FUNCTIONS,
     find_identifiers,
     find_strings,
     find_strings_of_outputs,
     select_statements_of_trials,
 )
+from capray.user_files.module_files import is_readable_file
 
 # Code that uses files usually has one of these identifiers.
 FILE_IDENTIFIER = re.compile(

@@ -8,9 +8,9 @@ import pytest
 from support.git_project import list_files, track, write_files
 
 from capray import Grid, InputError, Results, Sweep, Variant, run_sweep
-from capray.engines import sent_files, user_files
 from capray.sweep.extend_seeds import reuse_trials_of_fewer_seeds
 from capray.sweep.run import build_sweep_manifest
+from capray.user_files import module_files, sent_files
 
 METRIC = """
 import os
@@ -34,7 +34,7 @@ def project(tmp_path, monkeypatch):
     for name in ("FILES_READ_BY_TRIALS", "FILES_MATCHED_BY_STRINGS"):
         monkeypatch.setattr(sent_files, name, {})
     monkeypatch.setattr(sent_files, "_upload", sent_files._Upload())
-    monkeypatch.setattr(user_files, "loaded_user_modules", lambda: {"mine": sys.modules["mine"]})
+    monkeypatch.setattr(module_files, "loaded_user_modules", lambda: {"mine": sys.modules["mine"]})
     return folder
 
 
@@ -295,6 +295,6 @@ def test_the_ignored_files_of_a_package_stay_at_home_unless_they_are_imported(pr
 def test_a_notebook_sends_a_module_that_its_function_will_import(project, monkeypatch):
     write_files(project, {"later.py": ""})
     monkeypatch.setattr(sys, "path", [*sys.path[1:], ""])  # IPython puts its folder further back.
-    monkeypatch.setattr(user_files, "loaded_user_modules", dict)
-    monkeypatch.setattr(user_files, "read_main_script", lambda: ["def f():\n    import later"])
-    assert user_files.find_files_of_program() == {"later.py": project / "later.py"}
+    monkeypatch.setattr(module_files, "loaded_user_modules", dict)
+    monkeypatch.setattr(module_files, "read_main_script", lambda: ["def f():\n    import later"])
+    assert module_files.find_files_of_program() == {"later.py": project / "later.py"}

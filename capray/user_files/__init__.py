@@ -1,0 +1,1 @@
+"""Find the user's code and data files, and decide which are sent, stored or only digested."""
