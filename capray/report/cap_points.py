@@ -15,6 +15,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from capray.measures.definition import Anomaly
 from capray.measures.findings import findings_of
 from capray.plain_data import Row
 from capray.report.plot_series import (
@@ -74,6 +75,30 @@ def estimate_cap_point(rows: Sequence[Row], before: bool = False) -> CapPoint | 
     return None if x is None or y is None else CapPoint(clamp_interval(x), y, verdicts)
 
 
+def shows_violation(row: Row) -> bool:
+    """Return whether a trial's reads show that it was not linearizable."""
+    anomalies = findings_of(row).anomalies
+    return Anomaly.NOT_LINEARIZABLE in anomalies or Anomaly.STALE_READS in anomalies
+
+
+def find_available_without_violation(rows: Sequence[Row], deadline_us: int) -> list[str]:
+    """Return the configurations that were fully available at one size, and showed no violation."""
+    return [
+        name
+        for name, trials in _group_partitioned_trials(rows, deadline_us).items()
+        if all(row.get("availability_during") in (1, None) for row in trials)
+        and not any(map(shows_violation, trials))
+    ]
+
+
+def _group_partitioned_trials(rows: Sequence[Row], deadline_us: int) -> dict[str, list[Row]]:
+    """Group the trials whose partition outlasted the timeout, by names such as `etcd (3 nodes)`."""
+    groups: dict[str, list[Row]] = {}
+    for row in partitioned_rows(rows, deadline_us):
+        groups.setdefault(f"{row['label']} ({row['nodes']} nodes)", []).append(row)
+    return groups
+
+
 def counterexamples(rows: Sequence[Row], deadline_us: int) -> list[str]:
     """Return the configurations whose results appear to contradict the CAP theorem.
 
@@ -81,19 +106,13 @@ def counterexamples(rows: Sequence[Row], deadline_us: int) -> list[str]:
     one cluster size whose partition outlasted the clients' timeout. This can happen if the
     partition blocked no message that mattered.
     """
-    rows_by_configuration: dict[tuple[str, int], list[Row]] = {}
-    for row in partitioned_rows(rows, deadline_us):
-        rows_by_configuration.setdefault((row["label"], row["nodes"]), []).append(row)
-    places = {
-        key: point
-        for key, trials in rows_by_configuration.items()
+    return [
+        name
+        for name, trials in _group_partitioned_trials(rows, deadline_us).items()
         if not any(findings_of(row).anomalies for row in trials)
         and (point := estimate_cap_point(trials))
-    }
-    return [
-        f"{name} ({nodes} nodes)"
-        for (name, nodes), point in places.items()
-        if point.filled and point.y.mean == 1
+        and point.filled
+        and point.y.mean == 1
     ]
 
 

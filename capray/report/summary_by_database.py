@@ -24,6 +24,8 @@ from capray.report.applicability import (
     overwrites_conflicting_writes,
     stale_reads_apply,
 )
+from capray.report.cap_points import shows_violation
+from capray.report.declared_facts import count_log_leaders, find_cap_class
 from capray.report.plot_series import (
     BROKE,
     WORKLOAD,
@@ -58,6 +60,7 @@ if TYPE_CHECKING:
 
 
 ALL = 0.95  # A side counts as available if at least this fraction of its requests succeeded.
+LEAST_REQUESTS = 10  # With fewer requests in a trial, its availability is mostly chance.
 SEEN = 0.01  # A smaller fraction of stale reads, or difference between two, is negligible.
 MEMBERS = re.compile(r"availability_during_((?:n\d+)+)$")  # a side that is named by its nodes
 STALE_COLUMNS = ("stale_share_ordered_during", "stale_share_during")
@@ -69,10 +72,11 @@ GROUPS = LOST, TWO, ONE, BOTH = (  # What a configuration gave up at one point o
 )
 ELSEWHERE = "Inconsistent in other trials"
 UNCHECKED = "No anomaly found, linearizability unknown"
+TOO_FEW = "Too few requests to judge"
 NO_RESULT = "Did not work even without a fault"
 GROUP_OF = {kind: TWO if kind.is_of_reads else kind.value.capitalize() for kind in Anomaly}
 # The headings of figures and of the terminal's table, in their order.
-HEADINGS = (*dict.fromkeys(GROUP_OF.values()), ELSEWHERE, ONE, BOTH, UNCHECKED, NO_RESULT)
+HEADINGS = (*dict.fromkeys(GROUP_OF.values()), ELSEWHERE, ONE, BOTH, UNCHECKED, TOO_FEW, NO_RESULT)
 NONE_DID, THEOREM = "no configuration.", "The CAP theorem predicts this."
 
 
@@ -163,6 +167,10 @@ class DatabaseSummary(NamedTuple):
     anomalies: Mapping[Anomaly, int] = {}  # The number of trials with each kind, worst first.
     waited_for_heal: bool = False  # Whether requests succeeded only after the partition healed.
     split: tuple[int, ...] = ()  # The planned sizes of the sides, even if `sides` combines them.
+    has_few_requests: bool = False  # Whether the trials had fewer than `LEAST_REQUESTS` on average.
+    has_violation: bool = False  # Whether a read showed that a trial was not linearizable.
+    cap_class: str = ""  # `CA`, `CP` or `AP`, if the sweep declares it.
+    log_leaders: int = 0  # The nodes that lead a key, if each key is a log with its own leader.
 
     @property
     def worst(self) -> Anomaly:
@@ -199,6 +207,8 @@ class DatabaseSummary(NamedTuple):
             return self.group
         if self.never_worked:
             return NO_RESULT
+        if self.has_few_requests:
+            return TOO_FEW
         if self.has_hidden_anomalies:
             return ELSEWHERE
         return self.group if self.is_linearizable else UNCHECKED
@@ -265,10 +275,13 @@ class PartitionSummary(NamedTuple):
         """Whether the results show the CAP trade-off.
 
         The partition must have outlasted the clients' timeout. Some configurations must have given
-        up consistency and others availability, so variations of one choice are not enough."""
+        up consistency and others availability, so variations of one choice are not enough. Every
+        available configuration must have shown a violation, which a history without reads cannot.
+        """
         both_choices = len({configuration.truth is False for configuration in self.stores}) == 2
         tested = self.forced and both_choices and self.sides != (self.nodes,)
-        return tested and not any(configuration.group == BOTH for configuration in self.stores)
+        unrefuted = (it for it in self.stores if not (it.has_violation or it.stale))
+        return tested and not any(it.answers_all or it.has_few_requests for it in unrefuted)
 
 
 def rows_of_point(rows: Sequence[Row], nodes: int, length: str) -> list[Row]:
@@ -313,7 +326,7 @@ def summarize_partition(
     }
     configurations = [
         _summarize_configuration(
-            [row for row in point_rows if row["label"] == label], name
+            [row for row in point_rows if row["label"] == label], name, manifest
         )._replace(
             first_loss_us=first_losses.get(label),
             can_lose_sooner=label in can_lose_sooner,
@@ -377,6 +390,8 @@ def worst_first(store: DatabaseSummary) -> tuple[int, float, float, str]:
     anomalies = store.lost_writes or store.stale
     if store.group not in GROUPS:  # The other kinds of anomaly are measured in trials.
         anomalies = store.anomalies[store.worst] / store.trials
+    if store.heading == TOO_FEW:
+        return HEADINGS.index(TOO_FEW), 0, 0, store.label
     return HEADINGS.index(store.group), -anomalies, -store.answered, store.label
 
 
@@ -446,7 +461,9 @@ def list_linearizability_verdicts(rows: Sequence[Row]) -> list[str]:
     return verdicts
 
 
-def _summarize_configuration(rows: Sequence[Row], name: str) -> DatabaseSummary:
+def _summarize_configuration(
+    rows: Sequence[Row], name: str, manifest: Manifest | None
+) -> DatabaseSummary:
     """Summarize the trials of one configuration at one cluster size and one partition duration."""
     old = _first_estimate(rows, *STALE_COLUMNS)
     verdicts = list_linearizability_verdicts(rows)
@@ -501,6 +518,10 @@ def _summarize_configuration(rows: Sequence[Row], name: str) -> DatabaseSummary:
         anomalies=anomalies,
         waited_for_heal=any(row.get("waited_for_heal") for row in rows),
         split=_planned_split(rows[0]),
+        has_few_requests=_has_few_requests(rows),
+        has_violation=any(map(shows_violation, rows)),
+        cap_class=find_cap_class(manifest, rows[0]["label"]),
+        log_leaders=count_log_leaders(manifest, rows[0]),
     )
     return _add_caveats(configuration._replace(why=_explain(rows, configuration)), rows)
 
@@ -512,6 +533,13 @@ def _add_caveats(configuration: DatabaseSummary, rows: Sequence[Row]) -> Databas
         can_lose_more=bool(configuration.lost_counts) and can_grow(rows, "lost_writes"),
         can_discard_more=configuration.overwrites and can_grow(rows, "discarded_writes"),
     )
+
+
+def _has_few_requests(rows: Sequence[Row]) -> bool:
+    requests = _mean(rows, "operations_during")
+    if requests is None:  # A period without requests has neither a count nor an availability.
+        return _mean(rows, "availability_during") is None
+    return requests < LEAST_REQUESTS
 
 
 def _planned_split(row: Row) -> tuple[int, ...]:
@@ -591,7 +619,7 @@ def _sides(rows: Sequence[Row]) -> list[tuple[str, int]]:
     """Return the column suffix and the node count of each side of the partition, smallest first.
 
     The whole cluster is the only side if there was no partition, if the clients were remote, or if
-    no side has its own columns.
+    at most one side has its own columns.
     """
     nodes = int(rows[0]["nodes"])
     sizes = _planned_split(rows[0])
@@ -606,7 +634,7 @@ def _sides(rows: Sequence[Row]) -> list[tuple[str, int]]:
         for side in members
         if _mean(rows, f"availability_during_{side}") is not None
     ]
-    return sorted(named, key=lambda side: (side[1], side[0])) or [("", nodes)]
+    return sorted(named, key=lambda side: (side[1], side[0])) if len(named) > 1 else [("", nodes)]
 
 
 def _minority_size(rows: Sequence[Row], nodes: int) -> int:

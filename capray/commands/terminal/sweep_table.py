@@ -81,7 +81,10 @@ def format_sweep_table(
     yield from paragraph(bold, TERMINAL["answer"])
     yield from paragraph(proof)
     yield Text()
-    yield from paragraph(describe_cluster_and_workload(cut, separator="\n"))
+    conditions = describe_cluster_and_workload(cut, separator="\n")
+    if len(conditions.partition("\n")[0]) > width:  # The workload then continues the second line.
+        conditions = describe_cluster_and_workload(cut)
+    yield from paragraph(conditions)
     notes = [
         *explain_inconsistency_without_stale_reads(_listed(cut)),
         *describe_hidden_results(_listed(cut)),
@@ -131,11 +134,17 @@ def _listed(summary: PartitionSummary) -> list[DatabaseSummary]:
 def _availability_columns(summary: PartitionSummary, between: str) -> list[SweepColumn]:
     """Return a column for each side, or a single column if the configurations' sides differ."""
     shares = {
-        configuration.label: [_format_share(side.values) for side in configuration.sides]
+        configuration.label: [
+            "too few" if configuration.has_few_requests else _format_share(side.values)
+            for side in configuration.sides
+        ]
         for configuration in summary.stores
     }
     ranges = {
-        configuration.label: [format_share_range(side.values) for side in configuration.sides]
+        configuration.label: [
+            "" if configuration.has_few_requests else format_share_range(side.values)
+            for side in configuration.sides
+        ]
         for configuration in summary.stores
     }
     if len(summary.sides) < 2:

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from html import escape
 
 from capray.plain_data import Row
-from capray.report.cap_points import counterexamples
+from capray.report.cap_points import counterexamples, find_available_without_violation
 from capray.report.pages.html import collapsible_section
 from capray.report.plot_series import deadline_of, names_by_label, partitioned_rows
 from capray.sweep.storage.manifest import Manifest
@@ -23,6 +23,9 @@ HOLDS = """
 <p class=check>No configuration was both 100% available and linearizable. This covers {groups}
 combinations of configuration and cluster size, in {trials} trials whose partition lasted longer
 than the clients' timeout.</p>"""
+UNCONFIRMED = """
+<p class=check>These trials do not confirm the CAP theorem, because these configurations failed no
+request, and no read showed a violation of linearizability: {names}.</p>"""
 BROKEN = """
 <p class='check bad'>These configurations stayed both available and linearizable during a
 partition: {names}. The CAP theorem allows that only if the partition separated no client from the
@@ -45,6 +48,8 @@ def render_theorem_verdict(tidied: Sequence[Row], deadline_us: int) -> str:
         return NOT_TESTED
     if against := counterexamples(tidied, deadline_us):
         return BROKEN.format(names=escape(", ".join(against)))
+    if unrefuted := find_available_without_violation(tidied, deadline_us):
+        return UNCONFIRMED.format(names=escape(", ".join(unrefuted)))
     groups = len({(row["label"], row["nodes"]) for row in cut})
     return HOLDS.format(groups=groups, trials=f"{len(cut):,}")
 

@@ -11,7 +11,10 @@ from collections import Counter
 from collections.abc import Sequence
 
 from capray.measures.definition import Anomaly
+from capray.policies.profiles import registered_profile
 from capray.report.outcomes import has_distinct_outcomes
+from capray.report.prose.headline_examples import describe_cap_examples
+from capray.report.prose.mean_text import format_mean_count as format_mean_count  # noqa: PLC0414
 from capray.report.prose.spread import format_range
 from capray.report.prose.sweep_faults import describe_partition
 from capray.report.prose.unsettled_trials import mark_growth
@@ -20,8 +23,9 @@ from capray.report.summary_by_database import (
     BOTH,
     ELSEWHERE,
     HEADINGS,
+    LEAST_REQUESTS,
     NO_RESULT,
-    ONE,
+    TOO_FEW,
     TWO,
     UNCHECKED,
     DatabaseSummary,
@@ -54,8 +58,10 @@ def headline(cut: PartitionSummary, sizes: Sequence[PartitionSummary] = ()) -> t
     sentence does not cover, and say if unsettled trials may hide a configuration's first loss.
     If a cluster failed before any fault, the sentence says that, and the result follows below.
     """
-    results = tuple(it for it in cut.stores if it.heading != NO_RESULT)
+    results = tuple(it for it in cut.stores if it.heading not in (NO_RESULT, TOO_FEW))
     finding, proof = _headline(cut._replace(stores=results)) if results else ("", "")
+    if proof == THEOREM and not cut.shows_theorem:  # The theorem also covers those left out here.
+        proof = ""
     if len(cut.stores) == 1:
         at_other_sizes = (
             f"On {format_count(other.nodes, 'node')}: {_describe_outcome(configuration)}."
@@ -64,8 +70,16 @@ def headline(cut: PartitionSummary, sizes: Sequence[PartitionSummary] = ()) -> t
             if other.nodes != cut.nodes and configuration.label == cut.stores[0].label
         )
         proof = "\n".join(filter(None, (proof, *at_other_sizes)))
-    lines = (*cut.never_worked, finding, proof, *cut.hidden.findings, cut.unsettled)
-    bold, *others = map(_spell_out_bounds, filter(None, lines))
+    bold, *others = filter(
+        None,
+        (
+            *map(_spell_out_bounds, (*cut.never_worked, finding, proof)),
+            *describe_cap_examples(cut._replace(stores=results)),
+            _describe_too_few_requests(cut),
+            *cut.hidden.findings,
+            cut.unsettled,
+        ),
+    )
     return bold, "\n".join(others)
 
 
@@ -86,6 +100,7 @@ def _is_partial(summary: PartitionSummary) -> bool:
     """Return whether the partition is known to have left the cluster without separate sides."""
     return all(
         len(configuration.sides) == 1
+        and len(configuration.split) < 2
         and not (configuration.has_remote_clients or configuration.has_varying_sides)
         for configuration in summary.stores
     )
@@ -108,12 +123,25 @@ def describe_cluster_and_workload(cut: PartitionSummary, separator: str = " ") -
         cluster += f", split {'|'.join(map(str, cut.sides))}"
     sentences = [f"{cluster}."]
     if {configuration.leader_in_minority for configuration in cut.stores} - {None} == {True}:
-        sentences.append("If there is a leader, it is in the minority.")
+        sentences.append(_describe_isolated_leaders(cut.stores))
     if workload := cut.workload or _describe_different_workloads(cut.stores):
         return f"{' '.join(sentences)}{separator}Workload: {workload}."
     if has_workload:
         sentences.append("The configurations have different workloads.")
     return " ".join(sentences)
+
+
+def _describe_isolated_leaders(configurations: Sequence[DatabaseSummary]) -> str:
+    """Say that the leader is in the minority, and name the databases that have further leaders."""
+    logs = [it for it in configurations if it.log_leaders > 1]
+    if not logs:
+        return "If there is a leader, it is in the minority."
+    owners = join_names(sorted({f"{registered_profile(it.policy).title}'s" for it in logs}))
+    is_certain = all(it.log_leaders > it.sides[0].machines for it in logs)
+    some = f"{'only some' if is_certain else 'not necessarily all'} of {owners} leaders"
+    if any(it.leader_in_minority and it.log_leaders <= 1 for it in configurations):
+        return f"The partition isolates each database's leader, but {some}."
+    return f"The partition isolates {some}."
 
 
 def _describe_different_workloads(configurations: Sequence[DatabaseSummary]) -> str:
@@ -165,30 +193,20 @@ def _headline(summary: PartitionSummary) -> tuple[str, str]:
         summary.shows_theorem
         and len({configuration.policy for configuration in configurations}) > 1
     )
-    proof = [THEOREM, *_relate_groups_to_cap(summary)] if is_general else []
-    return f"D{during[1:]}, {listed}.", "\n".join(proof)
+    return f"D{during[1:]}, {listed}.", THEOREM if is_general else ""
 
 
-def _relate_groups_to_cap(summary: PartitionSummary) -> list[str]:
-    """Return a line that says which groups correspond to CP and AP, if the headline counts groups.
-
-    Giving up consistency does not make a configuration available, so the line names those that were.
-    """
-    configurations = summary.stores
-    if len(configurations) <= MOST_NAMED or all(it.heading != ONE for it in configurations):
-        return []
-    above = [it for it in configurations if HEADINGS.index(it.heading) < HEADINGS.index(ONE)]
-    groups = "groups" if len({it.heading for it in above}) > 1 else "group"
-    available = [bracket_qualifier(it.name) for it in above if it.answers_all]
-    cp = "The group that stayed consistent corresponds to CP"
-    size = f" on {summary.nodes} nodes" if summary.other_sizes else ""
-    if len(available) == len(above):
-        return [f"{cp}, and the {groups} above it to AP{size}."]
-    if len(available) > MOST_NAMED:
-        available = [f"{len(available)} configurations"]
-    subject = f"only {join_names(available)}" if available else "no configuration"
-    ap = f"The {groups} above it gave up consistency like AP"
-    return [f"{cp}. {ap}, but{size} {subject} stayed available on every side."]
+def _describe_too_few_requests(summary: PartitionSummary) -> str:
+    """Name the configurations whose availability rests on a handful of requests, or return ""."""
+    names = [bracket_qualifier(it.name) for it in summary.stores if it.has_few_requests]
+    if not names:
+        return ""
+    subject = join_names(names) if len(names) <= MOST_NAMED else f"{len(names)} configurations"
+    period = _describe_partition_period(summary) if summary.length else "in the measured period"
+    return (
+        f"{subject} received fewer than {LEAST_REQUESTS} requests per trial {period}, "
+        "which is too few to judge availability."
+    )
 
 
 def _group_in_headline(configuration: DatabaseSummary) -> str:
@@ -249,6 +267,8 @@ def _contrast_members(configurations: Sequence[DatabaseSummary]) -> list[str]:
         pick(configurations, key=lambda configuration: configuration.answered)
         for pick in (min, max)
     )
+    if any(configuration.has_few_requests for configuration in configurations):
+        return [shared]
     if percent(worst.answered) == percent(best.answered):
         return [shared, f"{percent(best.answered)} of their requests succeeded"]
     lowest, highest = (f"{percent(each.answered)} for {each.name}" for each in (worst, best))
@@ -411,6 +431,8 @@ def _describe_outcome(configuration: DatabaseSummary) -> str:
         return f"{succeeded}, {link} {_list_anomalies(configuration)[0]}"
     if configuration.heading == NO_RESULT:
         return "the cluster did not work even without a fault"
+    if configuration.heading == TOO_FEW:
+        return "there were too few requests to judge availability"
     if configuration.heading == ELSEWHERE:
         if configuration.answers_all:
             return f"{succeeded}, but other trials had anomalies"
@@ -450,15 +472,6 @@ def _spell_out_bounds(text: str) -> str:
     """Write the signs of rounded numbers, as in `>99%` and `<1`, in words."""
     text = re.sub(r"(?<!\w)<(?=\d+%|1\+? )", "less than ", text)
     return re.sub(r">(?=\d+%)", "more than ", text)
-
-
-def format_mean_count(mean: float) -> str:
-    """Round a mean count. Only an exact zero becomes `0`, so that a rare loss stays visible.
-
-    >>> format_mean_count(1145.7), format_mean_count(0.33), format_mean_count(0)
-    ('1,146', '<1', '0')
-    """
-    return "<1" if 0 < mean < 1 else f"{mean:,.0f}"
 
 
 def format_partition_duration(length: str) -> str:

@@ -57,8 +57,7 @@ EAGER_LINE = "eager: 99% of requests succeeded, but 47% of reads were stale."
             [EAGER, EAGER_QUORUM, SERVER, SLOW],
             f"{DURING} 1 of 4 configurations served stale reads, and 3 stayed linearizable but "
             "gave up availability.",
-            f"{PREDICTED}\nThe group that stayed consistent corresponds to CP, and the group above "
-            "it to AP.",
+            PREDICTED,
             id="many configurations are counted",
         ),
         pytest.param(
@@ -445,23 +444,6 @@ def test_swept_values_keep_their_order_in_the_table_and_are_all_named() -> None:
     )
     assert [configuration.label for configuration in summary.stores] == list(losses)
     assert re.findall(r"redis \d+s", headline(summary)[0]) == list(losses)
-
-
-@pytest.mark.parametrize(
-    ("inconsistent", "ending"),
-    [
-        ([EAGER, LOSER], "groups above it gave up consistency like AP, but only eager stayed"),
-        ([NEITHER], "group above it gave up consistency like AP, but no configuration stayed"),
-    ],
-)
-def test_only_available_configurations_are_said_to_behave_as_ap(inconsistent, ending) -> None:
-    _, proof = headline(cut_of(*inconsistent, EAGER_QUORUM, SERVER, SLOW))
-    assert proof.endswith(f"corresponds to CP. The {ending} available on every side.")
-
-
-def test_no_group_corresponds_to_cp_unless_it_was_checked() -> None:
-    unchecked = (it | {"linearizable": None} for it in (EAGER_QUORUM, SERVER, SLOW))
-    assert headline(cut_of(EAGER, *unchecked))[1] == PREDICTED
 
 
 def test_a_summary_counts_the_unsettled_trials_of_the_whole_sweep() -> None:
