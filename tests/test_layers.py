@@ -99,6 +99,10 @@ def find_imports(node: ast.AST, children: Callable, kind: str = "statement") -> 
         return typing + [
             found for child in node.orelse for found in find_imports(child, children, kind)
         ]
+    if isinstance(node, ast.If) and ast.unparse(node.test) == "__name__ == '__main__'":
+        # When a study's file runs as a script, it uses the public API like any other script.
+        inner = (found for child in children(node) for found in find_imports(child, children, kind))
+        return [found for found in inner if found.module != "capray"]
     imports = []
     for child in children(node):
         if not isinstance(child, (ast.Name, ast.expr_context)):  # half of all nodes

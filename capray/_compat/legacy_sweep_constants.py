@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from capray.studies.partition_sweep import GRIDS, VARIANTS, _script
+from capray.studies.partition_sweep import GRIDS, NOTES, VARIANTS, _script
 from capray.studies.policy_presets import ONE, QUORUM
 from capray.sweep.adaptive_seeds import SeedStoppingRule
 from capray.sweep.grid import Variant
@@ -19,6 +19,8 @@ ENOUGH = SeedStoppingRule(measure="availability_during", width=0.3, max_seeds=8)
 CLUSTER_RATE = 25
 LARGE = ("rdbms", "zookeeper", "write-all", "cassandra")
 ALL_DURATIONS = GRIDS["full"][0].durations
+AT_ALL_SIZES = tuple(GRIDS["full"][-1].labels)
+RING = NOTES["cassandra ONE, RF 3"].as_built
 QUICK_TO_REACT, SLOW_TO_REACT = (grid.labels for grid in GRIDS["default"][:2])
 DENSE_EARLY, DENSE_LATE = (grid.durations for grid in GRIDS["default"][:2])
 

@@ -66,7 +66,7 @@ def sweep(
     """Run a sweep, and write its results and an HTML report with plots.
 
     Without a file, this command runs the built-in partition sweep. To choose the axes yourself, run
-    for example `capray sweep --policy etcd,zookeeper --durations 5s,10s --nodes 3,5`. An interrupted
+    for example `capray sweep --policy ca,cp,ap --durations 5s,10s --nodes 3,5`. An interrupted
     sweep resumes when you run the same command again.
     """
     from capray.commands.support.sweep_axes import parse_sweep_axes, with_workload, with_zones
@@ -75,7 +75,7 @@ def sweep(
         resolve_name_and_directory,
     )
     from capray.commands.support.sweep_settings import apply_set_options, parse_grid_options
-    from capray.commands.sweep_progress_and_report import sweep_and_report
+    from capray.commands.sweep_progress_and_report import ExtraOutput, sweep_and_report
     from capray.sweep.grid import add_metrics_and_axes_to_sweep, apply_seed_stopping_options
 
     axes = parse_sweep_axes(policy, durations, nodes)
@@ -94,7 +94,8 @@ def sweep(
         directory = directory.with_name(f"{directory.name}-real")
     if check:
         _check_and_exit(wanted, directory, where, json_, fresh, open_)
-    sweep_and_report(wanted, directory, where, json_, command_line(), open_, fresh, all_, all_)
+    output = open_, fresh, all_, all_, ExtraOutput(plots=True)
+    sweep_and_report(wanted, directory, where, json_, command_line(), *output)
 
 
 def _check_and_exit(
@@ -123,7 +124,6 @@ def _load_sweep(
     from capray.commands.support.sweep_axes import (
         fit_to_zones,
         is_zone_axis,
-        keep_policies,
         replace_axes,
         sweep_over_axes,
     )
@@ -131,6 +131,7 @@ def _load_sweep(
     from capray.scenario.zones import parse_zones
     from capray.studies.partition_sweep import build_partition_sweep
     from capray.sweep.grid import sweep_from_dict
+    from capray.sweep.selection import select_configurations
 
     if spec is None and not config:
         if not axes.nodes:  # The built-in sweep has large clusters on purpose.
@@ -147,4 +148,4 @@ def _load_sweep(
         varies_zones = any(is_zone_axis(axis.partition("=")[0]) for axis in grid)
         raw = sweep_from_config(config, raw, parse_zones(zones), varies_zones, is_real)
     wanted = sweep_from_dict(raw | drop_unset_options(seeds=seeds), (spec or config[0]).stem)
-    return keep_policies(wanted, axes.policies)
+    return select_configurations(wanted, axes.policies)

@@ -9,14 +9,16 @@ from __future__ import annotations
 import json
 import sys
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import redirect_stdout
 from itertools import groupby
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from capray.commands.support.live_page import LivePage, show_page
 from capray.commands.terminal.wrap_and_progress import print_wrapped, show_progress_line
 from capray.engines.engine import EngineConfig
+from capray.errors import InputError, warn_input
 from capray.plain_data import Row
 from capray.sweep.extend_seeds import keep_stored_fixed_seed_count, reuse_trials_of_fewer_seeds
 from capray.sweep.grid import Sweep, inline_sweep_sample_files
@@ -30,6 +32,22 @@ from capray.this_machine import can_poll_pipes
 PLAIN_EVERY_S = 10.0
 PLACE = ("label", "policy", "shape", "nodes", "duration")  # the columns that identify a point
 COORDINATES = (*PLACE, "key", "duration_us", "seed", "scenario", "record")
+
+
+class ExtraOutput(NamedTuple):
+    """What a script or a command adds to the output of its sweep.
+
+    `answer` and `table` are as in `run_sweep_script`. `after` prints more below them, and `plots`
+    asks for the standard curves as plot.html.
+    """
+
+    answer: Callable[[Results], str] | None = None
+    table: Callable[[Results], Sequence[Sequence[str]]] | None = None
+    after: Callable[[], None] = lambda: None
+    plots: bool = False
+
+
+NO_EXTRA_OUTPUT = ExtraOutput()
 
 
 class Progress(ProgressLine):
@@ -127,11 +145,13 @@ def _run_with_page(
     command: str,
     fresh: bool,
     whole: bool = False,
+    finished: Callable[[], None] = lambda: None,
 ) -> tuple[str, LazyRows, int]:
     """Run a sweep with a live report, and return its digest, rows and number of reused trials.
 
     Another process updates the report. With `whole`, it also renders the final report, and
-    `page.is_whole` records its success.
+    `page.is_whole` records its success. `finished` is called while that report is being rendered,
+    when the results are complete.
 
     The process is not started on Windows, for real servers, for a study without the usual rows, or
     for a sweep that ends very quickly.
@@ -162,6 +182,11 @@ def _run_with_page(
             ended=ended,
         )
         progress.close()
+        try:
+            finished()
+        except Exception:
+            page.end(whole)  # An error in a script's answer must not mark the sweep as stopped.
+            raise
         page.is_whole = page.end(whole)
     except KeyboardInterrupt:
         page.detach()
@@ -206,6 +231,7 @@ def sweep_and_report(
     fresh: bool = False,
     every: bool = False,
     in_detail: bool = False,
+    extra: ExtraOutput = NO_EXTRA_OUTPUT,
 ) -> None:
     """Run a sweep, render its report and print its summary.
 
@@ -214,7 +240,15 @@ def sweep_and_report(
     of where the trials ran.
     """
     live = LivePage(directory, show)
-    digest, rows, reused = _run_with_page(sweep, live, where, command, fresh, whole=True)
+    plot = None
+
+    def finished() -> None:
+        nonlocal plot
+        _store_answer(Results(directory), extra)
+        if extra.plots and _has_usual_rows(sweep):
+            plot = _write_plot(directory)
+
+    digest, rows, reused = _run_with_page(sweep, live, where, command, fresh, True, finished)
     page = live.path if live.is_whole else _draw(directory)
     if show and not live.is_whole:
         show_page(page)
@@ -224,29 +258,90 @@ def sweep_and_report(
             "idle machine, or with a smaller --fleets, to repeat those trials.",
             file=sys.stderr,
         )
+    if _has_usual_rows(sweep):
+        _print_findings(sweep, directory, rows, as_json, in_detail)
+    extra.after()
     if as_json:
         for point in point_table(rows):
             print(json.dumps(point))
         print(json.dumps({"digest": digest, "trials": len(rows), "directory": str(directory)}))
-        return
-    if _has_usual_rows(sweep):
-        from capray.commands.terminal.sweep_table import print_answer
-        from capray.rendering.placements import describe_sweep_placements
-        from capray.report.pages.sweep_page import summarize_default_and_sizes
+    else:
+        if reused:
+            print(_describe_reuse(reused, len(rows)))
+        say_where = describe_where_trials_ran if in_detail else summarize_where_trials_ran
+        if sentence := say_where(Results(directory).manifest()):
+            print(f"Over all runs, {sentence}" if reused else sentence)
+        if every or not _has_usual_rows(sweep):
+            print(f"{len(rows)} trials, digest {digest}")
+        print(f"Report: {page}")
+    print_plot_path(plot)
 
-        summary, sizes = summarize_default_and_sizes(rows, Results(directory).manifest())
+
+def _store_answer(results: Results, extra: ExtraOutput) -> None:
+    """Compute a script's answer and table, and store them for the report and the terminal."""
+    from capray.report.pages.stored_answer import ScriptAnswer, store_script_answer
+
+    text = extra.answer(results) if extra.answer else ""
+    if not isinstance(text, str):
+        raise InputError(f"`answer` returned {type(text).__name__}, but it must return text")
+    rows = extra.table(results) if extra.table else ()
+    if not (isinstance(rows, Sequence) and all(isinstance(row, list | tuple) for row in rows)):
+        raise InputError("`table` must return a list of rows, each of which is a list of texts")
+    table = [list(map(str, row)) for row in rows]
+    digest = results.manifest()["digest"]
+    store_script_answer(results.path, ScriptAnswer(digest, text.strip(), table))
+
+
+def _write_plot(directory: Path) -> Path | None:
+    """Write the standard curves as plot.html and return that path, or say why there are none."""
+    from capray.atomic_write import clear_links
+    from capray.rendering.curves_file import plot_curves
+
+    try:
+        return plot_curves(directory, clear_links(directory, "plot.html"))
+    except InputError as error:
+        warn_input(f"plot.html was not written: {error}")
+        return None
+
+
+def print_plot_path(plot: Path | None) -> None:
+    """Print the path of a plot, if there is one, to standard error as the scripts do."""
+    if plot is not None:
+        sys.stdout.flush()
+        print(f"Plot: {plot}", file=sys.stderr)
+
+
+def _print_findings(
+    sweep: Sweep, directory: Path, rows: LazyRows, as_json: bool, in_detail: bool
+) -> None:
+    """Print the script's own answer, and the general summary unless that answer replaces it."""
+    from capray.commands.terminal.script_answer import print_own_answer, print_own_table
+    from capray.commands.terminal.sweep_table import print_answer
+    from capray.rendering.placements import describe_sweep_placements
+    from capray.report.pages.stored_answer import load_script_answer
+    from capray.report.pages.sweep_page import load_report_rows, summarize_default_and_sizes
+
+    manifest = Results(directory).manifest()
+    own = load_script_answer(directory, manifest)
+    if own.text:
+        with redirect_stdout(sys.stderr if as_json else sys.stdout):
+            print_own_answer(own.text, load_report_rows(rows), manifest)
+            print_own_table(own.table, in_detail)
+    if as_json:
+        return
+    has_summary = in_detail or not own.text
+    detailed_size = None
+    if has_summary:
+        summary, sizes = summarize_default_and_sizes(rows, manifest)
         print_answer(summary, sizes, in_detail)
-        for line in describe_sweep_placements(sweep, summary.nodes if in_detail else None):
-            print_wrapped(line)
+        detailed_size = summary.nodes if in_detail else None
+    placements = describe_sweep_placements(sweep, detailed_size)
+    for line in placements:
+        print_wrapped(line)
+    if has_summary or placements:
         print()
-    if reused:
-        print(_describe_reuse(reused, len(rows)))
-    say_where = describe_where_trials_ran if in_detail else summarize_where_trials_ran
-    if sentence := say_where(Results(directory).manifest()):
-        print(f"Over all runs, {sentence}" if reused else sentence)
-    if every or not _has_usual_rows(sweep):
-        print(f"{len(rows)} trials, digest {digest}")
-    print(f"Report: {page}")
+    if not own.text:
+        print_own_table(own.table, in_detail)
 
 
 def _has_usual_rows(sweep: Sweep) -> bool:

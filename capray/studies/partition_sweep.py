@@ -27,14 +27,12 @@ class Note(NamedTuple):
 _script = load_script("partition_sweep")
 STUDY: Study = _script.STUDY
 NOTES = {label: Note(**texts) for label, texts in _script.NOTES.items()}
-RING = NOTES["cassandra ONE, RF 3"].as_built
 
 SET_UPS: tuple[Variant, ...] = _script.CONFIGURATIONS
 VARIANTS: tuple[Variant, ...] = _script.VARIANTS
 
 GRIDS: dict[str, tuple[Grid, ...]] = _script.GRIDS
 SEEDS: dict[str, int] = _script.SEEDS
-AT_ALL_SIZES = tuple(GRIDS["full"][-1].labels)
 
 
 def build_partition_sweep(scale: str, seeds: int | None = None) -> Sweep:

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from contextvars import ContextVar
 from types import ModuleType
 from typing import Any, Protocol, cast
 
@@ -44,6 +45,8 @@ STUDIES = {
     "two_nodes": "capray.studies.two_nodes",
     "zookeeper_minority": "capray.studies.zookeeper_minority",
 }
+# A file that is imported for its study must not start a sweep with another command's arguments.
+IS_IMPORTING_STUDY = ContextVar("IS_IMPORTING_STUDY", default=False)
 
 
 class StudyUnavailable(InputError):
@@ -59,12 +62,15 @@ def import_study_module(name: str) -> ModuleType:
         raise invalid_value(
             "study", name, "one of " + ", ".join(STUDIES) + ", or module:STUDY of your own"
         )
+    before = IS_IMPORTING_STUDY.set(True)
     try:
         with convert_study_errors_to_input_errors(name):
             return import_named_module(module_name)
     except ModuleNotFoundError:
         accepts = f"an importable module; check that {module_name}.py is on PYTHONPATH"
         raise StudyUnavailable(str(invalid_value("study", name, accepts))) from None
+    finally:
+        IS_IMPORTING_STUDY.reset(before)
 
 
 @contextmanager

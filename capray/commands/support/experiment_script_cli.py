@@ -1,15 +1,15 @@
 """The command line that all scripts under experiments/ share.
 
 `parser` offers most options of `capray sweep`, `run` runs a script's sweep with those options, and
-`main` turns errors into exit codes. A script that is run with non-default experiment options writes
-to a separate results directory, unless `--out` names the directory.
+`main` turns errors into exit codes. `script_runner.py` combines these steps. A script that is run
+with non-default experiment options writes to a separate results directory, unless `--out` names it.
 """
 
 from __future__ import annotations
 
 import argparse
 import sys
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from contextvars import ContextVar
 from inspect import signature
@@ -20,22 +20,25 @@ import msgspec
 
 from capray.commands.reproduce import check_stored_sweep
 from capray.commands.support.options import ALL_HELP, command_line
+from capray.commands.support.script_axes import AXES, destination_of
 from capray.commands.support.sweep_options import (
     engine_config_from_options,
     resolve_name_and_directory,
 )
 from capray.commands.sweep_command import CHECK_HELP
 from capray.commands.sweep_command import sweep as sweep_command
-from capray.commands.sweep_progress_and_report import run_sweep_with_progress, sweep_and_report
+from capray.commands.sweep_progress_and_report import (
+    NO_EXTRA_OUTPUT,
+    ExtraOutput,
+    run_sweep_with_progress,
+    sweep_and_report,
+)
 from capray.commands.terminal.exit_status import run_to_end
 from capray.engines.engine import ENGINES, REAL, EngineConfig
-from capray.errors import InputError, warn_input
-from capray.studies.framework.study import Study
+from capray.errors import InputError, refused_because, unknown_name, warn_input
 from capray.sweep.grid import Sweep, apply_seed_stopping_options
-from capray.sweep.results import LazyRows, Results
-from capray.sweep.study_registry import convert_study_errors_to_input_errors
+from capray.sweep.results import LazyRows
 
-USUAL_SEEDS = Sweep(name="", variants=(), grids=()).seeds
 SCALES = ("ci", "default", "full")
 CHOICES = {"engine": ENGINES, "scale": SCALES}
 # These options of `capray sweep` are not offered by `parser`.
@@ -50,6 +53,8 @@ SCRIPT_HELP = {
 PLACE = EngineConfig.__struct_fields__
 # These options control the engine, scale and output. Any other option changes the experiment.
 MEANS = {*PLACE, "scale", "out", "fresh", "json", "check_stored", "all_details"}
+# An abbreviation of these options is probably a mistake, so a note says how it was read.
+MISLEADING = {"--seeds": "--seed", "--nodes-per-actor": "--nodes"}
 # The command through which a built-in script runs, such as `capray experiment locks`, or "".
 TYPED_COMMAND: ContextVar[str] = ContextVar("TYPED_COMMAND", default="")
 
@@ -58,11 +63,13 @@ class Parser(argparse.ArgumentParser):
     """An argument parser that raises a one-line InputError instead of printing the usage.
 
     It also sets `own_question`, which is true if all options that change the experiment have their
-    default values.
+    default values. The options of `add_axes` do not count.
     """
 
     # The options that have no effect on the script, each with the reason for its warning.
     ignored: Mapping[str, str] = {}
+    # The options that `add_axes` added, each with the reason why the script refuses it, or "".
+    axes: Mapping[str, str] = {}
 
     def format_help(self) -> str:
         """Return the help, with the command that the user typed in place of the script's name."""
@@ -78,11 +85,64 @@ class Parser(argparse.ArgumentParser):
             if action.dest in self.ignored:
                 action.help = argparse.SUPPRESS
 
+    def add_axes(self, fixed: Mapping[str, str] = {}, spellings: Mapping[str, str] = {}) -> None:
+        """Add `--policy`, `--durations` and `--nodes`, unless they name the script's own options.
+
+        `fixed` and `spellings` are as in `Study`.
+        """
+        for field, axes in (("fixed", fixed), ("spellings", spellings.values())):
+            if unknown := [axis for axis in axes if axis not in AXES]:
+                raise unknown_name(field, unknown[0], AXES)
+        for axis, (metavar, text) in AXES.items():
+            flag = f"--{axis}"
+            if self._expand(flag) in self._flags():
+                continue
+            self.axes = {**self.axes, axis: fixed.get(axis, "")}
+            self.add_argument(
+                flag,
+                *(other for other in spellings if spellings[other] == axis),
+                dest=destination_of(axis),
+                nargs="+",
+                action="extend",
+                metavar=metavar,
+                help=argparse.SUPPRESS if axis in fixed else text,
+            )
+
+    def _flags(self) -> list[str]:
+        return [flag for action in self._actions for flag in action.option_strings]
+
+    def _expand(self, typed: str) -> str:
+        """Return the option that `typed` abbreviates, or else `typed` itself.
+
+        The options of `add_axes` do not compete, so that they make no abbreviation ambiguous.
+        """
+        flags = self._flags()
+        if typed in (*flags, "--nodes") or not typed.startswith("--"):
+            return typed
+        matches = [it for it in flags if it.startswith(typed) and it[2:] not in self.axes]
+        return matches[0] if len(matches) == 1 else typed
+
+    def _spell_out(self, word: str) -> str:
+        """Expand an abbreviated option, with a note if the user may have meant another one."""
+        typed, equals, value = word.partition("=")
+        flag = self._expand(typed)
+        if flag == "--nodes" and flag not in self._flags():
+            self.error("this script has no option --nodes, so edit the sizes in its grid")
+        if flag != typed and MISLEADING.get(flag, "").startswith(typed):
+            warn_input(f"{typed} was read as {flag}")
+        return flag + equals + value
+
     def error(self, message: str) -> NoReturn:
         raise InputError(message)
 
     def parse_known_args(self, args: Any = None, namespace: Any = None) -> Any:
-        parsed, rest = super().parse_known_args(args, namespace)
+        words = list(sys.argv[1:] if args is None else args)
+        end = words.index("--") if "--" in words else len(words)
+        words[:end] = map(self._spell_out, words[:end])
+        parsed, rest = super().parse_known_args(words, namespace)
+        for axis, reason in self.axes.items():
+            if reason and (texts := getattr(parsed, destination_of(axis))):
+                raise refused_because(axis, " ".join(texts), reason)
         for action in (action for action in self._actions if action.dest in self.ignored):
             if getattr(parsed, action.dest) != action.default:
                 reason = self.ignored[action.dest]
@@ -91,7 +151,7 @@ class Parser(argparse.ArgumentParser):
         parsed.own_question = all(
             getattr(parsed, action.dest, action.default) == action.default
             for action in self._actions
-            if action.dest not in MEANS
+            if action.dest not in (*MEANS, *map(destination_of, AXES))
         )
         return parsed, rest
 
@@ -157,38 +217,6 @@ def apply_script_options(sweep: Sweep, given: argparse.Namespace) -> tuple[Sweep
     return resolve_name_and_directory(wanted, given.own_question, given.out)
 
 
-def parse_study_options(
-    study: Study, name: str, description: str | None, words: Sequence[str] | None = None
-) -> tuple[Sweep, argparse.Namespace]:
-    """Parse the command line of the study `name`, and return its sweep and the parsed options.
-
-    `words` defaults to the process's arguments. Raises InputError for invalid input.
-    """
-    options = parser(description or "", study.engine, study.is_any_sweep, study.seeds)
-    study.options(options)
-    add_result_options(options)
-    if options.parse_args(words).engine == "mixed":
-        options.set_defaults(on_actors=study.on_actors)
-    if not study.is_any_sweep:
-        options.ignore(["all_details"], "this study always prints all of its results")
-    arguments = options.parse_args(words)
-    requested_seeds = arguments.seeds
-    arguments.seeds = study.seeds[arguments.scale] if requested_seeds is None else requested_seeds
-    with convert_study_errors_to_input_errors(name):
-        sweep = study.sweep(arguments)
-    if requested_seeds is None and arguments.scale == "default" and sweep.seeds != USUAL_SEEDS:
-        arguments.seeds = sweep.seeds  # The study's sweep sets its own number of seeds.
-    scaled = arguments.scale not in ("default", *sweep.name.split("-"))
-    sweep = msgspec.structs.replace(
-        sweep,
-        name=f"{arguments.scale}-{sweep.name}" if scaled else sweep.name,
-        seeds=sweep.seeds if sweep.until else arguments.seeds,
-        study="" if study.is_any_sweep else name,
-    )
-    sweep.validate()
-    return sweep, arguments
-
-
 def add_result_options(options: argparse.ArgumentParser) -> None:
     """Add `--check` and `--all`, unless the script has its own options with those names."""
     for flag, name, text in (
@@ -222,7 +250,7 @@ def run_script(sweep: Sweep, given: argparse.Namespace) -> tuple[str, LazyRows, 
     return digest, rows, directory
 
 
-def run(sweep: Sweep, given: argparse.Namespace) -> Path:
+def run(sweep: Sweep, given: argparse.Namespace, extra: ExtraOutput = NO_EXTRA_OUTPUT) -> Path:
     """Run a script's sweep, render the report, print the summary, and return the directory."""
     wanted, directory = apply_script_options(sweep, given)
     where = engine_config_from_args(given)
@@ -237,6 +265,7 @@ def run(sweep: Sweep, given: argparse.Namespace) -> Path:
         fresh=given.fresh,
         every=True,
         in_detail=in_detail,
+        extra=extra,
     )
     return directory
 
@@ -246,67 +275,3 @@ def main(script: Callable[[], int | None]) -> None:
     an interrupt keeps the finished trials.
     """
     run_to_end(TYPED_COMMAND.get() or Path(sys.argv[0]).name, script)
-
-
-def run_sweep_script(
-    build_sweep: Callable[[bool], Sweep] | Study, description: str | None
-) -> Results:
-    """Parse the command line of an experiment script, run its sweep, and return the results.
-
-    Like `capray sweep`, the function prints a summary and writes report.html. The script gets that
-    command's options for the engine, the seeds and the output. Invalid input, a failed trial, Ctrl-C
-    and SIGTERM end the process with one line of text and the exit code of `capray sweep`. With
-    `--check`, the function only checks the stored results, writes nothing, and then ends the process.
-
-    Args:
-        build_sweep: A function that returns the sweep. Its argument is true for `--scale ci`, which
-            asks for a few short trials. By default, every trial then runs with one Ray actor for
-            each node. A script passes a `Study` instead to define its own scales, options or
-            default engine.
-        description: The text that `--help` prints, usually the script's `__doc__`.
-
-    Returns:
-        The finished results, which are in results/NAME unless `--out` names another directory.
-
-    Example:
-        >>> results = run_sweep_script(build_sweep, __doc__)  # doctest: +SKIP
-        >>> plot_curves(results.path, "curves.html")  # doctest: +SKIP
-    """
-    finished: list[Path] = []
-
-    def script() -> None:
-        if isinstance(build_sweep, Study):
-            finished.append(_run_study_script(build_sweep, description))
-        else:
-            finished.append(_run_plain_script(build_sweep, description))
-
-    try:
-        main(script)
-    except SystemExit:
-        if not finished:
-            raise
-    return Results(finished[0])
-
-
-def _run_study_script(study: Study, description: str | None) -> Path:
-    if not study.is_any_sweep:
-        raise InputError(
-            "study: run_sweep_script takes a Study without `answers`, `page` and `row_of`; "
-            "run this study with `capray experiment FILE`"
-        )
-    sweep, given = parse_study_options(study, "", description)
-    if study.before is not None:
-        study.before(given)
-    return run(sweep, given)
-
-
-def _run_plain_script(build_sweep: Callable[[bool], Sweep], description: str | None) -> Path:
-    options = parser(description or "", "actors", scales=("ci", "default"))
-    add_result_options(options)
-    given = options.parse_args()
-    sweep = build_sweep(given.scale == "ci")
-    if given.seeds is not None:
-        sweep = msgspec.structs.replace(sweep, seeds=given.seeds)
-    sweep.validate()
-    given.out = given.out or Path("results", sweep.name)  # Further seeds extend the same results.
-    return run(sweep, given)

@@ -6,6 +6,7 @@ they replace the file's durations and cluster sizes, and select among its config
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 
@@ -15,18 +16,20 @@ from msgspec.structs import replace
 from capray.commands.support.options import drop_unset_options
 from capray.commands.support.policy_file import resolve_policy_file
 from capray.errors import duration_us, invalid_value
-from capray.policies import load
+from capray.policies import entry_point_policies, load
 from capray.scenario.faults import FIELD_DURATIONS
 from capray.scenario.validation import MAX_NODES
 from capray.scenario.workload import RATE_FIELDS, override_workload
 from capray.scenario.zones import nodes_in_zones, parse_zones
 from capray.sweep.grid import Grid, Sweep, Variant, points
+from capray.sweep.selection import CAP_CLASSES, select_configurations
 from capray.theme import policy_name
 
 NODES = 5
 SEEDS = 3
 # The durations if only policies are given. If cluster sizes are given, the last one is used alone.
 DURATIONS = ("2s", "5s", "10s", "20s", "30s", "40s", "60s")
+RANGE = re.compile(r"(\d+(?:\.\d+)?)([a-z]*)(?:\.{2,3}|-|:)(\d+(?:\.\d+)?)([a-z]*)")
 
 
 class SweepAxes(NamedTuple):
@@ -44,21 +47,44 @@ def parse_sweep_axes(
 
     Repeated values count once. Raises InputError for an invalid value.
     """
-    lengths = {
-        text if text in FIELD_DURATIONS else duration_us(text, "durations"): text
-        for text in _split(durations)
-    }
-    for size in _split(nodes):
+    lengths = parse_durations(durations)
+    sizes = parse_sizes(nodes)
+    names = dict.fromkeys(map(resolve_policy_file, split_at_commas(policies)))
+    for name in names:
+        if not _is_cap_class(name):
+            load(name)
+    return SweepAxes(tuple(names), lengths, sizes)
+
+
+def parse_durations(texts: Sequence[str]) -> tuple[str, ...]:
+    """Return the distinct values of `--durations` as they were typed, or raise InputError."""
+    lengths = {}
+    for text in split_at_commas(texts):
+        if ends := RANGE.fullmatch(text):
+            first, first_unit, last, last_unit = ends.groups()
+            example = f"{first}{first_unit or last_unit or 's'},{last}{last_unit or 's'}"
+            accepts = f"a list with commas instead of a range, as in --durations {example}"
+            raise invalid_value("durations", text, accepts)
+        lengths[text if text in FIELD_DURATIONS else duration_us(text, "durations")] = text
+    return tuple(lengths.values())
+
+
+def parse_sizes(texts: Sequence[str]) -> tuple[int, ...]:
+    """Return the distinct values of `--nodes`, or raise InputError."""
+    sizes = split_at_commas(texts)
+    for size in sizes:
         if not (size.isdecimal() and len(size) < 10 and 1 <= int(size) <= MAX_NODES):
             raise invalid_value("nodes", size, f"whole numbers from 1 to {MAX_NODES}, as in 3,5")
-    names = dict.fromkeys(map(resolve_policy_file, _split(policies)))
-    for name in names:
-        load(name)
-    return SweepAxes((*names,), (*lengths.values(),), (*dict.fromkeys(map(int, _split(nodes))),))
+    return tuple(dict.fromkeys(map(int, sizes)))
 
 
-def _split(texts: Sequence[str]) -> list[str]:
-    return [item.strip() for text in texts for item in text.split(",")]
+def split_at_commas(texts: Sequence[str]) -> list[str]:
+    """Return the items of all arguments. An argument may end with a comma, as in `3, 5`."""
+    return [item.strip() for text in texts for item in text.removesuffix(",").split(",")]
+
+
+def _is_cap_class(word: str) -> bool:
+    return word.lower() in CAP_CLASSES and word not in entry_point_policies()
 
 
 def sweep_over_axes(built_in: Sweep, axes: SweepAxes, seeds: int | None) -> Sweep:
@@ -73,7 +99,7 @@ def sweep_over_axes(built_in: Sweep, axes: SweepAxes, seeds: int | None) -> Swee
     chosen = {
         variant.label: variant
         for policy in axes.policies
-        for variant in _configurations_of(policy, general, built_in.variants)
+        for variant in _configurations_of(policy, general, built_in)
     }
     durations = axes.durations or (DURATIONS[-1:] if axes.nodes else DURATIONS)
     base = next(point.base for point in runs if point.nodes == NODES)
@@ -88,15 +114,15 @@ def sweep_over_axes(built_in: Sweep, axes: SweepAxes, seeds: int | None) -> Swee
     )
 
 
-def _configurations_of(
-    policy: str, general: Sequence[Variant], every: Sequence[Variant]
-) -> list[Variant]:
+def _configurations_of(policy: str, general: Sequence[Variant], built_in: Sweep) -> list[Variant]:
     """Return the built-in sweep's configurations of a policy, or else one with default settings."""
+    if _is_cap_class(policy):
+        return list(select_configurations(built_in, [policy]).variants)
     model = load(policy)
     shape = "leader-minority" if model.has_leader else "majority"
     plain = Variant(label=policy, policy=policy, shape=shape, name=policy_name(policy, NODES))
     preferred, others = (
-        [it for it in some if load(it.policy) is model] for some in (general, every)
+        [it for it in some if load(it.policy) is model] for some in (general, built_in.variants)
     )
     return preferred or others[:1] or [plain]
 
@@ -160,26 +186,3 @@ def with_workload(sweep: Sweep, total_rate: float | None, keys: int | None) -> S
         variants=tuple(replace(it, base=changed(it.base)) for it in sweep.variants),
         grids=tuple(replace(it, base=changed(it.base)) for it in sweep.grids),
     )
-
-
-def keep_policies(sweep: Sweep, policies: Sequence[str]) -> Sweep:
-    """Return the sweep with only the configurations of `policies`, if any are given.
-
-    Raises InputError if the sweep has no configuration of a policy.
-    """
-    if not policies:
-        return sweep
-    models = {load(variant.policy): variant.policy for variant in sweep.variants}
-    for policy in policies:
-        if load(policy) not in models:
-            raise invalid_value(
-                "policy", policy, "a policy of this sweep: " + ", ".join(models.values())
-            )
-    variants = tuple(it for it in sweep.variants if load(it.policy) in map(load, policies))
-    labels = [variant.label for variant in variants]
-    grids = tuple(
-        replace(grid, labels=kept)
-        for grid in sweep.grids
-        if (kept := tuple(label for label in grid.labels if label in labels)) or not grid.labels
-    )
-    return replace(sweep, variants=variants, grids=grids)

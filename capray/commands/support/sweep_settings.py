@@ -138,7 +138,9 @@ def _with_settings(variant: Variant, given: dict[str, Any], every: Sequence[Vari
         distinct = {k: v for k, v in own.items() if any(it.get(k) != v for it in siblings)}
         name, shown = variant.policy, distinct | given
     listed = ", ".join(f"{key}={value}" for key, value in shown.items())
-    return replace(variant, settings=own | given, name=f"{name} ({listed})", note="")
+    # With other settings, the configuration may no longer be an example of CA, CP or AP.
+    about = {key: value for key, value in variant.about.items() if key != "cap"}
+    return replace(variant, settings=own | given, name=f"{name} ({listed})", note="", about=about)
 
 
 def _behaviour(variant: Variant) -> Variant:

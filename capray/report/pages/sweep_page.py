@@ -188,7 +188,7 @@ def write_report(
     }
     manifest = manifest if at_last is None else at_last()
     sections["run"] = run_section(normalized, manifest)
-    answer = load_stored_answer(path.parent, manifest)
+    answer = load_stored_answer(path.parent, manifest, rows)
     _write(path, overview, sections, rows, manifest, own, answer=answer)
 
 
@@ -287,7 +287,7 @@ def _write(
     ):
         heading = answer.heading
         figures = answer.section + figures
-    if figures and (failure := overview.cuts[overview.shown].never_worked).finding:
+    elif figures and (failure := overview.cuts[overview.shown].never_worked).finding:
         figures = f"<p class=lead>{html.escape(str(failure))}</p>{figures}"
     lesson = NEW if (path.parent / LESSON).exists() else ""
     first = overview.first(lesson, not heading, sections["curves"])

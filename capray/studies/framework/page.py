@@ -15,11 +15,14 @@ from typing import Any, NamedTuple
 
 import msgspec
 
+from capray.errors import unknown_name
 from capray.plain_data import Row
 from capray.report.pages.figure_html import figure_as_html, split_off_title
 from capray.report.pages.html import collapsible_section, write_page
+from capray.report.pages.plot_page import write_plot_page
 from capray.report.pages.trial_table import trials_table
 from capray.report.plot_series import deadline_of
+from capray.report.prose.answer_caveats import describe_answer_caveats
 from capray.sweep.storage.manifest import Manifest
 
 __all__ = ["Page", "Part", "split_off_title", "write_study"]
@@ -51,6 +54,10 @@ class Page(msgspec.Struct, frozen=True, kw_only=True):
         parts: Further sections, which follow the figures.
         reading: The HTML of a collapsed section that explains how to read the report.
         trials: Whether the report has a collapsed table of all trials.
+        table: The table that the terminal shows below the main finding, as rows of plain text. The
+            first row holds the headings.
+        main_figure: The name of the figure that is also written as plot.html. By default, this is
+            the first figure, or `drawn` if there is no figure.
 
     >>> Page(answer="Writes take <b>twice</b> as long.", parts=[Part("Cause", "<p>2PC</p>")]).trials
     True
@@ -63,6 +70,35 @@ class Page(msgspec.Struct, frozen=True, kw_only=True):
     parts: Sequence[Part] = ()
     reading: str = ""
     trials: bool = True
+    table: Sequence[Sequence[str]] = ()
+    main_figure: str = ""
+
+
+def as_plain_text(markup: str) -> str:
+    """Convert the HTML of a finding to text, with a line for each break, paragraph or list item.
+
+    >>> as_plain_text("<b>Yes</b>, in &lt;1% of reads.<br>It took < 2 s.").splitlines()
+    ['Yes, in <1% of reads.', 'It took < 2 s.']
+    """
+    parts = re.split(r"</?(?:br|p|li)\b[^>]*>", markup)
+    lines = (html.unescape(re.sub("</?[a-zA-Z][^>]*>", "", part)).split() for part in parts)
+    return "\n".join(" ".join(words) for words in lines if words)
+
+
+def main_figure_name(page: Page) -> str:
+    """Return the name of the figure that shows a study's answer, or "" if it has no figure."""
+    if page.figures and page.main_figure and page.main_figure not in page.figures:
+        raise unknown_name("main_figure", page.main_figure, page.figures)
+    return (page.main_figure or next(iter(page.figures))) if page.figures else ""
+
+
+def write_main_figure(directory: Path, question: str, page: Page) -> Path | None:
+    """Write a study's main figure as plot.html, and return that path, or None without a figure."""
+    if name := main_figure_name(page):
+        return write_plot_page(
+            directory, page.figures[name], question, narrow=page.narrow.get(name)
+        )
+    return write_plot_page(directory, page.drawn, question) if page.drawn else None
 
 
 def write_study(
@@ -110,6 +146,8 @@ def write_study(
         ("run", "Run details", section("run", "Run details", f"<dl class=run>{run}</dl>")),
     ]
     sections = [(anchor, heading, text) for anchor, heading, text in sections if text]
+    if caveats := describe_answer_caveats(rows, manifest):
+        first = f"<p class=hint>{html.escape(caveats)}</p>{first}"
     answer = f"<section id=answer><p class=lead>{page.answer}</p>{first}</section>"
     write_page(
         path,

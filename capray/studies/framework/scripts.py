@@ -1,10 +1,16 @@
-"""Find and load the scripts of the folder `experiments`, which is installed with capray."""
+"""Find and load experiment scripts: those that are installed with capray, and a user's own."""
 
 from __future__ import annotations
 
-from importlib.util import module_from_spec, spec_from_file_location
+import ast
+import sys
+from importlib.util import find_spec, module_from_spec, spec_from_file_location
 from pathlib import Path
 from types import ModuleType
+
+from capray.errors import InputError, invalid_value, warn_input
+from capray.replica.user_modules import MAIN
+from capray.sweep.study_registry import STUDIES, SweepStudy
 
 PACKAGE = Path(__file__).parents[2]
 # setup.py copies the scripts into an installed package. In a checkout they are next to it.
@@ -24,3 +30,64 @@ def load_script(name: str) -> ModuleType:
     module = module_from_spec(spec)
     spec.loader.exec_module(module)
     return module
+
+
+def is_script(path: Path) -> bool:
+    """Return whether a file runs its experiment itself, instead of only defining `STUDY`."""
+    try:
+        nodes = list(ast.walk(ast.parse(path.read_bytes())))
+    except (SyntaxError, ValueError, OSError):  # Importing the file reports the error.
+        return False
+    imports = {it.asname or it.name: it.name for it in nodes if isinstance(it, ast.alias)}
+    used = {imports.get(it.id, it.id) for it in nodes if isinstance(it, ast.Name)}
+    attributes = {it.attr for it in nodes if isinstance(it, ast.Attribute)}
+    if "run_sweep_script" in used | attributes:
+        return True
+    has_main_block = any(isinstance(it, ast.Constant) and it.value == MAIN for it in nodes)
+    return has_main_block and {"STUDY", "*"}.isdisjoint({*used, *imports})
+
+
+def import_name_of_study(path: Path) -> str:
+    """Add a study file's directory to `sys.path`, and return the name `module:STUDY`.
+
+    Raises InputError if importing that name would not load this file.
+    """
+    sys.path.insert(0, str(path.resolve().parent))
+    spec = find_spec(path.stem) if path.suffix == ".py" and "." not in path.stem else None
+    if spec is None or spec.origin is None or not path.samefile(spec.origin):
+        raise invalid_value(
+            "experiment", str(path), "a .py file with a name that no other module has"
+        )
+    return f"{path.stem}:STUDY"
+
+
+def name_of_study(study: SweepStudy) -> str:
+    """Return the name by which a sweep finds `study`, or raise InputError if it can have none.
+
+    A study of the running script is named after the script's file, so that `capray report` and
+    `capray reproduce` can import it later.
+    """
+    script = sys.modules[MAIN]
+    owners = [
+        name
+        for name, module in list(sys.modules.items())
+        if module is not script and getattr(module, "__dict__", {}).get("STUDY") is study
+    ]
+    if owners:
+        return next((it for it in STUDIES if STUDIES[it] in owners), f"{owners[0]}:STUDY")
+    is_named = getattr(script, "STUDY", None) is study
+    path = Path(getattr(script, "__file__", None) or ".")
+    if not path.is_file():
+        if not is_named:
+            raise InputError("study: without a script file, assign the study to the name STUDY")
+        return f"{MAIN}:STUDY"
+    name = import_name_of_study(path)
+    if not is_named:
+        warn_input(f"other commands find this study only if {path.name} assigns it to STUDY")
+    # Importing the file would run its code a second time, so the module gets the script's values.
+    spec = find_spec(path.stem)
+    assert spec is not None
+    module = module_from_spec(spec)
+    vars(module).update(vars(script) | vars(module), STUDY=study)
+    sys.modules[path.stem] = module
+    return name

@@ -14,11 +14,11 @@ import html
 from argparse import ArgumentParser, Namespace
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, TypeVar
 
 from capray._compat.variant_labels import with_coordinates
 from capray.atomic_write import clear_links
-from capray.errors import InputError, invalid_value, warn_input
+from capray.errors import InputError, invalid_value, refused_because, warn_input
 from capray.plain_data import Row
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
@@ -42,12 +42,14 @@ from capray.sweep.study_registry import (
 )
 from capray.sweep.trial_replay import replay, scenario_of_row
 
+Value = TypeVar("Value")
+
 
 def page_of_answers(sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]) -> Page:
     """Build the default report of a study, which shows the answers as a table."""
     if not answers:
         return Page(answer="")
-    agreement = html.escape(describe_agreement(answer.within for answer in answers))
+    agreement = html.escape(describe_agreement(answers))
     return Page(answer=agreement, parts=[all_answers_section(answers)])
 
 
@@ -61,14 +63,16 @@ def no_options(parser: ArgumentParser) -> None:
 
 
 class Study(NamedTuple):
-    """An experiment that answers a question with a sweep. `capray experiment` runs it.
+    """An experiment that answers a question with a sweep.
 
-    A study gets the standard metrics and report of a sweep unless it supplies its own function in
-    the field `answers`, `page` or `row_of`.
+    `run_sweep_script` and `capray experiment` run it. A study gets the standard metrics and report
+    of a sweep unless it supplies its own function in the field `answers`, `page` or `row_of`.
 
     Attributes:
         question: The question, which is the title of the report.
-        sweep: A function that builds the sweep from the parsed command-line options.
+        sweep: A function that builds the sweep from the parsed command-line options. Like `before`
+            and `after`, it can have the keyword-only parameters `policy`, `durations` and `nodes`,
+            which `run_sweep_script` describes.
         answers: A function that computes the study's results (`Answer` objects) from the sweep and
             the result rows of all trials.
         page: A function that builds the report from the sweep, the trials' result rows and the
@@ -84,6 +88,12 @@ class Study(NamedTuple):
             prints all fields.
         engine: The engine to use if `--engine` is not given.
         on_actors: The trials that the engine `mixed` also runs with the nodes as Ray actors.
+        fixed: The reason why the study refuses an option, by the name `policy`, `durations` or
+            `nodes`. The error message puts the reason after "because".
+        spellings: Other flags for those three options, such as `{"--servers": "nodes"}`.
+        answer: The function `answer` of `run_sweep_script`, for a study with the standard report.
+        table: The function `table` of `run_sweep_script`, for a study with the standard report.
+        after: A function that is called with the parsed options after the answer is printed.
 
     >>> study = Study(question="Which side stays available?", sweep=lambda _: Sweep(name="mine"))
     >>> study.seeds["ci"]
@@ -104,6 +114,11 @@ class Study(NamedTuple):
     # The trials that the engine `mixed` runs on node actors by default. A study with very many or
     # very large points sets "sample", because a trial takes about four times as long on actors.
     on_actors: str = "first-seed"
+    fixed: Mapping[str, str] = {}
+    spellings: Mapping[str, str] = {}
+    answer: Callable[[Results], str] | None = None
+    table: Callable[[Results], Sequence[Sequence[str]]] | None = None
+    after: Callable[[Namespace], None] | None = None
 
     @property
     def is_any_sweep(self) -> bool:
@@ -223,6 +238,13 @@ def select_names(field: str, requested: Sequence[str] | None, known: Sequence[st
         if name not in known:
             raise invalid_value(field, name, "one of " + "; ".join(known))
     return list(dict.fromkeys(requested or known))
+
+
+def only_value(field: str, values: Sequence[Value], reason: str) -> Value:
+    """Return the single value of an option. Raise InputError with `reason` if it has several."""
+    if len(values) > 1:
+        raise refused_because(field, ",".join(map(str, values)), f"{reason}. Give one value")
+    return values[0]
 
 
 def build_mismatch_section(

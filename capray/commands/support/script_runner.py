@@ -1,0 +1,194 @@
+"""Run an experiment script or a study from its command line.
+
+`run_sweep_script` is the public entry, and `capray experiment` uses the same steps. They parse the
+options, build the sweep, run its trials, and then print the answer and write the pages.
+"""
+
+from __future__ import annotations
+
+import sys
+from argparse import Namespace
+from collections.abc import Callable, Sequence
+from functools import cache, partial
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from capray.commands.support.experiment_script_cli import (
+    add_result_options,
+    main,
+    parser,
+    run,
+    run_script,
+)
+from capray.commands.support.script_axes import build_with_axes, parse_axis_values, received_by
+from capray.commands.support.sweep_options import resolve_name_and_directory
+from capray.commands.sweep_progress_and_report import ExtraOutput, print_plot_path
+from capray.commands.terminal.script_answer import print_study_answer
+from capray.errors import InputError
+from capray.rendering.results_directory import draw_study, store_custom_figures
+from capray.studies.framework.page import write_main_figure
+from capray.studies.framework.scripts import name_of_study
+from capray.studies.framework.study import Study, read_study_results
+from capray.sweep.grid import Sweep
+from capray.sweep.ran_on import summarize_where_trials_ran
+from capray.sweep.results import Results
+from capray.sweep.study_registry import IS_IMPORTING_STUDY, convert_study_errors_to_input_errors
+
+USUAL_SEEDS = Sweep(name="", variants=(), grids=()).seeds
+
+
+def run_sweep_script(
+    build_sweep: Callable[[bool], Sweep] | Study,
+    description: str | None,
+    *,
+    answer: Callable[[Results], str] | None = None,
+    table: Callable[[Results], Sequence[Sequence[str]]] | None = None,
+) -> Results:
+    """Parse the command line of an experiment script, run its sweep, and return the results.
+
+    Like `capray sweep`, the function prints a summary and writes report.html. The script gets that
+    command's options for the engine, the seeds and the output. Invalid input, a failed trial, Ctrl-C
+    and SIGTERM end the process with one line of text and the exit code of `capray sweep`. With
+    `--check`, the function only checks the stored results, writes nothing, and then ends the process.
+
+    The script also gets `--policy`, `--durations` and `--nodes`. If the function that builds the
+    sweep has a keyword-only parameter of the same name, it receives the user's values as a tuple.
+    Otherwise `--policy` selects among the configurations, and the other two options replace the
+    values of the sweep's only grid.
+
+    Args:
+        build_sweep: A function that returns the sweep. Its argument is true for `--scale ci`, which
+            asks for a few short trials. By default, every trial then runs with one Ray actor for
+            each node. A script passes a `Study` instead to define its own scales, options, default
+            engine or report.
+        description: The text that `--help` prints, usually the script's `__doc__`.
+        answer: A function that answers the script's question from the results, in plain text. The
+            answer opens the output and the report, and capray adds the trials' anomalies. The
+            general summary is then printed only with `--all`, or if the answer is empty.
+        table: A function that returns a table to show below the answer, as rows of text. The first
+            row holds the headings.
+
+    Returns:
+        The finished results, which are in results/NAME unless `--out` names another directory.
+
+    Example:
+        >>> results = run_sweep_script(build_sweep, __doc__)  # doctest: +SKIP
+        >>> plot_curves(results.path, "curves.html")  # doctest: +SKIP
+    """
+    if IS_IMPORTING_STUDY.get():
+        raise InputError(
+            "study: importing its file would run the sweep. Call run_sweep_script under "
+            '`if __name__ == "__main__":`'
+        )
+    finished: list[Path] = []
+
+    def script() -> None:
+        if not isinstance(build_sweep, Study):
+            sweep, given = _parse_builder_options(build_sweep, description)
+            finished.append(run(sweep, given, ExtraOutput(answer, table)))
+            return
+        name = "" if build_sweep.is_any_sweep else name_of_study(build_sweep)
+        study = build_sweep._replace(
+            answer=answer or build_sweep.answer, table=table or build_sweep.table
+        )
+        finished.append(run_parsed_study(study, *parse_study_options(study, name, description)))
+
+    try:
+        main(script)
+    except SystemExit:
+        if not finished:
+            raise
+    return Results(finished[0])
+
+
+def _parse_builder_options(
+    build_sweep: Callable[[bool], Sweep], description: str | None
+) -> tuple[Sweep, Namespace]:
+    """Parse the command line of a script without a `Study`, and return its sweep and options."""
+    options = parser(description or "", "actors", scales=("ci", "default"))
+    add_result_options(options)
+    options.add_axes()
+    given = options.parse_args()
+    build = partial(build_sweep, given.scale == "ci")
+    build_stock = cache(build)
+    values = parse_axis_values(given, build_stock)
+    sweep = build_with_axes(build, build_stock, values)
+    # The directory does not depend on --seeds, so that further seeds extend the same results.
+    sweep, given.out = resolve_name_and_directory(sweep, not values, given.out)
+    if given.seeds is not None:
+        sweep = replace(sweep, seeds=given.seeds)
+    sweep.validate()
+    return sweep, given
+
+
+def parse_study_options(
+    study: Study, name: str, description: str | None, words: Sequence[str] | None = None
+) -> tuple[Sweep, Namespace]:
+    """Parse the command line of the study `name`, and return its sweep and the parsed options.
+
+    `words` defaults to the process's arguments. Raises InputError for invalid input.
+    """
+    if not study.is_any_sweep and (study.answer or study.table):
+        raise InputError(
+            "study: `answer` and `table` belong to the standard report. A study with `answers`, "
+            "`page` or `row_of` sets those fields of its Page instead"
+        )
+    options = parser(description or "", study.engine, study.is_any_sweep, study.seeds)
+    study.options(options)
+    add_result_options(options)
+    options.add_axes(study.fixed, study.spellings)
+    if options.parse_args(words).engine == "mixed":
+        options.set_defaults(on_actors=study.on_actors)
+    given = options.parse_args(words)
+    requested_seeds = given.seeds
+    given.seeds = study.seeds[given.scale] if requested_seeds is None else requested_seeds
+    build = partial(study.sweep, given)
+    build_stock = cache(build)
+    with convert_study_errors_to_input_errors(name):
+        given.axis_values = parse_axis_values(given, build_stock)
+        built = build_with_axes(build, build_stock, given.axis_values)
+    if requested_seeds is None and given.scale == "default" and built.seeds != USUAL_SEEDS:
+        given.seeds = built.seeds  # The study's sweep sets its own number of seeds.
+    scaled = given.scale not in ("default", *built.name.split("-"))
+    sweep = replace(
+        built,
+        name=f"{given.scale}-{built.name}" if scaled else built.name,
+        seeds=built.seeds if built.until else given.seeds,
+        study="" if study.is_any_sweep else name,
+    )
+    sweep.validate()
+    if given.axis_values and given.own_question:
+        # Options that repeat the stock values share the stock results. Earlier releases gave some
+        # such runs a directory of their own, which must still resume.
+        _, separate = resolve_name_and_directory(sweep, False, None)
+        given.own_question = built == build_stock() and not separate.exists()
+    return sweep, given
+
+
+def run_parsed_study(study: Study, sweep: Sweep, given: Namespace, plots: bool = False) -> Path:
+    """Run a study's sweep, write its pages, print its answer, and return the results directory.
+
+    With `plots`, a study without a report of its own gets the standard curves as plot.html.
+    """
+
+    def call(hook: Callable[[Namespace], None] | None) -> None:
+        if hook is not None:
+            hook(given, **received_by(hook, given.axis_values))
+
+    call(study.before)
+    if study.is_any_sweep:
+        after = partial(call, study.after)
+        return run(sweep, given, ExtraOutput(study.answer, study.table, after, plots))
+    digest, rows, directory = run_script(sweep, given)
+    results = read_study_results(directory)
+    store_custom_figures(directory, **results.page.figures)
+    report = draw_study(results, directory)
+    plot = write_main_figure(directory, study.question, results.page)
+    print_study_answer(results, given.json, getattr(given, "all_details", False))
+    call(study.after)
+    lines = [summarize_where_trials_ran(results.manifest), f"{len(rows)} trials, digest {digest}"]
+    footer = "\n".join([*filter(None, lines), f"Report: {report}"])
+    print(footer, file=sys.stderr if given.json else sys.stdout)
+    print_plot_path(plot)
+    return directory

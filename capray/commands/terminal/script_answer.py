@@ -1,0 +1,45 @@
+"""Print an experiment's own answer, the anomalies that it must not hide, and its table."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from capray.commands.terminal.wrap_and_progress import print_wrapped
+from capray.plain_data import Row
+from capray.report.prose.answer_caveats import describe_answer_caveats
+from capray.studies.framework.measured_vs_published import describe_agreement, print_answers
+from capray.studies.framework.page import as_plain_text
+from capray.studies.framework.study import StudyResults, page_of_answers
+from capray.sweep.storage.manifest import Manifest
+
+
+def print_own_answer(text: str, rows: Sequence[Row], manifest: Manifest) -> None:
+    """Print an answer and then the anomalies of its trials, each as a paragraph."""
+    for paragraph in filter(None, (text, describe_answer_caveats(rows, manifest))):
+        print_wrapped(paragraph)
+        print()
+
+
+def print_own_table(table: Sequence[Sequence[str]], show_all: bool) -> None:
+    """Print a script's table, which is cut to one screen without `show_all`."""
+    if table:
+        print_answers([], (), False, show_all, table)
+        print()
+
+
+def print_study_answer(results: StudyResults, as_json: bool, show_all: bool) -> None:
+    """Print a study's finding and its table, or with `as_json` only its answers."""
+    study, manifest, rows, answers, page = results
+    if as_json:
+        print_answers(answers, study.columns, True)
+    elif study.page is page_of_answers:  # Without a finding, the list is the study's answer.
+        print_answers(answers, study.columns, False, show_all=True)
+        print_own_answer("", rows, manifest)
+    else:
+        text = as_plain_text(page.answer)
+        agreement = describe_agreement(answers)
+        if any(answer.within is False for answer in answers) and agreement not in text:
+            text += f"\n{agreement}"
+        print_own_answer(text, rows, manifest)
+        print_answers(answers, study.columns, False, show_all, page.table)
+        print()

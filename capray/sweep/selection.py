@@ -1,0 +1,82 @@
+"""Select configurations of a sweep by the words of the option `--policy`.
+
+A word is a label, a display name, a policy, or one of `CAP_CLASSES`. A configuration declares that
+it is the example of such a class with `about={"cap": "CP"}`, because no single run can tell.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+from msgspec.structs import replace
+
+from capray.errors import InputError, ask_if_meant, invalid_value
+from capray.policies import POLICIES, entry_point_policies
+from capray.sweep.grid import Sweep, Variant
+from capray.vocabulary import nearest_names
+
+CAP_CLASSES = ("ca", "cp", "ap")
+
+
+def cap_class_of(variant: Variant) -> str:
+    """Return the one of `CAP_CLASSES` that a configuration declares, or an empty string."""
+    return str(variant.about.get("cap", "")).lower()
+
+
+def matching_variants(
+    variants: Sequence[Variant], word: str, sizes: Sequence[int] = ()
+) -> list[Variant]:
+    """Return the configurations that `word` names. Case matters only if it tells two names apart.
+
+    `sizes` are the cluster sizes that may appear in a display name.
+    """
+    paths = POLICIES | entry_point_policies()
+
+    def names_of(variant: Variant) -> set[str]:
+        path = paths.get(variant.policy, variant.policy)
+        policies = [name for name in paths if paths[name] == path]
+        own = {variant.label, variant.name, *map(variant.name_at, sizes), cap_class_of(variant)}
+        return {*own, path, *policies} - {""}
+
+    exact = [it for it in variants if word in names_of(it)]
+    return exact or [it for it in variants if word.lower() in map(str.lower, names_of(it))]
+
+
+def sizes_of(sweep: Sweep) -> list[int]:
+    """Return the cluster sizes of all grids of a sweep."""
+    return sorted({size for grid in sweep.grids for size in grid.nodes})
+
+
+def select_configurations(sweep: Sweep, words: Iterable[str]) -> Sweep:
+    """Return the sweep with only the configurations that `words` name, if there are any words.
+
+    Raises InputError if a word names no configuration that has trials.
+    """
+    with_trials = [
+        variant
+        for variant in sweep.variants
+        if any(not grid.labels or variant.label in grid.labels for grid in sweep.grids)
+    ]
+    labels: set[str] = set()
+    for word in words:
+        matches = matching_variants(with_trials, word, sizes_of(sweep))
+        if not matches:
+            raise _unknown_configuration(with_trials, word)
+        labels.update(variant.label for variant in matches)
+    if not labels:
+        return sweep
+    grids = [
+        replace(grid, labels=kept)
+        for grid in sweep.grids
+        if (kept := tuple(label for label in grid.labels if label in labels)) or not grid.labels
+    ]
+    return replace(sweep, variants=[it for it in sweep.variants if it.label in labels], grids=grids)
+
+
+def _unknown_configuration(variants: Sequence[Variant], word: str) -> InputError:
+    labels = [variant.label for variant in variants]
+    classes = [name for name in CAP_CLASSES if name in map(cap_class_of, variants)]
+    names = [*dict.fromkeys(variant.policy for variant in variants), *classes]
+    accepts = f"a policy of this sweep: {', '.join(names)}, or a label such as {labels[0]!r}"
+    nearest = nearest_names(word, dict.fromkeys([*names, *labels]), 1)
+    return invalid_value("policy", word, accepts + ask_if_meant(nearest))
