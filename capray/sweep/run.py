@@ -38,6 +38,7 @@ from capray.record.stored_records import (
 )
 from capray.scenario.faults import FIELD_DURATIONS
 from capray.scenario.scenario import Scenario
+from capray.sweep.cluster_notes import report_cluster_use
 from capray.sweep.driver_check import DriverCheck
 from capray.sweep.grid import (
     Point,
@@ -239,7 +240,11 @@ def run_sweep(
         rerun = partial(rerun_row, sweep)
         if is_real(manifest):
             rerun = partial(_remeasure_stored_real_trial, sweep, results)
-        with results.open_for_writing(manifest, rerun, fresh) as index:
+        session = runner.session if isinstance(runner, Engine) else None
+        with (
+            results.open_for_writing(manifest, rerun, fresh) as index,
+            report_cluster_use(session, results.path, index),
+        ):
             _set_aside_trials_disturbed_by_machine_load(results, manifest, index)
             running = _RunningSweep(results, manifest, sweep, index, progress)
             running.run_and_add_seeds_until_precise(stage, runner)

@@ -8,6 +8,7 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from pathlib import Path
 
+from capray.engines.ray_job import is_ray_job
 from capray.errors import print_note
 from capray.sweep.storage.manifest import SOURCES, Manifest
 from capray.user_files.module_files import list_file_names
@@ -56,7 +57,9 @@ def print_source_notes(directory: Path, manifest: Manifest, earlier: Collection[
 def _describe_missing_files(names: list[str], is_sweep: bool) -> str:
     """Name the files without a digest, and the remedy. A file outside the project has a full path."""
     remedy = "track it with `git add`"
-    if is_sweep:
+    if is_ray_job():
+        remedy = "list it in the field `files` of a sweep file or `Sweep`"
+    elif is_sweep:
         remedy += ", or list it in the field `files` of a sweep file or `Sweep`"
     if any(map(os.path.isabs, names)):
         remedy = f"keep it in your project's folder, outside any results, and {remedy}"
