@@ -13,8 +13,10 @@ number. To resume after an interruption, run the same command again.
 docs/real-servers.md says how to install the servers.
 """
 
-from capray.commands.differential import run_differential
+from capray.commands import differential
 from capray.commands.support.experiment_script_cli import main
 
+FIXED = differential.FIXED
+
 if __name__ == "__main__":
-    main(lambda: run_differential(__doc__))
+    main(lambda: differential.run_differential(__doc__))

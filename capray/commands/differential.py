@@ -14,6 +14,7 @@ from capray.atomic_write import (
 )
 from capray.commands.support.experiment_script_cli import parser as script_parser
 from capray.commands.support.options import command_line
+from capray.commands.support.sweep_axes import split_at_commas
 from capray.commands.sweep_progress_and_report import RealProgress
 from capray.commands.terminal.stdout import print_table
 from capray.commands.terminal.wrap_and_progress import print_wrapped
@@ -30,6 +31,7 @@ from capray.studies.differential.predictions import (
     summarize_verdicts,
 )
 from capray.studies.differential.schedules import SETTINGS, build_sweep
+from capray.studies.framework.study import select_names
 from capray.sweep.results import Results
 from capray.sweep.run import run_sweep
 from capray.sweep.storage.manifest import Manifest
@@ -37,6 +39,10 @@ from capray.sweep.trial_replay import scenario_toml
 
 MOST_SCHEDULES = 1000  # Real trials of so many schedules of one database take about ten hours.
 PLOT, DISAGREEMENTS = "plot.svg", "disagreements"
+FIXED = {
+    "durations": "each schedule has faults of random durations",
+    "nodes": "the schedules are generated for three nodes",
+}
 
 
 def parse_options(description: str) -> Namespace:
@@ -48,13 +54,16 @@ def parse_options(description: str) -> Namespace:
         ("scale", "seeds", "until_interval", "max_seeds"), "--schedules counts the trials"
     )
     add = parser.add_argument
-    add("--policy", nargs="+", choices=list(SETTINGS), help="The databases. The default is all.")
+    add("--policy", nargs="+", metavar="NAME", help=f"Test only some of {', '.join(SETTINGS)}.")
     add("--schedules", type=int, default=10, help="The number of schedules for each database.")
     add("--first", type=int, default=0, help="The number of the first schedule.")
     add("--stored", action="store_true", help="Start no server, and judge the stored real trials.")
     add("--power", action="store_true", help="Also judge models with a doubled or halved timeout.")
     add("--server-path", action="append", default=[], metavar="DIR", help="A server's directory.")
+    parser.add_axes(FIXED)
     given = parser.parse_args()
+    if given.policy:
+        given.policy = select_names("policy", split_at_commas(given.policy), list(SETTINGS))
     if given.engine != REAL:
         raise invalid_value(
             "engine", given.engine, "only real, because the script tests the models"

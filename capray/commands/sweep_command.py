@@ -69,11 +69,8 @@ def sweep(
     for example `capray sweep --policy ca,cp,ap --durations 5s,10s --nodes 3,5`. An interrupted
     sweep resumes when you run the same command again.
     """
+    from capray.commands.support import sweep_options
     from capray.commands.support.sweep_axes import parse_sweep_axes, with_workload, with_zones
-    from capray.commands.support.sweep_options import (
-        engine_config_from_options,
-        resolve_name_and_directory,
-    )
     from capray.commands.support.sweep_settings import apply_set_options, parse_grid_options
     from capray.commands.sweep_progress_and_report import ExtraOutput, sweep_and_report
     from capray.sweep.grid import add_metrics_and_axes_to_sweep, apply_seed_stopping_options
@@ -81,7 +78,7 @@ def sweep(
     axes = parse_sweep_axes(policy, durations, nodes)
     wanted = _load_sweep(spec, config, scale, seeds, axes, zones, grid, engine == "real")
     of_actors = nodes_per_actor, fleets, placement, on_actors, ray_calls
-    where = engine_config_from_options(
+    where = sweep_options.engine_config_from_options(
         engine, address, in_flight, *of_actors, dashboard, database, server_path
     )
     wanted = add_metrics_and_axes_to_sweep(wanted, measure, parse_grid_options(wanted, grid))
@@ -89,7 +86,7 @@ def sweep(
     is_changed = measure or grid or set_ or config or any(axes)
     plain = {seeds, until_interval, zones, total_rate, keys} == {None} and not is_changed
     wanted = apply_seed_stopping_options(wanted, until_interval, max_seeds)
-    wanted, directory = resolve_name_and_directory(wanted, plain, out)
+    wanted, directory = sweep_options.resolve_name_and_directory(wanted, plain, out)
     if engine == "real" and out is None:  # Keep the simulated results of the same sweep.
         directory = directory.with_name(f"{directory.name}-real")
     if check:

@@ -1,0 +1,77 @@
+"""Find the command that a user probably meant, for the error message of a common wrong guess."""
+
+from __future__ import annotations
+
+import os
+import re
+import shlex
+from collections.abc import Sequence
+from contextlib import suppress
+from pathlib import Path
+
+LIST_OPTIONS = ("--policy", "--durations", "--nodes")
+DURATION = re.compile(r"[\d.]+(us|ms|s|min|h|d)\b")
+CONSISTENCY = "--set read_consistency={} --set write_consistency={}"
+# For each command, the options that users guess, and the words to type instead.
+INSTEAD = {
+    "sweep": {"--partition-duration": "--durations {}", "--consistency": CONSISTENCY},
+    "run": {"--partition-duration": "--partition majority --for {}", "--consistency": CONSISTENCY},
+    "report": {"--format": "--figures {}"},
+}
+
+
+def likely_command(arguments: Sequence[str]) -> str:
+    """Return a correction of a command line that failed, or "" if none is known.
+
+    >>> likely_command(["report", "results/mine", "--format=pdf"])
+    'capray report results/mine --figures pdf'
+    """
+    typed = [part for it in arguments for part in (it.split("=", 1) if it[:2] == "--" else [it])]
+    command, *words = typed or [""]
+    # `capray run` also accepts a script for the sake of a policy that the script defines.
+    is_sweep = command == "sweep" or (command == "run" and (not words[1:] or "--scale" in words))
+    if command == "plot":
+        command = "report"
+    elif is_sweep and words and _is_experiment(Path(words[0])):
+        command = "experiment"
+    words = _replace_guessed_options(command, words)
+    if command == "sweep":
+        words = _join_lists(words)
+    return "" if [command, *words] == (typed or [""]) else shlex.join(["capray", command, *words])
+
+
+def _is_experiment(path: Path) -> bool:
+    signs = (b"run_sweep_script", b"capray.commands.", b"STUDY")
+    with suppress(OSError, ValueError):
+        return path.suffix == ".py" and any(map(path.read_bytes().__contains__, signs))
+    return False
+
+
+def _replace_guessed_options(command: str, words: Sequence[str]) -> list[str]:
+    corrected: list[str] = []
+    for word in words:
+        option = corrected[-1] if corrected else ""
+        if option == "--partition" and DURATION.match(word):
+            option = "--partition-duration"
+        instead = INSTEAD.get(command, {}).get(option, "").split()
+        if option == "--partition-duration" and {option, "--partition"} <= set(words):
+            instead = instead[-2:]  # The user has already chosen a topology.
+        if instead:
+            corrected[-1:] = [part.format(word) for part in instead]
+        else:
+            corrected.append(word)
+    return corrected
+
+
+def _join_lists(words: Sequence[str]) -> list[str]:
+    """Join the values of a list option with commas. A sweep's file may follow such a list."""
+    joined: list[str] = []
+    for word in words:
+        is_value = not (
+            word.startswith("-") or word.endswith(".toml") or "/" in word or os.path.isfile(word)
+        )
+        if is_value and len(joined) > 1 and joined[-2] in LIST_OPTIONS:
+            joined[-1] = f"{joined[-1].removesuffix(',')},{word}"
+        else:
+            joined.append(word)
+    return joined
