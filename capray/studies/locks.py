@@ -8,25 +8,25 @@ reported. If the two disagree, both clients work at the same time. Only a fencin
 protected resource checks can keep the first client out (Kleppmann, "How to do distributed locking",
 2016).
 
-The `published` values come from 3 to 6 runs each of real servers and clients: etcd 3.4.23 with
-concurrency.Mutex, and ZooKeeper 3.8.0 with kazoo's Lock. Those runs used leases and sessions of 10
-s and a network partition of 30 s.
+Each expected value is the middle of the range of 3 to 6 of our runs with real servers and clients:
+etcd 3.4.23 with concurrency.Mutex, and ZooKeeper 3.8.0 with kazoo's Lock. Those runs used leases
+and sessions of 10 s and a network partition of 30 s, so other durations are not compared with them.
 
-    python experiments/locks.py --lasts 30s --json
+    python experiments/locks.py --durations 30s --json
 """
 
 from __future__ import annotations
 
-import html
 import json
 import re
-from argparse import ArgumentParser, Namespace
+from argparse import Namespace
 from collections.abc import Mapping, Sequence
 from textwrap import wrap
 from types import MappingProxyType
 from typing import Any, NamedTuple
 
 import plotly.graph_objects as go
+from msgspec.structs import replace
 
 from capray.errors import duration_us
 from capray.measures.applications.locks import find_lock_holds, overlapping_holds
@@ -36,16 +36,33 @@ from capray.replica import SECOND
 from capray.report.figures.interactive.style import INK, SHADE, apply_common_layout
 from capray.scenario.scenario import Scenario
 from capray.studies.framework.drawing import make_panels
-from capray.studies.framework.measured_vs_published import Answer, answer_from
+from capray.studies.framework.measured_vs_published import (
+    REAL_SERVERS,
+    Answer,
+    describe_agreement,
+    group_by,
+    tabulate_answers,
+)
 from capray.studies.framework.page import Page
-from capray.studies.framework.study import Study, all_answers_section
+from capray.studies.framework.real_comparison import (
+    require_enough_trials,
+)
+from capray.studies.framework.study import Study, all_answers_section, only_value
+from capray.studies.framework.trial_ranges import (
+    describe_trials,
+    format_range,
+    format_rounded,
+    summarize_range,
+)
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.run import build_default_row
-from capray.theme import LIGHT
+from capray.theme import LIGHT, format_count, join_names
 
 NODES = 5
 HOLDER = NODES  # The hosts of clients are numbered after the nodes.
 BEGINS_S = 10
+AFTER_S = 20
+MEASURED_DURATION = "30s"
 COLOURS = {"Ann": LIGHT["answered"], "Bob": LIGHT["missing"], "both at once": LIGHT["stale"]}
 EVENTS: dict[str, dict[str, Any]] = {
     "the holder stands still": {"kind": "pause", "nodes": [HOLDER]},
@@ -92,18 +109,17 @@ MEASURED: dict[tuple[str, str], dict[str, tuple[float, float]]] = {
     (STORES[0].name, "the holder is cut off"): {"next_s": (8.2, 12.3), "both_s": (0, 0)},
     (STORES[1].name, "the holder is cut off"): {"next_s": (8.2, 12.3), "both_s": (18.1, 26.6)},
 }
+# The result column and the title of each metric.
+METRICS = {
+    "next_s": ("lock_next_us", "time until the second client has the lock (s)"),
+    "both_s": ("lock_two_holders_us", "time with two holders (s)"),
+}
 
 
-def options(parser: ArgumentParser) -> None:
-    """Add the option that sets the duration of the fault."""
-    parser.add_argument(
-        "--lasts", default="30s", help="The duration of the pause or the network partition."
-    )
-
-
-def sweep_of(given: Namespace) -> Sweep:
+def sweep_of(given: Namespace, *, durations: Sequence[str] = (MEASURED_DURATION,)) -> Sweep:
     """Build a sweep with one variant per lock implementation and fault."""
-    lasts = duration_us(given.lasts, "lasts")
+    duration = only_value("durations", durations, "the figure is the timeline of one fault")
+    lasts = duration_us(duration, "durations")
     requests = [
         {"at_us": 3 * SECOND, "node": HOLDER, "f": "acquire", "key": "seat"},
         {"at_us": 5 * SECOND, "node": HOLDER + 1, "f": "acquire", "key": "seat"},
@@ -128,8 +144,8 @@ def sweep_of(given: Namespace) -> Sweep:
             for event, fault in EVENTS.items()
         ),
         at_us=BEGINS_S * SECOND,
-        after_us=20 * SECOND,
-        grids=(Grid(nodes=(NODES,), durations=(given.lasts,)),),
+        after_us=AFTER_S * SECOND,
+        grids=(Grid(nodes=(NODES,), durations=(duration,)),),
     )
 
 
@@ -158,20 +174,27 @@ def row_of(scenario: Scenario, record: Record) -> Row:
 
 def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
     """Return the time until the waiting client gets the lock, and the time with two holders."""
+    as_measured = duration_us(sweep.grids[0].durations[0]) == duration_us(MEASURED_DURATION)
     answers = []
     for variant in sweep.variants:
         store, event = variant.about["store"], variant.about["event"]
         trials = [row for row in rows if row["label"] == variant.label]
-        for measure, column in (("next_s", "lock_next_us"), ("both_s", "lock_two_holders_us")):
+        for measure, (column, title) in METRICS.items() if trials else ():
             seconds = [None if row[column] is None else row[column] / SECOND for row in trials]
-            real = MEASURED.get((store, event), {}).get(measure)
-            middle = None if real is None else sum(real) / 2
-            within = None if real is None else (real[0] - 0.5, real[1] + 0.5)
-            label = variant.label
-            answers.append(
-                answer_from(measure, seconds, label, middle, within, store=store, event=event)
+            answer = summarize_range(
+                measure, seconds, variant.label, metric_title=title, store=store, event=event
             )
+            if as_measured and (store, event) in MEASURED:
+                answer = _compare_with_real(answer, *MEASURED[store, event][measure])
+            answers.append(require_enough_trials(answer, len(trials)))
     return answers
+
+
+def _compare_with_real(answer: Answer, least: float, most: float) -> Answer:
+    """Judge whether the simulated mean is within half a second of the range of the real runs."""
+    margin = 0.5 if most else 0  # Any overlap differs from real runs that had none.
+    within = answer.simulated is not None and least - margin <= answer.simulated <= most + margin
+    return replace(answer, published=(least + most) / 2, within=within, expected_from=REAL_SERVERS)
 
 
 # ---- The report ----------------------------------------------------------------------------------
@@ -184,25 +207,45 @@ protected resource must reject the fencing token of an earlier holder. etcd and 
 a fencing token, but Redis, Cassandra and PostgreSQL do not.</p>"""
 
 
+def describe_overlaps(overlaps: Sequence[Answer], lasts_s: float) -> str:
+    """Say how many locks had two holders in any trial, for how long, and under which faults."""
+    locks = format_count(len({answer["store"] for answer in overlaps}), "lock")
+    broken = [answer for answer in overlaps if answer["most"]]
+    watched = f"The fault lasted {lasts_s:g} s, and the clients ran for another {AFTER_S} s."
+    if not broken:
+        return f"In these trials of {locks}, two clients did not hold a lock at once. {watched}"
+    faults = [
+        f"with {format_count(len(group), 'lock')} when {_PANEL_TITLES[event].replace(' is ', ' was ')}"
+        for event, group in group_by(broken, lambda answer: answer["event"]).items()
+    ]
+    return (
+        f"With <b>{len({answer['store'] for answer in broken})} of {locks}</b>, two clients held the lock at once, "
+        f"for up to <b>{format_rounded(max(answer['most'] for answer in broken))} s</b>. "
+        f"That happened {join_names(faults)}. {watched}"
+    )
+
+
 def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
     """Build the report, which shows when each client believed that it held the lock."""
-    overlapping = {
-        answer["store"]
-        for answer in answers
-        if answer.measure == "both_s" and (answer.simulated or 0) > 1
-    }
-    finding = (
-        (
-            f"With {len(overlapping)} of {len(STORES)} locks, two clients held the lock at once, "
-            "because the first client had not learned that it had lost the lock."
-        )
-        if overlapping
-        else "No lock had two holders at once."
-    )
-    figure = timelines(sweep, rows)
+    overlaps = [answer for answer in answers if answer.measure == "both_s"]
+    lasts_s = duration_us(sweep.grids[0].durations[0]) / SECOND
+    finding = describe_overlaps(overlaps, lasts_s)
+    end_us = (BEGINS_S + lasts_s + AFTER_S) * SECOND
+    if endless := sum(
+        any(until >= end_us for _, until in json.loads(row["both"] or "[]")) for row in rows
+    ):
+        finding += f" The overlap had not ended by then in {format_count(endless, 'trial')}."
+    by_fault = [replace(answer, measure=answer["event"]) for answer in overlaps]
     return Page(
-        answer=html.escape(finding),
-        figures={"locks": figure},
+        answer=f"{finding}<br>{describe_trials(answers)} {describe_agreement(answers)}",
+        table=tabulate_answers(
+            by_fault,
+            _PANEL_TITLES,
+            lambda answer: answer["store"],
+            METRICS["both_s"][1],
+            format_range,
+        ),
+        figures={"locks": timelines(sweep, rows)},
         narrow={"locks": timelines(sweep, rows, narrow=True)},
         parts=[all_answers_section(answers)],
         reading=READING,
@@ -211,10 +254,11 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
 
 def timelines(sweep: Sweep, rows: Sequence[Row], narrow: bool = False) -> go.Figure:
     """Draw the lock holders over time for the first trial of each lock and fault."""
-    names = [store.name for store in STORES]
-    titles, across = list(EVENTS), 1 if narrow else len(EVENTS)
+    names = list(dict.fromkeys(variant.about["store"] for variant in sweep.variants))
+    titles = list(dict.fromkeys(variant.about["event"] for variant in sweep.variants))
+    across = 1 if narrow else len(titles)
     figure, places = make_panels(
-        list(_PANEL_TITLES.values()), across, shared_yaxes=True, vertical_spacing=0.08
+        [_PANEL_TITLES[event] for event in titles], across, shared_yaxes=True, vertical_spacing=0.08
     )
     first = {row["label"]: row for row in reversed(rows)}
     shown = {
@@ -250,9 +294,12 @@ def timelines(sweep: Sweep, rows: Sequence[Row], narrow: bool = False) -> go.Fig
     figure.update_yaxes(
         autorange="reversed", tickvals=names, ticktext=short, categoryarray=names, color=INK
     )
-    figure.update_xaxes(title_text="time (s)", range=[0, BEGINS_S + lasts + 20])
+    figure.update_xaxes(title_text="time (s)", range=[0, BEGINS_S + lasts + AFTER_S])
     apply_common_layout(
-        figure, "When each client believes that it holds the lock", "", 1150 if narrow else 520
+        figure,
+        "When each client believes that it holds the lock",
+        "The figure shows the first trial of each lock and fault. The shaded period is the fault.",
+        1150 if narrow else 520,
     )
     return figure.update_yaxes(tickfont_size=10 if narrow else 12)
 
@@ -270,9 +317,15 @@ STUDY = Study(
     sweep=sweep_of,
     answers=answers,
     page=page,
-    options=options,
+    spellings={"--lasts": "durations"},
+    fixed={"nodes": "all locks are compared on the five servers for which Redlock is specified"},
     row_of=row_of,
     beside=("held", "both"),
     seeds={"ci": 2, "default": 8, "full": 40},
     engine="local",
 )
+
+if __name__ == "__main__":
+    from capray import run_sweep_script
+
+    run_sweep_script(STUDY, __doc__)

@@ -4,7 +4,7 @@ servers?
 The study repeats measurements of real servers in the simulation. Those runs had 5 servers with one
 client each. A client sent 20 operations per second (Poisson, half reads, 5 keys) with a timeout of
 1 s. After 10 healthy seconds, 2 nodes were partitioned from the other 3. The partition lasts for
---for plus 5.5 ms, which is the time it took to lift a real partition. Clients continue for 20 s
+--durations plus the 5.5 ms that it took to lift a real partition. Clients continue for 20 s
 after it heals, and final reads follow after 1 s of quiet. All servers shared one kernel, so their
 timers tick together. A round trip took about 0.2 ms, and fdatasync had a median of 2 ms and a p99
 of 20 ms. As in Linux, TCP first retransmits after 200 ms plus a round trip.
@@ -34,7 +34,7 @@ The metrics are those of the real runs, and capray/studies/real_servers.toml des
 Cassandra keeps no list of applied writes, so for Cassandra `info_applied` counts the writes that
 were the newest on some replica.
 
-    python experiments/real_servers.py --system etcd --variant leader_cut --for 20s --json
+    python experiments/real_servers.py --system etcd --variant leader_cut --durations 20s --json
 """
 
 from __future__ import annotations
@@ -46,6 +46,7 @@ from decimal import Decimal
 from functools import lru_cache
 from math import comb
 from statistics import median
+from textwrap import wrap
 from typing import Any, NamedTuple
 
 import plotly.graph_objects as go
@@ -74,8 +75,10 @@ from capray.studies.framework.measured_vs_published import (
     Answer,
     group_by,
     intervals_overlap,
+    tabulate_answers,
 )
 from capray.studies.framework.page import Page
+from capray.studies.framework.partition_options import partition_seconds
 from capray.studies.framework.real_comparison import (
     compare_measurement,
     describe_real_agreement,
@@ -84,7 +87,15 @@ from capray.studies.framework.real_comparison import (
     summarize_trials,
     value_as_measured,
 )
-from capray.studies.framework.study import Study, all_answers_section, build_mismatch_section
+from capray.studies.framework.study import (
+    Study,
+    all_answers_section,
+    build_mismatch_section,
+)
+from capray.studies.framework.trial_ranges import (
+    describe_trials,
+    format_rounded,
+)
 from capray.studies.policy_presets import ONE
 from capray.studies.real_servers_data import (
     MEASUREMENTS,
@@ -95,8 +106,10 @@ from capray.studies.real_servers_data import (
 )
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.run import build_default_row
+from capray.theme import join_names
 
 MEASURED, MEASURED_CUT = measured_servers(), "10s"
+AFTER_S = 20  # How long the clients continue after the heal.
 # A real partition lasted LIFTING_US longer than its nominal duration D. The command that started it
 # returned about 1 ms after it took effect, and D was counted from then. The command that healed it
 # took effect 4 to 6 ms after it started. That command returned another 3 to 35 ms later, when the
@@ -186,8 +199,6 @@ def options(parser: ArgumentParser) -> None:
         "or 0,1|2,3,4. The default is the measured partitions."
     )
     add("--variant", nargs="+", default=None, help=help_text)
-    help_text = "The durations of the partition, with units."
-    add("--for", dest="cut", nargs="+", default=[MEASURED_CUT], help=help_text)
     help_text = (
         "Override settings of the policy. The results are then not compared with real servers."
     )
@@ -281,30 +292,49 @@ def variants_of(one: str) -> list[str]:
     ]
 
 
-def sweep_of(given: Namespace) -> Sweep:
+def _select_pairs(given: Namespace, word: str) -> list[tuple[str, str]]:
+    """Return the systems and variants for a word of `--policy`: a policy, a system or a label."""
+    pairs = systems_and_variants(given)
+    matching = [
+        (system, variant)
+        for system, variant in pairs
+        if word in (system, f"{system} {variant}", resolve_system(system)[0])
+    ]
+    if not matching and (given.system or not (word in SYSTEMS or CASSANDRA.fullmatch(word))):
+        names = dict.fromkeys(
+            name for system, _ in pairs for name in (resolve_system(system)[0], system)
+        )
+        raise invalid_value("policy", word, f"one of {', '.join(names)}")
+    return matching or systems_and_variants(Namespace(system=[word], variant=given.variant))
+
+
+def sweep_of(
+    given: Namespace, *, policy: Sequence[str] = (), durations: Sequence[str] = (MEASURED_CUT,)
+) -> Sweep:
     """Build a sweep of every system, variant and duration. Raise InputError for invalid options."""
     extra = dict(text.partition("=")[::2] for text in given.set)
     if bare := [text for text in given.set if "=" not in text]:
         raise invalid_value("set", bare[0], "KEY=VALUE")
-    chosen = systems_and_variants(given)
+    selected = dict.fromkeys(pair for word in policy for pair in _select_pairs(given, word))
+    chosen = list(selected) or systems_and_variants(given)
     if not chosen:
         accepts = "a measured variant, or any variant together with --system"
         raise invalid_value("variant", " ".join(given.variant), accepts)
     variants = []
     for system, variant in chosen:
-        policy, settings = recorded_configuration(system, variant)
+        model, settings = recorded_configuration(system, variant)
         variants.append(
             Variant(
                 label=f"{system} {variant}",
                 about={"system": system, "variant": variant},
-                policy=policy,
+                policy=model,
                 settings={**settings, **warm_up_read_timeouts(system, variant), **extra},
                 shape=shape_of(variant),
             )
         )
     name = ["real-servers", *dict.fromkeys(system for system, _ in chosen if given.system)]
     grid = Grid(
-        nodes=(5,), durations=tuple(dict.fromkeys(pad_partition_duration(cut) for cut in given.cut))
+        nodes=(5,), durations=tuple(dict.fromkeys(pad_partition_duration(cut) for cut in durations))
     )
     service = duration_us(given.service, "service")
     base = {**BASE, "service_us": service} if service else BASE
@@ -314,7 +344,7 @@ def sweep_of(given: Namespace) -> Sweep:
         grids=(grid,),
         base=base,
         at_us=10 * SECOND,
-        after_us=20 * SECOND,
+        after_us=AFTER_S * SECOND,
     )
 
 
@@ -326,13 +356,7 @@ def pad_partition_duration(duration: str) -> str:
     """
     if duration in FIELD_DURATIONS:
         return duration
-    us = duration_us(duration, "for")
-    if not us:
-        raise invalid_value(
-            "for",
-            duration,
-            "a duration above 0, because all metrics of this study describe a partition",
-        )
+    us = round(partition_seconds(duration) * SECOND)
     return f"{Decimal(us + LIFTING_US) / SECOND}s"  # Decimal keeps the text exact and readable.
 
 
@@ -557,7 +581,43 @@ measured during the partition unless the title says otherwise. The upper mark sh
 and the range of the real runs. The lower mark shows the simulated median with its 95% confidence
 interval.</p>
 <p>A cross marks a difference, which means that the real median lies outside the range of the
-simulated trials by more than the precision of the measurement.</p>"""
+simulated trials by more than the precision of the measurement. A hollow circle marks such a value
+if there were too few trials to decide.</p>"""
+
+
+HEADINGS = {"maj_gap_w": "write outage (s)", "stale": "stale reads", "lost_acked": "lost writes"}
+
+
+def _format_medians(answer: Answer) -> str:
+    """Format the simulated median, followed by the real median in brackets if there is one."""
+    simulated = "n/a" if answer.simulated is None else format_rounded(answer.simulated)
+    real = "" if answer.published is None else f" [{format_rounded(answer.published)}]"
+    return answer.with_left_out(simulated + real)
+
+
+def describe_comparison(answers: Sequence[Answer]) -> str:
+    """Count the verdicts, and give the largest error of the write outage, or else its maximum."""
+    sentences = [
+        describe_real_agreement(answers) or "No real server was measured in this scenario."
+    ]
+    outages = [
+        answer
+        for answer in answers
+        if answer.measure == "maj_gap_w" and answer.simulated is not None
+    ]
+    if compared := [answer for answer in outages if answer.published is not None]:
+        worst = max(compared, key=lambda answer: abs(answer.simulated - answer.published))
+        sentences.append(
+            f'The median write outage on the majority side was furthest off for "{name_of(worst, False)}", with '
+            f"{format_rounded(worst.simulated)} s in the simulation and {format_rounded(worst.published)} s on real servers."
+        )
+    elif outages:
+        worst = max(outages, key=lambda answer: answer["most"])
+        sentences.append(
+            f"The longest write outage on the majority side until {AFTER_S} s after the heal was "
+            f"{format_rounded(worst['most'])} s ({name_of(worst, True)})."
+        )
+    return " ".join([*sentences, describe_trials(answers)])
 
 
 def page(sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]) -> Page:
@@ -565,8 +625,16 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]) -> Page:
     differences = build_mismatch_section(
         "real servers", answers, MEASUREMENTS.titles, lambda answer: answer["measurement"], 3
     )
+    several = len({answer["cut"] for answer in answers}) > 1
     return Page(
-        answer=describe_real_agreement(answers) or "No real server was measured in this scenario.",
+        answer=describe_comparison(answers),
+        table=tabulate_answers(
+            answers,
+            HEADINGS,
+            lambda answer: name_of(answer, several),
+            "simulated median [real median]",
+            _format_medians,
+        ),
         figures={"real_servers": figure(answers, 3)},
         narrow={"real_servers": figure(answers, 1)},
         parts=[differences, all_answers_section(answers)],
@@ -579,7 +647,8 @@ class MarkerKind(NamedTuple):
     style.
 
     `aside` is the vertical offset from the row. `outside` selects the answers that differ
-    (True), the other answers (False) or all answers (None).
+    (True), the other answers (False) or all answers (None). `undecided` does the same for the
+    answers whose comparison is undecided.
     """
 
     name: str
@@ -587,6 +656,7 @@ class MarkerKind(NamedTuple):
     look: LineStyle
     aside: float
     outside: bool | None = None
+    undecided: bool | None = None
 
 
 FITS, APART = assign_line_styles(["within", "not within"]).values()
@@ -594,7 +664,16 @@ BAR = "line-ns-open"
 KINDS = (
     MarkerKind("real: median and range of the runs", "published", LineStyle(INK, BAR, ""), 0.17),
     MarkerKind("real: additional runs of the same version", "again", LineStyle(FAINT, BAR, ""), 0),
-    MarkerKind("simulated: median and 95% confidence interval", "simulated", FITS, -0.17, False),
+    MarkerKind(
+        "simulated: median and 95% confidence interval", "simulated", FITS, -0.17, False, False
+    ),
+    MarkerKind(
+        "simulated: too few trials to decide",
+        "simulated",
+        FITS._replace(marker="circle-open"),
+        -0.17,
+        undecided=True,
+    ),
     MarkerKind(
         "simulated: differs from the real median",
         "simulated",
@@ -609,9 +688,10 @@ def figure(answers: Sequence[Answer], across: int) -> go.Figure:
     """Draw one panel per metric and one row per system, with real values above simulated values."""
     several = len({answer["cut"] for answer in answers}) > 1
     names = list(dict.fromkeys(name_of(answer, several) for answer in answers))[::-1]
-    height = 150 + -(-len(PANELS) // across) * (90 + 30 * len(names))
-    room = {"horizontal_spacing": 0.03, "vertical_spacing": 66 / height}
-    drawn, places = make_panels(list(PANELS.values()), across, shared_yaxes=True, **room)
+    height = 150 + -(-len(PANELS) // across) * (110 + 30 * len(names))
+    titles = ["<br>".join(wrap(title, 24)) for title in PANELS.values()]
+    room = {"horizontal_spacing": 0.05, "vertical_spacing": 90 / height}
+    drawn, places = make_panels(titles, across, shared_yaxes=True, **room)
     lines = {"tickvals": list(range(len(names))), "ticktext": names}
     for measure, at in zip(PANELS, places):
         for kind in KINDS:
@@ -621,6 +701,7 @@ def figure(answers: Sequence[Answer], across: int) -> go.Figure:
                 if answer.measure == measure
                 and answer[kind.field] is not None
                 and kind.outside in (None, answer.within is False)
+                and kind.undecided in (None, bool(answer.undecided_because))
             ]
             y = [names.index(name_of(answer, several)) + kind.aside for answer in plotted]
             drawn.add_trace(_marks(kind, plotted, y), **at)
@@ -630,9 +711,8 @@ def figure(answers: Sequence[Answer], across: int) -> go.Figure:
     for kind in KINDS:
         marker = _marks(kind, [], []).marker
         drawn.add_scatter(x=[None], y=[None], mode="markers", name=kind.name, marker=marker)
-    trials = max(answer["trials"] for answer in answers)
-    caption = f"{trials} seeds and 1 to 3 real runs per measured system"
-    caption += "; 2 of 5 nodes are partitioned"
+    cuts = join_names(list(dict.fromkeys(answer["cut"] for answer in answers)), "or")
+    caption = f"A cluster of 5 nodes is partitioned for {cuts}. {describe_trials(answers)}"
     apply_common_layout(drawn, "Real and simulated servers in a network partition", caption, height)
     return drawn.update_xaxes(linecolor=FAINT)
 
@@ -662,6 +742,13 @@ STUDY = Study(
     beside=BESIDE,
     answers=answers,
     page=page,
+    spellings={"--for": "durations"},
+    fixed={"nodes": "the real runs had five servers (use `capray sweep` for other sizes)"},
     # Cassandra's read availability varies by 6 to 10 percentage points between trials.
     seeds={"ci": 3, "default": 16, "full": 40},
 )
+
+if __name__ == "__main__":
+    from capray import run_sweep_script
+
+    run_sweep_script(STUDY, __doc__)

@@ -13,7 +13,7 @@ follows:
   (10 s) plus 1 s. The extra second arises because lags are counted in whole seconds, and
   acknowledgements may be up to a second old.
 
-In the JSON output, `published` is this prediction, or null if D is not longer than T. The formula
+In the JSON output, `published` is this prediction, or null unless all trials failed over. It
 leaves out the 0 to 4 s from the heal until TCP retries and the minority's Sentinels learn of the
 new primary. `within` therefore allows 5% plus the writes of those 4 s. A limited loss may be 20%
 lower or 5% higher. It may include the writes of those 4 s only if the partition lasts at least
@@ -26,7 +26,7 @@ requests as a Poisson process, whereas the simulation spaces its writes evenly, 
 does not depend on random arrivals. A real loss can therefore differ by chance. To model Redis 2.6,
 which Jepsen tested, pass --failover-delay 5s --failover-jitter 10s.
 
-    python experiments/redis_failover.py --cut 30s --client-placement beside outside --min-replicas 0 2 --json
+    python experiments/redis_failover.py --durations 30s --client-placement beside outside --min-replicas 0 2 --json
 """
 
 from __future__ import annotations
@@ -42,13 +42,26 @@ from capray.errors import duration_us, invalid_value
 from capray.plain_data import Row
 from capray.replica import SECOND
 from capray.report.figures.interactive.style import LineStyle, apply_common_layout
-from capray.report.prose.headline import spell_out_duration
 from capray.scenario.partition_shapes import parse_groups
 from capray.studies.framework.drawing import describe_trial_count, plot_against_setting
-from capray.studies.framework.measured_vs_published import Answer, answer_from, group_by
+from capray.studies.framework.measured_vs_published import (
+    FORMULA,
+    REAL_SERVERS,
+    Answer,
+    describe_agreement,
+    group_by,
+)
 from capray.studies.framework.page import Page
-from capray.studies.framework.real_comparison import judge_measurement
-from capray.studies.framework.study import Study, all_answers_section
+from capray.studies.framework.real_comparison import (
+    compare_measurement,
+)
+from capray.studies.framework.study import Study, all_answers_section, only_value
+from capray.studies.framework.text_table import TextTable
+from capray.studies.framework.trial_ranges import (
+    describe_trials,
+    format_range,
+    summarize_range,
+)
 from capray.studies.real_servers_data import LONGER_PARTITIONS, MEASUREMENTS
 from capray.sweep.grid import Grid, Sweep, Variant
 
@@ -61,6 +74,7 @@ CUTS = {
 # connections retries after 1 s, 2 s, 4 s and so on.
 HEARD_WITHIN_S = 4
 REPL_TIMEOUT_S = 60  # The default in redis.conf of version 7.0.
+MEASURED_CUT_S = 10  # The partition in which the real failover time was measured.
 AS_MEASURED = {
     "down_after_us": 5 * SECOND,
     "quorum": 3,
@@ -77,12 +91,8 @@ BASELINE = "failover"
 
 
 def options(parser: ArgumentParser) -> None:
-    """Add the options for the partition, the Sentinels' settings and the clients."""
+    """Add the options for the partition's sides, the Sentinels' settings and the clients."""
     add = parser.add_argument
-    help_text = (
-        "The durations of the network partition, with units. The default depends on --scale."
-    )
-    add("--cut", nargs="+", default=None, help=help_text)
     add("--down-after", default="5s", help="Sentinel's down-after-milliseconds.")
     add(
         "--quorum",
@@ -101,7 +111,6 @@ def options(parser: ArgumentParser) -> None:
         help="The maximum random delay before a failover starts. Redis 2.6 used 10s.",
     )
     add("--rate", type=float, default=10.0, help="The writes per second per client.")
-    add("--nodes", type=int, default=5, help="The number of nodes.")
     add("--minority", type=int, default=2, help="The number of nodes on the primary's side.")
     where, help_text = (
         list(WHERE),
@@ -118,17 +127,21 @@ def options(parser: ArgumentParser) -> None:
     add("--max-lag", default="10s", help="Redis's min-replicas-max-lag.")
 
 
-def sweep_of(given: Namespace) -> Sweep:
+def sweep_of(
+    given: Namespace, *, durations: Sequence[str] = (), nodes: Sequence[int] = (5,)
+) -> Sweep:
     """Build a sweep of every client placement and min-replicas value, plus the baseline variant."""
+    size = only_value("nodes", nodes, "--minority and --quorum describe one cluster size")
+    given = Namespace(**{**vars(given), "nodes": size})
     if not 1 <= given.minority < given.nodes:
         raise invalid_value(
             "minority", given.minority, f"a number of nodes from 1 to {given.nodes - 1}"
         )
     if not 0.1 <= given.rate <= 1000:
         raise invalid_value("rate", given.rate, "0.1 to 1000 writes per second per client")
-    cuts = tuple(dict.fromkeys(given.cut or CUTS[given.scale]))
+    cuts = tuple(durations or CUTS[given.scale])
     for cut in cuts:
-        duration_us(cut, "cut")
+        duration_us(cut, "durations")
     return Sweep(
         name="redis-failover",
         variants=(
@@ -235,51 +248,98 @@ def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
 
 def compare_real_loss(
     split: SplitBrainModel, cut_s: float, lost: Sequence[float | None]
-) -> tuple[float | None, bool | None]:
-    """Return the median real loss in this scenario, and whether it agrees with the trials' losses.
-
-    Both are None if the scenario was not measured.
-    """
+) -> Answer | None:
+    """Compare the trials' losses with the real loss, or return None if this was not measured."""
     wanted = {"placement": split.placement, "min_replicas": split.min_replicas, "duration_s": cut_s}
     for real in LONGER_PARTITIONS.measurements:
         if real.scenario == wanted and (split.rate, split.max_lag_s) == (10, 10):
-            agrees = judge_measurement(LONGER_PARTITIONS, real, "lost_acked", lost)
-            return real.medians["lost_acked"], agrees
-    return None, None
+            return compare_measurement(LONGER_PARTITIONS, real, "lost_acked", lost)
+    return None
+
+
+def _real_fields(real: Answer | None) -> dict[str, Any]:
+    """Return the fields in which an answer carries its comparison with real servers."""
+    return {
+        "measured": real and real.published,
+        "measured_agrees": real and real.within,
+        "measured_undecided_because": real.undecided_because if real else "",
+    }
+
+
+def _as_real_comparison(answer: Answer) -> Answer:
+    """Return the answer with the real median as its expected value, in place of the formula's."""
+    return replace(
+        answer,
+        published=answer["measured"],
+        within=answer["measured_agrees"],
+        undecided_because=answer["measured_undecided_because"],
+        expected_from="" if answer["measured"] is None else REAL_SERVERS,
+    )
+
+
+def _failover_times_s(sweep: Sweep, trials: Sequence[Row], cut_s: float) -> list[float | None]:
+    """Return the failover time of each baseline trial, or None if the partition had no failover."""
+    first = sweep.variants[0]
+    split = build_split_brain_model(sweep, first)
+    # Without enough Sentinels on the other side, the first successful write is the old primary's.
+    can_elect = split.nodes - split.minority >= max(first.settings["quorum"], split.nodes // 2 + 1)
+    times = [row["failover_write_us"] for row in trials if row["label"] == BASELINE]
+    return [
+        us / SECOND if can_elect and us is not None and us < cut_s * SECOND else None
+        for us in times
+    ]
 
 
 def answers_for_duration(sweep: Sweep, rows: Sequence[Row], cut: str) -> Iterator[Answer]:
     """Yield the failover time and each variant's lost writes for one partition duration."""
-    cut_s = duration_us(cut, "cut") / SECOND
+    cut_s = duration_us(cut) / SECOND
     trials = [row for row in rows if row["duration"] == cut]
-    baseline, *others = sweep.variants
-    split, settings = build_split_brain_model(sweep, baseline), baseline.settings
-    sides = (split.minority, split.nodes)
-    as_measured = sides == (2, 5) and AS_MEASURED.items() <= settings.items()
-    every = [row["failover_write_us"] for row in trials if row["label"] == BASELINE]
-    times = [us / SECOND for us in every if us is not None]
-    failover_s = sum(times) / len(times) if times else cut_s
-    fails_over = failover_s < cut_s
-    seen = [us and us / SECOND for us in every] if fails_over else []
-    real, agrees = None, None
-    if as_measured and fails_over:
-        stored = MEASUREMENTS.named("redis leader_cut")
-        real = stored.medians["failover_w"]
-        agrees = judge_measurement(MEASUREMENTS, stored, "failover_w", seen)
-    about: dict[str, Any] = {"cut": cut, "placement": None, "min_replicas": 0}
-    about |= {"measured": real, "measured_agrees": agrees}
-    yield replace(answer_from("failover_s", seen, f"cut {cut}", real, **about), within=agrees)
-    for candidate in others:
+    first = sweep.variants[0]
+    split = build_split_brain_model(sweep, first)
+    as_measured = (split.minority, split.nodes) == (
+        2,
+        5,
+    ) and AS_MEASURED.items() <= first.settings.items()
+    times = _failover_times_s(sweep, trials, cut_s)
+    fails_over = bool(times) and None not in times
+    real = None
+    # The failover ends with a client's next write, so the rate matters. A later heal does not.
+    if as_measured and split.rate == 10 and times and cut_s >= MEASURED_CUT_S:
+        real = compare_measurement(
+            MEASUREMENTS, MEASUREMENTS.named("redis leader_cut"), "failover_w", times
+        )
+    failover = summarize_range(
+        "failover_s",
+        times,
+        f"cut {cut}",
+        metric_title="failover time (s)",
+        cut=cut,
+        placement=None,
+        min_replicas=0,
+        **_real_fields(real),
+    )
+    if times:
+        yield _as_real_comparison(failover)
+    for candidate in [other for other in sweep.variants if other.label != BASELINE] or [first]:
         split = build_split_brain_model(sweep, candidate)
         lost = [row["lost_writes"] for row in trials if row["label"] == candidate.label]
-        real, agrees = compare_real_loss(split, cut_s, lost) if as_measured else (None, None)
-        about = {"cut": cut, "placement": split.placement, "min_replicas": split.min_replicas}
-        about |= {"measured": real, "measured_agrees": agrees}
-        expected = split.lost(cut_s, failover_s) if fails_over else None
-        accepted = None if expected is None else split.accepted(expected, cut_s)
-        yield answer_from(
-            "lost", lost, f"cut {cut}, {candidate.label}", expected, accepted, **about
+        real = compare_real_loss(split, cut_s, lost) if as_measured else None
+        answer = summarize_range(
+            "lost",
+            lost,
+            f"cut {cut}, {candidate.label}",
+            metric_title="lost acknowledged writes",
+            cut=cut,
+            placement=split.placement,
+            min_replicas=split.min_replicas,
+            **_real_fields(real),
         )
+        if fails_over:
+            expected = split.lost(cut_s, failover.simulated)
+            least, most = split.accepted(expected, cut_s)
+            within = answer.simulated is not None and least <= answer.simulated <= most
+            answer = replace(answer, published=expected, within=within, expected_from=FORMULA)
+        yield answer
 
 
 # ---- The report ----------------------------------------------------------------------------------
@@ -288,34 +348,95 @@ READING = """
 writes while the majority elects a new primary. When the partition heals, the old primary becomes
 a replica and discards those writes.</p>
 <p>Let r be the writes per second per client, D the partition's duration and T the failover time.
-If clients are partitioned with their nodes, r x 2 D writes are lost. If all clients can still
-reach the old primary, r x (2 D + 3 T) writes are lost (Jepsen, 2013). If min-replicas-to-write
+With m nodes on the primary's side and n on the other, capray's formula predicts r x m D lost
+writes if clients are partitioned with their nodes, and r x (m D + n T) if all clients can still
+reach the old primary. The scenario is that of Jepsen's test of 2013. If min-replicas-to-write
 exceeds the number of replicas on the primary's side, the primary rejects writes after
-min-replicas-max-lag plus 1 s. Squares mark measurements of real Redis 7.0 servers with
+min-replicas-max-lag plus 1 s. Squares mark our measurements of real Redis 7.0 servers with
 Sentinel.</p>"""
+
+
+def describe_losses(answers: Sequence[Answer]) -> str:
+    """Give the largest loss of any trial, and the failover time, for the longest partition."""
+    losses = [answer for answer in answers if answer.measure == "lost" and answer["trials"]]
+    if not losses:
+        return "No trial has a number of lost writes."
+    cut = max((answer["cut"] for answer in losses), key=duration_us)
+    by_setting = group_by(
+        (answer for answer in losses if answer["cut"] == cut), lambda answer: answer["min_replicas"]
+    )
+    amounts = []
+    for replicas, group in sorted(by_setting.items()):
+        most = max(answer["most"] for answer in group)
+        amount = f"up to <b>{most:,.0f}</b>" if most else "<b>0</b>"
+        amounts.append(
+            f"{amount} acknowledged writes"
+            + f" with min-replicas-to-write {replicas}" * bool(replicas)
+        )
+    sentences = [
+        f"In a partition of {duration_us(cut) / SECOND:g} s, Redis lost {', and '.join(amounts)}."
+    ]
+    if any(answer.left_out for answer in answers if answer.measure == "lost"):
+        sentences.append("The loss of some trials is unknown.")
+    sentences += [
+        f"The failover took {format_range(answer, 's')}."
+        if answer["trials"]
+        else "No failover was completed before the heal."
+        for answer in answers
+        if (answer.measure, answer["cut"]) == ("failover_s", cut)
+    ]
+    return " ".join(sentences)
+
+
+def _describe_conditions(sweep: Sweep) -> str:
+    split = build_split_brain_model(sweep, sweep.variants[0])
+    return (
+        f"The primary's side had {split.minority} of {split.nodes} nodes, and each node's client sent "
+        f"{split.rate:g} writes per second until {sweep.after_us / SECOND:g} s after the heal."
+    )
+
+
+def _format_expected_loss(answer: Answer) -> str:
+    if answer.published is None:
+        return "n/a"
+    verdict = {True: "", False: " (differs)", None: " (undecided)"}[answer.within]
+    return f"{answer.published:,.0f}{verdict}"
+
+
+def tabulate_losses(losses: Sequence[Answer]) -> TextTable:
+    """Build the table of the simulated, predicted and real losses, from the longest partition down."""
+    headings = ("partition", "clients", "min replicas", "lost writes", "formula", "real Redis")
+    places = {"beside": "beside their nodes", "outside": "reach every node"}
+    rows = [
+        (
+            answer["cut"],
+            places[answer["placement"]],
+            str(answer["min_replicas"]),
+            format_range(answer),
+            _format_expected_loss(answer),
+            _format_expected_loss(_as_real_comparison(answer)),
+        )
+        for answer in sorted(losses, key=lambda answer: -duration_us(answer["cut"]))
+    ]
+    return [headings, *rows]
 
 
 def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
     """Build the report, which plots lost writes against the partition's duration."""
     losses = [answer for answer in answers if answer.measure == "lost"]
     by_line = group_by(
-        losses, lambda answer: plain_name(answer["placement"], answer["min_replicas"])
+        sorted(losses, key=lambda answer: duration_us(answer["cut"])),
+        lambda answer: plain_name(answer["placement"], answer["min_replicas"]),
     )
-    cut = sweep.grids[0].durations[-1]
-    most: dict[int, float] = {}  # The largest loss for each value of min-replicas-to-write.
-    for answer in (answer for answer in losses if answer["cut"] == cut):
-        most[answer["min_replicas"]] = max(
-            most.get(answer["min_replicas"], 0), answer.simulated or 0
-        )
-    summary = ", or ".join(
-        f"up to <b>{lost:,.0f}</b>"
-        + (f" with min-replicas-to-write {least}" if least else " writes")
-        for least, lost in sorted(most.items())
-    )
+    real_losses = [
+        _as_real_comparison(answer) for answer in losses if answer["measured"] is not None
+    ]
+    compared = [*answers, *real_losses]
     return Page(
-        answer=f"In a partition of {spell_out_duration(cut)}, Redis loses {summary}.",
+        answer=f"{describe_losses(answers)}<br>{_describe_conditions(sweep)} {describe_trials(answers)} {describe_agreement(compared)}",
+        table=tabulate_losses(losses),
         figures={"redis_failover": figure(by_line)},
-        parts=[all_answers_section(answers)],
+        parts=[all_answers_section(compared)],
         reading=READING,
     )
 
@@ -323,7 +444,7 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
 def figure(by_line: dict[str, list[Answer]]) -> go.Figure:
     """Plot the simulated, predicted and measured lost writes against the partition's duration."""
     beside = {
-        "published": ("predicted", LineStyle("", "x-thin-open", "")),
+        "published": ("capray's formula", LineStyle("", "x-thin-open", "")),
         "measured": ("real Redis 7.0", LineStyle("", "square-open", "")),
     }
     drawn = plot_against_setting(
@@ -345,9 +466,15 @@ STUDY = Study(
     options=options,
     answers=answers,
     page=page,
+    spellings={"--cut": "durations"},
     seeds={"ci": 3, "default": 8, "full": 50},
     columns=(
         *("measure", "cut", "placement", "min_replicas", "published", "measured", "simulated"),
         *("low", "high", "within", "trials", "measured_agrees"),
     ),
 )
+
+if __name__ == "__main__":
+    from capray import run_sweep_script
+
+    run_sweep_script(STUDY, __doc__)

@@ -11,9 +11,9 @@ an election.
 The workload is that of the real runs in real_servers.toml. There are 5 servers with one
 client each, and a client sends 20 operations per second (Poisson, half reads, 5 keys). Two nodes
 are partitioned from the other three. With `follower_cut` the leader is in the majority, and with
-`leader_cut` it is in the minority. A partition lasts 3 ticks and 10 s longer than the limit, and
-begins at a random point of the leader's tick. The defaults, tickTime 2 s and syncLimit 5, are also
-run with the measured partition of 10 s and its measured point in the tick.
+`leader_cut` it is in the minority. A partition begins at a random point of the leader's tick.
+Without `--durations`, it lasts 3 ticks and 10 s longer than the limit, and the defaults, tickTime
+2 s and syncLimit 5, are also run with the measured partition of 10 s and its point in the tick.
 
 All metrics are in seconds:
 
@@ -25,7 +25,8 @@ All metrics are in seconds:
 
 In the JSON output, `published` is the median of 3 real runs with a partition of 10 s. For longer
 partitions it comes from longer_partitions.toml, and it is null for other settings. `within`
-follows the rule of docs/validation.md, which assumes `--seeds 16`. `limit` is syncLimit x tickTime.
+follows the rule of docs/validation.md, which needs `--seeds 16` to show a difference.
+`limit` is syncLimit x tickTime.
 
     python experiments/zookeeper_minority.py --tick-time 1s 2s --sync-limit 5 --json
 """
@@ -35,7 +36,7 @@ from __future__ import annotations
 from argparse import ArgumentParser, Namespace
 from collections.abc import Iterator, Sequence
 from itertools import product
-from typing import Any
+from typing import Any, NamedTuple
 
 import plotly.graph_objects as go
 from msgspec.structs import replace
@@ -48,19 +49,33 @@ from capray.replica import SECOND
 from capray.report.figures.interactive.style import FAINT, INK, LineStyle, apply_common_layout
 from capray.scenario.scenario import Scenario
 from capray.studies.framework.drawing import describe_trial_count, plot_against_setting
-from capray.studies.framework.measured_vs_published import Answer, answer_from, group_by
+from capray.studies.framework.measured_vs_published import (
+    Answer,
+    group_by,
+    tabulate_answers,
+)
 from capray.studies.framework.page import Page
+from capray.studies.framework.partition_options import partition_seconds, require_two_sides
 from capray.studies.framework.real_comparison import (
-    judge_measurement,
+    compare_measurement,
+    describe_real_agreement,
     recovery_with_idle_time,
     value_as_measured,
 )
-from capray.studies.framework.study import Study, all_answers_section
+from capray.studies.framework.study import Study, all_answers_section, only_value
+from capray.studies.framework.trial_ranges import (
+    describe_trials,
+    format_range,
+    format_rounded,
+    summarize_range,
+)
 from capray.studies.real_servers_data import LONGER_PARTITIONS, MEASUREMENTS
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.run import build_default_row
 
 SHAPES = {"follower_cut": "majority", "leader_cut": "leader-minority"}
+LEADER_SIDES = {"follower_cut": "majority", "leader_cut": "minority"}
+NODES = 5
 TICK, LIMIT = "2s", 5  # The defaults in zoo_sample.cfg of ZooKeeper 3.8.
 TICKS = {
     "ci": ("1s", "2s"),
@@ -76,6 +91,14 @@ MEASURES = {
     "leaderless": ("failover_write_us", SECOND),
     "returns": ("recovery_first_read_us", SECOND),
 }
+TITLES = {
+    "serves": "minority serves reads for (s)",
+    "stale": "stalest read (s)",
+    "leaderless": "majority's first write after (s)",
+    "returns": "all nodes serve reads after the heal (s)",
+}
+# A client reads ten times per second, so a server that served none for this long has stopped.
+SILENCE_S = 1
 MEASURED_CUT = "10s"
 # The real partitions began 1.5 to 2 s after a tick (see real_server_validation.py).
 MEASURED_PHASE = {"tick_phase": "1.8s", "tick_phase_width": "0.5s"}
@@ -94,7 +117,7 @@ REAL_METRICS = {
 
 
 def options(parser: ArgumentParser) -> None:
-    """Add the options for tickTime, syncLimit, the leader's side and the partition's duration."""
+    """Add the options for tickTime, syncLimit and the leader's side."""
     add = parser.add_argument
     help_text = (
         "The values of tickTime, with units. Each is combined with each --sync-limit. The "
@@ -115,11 +138,6 @@ def options(parser: ArgumentParser) -> None:
         default=sides,
         help="Whether the leader is in the majority (follower_cut) or the minority (leader_cut).",
     )
-    help_text = (
-        "The durations of the partition. The default is 3 ticks and 10 s longer than the "
-        "limit, and also 10 s for ZooKeeper's default settings."
-    )
-    add("--for", dest="cut", nargs="+", help=help_text)
 
 
 def tick_and_limit_pairs(given: Namespace) -> list[tuple[str, int]]:
@@ -134,25 +152,31 @@ def tick_and_limit_pairs(given: Namespace) -> list[tuple[str, int]]:
     return list(dict.fromkeys([*pairs, *((TICK, limit) for limit in LIMITS[given.scale])]))
 
 
-def partition_durations(given: Namespace, tick: str, limit: int) -> tuple[str, ...]:
-    """Return the partition durations to simulate for one tickTime and syncLimit."""
-    if given.cut:
-        return tuple(dict.fromkeys(given.cut))
+def partition_durations(given: Sequence[str], tick: str, limit: int) -> tuple[str, ...]:
+    """Return the `given` partition durations, or else one that outlasts syncLimit x tickTime."""
+    if given:
+        return tuple(given)
     return (show_us((limit + 3) * duration_us(tick, "tick-time") + 10 * SECOND),)
 
 
-def sweep_of(given: Namespace) -> Sweep:
+def sweep_of(
+    given: Namespace, *, durations: Sequence[str] = (), nodes: Sequence[int] = (NODES,)
+) -> Sweep:
     """Build a sweep of every pair of settings in each variant. Raise InputError for invalid
     options.
     """
+    size = only_value("nodes", nodes, "the figure compares timeouts at one cluster size")
+    require_two_sides(nodes)
+    for duration in durations:
+        partition_seconds(duration)
     variants: list[Variant] = []
     grids: list[Grid] = []
 
-    def add(settings: dict[str, Any], durations: tuple[str, ...], rest: str) -> None:
+    def add(settings: dict[str, Any], cuts: tuple[str, ...], rest: str) -> None:
         added = [variant(where, rest, settings) for where in dict.fromkeys(given.variant)]
         variants.extend(added)
         labels = tuple(added_variant.label for added_variant in added)
-        grids.append(Grid(nodes=(5,), durations=durations, labels=labels))
+        grids.append(Grid(nodes=(size,), durations=cuts, labels=labels))
 
     for tick, limit in tick_and_limit_pairs(given):
         if limit < 1:
@@ -161,9 +185,11 @@ def sweep_of(given: Namespace) -> Sweep:
             raise invalid_value("tick-time", tick, "a duration above 0")
         settings = {"tick_time": tick, "sync_limit": limit}
         add(
-            settings, partition_durations(given, tick, limit), f"tickTime {tick}, syncLimit {limit}"
+            settings,
+            partition_durations(durations, tick, limit),
+            f"tickTime {tick}, syncLimit {limit}",
         )
-        if (duration_us(tick), limit) == (duration_us(TICK), LIMIT) and not given.cut:
+        if (duration_us(tick), limit) == (duration_us(TICK), LIMIT) and not durations:
             add({**settings, **MEASURED_PHASE}, (MEASURED_CUT,), "as measured")
     return Sweep(
         name="zookeeper-minority",
@@ -179,13 +205,12 @@ def variant(where: str, rest: str, settings: dict[str, Any]) -> Variant:
     """Build a ZooKeeper variant with the leader in the majority (`where` is `follower_cut`) or in
     the minority (`leader_cut`). `rest` describes the settings in the variant's label.
     """
-    side = "minority" if where == "leader_cut" else "majority"
     return Variant(
         label=f"{where}, {rest}",
         policy="zookeeper",
         shape=SHAPES[where],
         settings=settings,
-        name=f"ZooKeeper, leader in the {side}, {rest}",
+        name=f"ZooKeeper, leader in the {LEADER_SIDES[where]}, {rest}",
     )
 
 
@@ -228,29 +253,31 @@ def answers_for_point(sweep: Sweep, label: str, cut: str, rows: list[Row]) -> It
     where = next(where for where, shape in SHAPES.items() if shape == variant.shape)
     tick, limit = variant.settings["tick_time"], variant.settings["sync_limit"]
     tick_us, cut_us = duration_us(tick), duration_us(cut)
-    short = cut_us == duration_us(MEASURED_CUT)
+    short = (
+        cut_us == duration_us(MEASURED_CUT) and MEASURED_PHASE.items() <= variant.settings.items()
+    )
     outlasts = cut_us > tick_us * (limit + 2)
-    as_measured = (tick_us, limit) == (duration_us(TICK), LIMIT)
+    as_measured = (tick_us, limit, sweep.grids[0].nodes) == (duration_us(TICK), LIMIT, (NODES,))
     stored = MEASUREMENTS if short else LONGER_PARTITIONS
     real = stored.named(f"zookeeper {where}")
     medians = real.medians if as_measured and (short or outlasts) else {}
+    place = f"{where.replace('_', ' ')}, tickTime {tick}, syncLimit {limit}, cut {cut}"
+    about: dict[str, Any] = {
+        "variant": where,
+        "tick_time": tick,
+        "sync_limit": limit,
+        "limit": tick_us * limit / SECOND,
+        "cut": cut,
+    }
     for measure, metric in REAL_METRICS.items():
         if measure == "leaderless" and where != "leader_cut":
             continue
         values = [value_of(row, measure) for row in rows]
-        answer = answer_from(
-            measure,
-            values,
-            f"{where.replace('_', ' ')}, tickTime {tick}, syncLimit {limit}, cut {cut}",
-            medians.get(metric),
-            variant=where,
-            tick_time=tick,
-            sync_limit=limit,
-            limit=tick_us * limit / SECOND,
-            cut=cut,
-        )
-        agrees = judge_measurement(stored, real, metric, values) if metric in medians else None
-        yield replace(answer, within=agrees)
+        if metric in medians:
+            answer = compare_measurement(stored, real, metric, values, place, **about)
+        else:
+            answer = summarize_range(metric, values, place, **about)
+        yield replace(answer, measure=measure, title=TITLES[measure])
 
 
 def value_of(row: Row, measure: str) -> float | None:
@@ -269,35 +296,80 @@ LINES = (
     ("leader_cut", "serves", "minority serves reads (leader in the minority)"),
     ("leader_cut", "leaderless", "write outage of the majority (leader in the minority)"),
 )
-ANSWER = """
-ZooKeeper needs <b>{limit:g} seconds</b> with {whose} settings. Until then, the partitioned
-servers keep serving reads, which are up to <b>{stale}</b> stale. If the leader is in the
-minority, the majority accepts no writes for <b>{leaderless}</b>."""
-CASE_OF_METRIC = {"stale": "follower_cut", "leaderless": "leader_cut"}
 READING = """
 <p>ZooKeeper detects a network partition with timeouts. A follower disconnects from its leader
 after syncLimit ticks without a message, and a leader without a majority steps down at its next
 tick. Until then, both sides behave as if there were no partition. The dotted line marks that
 limit, syncLimit x tickTime. Each group of points shows the metrics of one configuration. Black
-bars mark measurements of real servers.</p>"""
+bars mark our measurements of real servers.</p>"""
+
+
+class TimeoutPoint(NamedTuple):
+    """A timeout and a partition duration, which share a position on the figure's x axis."""
+
+    limit_s: float
+    sync_limit: int
+    tick_time: str
+    cut_s: float
+
+
+def _point_of(answer: Answer) -> TimeoutPoint:
+    return TimeoutPoint(
+        answer["limit"], answer["sync_limit"], answer["tick_time"], partition_seconds(answer["cut"])
+    )
+
+
+def describe_detection(answers: Sequence[Answer], nodes: int) -> str:
+    """Give the measured times of the longest partition, with the default settings if they ran."""
+    by_point = group_by(answers, _point_of)
+    point = max(
+        by_point,
+        key=lambda point: ((point.tick_time, point.sync_limit) == (TICK, LIMIT), point.cut_s),
+    )
+    found = group_by(by_point[point], lambda answer: answer.measure)
+    times = [
+        f"<b>{format_range(answer, 's')}</b> with the leader in the {LEADER_SIDES[answer['variant']]}"
+        for answer in found["serves"]
+        if answer["trials"]
+    ]
+    sentences = []
+    if max(answer["most"] or 0 for answer in found["serves"]) > point.cut_s - SILENCE_S:
+        sentences.append(
+            f"A partition of {point.cut_s:g} s is too short to tell how long ZooKeeper takes to detect it."
+        )
+    served = f"kept serving reads for {', and for '.join(times)}" if times else "served no read"
+    sentences.append(f"ZooKeeper's minority side {served}.")
+    stalest = max(answer["most"] for answer in found["stale"])
+    sentences.append(
+        f"Reads were up to <b>{format_rounded(stalest)} s</b> stale."
+        if stalest
+        else "No read was stale."
+    )
+    sentences += [
+        f"With the leader in the minority, the time until the majority's first write was <b>{format_range(answer, 's')}</b>."
+        for answer in found.get("leaderless", ())
+    ]
+    sentences.append(
+        f"These trials had {nodes} nodes, tickTime {point.tick_time}, syncLimit {point.sync_limit} and a partition of {point.cut_s:g} s."
+    )
+    return " ".join(sentences)
+
+
+def _name_row(answer: Answer) -> str:
+    side = LEADER_SIDES[answer["variant"]]
+    return f"{answer['sync_limit']} x {answer['tick_time']}, {answer['cut']}, {side}"
 
 
 def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
     """Build the report, which plots the metrics against syncLimit x tickTime."""
-    usual = [
-        answer for answer in answers if (answer["tick_time"], answer["sync_limit"]) == (TICK, LIMIT)
-    ]
-    limit = (usual or answers)[0]["limit"]
-    seconds = {
-        (answer.measure, answer["variant"]): f"{answer.simulated:.1f} s"
-        for answer in answers
-        if answer["limit"] == limit and answer.simulated is not None
-    }
-    texts = {
-        measure: seconds.get((measure, where), "?") for measure, where in CASE_OF_METRIC.items()
-    }
+    finding = describe_detection(answers, sweep.grids[0].nodes[0])
+    headings = {measure: TITLES[measure] for _, measure, _ in LINES}
+    corner = "syncLimit x tickTime, partition, leader's side"
     return Page(
-        answer=ANSWER.format(limit=limit, whose="the default" if usual else "these", **texts),
+        answer=f"{finding}<br>{describe_trials(answers)} {describe_real_agreement(answers)}".strip(),
+        table=tabulate_answers(
+            sorted(answers, key=_point_of), headings, _name_row, corner, format_range
+        ),
         figures={"zookeeper_minority": figure(answers)},
         parts=[all_answers_section(answers)],
         reading=READING,
@@ -306,15 +378,11 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
 
 def figure(answers: Sequence[Answer]) -> go.Figure:
     """Plot the metrics of each configuration, ordered by syncLimit x tickTime."""
-    outlasting = [entry for entry in answers if duration_us(entry["cut"]) > SECOND * entry["limit"]]
-    settings = sorted(
-        {(entry["limit"], entry["sync_limit"], entry["tick_time"]) for entry in outlasting}
-    )
-    places = {setting: i for i, setting in enumerate(settings)}
+    places = {point: i for i, point in enumerate(sorted(set(map(_point_of, answers))))}
     lines = {
         name: [
             entry
-            for entry in outlasting
+            for entry in answers
             if (entry["variant"], entry.measure) == (variant, measure)
             and entry.simulated is not None
         ]
@@ -322,7 +390,7 @@ def figure(answers: Sequence[Answer]) -> go.Figure:
     }
     drawn = plot_against_setting(
         lines,
-        lambda entry: places[entry["limit"], entry["sync_limit"], entry["tick_time"]],
+        lambda entry: places[_point_of(entry)],
         {"published": ("real servers", LineStyle(INK, "line-ew-open", ""))},
         aside=0.12,
     )
@@ -334,16 +402,17 @@ def figure(answers: Sequence[Answer]) -> go.Figure:
         line={"color": FAINT, "dash": "dot"},
     )
     drawn.update_yaxes(title_text="time (s)", rangemode="tozero")
+    space = " " if len(places) < 10 else "<br>"
     drawn.update_xaxes(
-        title_text="timeout (syncLimit x tickTime)",
+        title_text="syncLimit x tickTime (partition duration)",
         tickvals=list(places.values()),
-        ticktext=[f"{limit:g} s<br>{ticks} x {tick}" for limit, ticks, tick in places],
+        ticktext=[f"{ticks} x{space}{tick}<br>({cut_s:g} s)" for _, ticks, tick, cut_s in places],
     )
     caption = describe_trial_count(answer["trials"] for answer in answers)
     return apply_common_layout(
         drawn,
         "Stale reads and write outage of ZooKeeper in a network partition",
-        f"{caption}; partitions last 3 ticks and 10 s longer than the timeout",
+        f"{caption}; the minority's reads count only until the heal",
         520,
     )
 
@@ -356,5 +425,11 @@ STUDY = Study(
     beside=(SERVES,),
     answers=answers,
     page=page,
+    spellings={"--for": "durations"},
     seeds={"ci": 3, "default": 6, "full": 40},
 )
+
+if __name__ == "__main__":
+    from capray import run_sweep_script
+
+    run_sweep_script(STUDY, __doc__)

@@ -25,6 +25,7 @@ from capray.simulation.nodes.client import NEVER_US, Client
 from capray.simulation.trial import simulate
 from capray.studies import real_server_validation as script
 from capray.studies.framework.measured_vs_published import Answer
+from capray.studies.framework.real_comparison import ENOUGH_TRIALS
 from capray.sweep.grid import build_trial_scenario, points
 from capray.sweep.import_runs import read_real_server_record, read_real_server_run_index
 
@@ -218,7 +219,7 @@ def test_an_unmeasured_duration_or_setting_has_results_but_no_reference_values()
 # ---- how it is judged ----------------------------------------------------------------------------
 def judge_redis(measure: str, values: list[int | None]) -> Answer:
     """Judge made-up trials against the real Redis, which lost 194 writes and failed over in 6.694 s."""
-    rows = [{script.COLUMNS[measure]: value} for value in values]
+    rows = [{script.COLUMNS[measure]: value} for value in values] * ENOUGH_TRIALS
     real = script.MEASURED["redis", "leader_cut"][measure]
     return script.answer_of("redis leader_cut", "10s", measure, rows, real)
 
@@ -243,7 +244,9 @@ def test_agreement_with_real_redis_is_judged_within_per_metric_tolerances(
 
 def test_additional_real_runs_are_compared_by_their_median_only() -> None:
     def verdict(simulated: list[float | None], variant: str, comparable: bool = True) -> Any:
-        fields = script.repeat_run_columns("etcd", variant, "rec_first_ok_w", simulated, comparable)
+        fields = script.repeat_run_columns(
+            "etcd", variant, "rec_first_ok_w", simulated * ENOUGH_TRIALS, comparable
+        )
         return fields["again_within"]
 
     # The 20 additional runs have a median of 3.15 s, and a range of 1.2 to 7.7 s.
@@ -340,7 +343,10 @@ def test_the_study_prints_json_rows_and_writes_a_report_and_figure(
         ),
         ("--system postgres --set server", "set: 'server' is not accepted; it takes KEY=VALUE"),
         ("--system postgres --for soon", "'soon' is not accepted"),
-        ("--system postgres --for 0s", "for: '0s' is not accepted; it takes a duration above 0"),
+        (
+            "--system postgres --for 0s",
+            "durations: '0s' is not accepted; it takes a duration above 0",
+        ),
         ("--system postgres --service slow", "service: 'slow' is not accepted"),
     ],
 )

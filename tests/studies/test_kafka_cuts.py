@@ -12,6 +12,7 @@ from support.recordings import KAFKA
 
 from capray.commands.experiment import parse_request
 from capray.simulation.trial import simulate
+from capray.studies.framework.real_comparison import ENOUGH_TRIALS
 from capray.studies.kafka_cuts.real_data import EVENTS, REAL, SETTINGS, RealMeasurement
 from capray.studies.kafka_cuts.study import answers, row_of
 from capray.sweep.grid import build_trial_scenario, points
@@ -56,7 +57,7 @@ def test_a_real_median_agrees_if_within_the_range_of_the_simulated_trials() -> N
     for trials, within in (((-1, 1), True), ((0.05, 1), True), ((0.5, 1), False), ((), False)):
         rows = [{"label": real.name, "new_leader": typical + more} for more in trials]
         rows = rows or [{"label": real.name, "new_leader": None}]
-        assert answers(None, rows)[0].within is within
+        assert answers(None, rows * ENOUGH_TRIALS)[0].within is within
 
 
 def test_every_fault_and_setting_has_a_real_measurement() -> None:

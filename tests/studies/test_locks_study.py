@@ -20,7 +20,7 @@ def test_a_paused_lock_holder_breaks_mutual_exclusion_except_in_postgresql(tmp_p
     for lock in ("an advisory lock", "SELECT ... FOR UPDATE"):
         assert still.pop(f"PostgreSQL, {lock}") == 0  # and nobody else has it either
     assert all(15 < seconds < 23 for seconds in still.values())
-    assert all(one.within is not False for one in found.answers)
+    assert [one.within for one in found.answers if one.published is not None] == [True] * 6
     assert (
         "two clients held the lock at once" in found.page.answer and "locks" in found.page.figures
     )

@@ -23,7 +23,12 @@ def rows_of(only, seeds, labels=None):
         (p, build_trial_scenario(sweep, p, seed), seed) for p in wanted for seed in range(seeds)
     ]
     return sweep, [
-        {"label": point.variant.label, **row_of(scenario, simulate(scenario, seed))}
+        {
+            "label": point.variant.label,
+            "nodes": point.nodes,
+            "duration": point.duration,
+            **row_of(scenario, simulate(scenario, seed)),
+        }
         for point, scenario, seed in trials
     ]
 
@@ -34,7 +39,8 @@ def test_the_report_shows_writes_lost_by_the_weakest_setting_but_not_the_stricte
     told = [(row["lost_writes"] > 0, row["linearizable"]) for row in rows]
     assert told == [(True, "invalid"), (False, "valid")]
     shown = page(sweep, rows, answers(sweep, rows))
-    assert f"<td>0 of 1 trials</td><td>{rows[0]['lost_writes']}</td>" in shown.drawn
+    assert f"<td>0 of 1 trial</td><td>{rows[0]['lost_writes']}</td>" in shown.parts[0].text
+    assert "It depends on the write concern" in shown.answer
 
 
 @pytest.mark.timeout(1800 if FULL else 300)
@@ -42,6 +48,7 @@ def test_at_least_85_percent_of_real_values_agree_with_the_simulation():
     few = (["real-rock"], 16, ["real-rock: primary killed for 20 s"])
     sweep, rows = rows_of(list(SOURCES), 16) if FULL else rows_of(*few)
     found = answers(sweep, rows)
+    assert {one.expected_from for one in found if one["source"] != "ours"} == {"publication"}
     assert None not in {one.within for one in found}
     assert sum(one.within for one in found) >= 0.85 * len(found) > 0
 

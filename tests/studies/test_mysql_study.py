@@ -9,6 +9,7 @@ import pytest
 from capray.errors import InputError
 from capray.plain_data import Row
 from capray.simulation.trial import simulate
+from capray.studies.framework.real_comparison import ENOUGH_TRIALS
 from capray.studies.mysql.real_data import METRICS, REAL
 from capray.studies.mysql.study import STUDY, build_page, build_sweep, collect_answers
 from capray.sweep.grid import build_trial_scenario, points
@@ -32,14 +33,17 @@ def test_semisync_loses_writes_while_group_replication_has_a_longer_outage() -> 
     assert 10 < semisync["write_gap_s"] < 11 and 150 < semisync["lost"] < semisync["errant"]
     assert 21 < group["write_gap_s"] < 23 and group["lost"] == 0 < group["stalest_s"]
     rows = [semisync, group]
-    assert "Group Replication" in build_page(SWEEP, rows, collect_answers(SWEEP, rows)).drawn
+    assert (
+        "in 1 of 2 replication modes"
+        in build_page(SWEEP, rows, collect_answers(SWEEP, rows)).answer
+    )
 
 
 def test_a_real_median_agrees_only_within_the_range_of_the_simulated_trials() -> None:
     row = run_trial("lock holder partitioned for 20 s; wait_timeout=10s")
     assert [answer.within for answer in collect_answers(SWEEP, [row])] == [True]
     late = {**row, "freed_s": row["freed_s"] + 2}
-    [answer] = collect_answers(SWEEP, [late])
+    [answer] = collect_answers(SWEEP, [late] * ENOUGH_TRIALS)
     assert (answer.within, answer["why"]) == (False, None)
 
 

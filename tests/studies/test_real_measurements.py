@@ -71,7 +71,7 @@ def test_too_few_trials_leave_a_difference_undecided_and_do_not_make_it_an_agree
     answers = [compare("lost", [lost], ENOUGH_TRIALS - 1) for lost in (1, 9)]
     assert [answer.within for answer in answers] == [True, None]
     assert "matches 1 of 2 values" in describe_real_agreement(answers)
-    assert "undecided for 1, because this run has too few" in describe_real_agreement(answers)
+    assert "undecided for 1, because fewer than 16 trials" in describe_real_agreement(answers)
     assert "undecided against our real servers: 1" in answers_table(answers)
 
 

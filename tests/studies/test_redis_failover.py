@@ -12,6 +12,7 @@ import pytest
 from capray.commands.experiment import parse_request, run_study
 from capray.errors import InputError
 from capray.studies.framework.measured_vs_published import Answer
+from capray.studies.framework.real_comparison import ENOUGH_TRIALS
 from capray.studies.framework.study import StudyResults, read_study_results
 from capray.studies.redis_failover import SplitBrainModel, compare_real_loss
 from capray.sweep.run import run_sweep
@@ -35,7 +36,7 @@ def studied(directory: Path, *options: str) -> StudyResults:
 def answers(tmp_path_factory: pytest.TempPathFactory) -> list[Answer]:
     options = ("--cut", "4s", "14s", "--rate", "2", "--seeds", "1")
     found = studied(tmp_path_factory.mktemp("redis"), *options)
-    assert found.page.answer.startswith("In a partition of 14 seconds, Redis loses up")
+    assert found.page.answer.startswith("In a partition of 14 s, Redis lost up")
     assert "redis_failover" in found.page.figures
     return found.answers
 
@@ -58,7 +59,7 @@ def test_a_partition_shorter_than_the_failover_loses_no_writes(
 
 
 @pytest.mark.parametrize(
-    ("option", "value", "field"), [("--cut", "soon", "cut"), ("--quorum", "9", "quorum")]
+    ("option", "value", "field"), [("--cut", "soon", "durations"), ("--quorum", "9", "quorum")]
 )
 def test_an_invalid_option_is_rejected_before_anything_is_written(
     option: str, value: str, field: str, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
@@ -105,10 +106,11 @@ def test_simulated_lost_writes_match_real_redis_within_8_percent(tmp_path: Path)
 
 def test_a_real_loss_agrees_only_near_the_range_of_the_trials() -> None:
     model = SplitBrainModel("beside", min_replicas=0, max_lag_s=10, rate=10, minority=2, nodes=5)
-    assert compare_real_loss(model, 20, [400, 410]) == (398, True)
-    assert compare_real_loss(model, 20, [404, 410]) == (398, False)
-    assert compare_real_loss(model, 21, [400, 410]) == (None, None)
-    assert compare_real_loss(model._replace(rate=2), 20, [80]) == (None, None)
+    assert compare_real_loss(model, 20, [400, 410]).published == 398
+    assert compare_real_loss(model, 20, [400, 410]).within is True
+    assert compare_real_loss(model, 20, [404, 410] * ENOUGH_TRIALS).within is False
+    assert compare_real_loss(model, 21, [400, 410]) is None
+    assert compare_real_loss(model._replace(rate=2), 20, [80]) is None
 
 
 def test_the_failover_times_agree_with_real_redis(tmp_path: Path) -> None:

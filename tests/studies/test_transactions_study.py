@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from capray.plain_data import Row
 from capray.real.agreement import NEVER
 from capray.simulation.trial import simulate
+from capray.studies.framework.real_comparison import ENOUGH_TRIALS
 from capray.studies.transactions.configurations import CONFIGURATIONS
 from capray.studies.transactions.real_data import MEASUREMENTS, MEASURES
 from capray.studies.transactions.study import STUDY
@@ -114,9 +115,8 @@ def test_about_half_of_the_payments_interrupted_during_commit_are_made_twice() -
 
 
 def test_the_report_explains_differences_from_the_real_values() -> None:
-    rows = [trial("killed"), trial("cut for good")]
+    rows = [trial("killed"), trial("cut for good")] * ENOUGH_TRIALS
     assert STUDY.answers is not None
     page = STUDY.page(SWEEP, rows, STUDY.answers(SWEEP, rows))
-    assert (
-        page.answer.startswith("Of 5 values") and "time to kill the process" in page.parts[0].text
-    )
+    assert page.answer.startswith("The simulation matches 4 of 5 values")
+    assert "time to kill the process" in page.parts[0].text

@@ -213,8 +213,6 @@ RENAMED: dict[str, dict[str, str]] = {
         "Choice": "ConcernConfig",
         "answer_table": "tabulate_concerns",
         "beside_table": "tabulate_real_vs_simulated",
-        "simulated": "format_simulated_range",
-        "span": "format_min_max",
         "ASKED": "COMPARED_METRICS",
     },
     "capray.studies.pacelc.study": {"answer": "summarize_pacelc", "page_of": "page"},
@@ -263,7 +261,6 @@ RENAMED: dict[str, dict[str, str]] = {
     "capray.studies.postgres_failover.study": {
         "back": "rejoin_time_s",
         "differences": "mismatch_section",
-        "SAID": "FINDING_SENTENCES",
     },
     "capray.studies.raft_elections": {
         "answer_rows": "answers",
@@ -330,7 +327,6 @@ RENAMED: dict[str, dict[str, str]] = {
         "cuts": "partition_durations",
         "of_point": "answers_for_point",
         "serves": "minority_serving_time_s",
-        "SAID": "CASE_OF_METRIC",
     },
     "capray.guarantees.database_guarantees": {"MENDED": "CONVERGENCE_CLAIMS"},
     "capray.studies.framework.page": {"TOLD": "RUN_DETAIL_FIELDS"},

@@ -44,7 +44,7 @@ class OriginWords(NamedTuple):
 ORIGINS = {
     PUBLICATION: OriginWords("published", "published {values}"),
     FORMULA: OriginWords("formula", "{values} predicted by a formula"),
-    REAL_SERVERS: OriginWords("our real servers", "{values} that we measured on real servers"),
+    REAL_SERVERS: OriginWords("our real servers", "{values} from our own real servers"),
     "": OriginWords("expected", "expected {values}"),
 }
 

@@ -7,6 +7,7 @@ range, so an agreement holds with any number of trials, but a difference needs `
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Sequence
 from typing import Any
 
@@ -17,20 +18,24 @@ from capray.plain_data import Row
 from capray.real.agreement import NEVER, judge_agreement
 from capray.record.record import Record
 from capray.studies.framework.measured_vs_published import (
+    PUBLICATION,
     REAL_SERVERS,
+    UNKNOWN_CAUSE,
     Answer,
-    answer_from_summary,
-    clamp_summary_interval,
     describe_agreement,
+    group_by,
 )
 from capray.studies.framework.real_measurements import Measurement, MeasurementFile
-from capray.sweep.stats import summarize
+from capray.studies.framework.text_table import TextTable
+from capray.studies.framework.trial_ranges import RangePlot, Values, summarize_range
 
 NEVER_TEXT = "never"  # JSON has no infinity, so an answer holds this text in place of NEVER.
 # Even with a perfect model, a real run falls outside the range of n trials with probability
 # 2 / (n + 1). That is 67% for 2 trials, and 12% for the 16 with which the models were validated.
 ENOUGH_TRIALS = 16
-TOO_FEW_TRIALS = f"this run has too few trials to show a difference (use --seeds {ENOUGH_TRIALS})"
+TOO_FEW_TRIALS = (
+    f"fewer than {ENOUGH_TRIALS} trials cannot tell a difference from chance (raise --seeds)"
+)
 
 
 def recovery_with_idle_time(record: Record) -> Row:
@@ -58,9 +63,6 @@ def value_as_measured(row: Row, column: str) -> Any:
     Rows of version 0.6.0 or earlier have no variant, because their metric had that definition.
     """
     return row.get(f"beside_{column}", row[column])
-
-
-Values = Sequence[float | None]  # One value for each simulated trial.
 
 
 def is_in_simulated_range(
@@ -94,13 +96,8 @@ def summarize_trials(
     stored: MeasurementFile, metric: str, simulated: Values, place: str, **about: Any
 ) -> Answer:
     """Return the mean and the range of a metric over trials that have no real counterpart."""
-    known = [float(value) for value in simulated if value is not None]
-    least, most = min(known, default=None), max(known, default=None)
-    summary = summarize(simulated)
-    if least is None or least >= 0:  # Only a few metrics, such as a balance, can be negative.
-        summary = clamp_summary_interval(summary)
-    answer = answer_from_summary(metric, summary, place, **about, least=least, most=most, why=None)
-    return replace(answer, title=stored.metrics[metric].title)
+    title = stored.metrics[metric].title
+    return summarize_range(metric, simulated, place, metric_title=title, **about, why=None)
 
 
 def compare_measurement(
@@ -113,8 +110,8 @@ def compare_measurement(
 ) -> Answer:
     """Return the summary of the trials together with the real median and the verdict.
 
-    The answer's `why` is the cause of a difference. It is None if the values agree or the cause is
-    not known. `place` defaults to the measurement's name, and `about` adds fields to the answer.
+    The answer's `why` is the cause of a difference. It is None if the values agree or no cause is
+    known. `place` defaults to the measurement's name, and `about` adds fields to the answer.
     """
     answer = summarize_trials(stored, metric, simulated, place or measurement.name, **about)
     real, source = measurement.values[metric], stored.sources[measurement.source]
@@ -132,7 +129,7 @@ def compare_measurement(
         answer,
         published=published,
         within=within,
-        expected_from=REAL_SERVERS,
+        expected_from=PUBLICATION if source.is_published else REAL_SERVERS,
         about=answer.about | details,
     )
     if within is None and details["is_judged"]:
@@ -149,3 +146,33 @@ def describe_real_agreement(answers: Iterable[Answer]) -> str:
     """Return the sentences that count the verdicts on real values, or "" if there are none."""
     judged = select_judged(answers)
     return describe_agreement(judged) if judged else ""
+
+
+def tabulate_verdicts(answers: Iterable[Answer]) -> TextTable:
+    """Build a table that counts the real values of each metric by their verdict."""
+    rows = [
+        [
+            name,
+            *(
+                str(sum(answer.within is verdict for answer in group))
+                for verdict in (True, False, None)
+            ),
+        ]
+        for name, group in group_by(select_judged(answers), lambda answer: answer.title).items()
+    ]
+    return [["real values by metric", "match", "differ", "undecided"], *rows]
+
+
+def explain_difference(answer: Answer) -> str:
+    """Return the cause of a difference or the reason for an undecided verdict, or "" otherwise."""
+    if answer.undecided_because:
+        return f"Undecided, because {answer.undecided_because}."
+    return (answer["why"] or UNKNOWN_CAUSE) if answer.within is False else ""
+
+
+def plot_real_comparison(answers: Sequence[Answer], database: str) -> RangePlot:
+    """Return a plot of the real and simulated values of the three metrics with the most answers."""
+    counts = Counter((answer.measure, answer.title) for answer in answers)
+    headings = dict(metric for metric, _ in counts.most_common(3))
+    caption = f"The figure shows {len(headings)} of the {len(counts)} metrics in the report."
+    return RangePlot(answers, headings, f"Simulated and real {database} servers", caption)

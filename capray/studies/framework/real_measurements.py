@@ -51,12 +51,16 @@ class Metric(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class Source(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """A series of runs that share a server version and a method, with each metric's precision."""
+    """A series of runs that share a server version and a method, with each metric's precision.
+
+    `is_published` marks runs that other people made and published. All other runs are our own.
+    """
 
     database: str
     server: str
     method: str
     precision: dict[str, Precision]
+    is_published: bool = False
 
 
 class RealValue(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

@@ -21,6 +21,9 @@ def wrap_table(table: TextTable, width: int = SCREEN_COLUMNS) -> list[list[str]]
     """
     widths = _fit_widths(table, width)
     wrapped = [list(map(_wrap_cell, row, widths)) for row in table]
+    for row, cells in zip(table[1:], wrapped[1:]):
+        # The indentation tells the rest of a row's name from the name of the next row.
+        cells[:1] = [_wrap_cell(name, widths[0], indent="  ") for name in row[:1]]
     depth = max(map(len, wrapped[0]))
     wrapped[0] = [[""] * (depth - len(cell)) + cell for cell in wrapped[0]]
     return [
@@ -34,8 +37,15 @@ def count_rows_on_screen(rows: Sequence[Sequence[str]]) -> int:
     return sum(lines <= SCREEN_LINES for lines in accumulate(map(len, rows)))
 
 
-def _wrap_cell(text: str, width: int) -> list[str]:
-    return wrap(text, max(width, 1), break_long_words=False, break_on_hyphens=False) or [""]
+def _wrap_cell(text: str, width: int, indent: str = "") -> list[str]:
+    lines = wrap(
+        text,
+        max(width, 1),
+        subsequent_indent=indent,
+        break_long_words=False,
+        break_on_hyphens=False,
+    )
+    return [line if len(line) <= width else line.lstrip() for line in lines] or [""]
 
 
 def _fit_widths(table: TextTable, width: int) -> list[int]:

@@ -11,7 +11,12 @@ from __future__ import annotations
 import sys
 from collections.abc import Iterable, Sequence
 
-from capray.studies.framework.measured_vs_published import UNKNOWN_CAUSE, Answer, group_by
+from capray.studies.framework.measured_vs_published import (
+    UNKNOWN_CAUSE,
+    Answer,
+    describe_agreement,
+    group_by,
+)
 from capray.studies.kafka_cuts.real_data import EVENTS, SETTINGS
 from capray.studies.kafka_cuts.study import answers
 from capray.sweep.results import Results
@@ -81,7 +86,7 @@ def main(places: Sequence[str]) -> None:
     """Print both tables for the combined trials of the results directories in `places`."""
     results = answers(None, [row for place in places for row in Results(place).rows()])
     print(format_comparison_table(results), format_mismatch_table(results), sep="\n\n")
-    print(f"\n{sum(answer.within is True for answer in results)} of {len(results)} medians")
+    print(f"\n{describe_agreement(results)}")
 
 
 if __name__ == "__main__":

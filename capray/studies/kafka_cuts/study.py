@@ -27,13 +27,25 @@ from capray.scenario.scenario import Scenario
 from capray.studies.framework.measured_vs_published import (
     Answer,
     group_by,
+    tabulate_answers,
 )
 from capray.studies.framework.page import Page, Part
 from capray.studies.framework.real_comparison import (
     compare_measurement,
     describe_real_agreement,
 )
-from capray.studies.framework.study import Study, all_answers_section, build_mismatch_section
+from capray.studies.framework.study import (
+    Study,
+    all_answers_section,
+    build_mismatch_section,
+)
+from capray.studies.framework.trial_ranges import (
+    RangePlot,
+    describe_trials,
+    format_range,
+    format_rounded,
+    summarize_range,
+)
 from capray.studies.kafka_cuts.real_data import (
     AT_S,
     EVENTS,
@@ -46,10 +58,12 @@ from capray.studies.kafka_cuts.real_data import (
     RealMeasurement,
 )
 from capray.sweep.grid import Grid, Sweep, Variant
+from capray.theme import format_count, join_names
 
 NO_GAP_S = 0.5  # A shorter gap is no outage, because producers write only every 200 ms.
 PLACES = ("out", "min", "maj")
 QUICK = ("leader_10", "leader_30")
+FEATURED = "leader_30"  # The fault that the answer describes, if it was simulated.
 
 
 def options(parser: ArgumentParser) -> None:
@@ -212,10 +226,86 @@ def _answer(measure: str, real: RealMeasurement, rows: list[Row]) -> Answer:
 
 
 # ---- The report ----------------------------------------------------------------------------------
+HEADINGS = {
+    "new_leader": "new leader after (s)",
+    "gap_out": "write outage (s)",
+    "lost": "lost writes",
+}
+OUTAGE = (
+    "The write outage is the longest time without a durable write, as seen by a producer that is "
+    "not partitioned together with a broker."
+)
+
+
+def _name_fault(event: str) -> str:
+    return EVENTS[event].description.replace("cut off", "partitioned")
+
+
+def _name_setting(setting: str) -> str:
+    """Name a configuration by the settings that an operator types."""
+    config = SETTINGS[setting]
+    others = {**config.topic, **config.client}
+    acks = others.pop("acks", "all")
+    typed = [f"{key.replace('_', '.')}={value}".lower() for key, value in others.items()]
+    return " ".join([f"acks={acks}", *typed])
+
+
+def _summarize_main_metrics(rows: Sequence[Row], found: Sequence[Answer]) -> list[Answer]:
+    """Return the metrics in `HEADINGS`, also if the real run lacks them. `FEATURED` comes first."""
+    medians = {(answer.place, answer.measure): answer.published for answer in found}
+    groups = group_by(rows, lambda row: str(row["label"]))
+    return [
+        summarize_range(
+            metric,
+            [row.get(metric) for row in groups[real.name]],
+            f"{_name_fault(real.event)}; {_name_setting(real.setting)}",
+            published=medians.get((real.name, metric)),
+            event=real.event,
+            setting=real.setting,
+        )
+        for real in sorted(REAL, key=lambda real: real.event != FEATURED)
+        if real.name in groups
+        for metric in HEADINGS
+    ]
+
+
+def describe_outage_and_loss(marks: Sequence[Answer]) -> str:
+    """Give the outage and the losses under the first fault, and the largest loss under any other."""
+    event = marks[0]["event"]
+    first = group_by((mark for mark in marks if mark["event"] == event), lambda mark: mark.measure)
+    ends = [mark[end] for mark in first["gap_out"] if mark["trials"] for end in ("least", "most")]
+    losses = [
+        f"<b>{format_range(mark)}</b> writes with {_name_setting(mark['setting'])}"
+        for mark in first["lost"]
+    ]
+    text = (
+        f'Under the fault "{_name_fault(event)}", Kafka\'s write outage was '
+        f"<b>{format_range(summarize_range('outage', ends), 's')}</b>. In the "
+        f"{EVENTS[event].run_s - AT_S} s from the start of that fault, Kafka lost {join_names(losses)}."
+    )
+    others = [mark for mark in marks if mark.measure == "lost" and mark["event"] != event]
+    if losing := [mark for mark in others if mark["most"]]:
+        worst = max(losing, key=lambda mark: mark["most"])
+        text += (
+            f" It lost writes in {len(losing)} of {format_count(len(others), 'other scenario')}, up to "
+            f"{format_rounded(worst['most'])} in one trial ({worst.place})."
+        )
+    return text
+
+
 def page(sweep: Sweep, rows: Sequence[Row], found: list[Answer]) -> Page:
-    """Build the report, which counts the matching medians and explains the others."""
-    finding = describe_real_agreement(found)
-    return Page(answer=finding, parts=[mismatch_section(found), all_answers_section(found)])
+    """Build the report, which shows the outages and losses beside those of the real cluster."""
+    marks = _summarize_main_metrics(rows, found)
+    plot = RangePlot(marks, HEADINGS, "Kafka's write outage and lost writes", OUTAGE)
+    return Page(
+        answer=f"{describe_outage_and_loss(marks)}<br>{OUTAGE} {describe_trials(marks)} {describe_real_agreement(found)}",
+        table=tabulate_answers(
+            marks, HEADINGS, corner="fault and configuration", format_cell=format_range
+        ),
+        figures={"kafka_cuts": plot.draw()},
+        narrow={"kafka_cuts": plot.draw(narrow=True)},
+        parts=[mismatch_section(found), all_answers_section(found)],
+    )
 
 
 def mismatch_section(found: list[Answer]) -> Part:
@@ -238,4 +328,13 @@ STUDY = Study(
         *("within", "why", "trials"),
     ),
     on_actors="sample",
+    fixed=dict.fromkeys(
+        ("durations", "nodes"),
+        "each trial repeats a measurement of a real cluster (select faults with --only, or use `capray sweep --policy kafka`)",
+    ),
 )
+
+if __name__ == "__main__":
+    from capray import run_sweep_script
+
+    run_sweep_script(STUDY, __doc__)

@@ -1,11 +1,12 @@
 """Is MongoDB CP or AP? The answer depends on the write concern and the read concern.
 
 The primary and one secondary of a five-member replica set are partitioned from the majority for 60
-s, under four combinations of write concern and read concern.
+s, under four combinations of write concern and read concern. `--durations` and `--nodes` change
+this comparison, and leave out the real measurements unless `--only` names them.
 
-The study also repeats failover measurements of real replica sets. In the JSON output, `within` says
-whether the real value agrees with the simulated trials under the rule in docs/validation.md. If it
-does not, `why` gives the cause if it is known.
+The study also repeats failover measurements of real replica sets, both our own and published ones.
+In the JSON output, `within` says whether the real value agrees with the simulated trials under the
+rule in docs/validation.md. If it does not, `why` gives the cause if it is known.
 
     python experiments/mongodb.py --scale ci --engine local
     python experiments/mongodb.py --only ours --json
@@ -14,10 +15,12 @@ does not, `why` gives the cause if it is known.
 from __future__ import annotations
 
 from argparse import ArgumentParser, Namespace
-from collections.abc import Sequence
+from collections.abc import Collection, Mapping, Sequence
 from html import escape
-from itertools import pairwise
-from typing import Any, NamedTuple
+from itertools import pairwise, product
+from typing import NamedTuple
+
+from msgspec.structs import replace
 
 from capray.errors import invalid_value
 from capray.measures.consistency.list_anomalous_operations import wrong_answers
@@ -26,18 +29,31 @@ from capray.record.record import Record
 from capray.replica import SECOND
 from capray.scenario.scenario import Scenario
 from capray.studies.framework.measured_vs_published import (
-    UNKNOWN_CAUSE,
     Answer,
     answer_from,
     group_by,
     render_html_table,
 )
 from capray.studies.framework.page import Page, Part
+from capray.studies.framework.partition_options import (
+    describe_partitions,
+    partition_seconds,
+    require_two_sides,
+)
 from capray.studies.framework.real_comparison import (
     compare_measurement,
     describe_real_agreement,
+    explain_difference,
+    plot_real_comparison,
+    tabulate_verdicts,
 )
 from capray.studies.framework.study import Study, all_answers_section
+from capray.studies.framework.text_table import TextTable
+from capray.studies.framework.trial_ranges import (
+    RangePlot,
+    format_range,
+    summarize_range,
+)
 from capray.studies.mongodb.real_data import (
     FAULTS,
     MEASUREMENTS,
@@ -49,10 +65,13 @@ from capray.studies.mongodb.real_data import (
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.run import build_default_row
 from capray.sweep.stats import summarize_metric
-from capray.theme import format_duration, percent
+from capray.theme import format_count, percent
 
 AT_S, CUT_S, AFTER_S = 10, 60, 25
+NODES = 5
 QUESTION = "question"
+# A client sends 5 requests per second, so a shorter partition sees only a handful of them.
+SHORTEST_CONCLUSIVE_S = 5
 
 
 class ConcernConfig(NamedTuple):
@@ -84,6 +103,13 @@ SHARES = (
     "availability_during_minority_read",
 )
 COMPARED_METRICS = ("lost_writes", *SHARES, "gap_write_us")
+TITLES = {
+    "lost_writes": "lost acknowledged writes",
+    "stale_share_during": "stale reads (fraction)",
+    "availability_during_minority_write": "minority write availability (fraction)",
+    "availability_during_minority_read": "minority read availability (fraction)",
+    "gap_write_us": "write outage (microseconds)",
+}
 
 
 def options(parser: ArgumentParser) -> None:
@@ -126,18 +152,30 @@ def _repeating(real: RealMeasurement) -> Variant:
     )
 
 
-def sweep_of(given: Namespace) -> Sweep:
+def sweep_of(
+    given: Namespace, *, durations: Sequence[str] = (), nodes: Sequence[int] = ()
+) -> Sweep:
     """Build a sweep of the selected parts of the MongoDB study: the four combinations of write
     concern and read concern, and the measurements of real replica sets.
     """
     parts = (QUESTION, *SOURCES)
-    only = given.only or ((QUESTION, "real-rock") if given.scale == "ci" else parts)
+    stock = (QUESTION, "real-rock") if given.scale == "ci" else parts
+    only = given.only or ((QUESTION,) if durations or nodes else stock)
     for name in only:
         if name not in parts:
             raise invalid_value("only", name, f"one of {', '.join(parts)}")
+    if (durations or nodes) and QUESTION not in only:
+        accepted = f"{QUESTION}, because --durations and --nodes cannot change a real measurement"
+        raise invalid_value("only", " ".join(only), accepted)
+    require_two_sides(nodes)
     choices = CHOICES if QUESTION in only else ()
     reals = [real for real in REAL if real.source in only]
-    sizes = {(5, float(CUT_S)): [choice.name for choice in choices]} if choices else {}
+    lengths = list(map(partition_seconds, durations)) or [float(CUT_S)]
+    sizes = {
+        size: [choice.name for choice in choices]
+        for size in product(nodes or [NODES], lengths)
+        if choices
+    }
     for real in reals:
         size = 5 if real.fault == "two" else 3, real.lasts_s + 1
         sizes.setdefault(size, []).append(real.name)
@@ -145,8 +183,8 @@ def sweep_of(given: Namespace) -> Sweep:
         name="mongodb",
         variants=(*map(_asking, choices), *map(_repeating, reals)),
         grids=tuple(
-            Grid(nodes=(nodes,), durations=(f"{lasts}s",), labels=tuple(labels))
-            for (nodes, lasts), labels in sizes.items()
+            Grid(nodes=(count,), durations=(f"{lasts}s",), labels=tuple(labels))
+            for (count, lasts), labels in sizes.items()
         ),
         at_us=AT_S * SECOND,
         after_us=AFTER_S * SECOND,
@@ -195,13 +233,31 @@ def row_of(scenario: Scenario, record: Record) -> Row:
     }
 
 
+def _scenario_of(row: Row) -> tuple[int, float]:
+    """Return a trial's cluster size and the seconds of its partition."""
+    return row["nodes"], partition_seconds(row["duration"])
+
+
+def _group_concern_trials(rows: Sequence[Row]) -> dict[str, list[Row]]:
+    """Group the trials of the concerns by a name that includes any size or duration that varies."""
+    trials = [row for choice in CHOICES for row in rows if row["label"] == choice.name]
+    trials.sort(key=_scenario_of)
+    varies = {axis: len({row[axis] for row in trials}) > 1 for axis in ("nodes", "duration")}
+
+    def name_point(row: Row) -> str:
+        size = f", {row['nodes']} nodes" if varies["nodes"] else ""
+        length = f", {partition_seconds(row['duration']):g} s" if varies["duration"] else ""
+        return f"{row['label']}{size}{length}"
+
+    return group_by(trials, name_point)
+
+
 def answers(sweep: Sweep | None, rows: Sequence[Row]) -> list[Answer]:
     """Return the metrics of each combination of concerns, followed by the real comparisons."""
     groups = group_by(rows, lambda row: str(row["label"]))
     measured = [
-        answer_from(measure, [row[measure] for row in groups[choice.name]], choice.name)
-        for choice in CHOICES
-        if choice.name in groups
+        answer_from(measure, [row[measure] for row in trials], name, metric_title=TITLES[measure])
+        for name, trials in _group_concern_trials(rows).items()
         for measure in COMPARED_METRICS
     ]
     return measured + [
@@ -218,17 +274,6 @@ def _beside(real: RealMeasurement, measure: str, rows: list[Row]) -> Answer:
 
 
 # ---- The report ----------------------------------------------------------------------------------
-def format_min_max(values: Sequence[float], shown: Any = "{:.3g}".format) -> str:
-    """Format the range of `values` as `MIN to MAX`, or as one value if both look the same."""
-    return " to ".join(dict.fromkeys((shown(min(values)), shown(max(values)))))
-
-
-def format_simulated_range(answer: Answer) -> str:
-    """Format the range of an answer's simulated trials, or `not observed` if none has a value."""
-    ends = [round(answer[end], 1) for end in ("least", "most") if answer[end] is not None]
-    return answer.with_left_out(format_min_max(ends)) if ends else "not observed"
-
-
 def _format_mean_share(trials: Sequence[Row], column: str) -> str:
     summary = summarize_metric(trials, column)
     if summary.mean is None:
@@ -237,20 +282,32 @@ def _format_mean_share(trials: Sequence[Row], column: str) -> str:
     return f"{percent(summary.mean)} ({note})" if note else percent(summary.mean)
 
 
+def _count_linearizable(trials: Sequence[Row]) -> str:
+    verdicts = [row["linearizable"] for row in trials]
+    unknown = len(trials) - verdicts.count("valid") - verdicts.count("invalid")
+    counted = f"{verdicts.count('valid')} of {format_count(len(trials), 'trial')}"
+    return f"{counted} ({unknown} unknown)" if unknown else counted
+
+
+def _format_losses(trials: Sequence[Row]) -> str:
+    return format_range(summarize_range("lost", [row["lost_writes"] for row in trials]))
+
+
 def tabulate_concerns(rows: Sequence[Row]) -> tuple[Sequence[str], list[Sequence[str]]]:
     """Return the headings and rows of the table that compares the write and read concerns."""
-    heads = ["configuration", "classification", "linearizable", "lost writes", "stale reads"]
-    heads += ["minority write availability", "minority read availability"]
-    groups = group_by(rows, lambda row: str(row["label"]))
-    lines: list[Sequence[str]] = []
-    for choice in CHOICES:
-        if trials := groups.get(choice.name):
-            shares = (_format_mean_share(trials, name) for name in SHARES)
-            lost = format_min_max([row["lost_writes"] for row in trials], "{:,}".format)
-            linearizable = sum(row["linearizable"] == "valid" for row in trials)
-            linearizable_text = f"{linearizable} of {len(trials)} trials"
-            lines.append((choice.name, choice.verdict, linearizable_text, lost, *shares))
-    return heads, lines
+    heads = ["configuration", "class by design", "linearizable", "lost writes", "stale reads"]
+    heads += ["minority writes served", "minority reads served"]
+    classes = {choice.name: choice.verdict for choice in CHOICES}
+    return heads, [
+        (
+            name,
+            classes[trials[0]["label"]],
+            _count_linearizable(trials),
+            _format_losses(trials),
+            *(_format_mean_share(trials, share) for share in SHARES),
+        )
+        for name, trials in _group_concern_trials(rows).items()
+    ]
 
 
 def tabulate_real_vs_simulated(
@@ -260,34 +317,74 @@ def tabulate_real_vs_simulated(
     lines: list[Sequence[str]] = []
     for answer in found:
         if answer.about.get("source") == source:
-            why = (answer["why"] or UNKNOWN_CAUSE) if answer.within is False else ""
             fault = answer.place.partition(": ")[2]
             lines.append(
                 (
                     fault,
                     MEASURES[answer.measure],
                     f"{answer.published:g}",
-                    format_simulated_range(answer),
-                    why,
+                    format_range(answer),
+                    explain_difference(answer),
                 )
             )
     return ("fault", "metric", "real", "simulated range", "cause of a difference"), lines
 
 
-def page(sweep: Sweep, rows: Sequence[Row], found: list[Answer]) -> Page:
-    """Build the report: the table of concerns, followed by the comparisons with real servers."""
-    gaps = [row["gap_write_us"] for row in rows if row.get("gap_write_us")]
-    sentences = []
-    if gaps:
+def describe_concerns(groups: Collection[Sequence[Row]]) -> str:
+    """Say what the weakest and the strictest concerns did, at the largest size and duration."""
+    nodes, seconds = scenario = max(_scenario_of(trials[0]) for trials in groups)
+    shown = [trials for trials in groups if _scenario_of(trials[0]) == scenario]
+    verdicts = [{row["linearizable"] for row in trials} for trials in shown]
+    violated = sum("invalid" in found for found in verdicts)
+    finding = (
+        f"{violated} of {format_count(len(shown), 'configuration')} violated linearizability when the primary "
+        f"was on the minority side of {nodes} nodes for {seconds:g} s."
+    )
+    if seconds < SHORTEST_CONCLUSIVE_S:
+        return f"The partition is too short to tell, because it saw only a few requests. In these trials, {finding}"
+    depends = violated and {"valid"} in verdicts
+    opening = (
+        "<b>It depends on the write concern and the read concern:</b>"
+        if depends
+        else "In these trials,"
+    )
+    sentences = [f"{opening} {finding}"]
+    for trials in (shown[0], *shown[1:][-1:]):
+        available = _format_mean_share(trials, "availability_during_minority_write")
         sentences.append(
-            "<b>It depends on two settings</b>: the write concern and the read concern. "
-            "The primary and one secondary were partitioned from the other 3 nodes for "
-            "60 s. The majority side acknowledged no write for "
-            f"{format_min_max(gaps, format_duration)}, depending on the write concern and "
-            "on the timing of the heartbeats."
+            escape(
+                f'With "{trials[0]["label"]}", the minority side acknowledged {available} of its writes, '
+                f"{_format_losses(trials)} acknowledged writes were lost, and the history was linearizable in "
+                f"{_count_linearizable(trials)}.",
+                quote=False,
+            )
         )
-    if agreement := describe_real_agreement(found):
-        sentences.append(agreement)
+    gaps = [
+        row["gap_write_us"] and row["gap_write_us"] / SECOND for trials in shown for row in trials
+    ]
+    outage = format_range(summarize_range("outage", gaps), "s")
+    sentences.append(f"The longest write outage until {AFTER_S} s after the heal was {outage}.")
+    return " ".join(sentences)
+
+
+def plot_concerns(groups: Mapping[str, Sequence[Row]]) -> RangePlot:
+    """Return the plot of each combination's lost writes, stale reads and minority availability."""
+    marks = []
+    for name, trials in groups.items():
+        marks.append(summarize_range("lost_writes", [row["lost_writes"] for row in trials], name))
+        for share in SHARES:
+            mark = summarize_range(share, [row[share] and 100 * row[share] for row in trials], name)
+            marks.append(replace(mark, high=mark.high and min(mark.high, 100)))
+    headings = {mark.measure: TITLES[mark.measure].replace("fraction", "%") for mark in marks}
+    scenarios = describe_partitions(_scenario_of(trials[0]) for trials in groups.values())
+    caption = f"The primary is on the minority side of a network partition ({scenarios})."
+    return RangePlot(
+        marks, headings, "MongoDB's consistency and availability by write and read concern", caption
+    )
+
+
+def page(sweep: Sweep, rows: Sequence[Row], found: list[Answer]) -> Page:
+    """Build the report: the concerns, followed by the comparisons with real servers."""
     parts = []
     for name, source in SOURCES.items():
         (heads, lines), (whose, _, how) = (
@@ -296,8 +393,24 @@ def page(sweep: Sweep, rows: Sequence[Row], found: list[Answer]) -> Page:
         )
         if lines:
             parts.append(Part(whose, f"<p>{escape(how)}.</p>{render_html_table(heads, lines)}"))
-    drawn = render_html_table(*tabulate_concerns(rows)) if gaps else ""
-    return Page(answer=" ".join(sentences), drawn=drawn, parts=[*parts, all_answers_section(found)])
+    table: TextTable
+    if groups := _group_concern_trials(rows):
+        finding = describe_concerns(groups.values())
+        heads, lines = tabulate_concerns(rows)
+        parts.insert(0, Part("Write and read concerns", render_html_table(heads, lines)))
+        table = [(name, *measured) for name, _, *measured in (heads, *lines)]
+        plot = plot_concerns(groups)
+    else:
+        finding = ""
+        table = tabulate_verdicts(found)
+        plot = plot_real_comparison(found, "MongoDB")
+    return Page(
+        answer="<br>".join(filter(None, (finding, describe_real_agreement(found)))),
+        table=table,
+        figures={"mongodb": plot.draw()},
+        narrow={"mongodb": plot.draw(narrow=True)},
+        parts=[*parts, all_answers_section(found)],
+    )
 
 
 STUDY = Study(
@@ -309,3 +422,8 @@ STUDY = Study(
     page=page,
     seeds={"ci": 2, "default": 16, "full": 16},
 )
+
+if __name__ == "__main__":
+    from capray import run_sweep_script
+
+    run_sweep_script(STUDY, __doc__)

@@ -46,7 +46,7 @@ class RealRun(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
     """
 
     fault: str
-    fault_s: int
+    fault_s: int | float  # A whole number stays an int, because it is part of the trials' label.
     watched_s: int
     settings: dict[str, Any]
     medians: dict[str, float]

@@ -3,7 +3,8 @@
 The primary of three servers is partitioned from the other two for 30 s, under each mode. A client
 beside each server uses only that server. The study also repeats measurements of real MySQL 8.4.2
 servers. It judges them by the rule in docs/validation.md, and the report gives the cause of each
-difference if the cause is known.
+difference if the cause is known. `--durations` and `--nodes` change the comparison of the modes, and
+leave out the real measurements unless `--only` names them.
 
     python experiments/mysql.py --scale ci --engine local
     python experiments/mysql.py --only group --json
@@ -13,6 +14,7 @@ from __future__ import annotations
 
 from argparse import ArgumentParser, Namespace
 from collections.abc import Sequence
+from itertools import product
 from typing import Any
 
 from capray.errors import invalid_value
@@ -20,21 +22,36 @@ from capray.plain_data import Row
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
 from capray.studies.framework.measured_vs_published import (
-    UNKNOWN_CAUSE,
     Answer,
     group_by,
     render_html_table,
+    tabulate_answers,
 )
 from capray.studies.framework.page import Page, Part
+from capray.studies.framework.partition_options import (
+    describe_partitions,
+    partition_seconds,
+    require_two_sides,
+)
 from capray.studies.framework.real_comparison import (
     compare_measurement,
     describe_real_agreement,
+    explain_difference,
+    plot_real_comparison,
     summarize_trials,
+    tabulate_verdicts,
 )
 from capray.studies.framework.study import Study, all_answers_section
+from capray.studies.framework.trial_ranges import (
+    RangePlot,
+    describe_trials,
+    format_range,
+    summarize_range,
+)
 from capray.studies.mysql.real_data import MEASUREMENTS, METRICS, REAL, RealRun
 from capray.studies.mysql.trial_metrics import measure_replication, measure_transactions
-from capray.sweep.grid import Grid, Sweep, Variant
+from capray.sweep.grid import Grid, Sweep, Variant, points
+from capray.theme import format_count, join_names
 
 Table = tuple[Sequence[str], list[Sequence[str]]]  # the column headings and the rows
 MODES = "modes"
@@ -65,17 +82,13 @@ MODE_COLUMNS = {
     "write_gap_s": "Longest write outage (s)",
     "stalest_s": "Stalest read (s)",
 }
-_MODE_RUNS = tuple(
-    RealRun(
-        fault="primary_cut",
-        fault_s=30,
-        watched_s=30,
-        settings=settings,
-        medians={},
-        configuration=name,
-    )
-    for name, settings in COMPARED_MODES.items()
-)
+NODES = 3
+PARTITION_S = 30
+WATCHED_S = 30  # Clients run at least this long after a partition begins, to see an outage end.
+CONDITIONS = (
+    "Without Group Replication, an operator promotes a replica once the primary has been unreachable "
+    "for {promote_after}. A write outage is a time in which no server acknowledged a write."
+).format(**_FAILOVER)
 
 
 def add_options(parser: ArgumentParser) -> None:
@@ -96,19 +109,46 @@ def part_of(run: RealRun) -> str:
 def _variant(run: RealRun, label: str) -> Variant:
     clients = {} if run.is_single_server else {"routing": "local", "max_connections": 1000}
     settings = {**clients, **run.settings}
+    # A mode keeps its name if its label also gives a size or a duration, so `--policy` finds it.
+    name = "" if label in (run.name, run.configuration) else run.configuration
     return Variant(
-        label=label, policy="mysql", settings=settings, shape="none", base=run.scenario()
+        label=label, name=name, policy="mysql", settings=settings, shape="none", base=run.scenario()
     )
 
 
-def build_sweep(options: Namespace) -> Sweep:
+def _list_mode_runs(durations: Sequence[str], nodes: Sequence[int]) -> dict[str, RealRun]:
+    """Return a run of each mode for each cluster size and partition duration, by its label."""
+    require_two_sides(nodes)
+    lengths = sorted(set(map(partition_seconds, durations))) or [PARTITION_S]
+    runs = {}
+    for size, seconds in product(sorted(nodes) or [NODES], lengths):
+        suffix = f", {size} nodes" * (len(nodes) > 1) + f", {seconds:g} s" * (len(lengths) > 1)
+        for mode, settings in COMPARED_MODES.items():
+            runs[mode + suffix] = RealRun(
+                fault="primary_cut",
+                fault_s=seconds,
+                watched_s=WATCHED_S,
+                settings=settings,
+                medians={},
+                configuration=mode,
+                nodes=size,
+            )
+    return runs
+
+
+def build_sweep(
+    options: Namespace, *, durations: Sequence[str] = (), nodes: Sequence[int] = ()
+) -> Sweep:
     """Return the sweep with the compared modes and the real runs that `options` select."""
     parts = (MODES, *PARTS)
-    only = options.only or ((MODES,) if options.scale == "ci" else parts)
+    only = options.only or ((MODES,) if options.scale == "ci" or durations or nodes else parts)
     for name in only:
         if name not in parts:
             raise invalid_value("only", name, f"one of {', '.join(parts)}")
-    runs = {run.configuration: run for run in _MODE_RUNS if MODES in only}
+    if (durations or nodes) and MODES not in only:
+        accepted = f"{MODES}, because --durations and --nodes cannot change a real measurement"
+        raise invalid_value("only", " ".join(only), accepted)
+    runs = _list_mode_runs(durations, nodes) if MODES in only else {}
     runs |= {run.name: run for run in REAL if part_of(run) in only}
     return Sweep(
         name="mysql",
@@ -143,10 +183,12 @@ def collect_answers(sweep: Sweep | None, rows: Sequence[Row]) -> list[Answer]:
     def values(label: str, metric: str) -> list[float | None]:
         return [row[metric] for row in trials[label]]
 
+    measured = {run.name for run in REAL}
+    labels = [variant.label for variant in sweep.variants] if sweep else COMPARED_MODES
     modes = [
         summarize_trials(MEASUREMENTS, metric, values(mode, metric), mode)
-        for mode in COMPARED_MODES
-        if mode in trials
+        for mode in labels
+        if mode in trials and mode not in measured
         for metric in MODE_COLUMNS
     ]
     return modes + [
@@ -155,27 +197,6 @@ def collect_answers(sweep: Sweep | None, rows: Sequence[Row]) -> list[Answer]:
         if real.name in trials
         for metric in real.values
     ]
-
-
-def format_range(answer: Answer) -> str:
-    """Return a metric's range over the trials as text, such as `3 to 7`.
-
-    The text is one number if both ends round to it, and `did not happen` if no trial has a value.
-    """
-    if answer["least"] is None:
-        return "did not happen"
-    digits = 1 if answer.measure.endswith("_s") else 0
-    ends = dict.fromkeys(f"{answer[end]:.{digits}f}" for end in ("least", "most"))
-    return answer.with_left_out(" to ".join(ends))
-
-
-def tabulate_modes(answers: Sequence[Answer]) -> Table:
-    """Return the table of what each mode loses and how long it is down."""
-    by_mode = group_by(
-        (answer for answer in answers if answer.published is None), lambda answer: answer.place
-    )
-    rows: list[Sequence[str]] = [(mode, *map(format_range, own)) for mode, own in by_mode.items()]
-    return ("Mode", *MODE_COLUMNS.values()), rows
 
 
 def tabulate_comparison(answers: Sequence[Answer]) -> Table:
@@ -187,33 +208,83 @@ def tabulate_comparison(answers: Sequence[Answer]) -> Table:
             METRICS[answer.measure],
             f"{answer.published:g}",
             format_range(answer),
-            (answer["why"] or UNKNOWN_CAUSE) if answer.within is False else "",
+            explain_difference(answer),
         )
         for answer in answers
         if answer.published is not None
     ]
 
 
-def build_page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
-    """Return the study's page: the table of modes, followed by the comparison with real servers."""
-    headings, modes = tabulate_modes(answers)
-    sentences = []
-    if modes:
+def _group_by_scenario(
+    sweep: Sweep, modes: Sequence[Answer]
+) -> dict[tuple[int, float], list[Variant]]:
+    """Group the modes that have answers by their cluster size and the seconds of their partition."""
+    sizes = {point.variant.label: point.nodes for point in points(sweep)}
+    labels = {answer.place for answer in modes}
+    return group_by(
+        (variant for variant in sweep.variants if variant.label in labels),
+        lambda variant: (sizes[variant.label], partition_seconds(variant.base["faults"][0]["for"])),
+    )
+
+
+def describe_modes(sweep: Sweep, modes: Sequence[Answer]) -> str:
+    """Say what the modes lost and how long they were down, at the largest size and duration."""
+    found = {(answer.place, answer.measure): answer for answer in modes}
+    by_scenario = _group_by_scenario(sweep, modes)
+    nodes, seconds = max(by_scenario)
+    names = {
+        variant.label: variant.name or variant.label for variant in by_scenario[nodes, seconds]
+    }
+    losses = [
+        f"<b>{format_range(found[label, 'lost'])}</b> ({name})"
+        for label, name in names.items()
+        if found[label, "lost"]["most"]
+    ]
+    outages = [found[label, "write_gap_s"][end] for label in names for end in ("least", "most")]
+    sentences = [
+        f"When the primary of {nodes} servers was partitioned for {seconds:g} s, MySQL lost "
+        f"acknowledged writes in {len(losses)} of {format_count(len(names), 'replication mode')}"
+        + (f": {join_names(losses)}." if losses else "."),
+        f"The write outages lasted {format_range(summarize_range('outage', outages), 's')}.",
+    ]
+    if rolled_back := sum(found[label, "read_then_lost"]["most"] > 0 for label in names):
         sentences.append(
-            "<b>Semisynchronous replication stalls for 10 s and then loses writes as asynchronous "
-            "replication does.</b> The primary of three servers was partitioned for 30 s. Without "
-            "Group Replication, an operator promoted a replica after 15 s."
+            f"In {format_count(rolled_back, 'mode')}, clients read values that were later lost."
         )
-    if agreement := describe_real_agreement(answers):
-        sentences.append(agreement)
-    parts = []
-    for part, title in PARTS.items():
-        names = {run.name for run in REAL if part_of(run) == part}
-        if own := [answer for answer in answers if answer.place in names]:
-            parts.append(Part(title, render_html_table(*tabulate_comparison(own))))
-    drawn = render_html_table(headings, modes) if modes else ""
+    sentences.append(
+        f"Clients ran for {max(seconds, WATCHED_S):g} s from the start of the partition."
+    )
+    return " ".join(sentences)
+
+
+def build_page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
+    """Return the study's page: the modes, followed by the comparison with real servers."""
+    titles = {run.name: PARTS[part_of(run)] for run in REAL}
+    modes = [answer for answer in answers if answer.place not in titles]
+    compared = [answer for answer in answers if answer.place in titles]
+    parts = [
+        Part(title, render_html_table(*tabulate_comparison(own)))
+        for title, own in group_by(compared, lambda answer: titles[answer.place]).items()
+    ]
+    if modes:
+        finding = f"{describe_modes(sweep, modes)}<br>{CONDITIONS} {describe_trials(modes)} "
+        table = tabulate_answers(modes, MODE_COLUMNS, corner="Mode", format_cell=format_range)
+        parts.insert(0, Part("The replication modes", render_html_table(table[0], table[1:])))
+        scenarios = describe_partitions(_group_by_scenario(sweep, modes))
+        caption = f"The primary is partitioned from the other servers ({scenarios}). {CONDITIONS}"
+        plot = RangePlot(
+            modes, MODE_COLUMNS, "What MySQL loses when its primary is partitioned", caption
+        )
+    else:
+        finding = ""
+        table = tabulate_verdicts(compared)
+        plot = plot_real_comparison(compared, "MySQL")
     return Page(
-        answer=" ".join(sentences), drawn=drawn, parts=[*parts, all_answers_section(answers)]
+        answer=(finding + describe_real_agreement(answers)).strip(),
+        table=table,
+        figures={"mysql": plot.draw()},
+        narrow={"mysql": plot.draw(narrow=True)},
+        parts=[*parts, all_answers_section(answers)],
     )
 
 
@@ -226,3 +297,8 @@ STUDY = Study(
     page=build_page,
     seeds={"ci": 2, "default": 16, "full": 16},
 )
+
+if __name__ == "__main__":
+    from capray import run_sweep_script
+
+    run_sweep_script(STUDY, __doc__)

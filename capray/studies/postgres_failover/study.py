@@ -12,7 +12,7 @@ simulated trials under the rule in docs/validation.md. If it does not, `why` giv
 is known.
 
     python experiments/postgres_failover.py --scale ci --engine local
-    python experiments/postgres_failover.py --cut 60s 5min --json
+    python experiments/postgres_failover.py --durations 60s,5min --json
     python experiments/postgres_failover.py --real alone --seeds 16
 """
 
@@ -24,28 +24,44 @@ from itertools import pairwise
 from typing import Any
 
 import plotly.graph_objects as go
+from msgspec.structs import replace
 
-from capray.errors import duration_us
+from capray.errors import duration_us, warn_input
 from capray.measures.consistency.lost_writes import lost_operations
 from capray.measures.inputs.phases import FaultTimeline
 from capray.measures.inputs.trial_data import TrialData
 from capray.plain_data import Row
 from capray.record.record import Record
 from capray.replica import SECOND
-from capray.report.figures.interactive.style import apply_common_layout, assign_line_styles
+from capray.report.figures.interactive.style import (
+    apply_common_layout,
+    assign_line_styles,
+    hollow_marker,
+)
 from capray.scenario.scenario import Scenario
 from capray.studies.framework.drawing import describe_trial_count, make_scatter
 from capray.studies.framework.measured_vs_published import (
     Answer,
     group_by,
+    tabulate_answers,
 )
 from capray.studies.framework.page import Page, Part
 from capray.studies.framework.real_comparison import (
     compare_measurement,
     describe_real_agreement,
+    plot_real_comparison,
     summarize_trials,
+    tabulate_verdicts,
 )
-from capray.studies.framework.study import Study, all_answers_section, build_mismatch_section
+from capray.studies.framework.study import (
+    Study,
+    all_answers_section,
+    build_mismatch_section,
+)
+from capray.studies.framework.trial_ranges import (
+    describe_trials,
+    format_range,
+)
 from capray.studies.postgres_failover.real_data import (
     APART,
     AT_S,
@@ -80,6 +96,7 @@ SYSTEMS = (
     _system("Patroni, synchronous_mode", "patroni", **REWIND, synchronous_mode=True),
     _system("Patroni 3.0.2", "patroni", **REWIND, version="3.0.2"),
 )
+AFTER_S = 60  # How long the clients keep writing after the heal.
 MINUTE = f"{LASTS_S}s"
 MEASURED = "measured: "  # The prefix of the labels of the configurations in REAL.
 CUTS = {"ci": ("120s",), "default": ("60s", "120s"), "full": ("30s", "60s", "120s", "5min")}
@@ -97,12 +114,7 @@ BASE = {
 
 
 def options(parser: ArgumentParser) -> None:
-    """Add the options for the partition durations and for the comparison with real hosts."""
-    parser.add_argument(
-        "--cut",
-        nargs="+",
-        help="The durations of the network partitions. The default depends on --scale.",
-    )
+    """Add the option for the comparison with real hosts."""
     parser.add_argument(
         "--real",
         choices=("beside", "alone", "not"),
@@ -113,11 +125,13 @@ def options(parser: ArgumentParser) -> None:
     )
 
 
-def sweep_of(given: Namespace) -> Sweep:
+def sweep_of(given: Namespace, *, durations: Sequence[str] = ()) -> Sweep:
     """Build a sweep of each configuration under each partition, and of the real measurements."""
-    cuts = tuple(dict.fromkeys(given.cut or CUTS[given.scale]))
+    cuts = tuple(durations or CUTS[given.scale])
     for cut in cuts:
-        duration_us(cut, "cut")
+        duration_us(cut, "durations")
+    if given.real == "alone" and any(duration_us(cut) != LASTS_S * SECOND for cut in durations):
+        warn_input(f"--durations has no effect with --real alone, whose faults last {LASTS_S} s")
     real = given.real or ("not" if given.scale == "ci" else "beside")
     compared = SYSTEMS if real != "alone" else ()
     hosts = REAL if real != "not" else ()
@@ -150,7 +164,7 @@ def sweep_of(given: Namespace) -> Sweep:
             if labels
         ),
         at_us=AT_S * SECOND,
-        after_us=60 * SECOND,
+        after_us=AFTER_S * SECOND,
         base=BASE,
     )
 
@@ -161,7 +175,7 @@ def row_of(scenario: Scenario, record: Record) -> Row:
     happened.
     """
     began = AT_S * SECOND
-    ended = scenario.load_us - 60 * SECOND
+    ended = scenario.load_us - AFTER_S * SECOND
     answered = sorted(
         (op.complete, record.visitors[op.session or 0].group, op.node)
         for op in record.history
@@ -213,7 +227,7 @@ def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
     """Return an answer for each metric of each configuration and partition duration.
 
     The real runs were grouped by whether the old primary took the leader key back, so each real
-    measurement is compared with the trials of the same kind, if there are any.
+    measurement is compared with the trials of the same kind. Without any, it is undecided.
     """
     answers, hosts = [], {entry.name: entry for entry in REAL}
     real_of = {entry.label: hosts.get(entry.about.get("real", "")) for entry in sweep.variants}
@@ -236,7 +250,11 @@ def _answer(measure: str, rows: list[Row], real: RealMeasurement | None) -> Answ
     if real is None:
         return summarize_trials(MEASUREMENTS, measure, simulated, f"{label}, {cut}", **about)
     measurement = MEASUREMENTS.named(real.name)
-    return compare_measurement(MEASUREMENTS, measurement, measure, simulated, label, **about)
+    answer = compare_measurement(MEASUREMENTS, measurement, measure, simulated, label, **about)
+    if rows[0]["returned"] != real.returns:
+        reason = "no trial ended with the same primary as the real runs"
+        return replace(answer, within=None, undecided_because=reason)
+    return answer
 
 
 # ---- The report ----------------------------------------------------------------------------------
@@ -252,37 +270,63 @@ primary's side block. With Patroni, the old primary steps down when it has not r
 retry_timeout.</p>"""
 
 
-FINDING_SENTENCES = {  # The sentence of the main finding for each configuration.
-    "Patroni": (
-        "With <b>Patroni</b>, the write outage lasts <b>{silent:.0f} s</b>, and "
-        "<b>{lost:.0f}</b> acknowledged writes are lost"
-    ),
-    "repmgr": (
-        "With <b>repmgr</b>, the outage lasts <b>{silent:.0f} s</b>, and <b>{lost:.0f}</b> "
-        "writes are lost"
-    ),
-    "Patroni, synchronous_mode": "With Patroni's synchronous_mode, <b>{lost:.0f}</b> writes are lost",
+FEATURED = ("Patroni", "Patroni, synchronous_mode", "repmgr")  # The answer describes these first.
+HEADINGS = {
+    "gap_majority": "write outage on the majority side (s)",
+    "lost": "lost writes",
 }
+
+
+def _is_endless_outage(answer: Answer) -> bool:
+    """Return whether the answer is an outage that lasted from the fault to the end of some trial."""
+    watched_s = duration_us(answer["cut"]) / SECOND + AFTER_S
+    # Writes that were already committed are still acknowledged just after the partition begins.
+    return answer.measure == "gap_majority" and answer["most"] > watched_s - 1
+
+
+def _format_result(answer: Answer, unit: str = "") -> str:
+    return format_range(answer, unit) + " or more" * _is_endless_outage(answer)
+
+
+def describe_failovers(marks: Mapping[tuple[str, str], Answer], cut: str) -> str:
+    """Give the write outage and the lost writes of up to three configurations."""
+    systems = dict.fromkeys([*FEATURED, *(system for system, _ in marks)])
+    costs = [
+        f'"{system}" had a write outage of <b>{_format_result(marks[system, "gap_majority"], "s")}</b> '
+        f"and lost <b>{format_range(marks[system, 'lost'])}</b> acknowledged writes."
+        for system in systems
+        if (system, "lost") in marks
+    ]
+    return (
+        f"When the primary of {TOGETHER} hosts was partitioned for {duration_us(cut) / SECOND:g} s, "
+        f"{' '.join(costs[: len(FEATURED)])}<br>The outage is that of the majority side, and both metrics "
+        f"count until {AFTER_S} s after the heal. {describe_trials(marks.values())}"
+    )
 
 
 def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
     """Build the report, which plots lost writes against the write outage for the longest partition."""
     hosts = {entry.label: entry.about["real"] for entry in sweep.variants if "real" in entry.about}
-    compared = [entry for entry in answers if entry["system"] not in hosts]
+    labels = [variant.label for variant in sweep.variants if variant.label not in hosts]
+    compared = [entry for label in labels for entry in answers if entry["system"] == label]
+    compared.sort(key=lambda entry: -duration_us(entry["cut"]))
     parts = [mismatch_section(answers, hosts), all_answers_section(answers)]
     if not compared:
-        return Page(answer=describe_real_agreement(answers), parts=parts)
-    cut = max({entry["cut"] for entry in compared}, key=duration_us)
-    marks = {(entry["system"], entry.measure): entry for entry in compared if entry["cut"] == cut}
-    sentences = [
-        words.format(
-            silent=marks[system, "gap_majority"].simulated, lost=marks[system, "lost"].simulated
+        plot = plot_real_comparison(answers, "Patroni")
+        return Page(
+            answer=describe_real_agreement(answers),
+            table=tabulate_verdicts(answers),
+            figures={"postgres_failover": plot.draw()},
+            narrow={"postgres_failover": plot.draw(narrow=True)},
+            parts=parts,
         )
-        for system, words in FINDING_SENTENCES.items()
-        if (system, "lost") in marks
-    ]
+    cut = compared[0]["cut"]
+    marks = {(entry["system"], entry.measure): entry for entry in compared if entry["cut"] == cut}
     return Page(
-        answer=". ".join(sentences) + ".",
+        answer=f"{describe_failovers(marks, cut)} {describe_real_agreement(answers)}".strip(),
+        table=tabulate_answers(
+            compared, HEADINGS, corner="configuration, partition", format_cell=_format_result
+        ),
         figures={"postgres_failover": figure(marks, cut)},
         parts=parts,
         reading=READING,
@@ -303,15 +347,22 @@ def mismatch_section(beside: list[Answer], hosts: Mapping[str, str] = {}) -> Par
 
 def figure(marks: dict[tuple[str, str], Answer], cut: str) -> go.Figure:
     """Plot lost writes against the write outage, with one point per configuration."""
-    names = [entry.label for entry in SYSTEMS if (entry.label, "lost") in marks]
+    names = list(dict.fromkeys(system for system, _ in marks))
     drawn = go.Figure()
     for name, look in assign_line_styles(names).items():
         outage, lost = marks[name, "gap_majority"], marks[name, "lost"]
         x, y = ([(entry.simulated, entry.low, entry.high)] for entry in (outage, lost))
-        drawn.add_trace(make_scatter(name, x, y, look, 13, cliponaxis=False))
-    drawn.update_xaxes(title_text="write outage on the majority side (s)", rangemode="tozero")
-    drawn.update_yaxes(title_text="lost acknowledged writes", rangemode="tozero")
+        marker = (
+            {"symbol": hollow_marker(look.marker), "line": {"width": 2}}
+            if _is_endless_outage(outage)
+            else {}
+        )
+        drawn.add_trace(make_scatter(name, x, y, look, 13, cliponaxis=False, marker=marker))
+    drawn.update_xaxes(title_text=HEADINGS["gap_majority"], rangemode="tozero")
+    drawn.update_yaxes(title_text=MEASURES["lost"], rangemode="tozero")
     caption = describe_trial_count(entry["trials"] for entry in marks.values())
+    if any(map(_is_endless_outage, marks.values())):
+        caption += f";<br>a hollow point is an outage that had not ended {AFTER_S} s after the heal"
     return apply_common_layout(
         drawn,
         "Failover time and data loss when the PostgreSQL primary is partitioned",
@@ -327,6 +378,10 @@ STUDY = Study(
     row_of=row_of,
     answers=answers,
     page=page,
+    spellings={"--cut": "durations"},
+    fixed={
+        "nodes": "the compared configurations are defined for three hosts (use `capray sweep --policy patroni` for other sizes)"
+    },
     seeds={"ci": 4, "default": 16, "full": 64},
     columns=(
         "system",
@@ -343,3 +398,8 @@ STUDY = Study(
         "trials",
     ),
 )
+
+if __name__ == "__main__":
+    from capray import run_sweep_script
+
+    run_sweep_script(STUDY, __doc__)

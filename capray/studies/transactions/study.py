@@ -17,17 +17,26 @@ from argparse import ArgumentParser, Namespace
 from collections.abc import Sequence
 
 from capray.plain_data import Row
-from capray.studies.framework.measured_vs_published import Answer, group_by
+from capray.studies.framework.measured_vs_published import (
+    Answer,
+    group_by,
+    render_html_table,
+)
 from capray.studies.framework.page import Page
 from capray.studies.framework.real_comparison import (
     compare_measurement,
     describe_real_agreement,
+    tabulate_verdicts,
 )
 from capray.studies.framework.study import (
     Study,
     all_answers_section,
     build_mismatch_section,
     select_names,
+)
+from capray.studies.framework.trial_ranges import (
+    format_range,
+    format_rounded,
 )
 from capray.studies.transactions.configurations import CONFIGURATIONS, Configuration
 from capray.studies.transactions.real_data import MEASUREMENTS, MEASURES
@@ -93,13 +102,33 @@ def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
     return results
 
 
+def describe_longest_block(answers: Sequence[Answer]) -> str:
+    """Compare the longest real wait for an unresponsive client's locks, if one was simulated."""
+    waits = [
+        answer
+        for answer in answers
+        if answer.measure == "others_go_on" and isinstance(answer.published, float)
+    ]
+    if not waits:
+        return ""
+    longest = max(waits, key=lambda answer: answer.published)
+    return (
+        f' In the scenario "{longest["setting"]}", the wait for an unresponsive client\'s row locks '
+        f"was {format_rounded(longest.published)} s on the real server, and {format_range(longest, 's')} in the simulation."
+    )
+
+
 def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
     """Build the report, which counts the matching medians and explains the others."""
     differs = build_mismatch_section(
         "a real server", answers, MEASURES, lambda answer: answer["measurement"], 4
     )
+    table = tabulate_verdicts(answers)
     return Page(
-        answer=describe_real_agreement(answers), parts=[differs, all_answers_section(answers)]
+        answer=describe_real_agreement(answers) + describe_longest_block(answers),
+        table=table,
+        drawn=render_html_table(table[0], table[1:]),
+        parts=[differs, all_answers_section(answers)],
     )
 
 
@@ -113,4 +142,13 @@ STUDY = Study(
     seeds={"ci": 2, "default": 16, "full": 64},
     columns=("setting", "measure", "published", "simulated", "least", "most", "within", "why"),
     on_actors="sample",
+    fixed=dict.fromkeys(
+        ("durations", "nodes"),
+        "each trial repeats a measurement of a real server (select measurements with --part)",
+    ),
 )
+
+if __name__ == "__main__":
+    from capray import run_sweep_script
+
+    run_sweep_script(STUDY, __doc__)
