@@ -18,8 +18,10 @@ shows these trials as markers if they are in `cluster-size-real` beside the simu
 import json
 import sys
 from argparse import Namespace
+from collections.abc import Sequence
 from contextlib import redirect_stdout
 from math import comb
+from typing import NamedTuple
 
 import polars as pl
 
@@ -39,12 +41,14 @@ from capray.report.curves import (
 )
 from capray.report.figures.interactive.style import LineStyle
 from capray.report.figures.static.curves_svg import draw_curves_svg
-from capray.report.pages.curves_html import curves_as_page
+from capray.report.pages.plot_page import write_plot_page
 from capray.report.plot_series import Estimate
 from capray.report.prose.curves_caption import name_real_servers
 from capray.studies.differential.partition_sides import SIDES, agrees, compare_sides, tabulate_sides
 from capray.studies.differential.predictions import VERDICTS
-from capray.theme import bracket_qualifier, format_count, join_names
+from capray.sweep.partition_side_sizes import side_sizes
+from capray.sweep.stats import paired_difference
+from capray.theme import bracket_qualifier, format_count, format_duration, join_names
 
 TITLE = "Successful writes during a partition, by cluster size"
 # These four texts end the labels of stored trials, so they never change. See `line_name`.
@@ -57,7 +61,7 @@ EVERY_HOST = ", libpq tries every host"
 SHAPES = {ZONE: "leader-zone", RANDOM: "leader-random-minority:1/3"}
 SEEDS = {"ci": 1, "default": 8, "full": 8}
 SIZES = {"ci": (3, 6), "default": (3, 9, 30), "full": (3, 9, 30, 99, 300)}
-MOST_REPLICAS = 99  # Only a database that shards its data grows beyond this size.
+MOST_REPLICAS = 99  # Among the SIZES, only a database that shards its data grows beyond this one.
 SHARDED = ("cassandra", "kafka")
 KEYS = 100  # A database that has every key on every node needs only one key.
 
@@ -84,7 +88,10 @@ REAL_SIZES = {
 }
 REAL_KEYS = 24  # The real engine polls every key, which takes CPU time away from the servers.
 REAL_RING_PARTITION = "20s"
-LEAST_GAIN = 0.05  # A smaller change in the successful writes can come from the seeds.
+LEAST_GAIN = 0.05  # A smaller change in the successful writes does not matter.
+LEAST_SEEDS = 3  # A verdict needs this many trials at each point,
+LEAST_WRITES = 100  # and this many writes in each trial.
+MAJORITY = "availability_during_majority"
 REPLICAS = 3
 REPLICAS_NEEDED = {"Cassandra ONE, RF=3": 1, "Cassandra QUORUM, RF=3": 2}
 
@@ -136,7 +143,7 @@ CONFIGURATIONS += tuple(
 )
 
 
-def build_grid(policy: str, nodes: int, is_short: bool) -> capray.Grid:
+def build_grid(policy: str, nodes: int, durations: Sequence[str]) -> capray.Grid:
     """Return the partition and the workload of one database at one size."""
     workload = {"read_share": 0, "keys": KEYS if policy in SHARDED else 1}
     base = {"workload": workload}
@@ -150,20 +157,21 @@ def build_grid(policy: str, nodes: int, is_short: bool) -> capray.Grid:
         duration = RING_PARTITION
         workload["deadline_us"] = RING_DEADLINE_US
     labels = tuple(variant.label for variant in CONFIGURATIONS if variant.policy == policy)
-    durations = ("2s" if is_short else duration,)
-    return capray.Grid(nodes=(nodes,), durations=durations, labels=labels, base=base)
+    return capray.Grid(nodes=(nodes,), durations=durations or (duration,), labels=labels, base=base)
 
 
-def build_scaled_sweep(scale: str) -> capray.Sweep:
+def build_scaled_sweep(
+    scale: str, sizes: Sequence[int] = (), durations: Sequence[str] = ()
+) -> capray.Sweep:
     """Return the trials to run: databases x partitions x cluster sizes x seeds."""
     return capray.Sweep(
         name="by-cluster-size" if scale == "default" else f"by-cluster-size-{scale}",
         variants=CONFIGURATIONS,
         grids=tuple(
-            build_grid(policy, nodes, scale == "ci")
-            for nodes in SIZES[scale]
+            build_grid(policy, nodes, durations or (("2s",) if scale == "ci" else ()))
+            for nodes in sizes or SIZES[scale]
             for policy in dict.fromkeys(variant.policy for variant in CONFIGURATIONS)
-            if nodes <= MOST_REPLICAS or policy in SHARDED
+            if sizes or nodes <= MOST_REPLICAS or policy in SHARDED
         ),
         seeds=SEEDS[scale],
         at="3s",
@@ -177,7 +185,7 @@ def build_sweep(small: bool) -> capray.Sweep:
     return build_scaled_sweep("ci" if small else "default")
 
 
-def build_real_grid(policy: str, nodes: int) -> capray.Grid:
+def build_real_grid(policy: str, nodes: int, durations: Sequence[str]) -> capray.Grid:
     """Return the trials of one database at one size in a form that real servers can run.
 
     The real engine has no remote clients, so every node has a client like those of `CLIENTS`.
@@ -192,22 +200,25 @@ def build_real_grid(policy: str, nodes: int) -> capray.Grid:
     names = [name for name, (own_policy, _) in DEPLOYMENTS.items() if own_policy == policy]
     return capray.Grid(
         nodes=(nodes,),
-        durations=(REAL_RING_PARTITION if policy == "cassandra" else FAILOVER_PARTITION,),
+        durations=durations
+        or (REAL_RING_PARTITION if policy == "cassandra" else FAILOVER_PARTITION,),
         labels=tuple(f"{name}: {fault}" for name in names for fault in faults),
         base={"workload": workload},
     )
 
 
-def build_real_sweep(scale: str = "default") -> capray.Sweep:
+def build_real_sweep(
+    scale: str = "default", sizes: Sequence[int] = (), durations: Sequence[str] = ()
+) -> capray.Sweep:
     """Return the trials for real servers. The scale `ci` has only the smallest MySQL cluster."""
     sizes_by_policy = {"mysql": (3,)} if scale == "ci" else REAL_SIZES
     return capray.Sweep(
         name=REAL,
         variants=tuple(it for it in CONFIGURATIONS if "clients" not in it.base),
         grids=tuple(
-            build_real_grid(policy, nodes)
-            for policy, sizes in sizes_by_policy.items()
-            for nodes in sizes
+            build_real_grid(policy, nodes, durations)
+            for policy, usual_sizes in sizes_by_policy.items()
+            for nodes in sizes or usual_sizes
             if any(variant.policy == policy for variant in CONFIGURATIONS)
         ),
         seeds=1,
@@ -217,15 +228,15 @@ def build_real_sweep(scale: str = "default") -> capray.Sweep:
     )
 
 
-def choose_sweep(options: Namespace) -> capray.Sweep:
+def choose_sweep(options: Namespace, *, nodes=(), durations=()) -> capray.Sweep:
     """Return the sweep that the command line asks for."""
     build = build_real_sweep if options.engine == "real" else build_scaled_sweep
-    return build(options.scale)
+    return build(options.scale, nodes, durations)
 
 
 def closed_form(side: str, nodes: int, needed: int) -> float:
     """Return the hypergeometric probability that a random side has `needed` replicas of a key."""
-    size = nodes // 3 if side == "minority" else nodes - nodes // 3
+    size = side_sizes(SHAPES[RANDOM], nodes)[0 if side == "minority" else -1]
     enough = range(needed, REPLICAS + 1)
     ways = sum(comb(size, here) * comb(nodes - size, REPLICAS - here) for here in enough)
     return ways / comb(nodes, REPLICAS)
@@ -237,11 +248,20 @@ def line_of(trial: dict) -> str:
 
 
 def with_writes_by_side(trials: pl.DataFrame) -> pl.DataFrame:
-    """Add each trial's `name`, `fault` and `line`, and each side's fraction of successful writes."""
-    parts = pl.col("label").str.split(": ")
-    return trials.with_columns(
-        name=parts.list.first(),
-        fault=parts.list.last(),
+    """Add each trial's `deployment`, `name` and `line`, and each side's successful writes.
+
+    The name is that of the deployment, with the partition's duration if the deployment has several.
+    """
+    deployment = pl.col("label").str.split(": ").list.first()
+    has_durations = pl.col("duration").n_unique().over("label") > 1
+    # The trials lack the columns of a kind of client that no selected database has.
+    columns = [f"{kind}availability_during_{side}" for kind in ("", "client_") for side in SIDES]
+    missing = {it: pl.lit(None, pl.Float64) for it in columns if it not in trials.columns}
+    return trials.with_columns(**missing).with_columns(
+        deployment=deployment,
+        name=pl.when(has_durations)
+        .then(deployment + ", " + pl.col("duration"))
+        .otherwise(deployment),
         line=pl.Series(map(line_of, trials.select("policy", "label").to_dicts())),
         **{
             f"availability_during_{side}": pl.when(pl.col("policy").is_in(WITH_DRIVER))
@@ -252,43 +272,95 @@ def with_writes_by_side(trials: pl.DataFrame) -> pl.DataFrame:
     )
 
 
-def answer(trials: pl.DataFrame) -> str:
-    """Compare the majority side's successful writes in the smallest and the largest clusters."""
-    writes = with_writes_by_side(trials)
-    improved = {}
-    declines = {ZONE: [], THIRD: []}
-    for name in DEPLOYMENTS:
-        own = writes.filter(name=name)
-        few, many = own["nodes"].min(), own["nodes"].max()
-        for line in declines.keys() & set(own["line"]):
-            before, after = (
-                own.filter(line=line, nodes=nodes)["availability_during_majority"].mean()
-                for nodes in (few, many)
-            )
-            if after - before > LEAST_GAIN:
-                improved[bracket_qualifier(name)] = None
-            elif before - after > LEAST_GAIN:
-                change = f"from {before:.0%} on {few} nodes to {after:.0%} on {many}"
-                declines[line].append((before - after, f"{bracket_qualifier(name)}, {change}"))
-    isolated = {ZONE: "the leader's zone", THIRD: "a random third of the nodes with the leader"}
-    sentences = [
-        f"If the partition isolates {isolated[line]}, the majority's write availability clearly falls "
-        + (
-            f"in {len(own)} of {len(DEPLOYMENTS)} configurations. It falls most"
-            if own[1:]
-            else "only"
+def list_names(writes: pl.DataFrame) -> list[str]:
+    """Return the names of the deployments that have trials, in the order of `DEPLOYMENTS`."""
+    names = (name for it in DEPLOYMENTS for name in writes.filter(deployment=it)["name"])
+    return list(dict.fromkeys(names))
+
+
+class Growth(NamedTuple):
+    """The trials of one line on its smallest and on its largest cluster."""
+
+    name: str
+    line: str
+    smallest: pl.DataFrame
+    largest: pl.DataFrame
+
+    @property
+    def can_be_judged(self) -> bool:
+        """Whether the sizes differ, and both have enough trials and writes."""
+        return self.smallest["nodes"][0] < self.largest["nodes"][0] and all(
+            end[MAJORITY].count() >= LEAST_SEEDS and end["operations_during"].min() >= LEAST_WRITES
+            for end in (self.smallest, self.largest)
         )
-        + f" for {max(own)[1]}."
-        for line, own in declines.items()
-        if own
+
+    @property
+    def gain(self) -> float:
+        """The change in the majority's successful writes, or 0 if it is small or not significant."""
+        ends = (dict(end.select("seed", MAJORITY).rows()) for end in (self.smallest, self.largest))
+        difference = paired_difference(*ends)
+        return difference.mean if difference.apart and abs(difference.mean) > LEAST_GAIN else 0
+
+    def format_ends(self) -> list[str]:
+        """Return the majority's successful writes at both sizes, as in `77% on 3 nodes`."""
+        return [
+            f"{capray.format_mean(end, MAJORITY)} on {end['nodes'][0]} nodes"
+            for end in (self.smallest, self.largest)
+        ]
+
+
+def list_growths(results: capray.Results) -> list[Growth]:
+    """Return the main lines, or the lines with long host lists if only those were selected."""
+    writes = with_writes_by_side(results.frame())
+    lines = [it for it in (ZONE, THIRD) if it in writes["line"]] or sorted(set(writes["line"]))
+    nodes = pl.col("nodes")
+    return [
+        Growth(
+            bracket_qualifier(name),
+            line,
+            own.filter(nodes=nodes.min()),
+            own.filter(nodes=nodes.max()),
+        )
+        for name in list_names(writes)
+        for line in lines
+        if not (own := writes.filter(name=name, line=line)).is_empty()
     ]
-    finding = (
-        "No, more nodes do not help the majority side if only three nodes vote or hold each key."
-    )
-    if improved:
-        finding = f"Yes, more nodes help the majority side of {join_names(list(improved))}."
+
+
+def answer(results: capray.Results) -> str:
+    """Compare the majority side's successful writes in the smallest and the largest clusters."""
+    if results.manifest()["engine"] == "real":
+        return ""  # Real trials are compared with their simulations instead.
+    growths = list_growths(results)
     limit = "The trials contain no reads, so they do not test linearizability."
-    return " ".join([finding, *sentences, limit])
+    if not all(growth.can_be_judged for growth in growths):
+        return (
+            "This run is too small to tell whether more nodes help the majority side. That takes two "
+            f"sizes, {LEAST_SEEDS} seeds, and {LEAST_WRITES} writes during each partition. {limit}"
+        )
+    if improved := list(dict.fromkeys(it.name for it in growths if it.gain > 0)):
+        sentences = [f"Yes, more nodes helped the majority side of {join_names(improved)}."]
+    else:
+        clusters = "these clusters, in which only three nodes vote or hold each key"
+        sentences = [f"No, more nodes did not significantly help the majority side of {clusters}."]
+    isolated = {ZONE: "the leader's zone", THIRD: "a random third of the nodes with the leader"}
+    for line, nodes in isolated.items():
+        own = [growth for growth in growths if growth.line.startswith(line)]
+        if declines := sorted((it for it in own if it.gain < 0), key=lambda it: it.gain):
+            sentences.append(
+                f"If the partition isolates {nodes}, the majority's write availability falls "
+                f"significantly in {len(declines)} of {format_count(len(own), 'configuration')}. The largest "
+                f"fall is that of {declines[0].name}, from {' to '.join(declines[0].format_ends())}."
+            )
+    return " ".join([*sentences, limit])
+
+
+def table(results: capray.Results) -> list[list[str]]:
+    """Return the majority side's successful writes in the smallest and the largest clusters."""
+    if results.manifest()["engine"] == "real":
+        return []
+    headings = ["Successful writes in the majority", "Isolated", "Smallest", "Largest"]
+    return [headings, *([it.name, it.line, *it.format_ends()] for it in list_growths(results))]
 
 
 # ---- The figure ----------------------------------------------------------------------------------
@@ -311,11 +383,12 @@ def build_side_panel(writes: pl.DataFrame, name: str, side: str) -> Panel:
     axis = CurveAxis(NODES, "Nodes", (), True, trials, configuration=name)
     metric = Metric(f"availability_during_{side}", f"{side.title()} side", "% of writes", "share")
     panel = build_panel(axis, metric)._replace(singles={})
-    if name not in REPLICAS_NEEDED:
+    needed = REPLICAS_NEEDED.get(writes.filter(name=name)["deployment"][0])
+    if not needed or THIRD not in panel.points:
         return panel
     expected = []
     for point in panel.points[THIRD]:
-        value = closed_form(side, point.tick.position, REPLICAS_NEEDED[name])
+        value = closed_form(side, point.tick.position, needed)
         expected.append(point._replace(estimate=Estimate(value, None, None, len(point.trials))))
     return panel._replace(
         axis=axis._replace(trials=trials | {CLOSED_FORM: {}}),
@@ -329,6 +402,15 @@ def read_real_trials(results: capray.Results) -> list[dict]:
     return list(capray.Results(path).ordered()) if path.is_dir() else []
 
 
+def has_simulation(real: dict, writes: pl.DataFrame) -> bool:
+    """Return whether a line with the real trial's partition passes the real trial's size."""
+    duration = RING_PARTITION if real["policy"] == "cassandra" else real["duration"]
+    sizes = writes.filter(label=real["label"], duration=duration, name=pl.col("deployment"))[
+        "nodes"
+    ]
+    return not sizes.is_empty() and sizes.min() <= real["nodes"] <= sizes.max()
+
+
 def with_real_markers(panel: Panel, real: list[dict]) -> Panel:
     """Add a marker for each real trial of the panel's database."""
     markers = {}
@@ -340,29 +422,33 @@ def with_real_markers(panel: Panel, real: list[dict]) -> Panel:
     return panel._replace(real_points=markers)
 
 
-def describe_durations(seconds: dict[str, int]) -> str:
-    """Say how long the partition lasts, given its seconds for each policy."""
-    phrases = sorted({f"{seconds[policy]} s" for policy in seconds if policy != "cassandra"})
-    if "cassandra" in seconds:
-        phrases.append(f"{seconds['cassandra']} s for Cassandra, which has no failover")
-    return ", or ".join(phrases)
+def describe_durations(writes: pl.DataFrame) -> str:
+    """Say how long the partitions last."""
+    ring, others = (
+        [format_duration(it) for it in writes.filter(condition)["duration_us"].unique().sort()]
+        for condition in (pl.col("policy") == "cassandra", pl.col("policy") != "cassandra")
+    )
+    text = join_names(others or ring, "or")
+    if others and ring and ring != others:
+        text += f", or {join_names(ring, 'or')} for Cassandra, which has no failover"
+    return text
 
 
 def size_curves(results: capray.Results) -> Curves:
     """Return the figure, which has a panel for each database and side."""
     writes = with_writes_by_side(results.frame())
-    seconds = dict(writes.select("policy", pl.col("duration_us") // 1_000_000).rows())
+    names = list_names(writes)
     seeds = format_count(writes["seed"].n_unique(), "seed")
     caption = (
         f"Simulated clusters in three zones. The lines join means of {seeds} "
-        f"with 95% confidence intervals. The partition lasts {describe_durations(seconds)}. "
+        f"with 95% confidence intervals. The partition lasts {describe_durations(writes)}. "
         "The leader's third consists of the leader and random other nodes. MySQL, Patroni and Kafka "
         "have one client on each side. Both SQL databases use PostgreSQL's driver libpq, which "
         "lists three hosts unless noted. ZooKeeper and "
         f"Cassandra get writes on every node. Kafka and Cassandra have {KEYS} keys. A failover "
         "loses the writes that MySQL and Patroni acknowledge on the minority side."
     )
-    real = read_real_trials(results)
+    real = [row for row in read_real_trials(results) if has_simulation(row, writes)]
     if real:
         caption += (
             " On real servers, every node has a client that lists all hosts. "
@@ -370,16 +456,19 @@ def size_curves(results: capray.Results) -> Curves:
         )
     panels = [
         [with_real_markers(build_side_panel(writes, name, side), real) for side in SIDES]
-        for name in DEPLOYMENTS
+        for name in names
     ]
+    drawn = {label for row in panels for panel in row for label in panel.points}
     return Curves(
         TITLE,
-        build_lines([{"label": name} for name in DEPLOYMENTS]),
+        build_lines([{"label": name} for name in names]),
         panels,
         caption,
         is_overlay=True,
         plot_height=120,
-        series=[CurveLine(label, label, style) for label, style in STYLES.items()],
+        series=[
+            CurveLine(label, label, style) for label, style in STYLES.items() if label in drawn
+        ],
     )
 
 
@@ -393,6 +482,8 @@ STUDY = capray.Study(
     sweep=choose_sweep,
     seeds=SEEDS,
     on_actors="large",
+    answer=answer,
+    table=table,
 )
 
 
@@ -416,16 +507,11 @@ def compare_real_trials(results: capray.Results) -> None:
 
 
 def write_plots(results: capray.Results) -> None:
-    """Print the answer, and write the figure as SVG, CSV and HTML."""
-    print(answer(results.frame()))
+    """Write the figure as SVG, CSV and HTML."""
     curves = size_curves(results)
-    for suffix, render in (
-        ("svg", draw_curves_svg),
-        ("csv", curves_as_csv),
-        ("html", curves_as_page),
-    ):
+    for suffix, render in (("svg", draw_curves_svg), ("csv", curves_as_csv)):
         (results.path / f"plot.{suffix}").write_text(render(curves), encoding="utf-8")
-    print("Plot:", results.path / "plot.html")
+    print("Plot:", write_plot_page(results.path, curves))
 
 
 if __name__ == "__main__":

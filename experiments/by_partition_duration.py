@@ -14,6 +14,8 @@ results, and `--engine local` needs no Ray.
 
 import sys
 
+import polars as pl
+
 import capray
 
 METRICS = [
@@ -22,6 +24,7 @@ METRICS = [
     "stale_read_fraction_during",
     "lost_write_time",
 ]
+HEADINGS = ["Minority served", "Majority served", "Stale reads", "RPO"]  # One for each metric.
 
 
 def database(label: str, policy: str, **settings: str) -> capray.Variant:
@@ -55,21 +58,50 @@ CONFIGURATIONS = (
 )
 
 
-def build_sweep(small: bool) -> capray.Sweep:
+def build_sweep(small: bool, *, nodes=(5,), durations=()) -> capray.Sweep:
     """Return the trials to run: configurations x partition durations x seeds."""
     seconds = (2, 5) if small else (2, 5, 10, 14, 16, 20, 26, 27, 32, 40, 60)
-    durations = tuple(f"{length}s" for length in seconds)
+    durations = durations or tuple(f"{length}s" for length in seconds)
     return capray.Sweep(
         name="by-partition-duration-ci" if small else "by-partition-duration",
         variants=CONFIGURATIONS,
-        grids=(capray.Grid(nodes=(5,), durations=durations),),
+        grids=(capray.Grid(nodes=nodes, durations=durations),),
         seeds=1 if small else 3,
         after="2s" if small else "20s",  # Without this, trials run until the cluster has settled.
         base={"workload": {"rate": 5, "keys": 5}},  # The rate is in requests per second and node.
     )
 
 
+def answer(results: capray.Results) -> str:
+    """Count the configurations with each anomaly, and give the shortest partitions that lost writes."""
+    trials = results.frame()
+    stale = trials.filter(pl.col("stale_reads_ordered_during") > 0)
+    lossy = trials.filter(pl.col("lost_writes") > 0).sort("duration_us", "label")
+    finding = (
+        f"Partitions of up to {trials['duration_us'].max() / 1e6:g} s showed stale reads in "
+        f"{stale['label'].n_unique()} of {trials['label'].n_unique()} configurations, and lost "
+        f"writes in {lossy['label'].n_unique()}."
+    )
+    lines = [finding]
+    for [label], own in lossy.group_by("label", maintain_order=True):
+        lines.append(f"The first loss was seen at {own['duration_us'][0] / 1e6:g} s for {label}.")
+    if lossy.is_empty():
+        lines.append("These trials may be too short to tell, because a loss needs a failover.")
+    after_s = results.manifest()["spec"]["after_us"] / 1e6
+    return "\n".join([*lines, f"The clients continued for {after_s:g} s after the heal."])
+
+
+def table(results: capray.Results) -> list[list[str]]:
+    """Return the means of the shortest and the longest partition."""
+    duration = pl.col("duration_us")
+    ends = results.frame().filter((duration == duration.min()) | (duration == duration.max()))
+    rows = [["Configuration", "Nodes", "Partition", *HEADINGS]]
+    for point, own in ends.group_by("label", "nodes", "duration", maintain_order=True):
+        rows.append([*map(str, point), *(capray.format_mean(own, metric) for metric in METRICS)])
+    return rows
+
+
 if __name__ == "__main__":
-    results = capray.run_sweep_script(build_sweep, __doc__)
+    results = capray.run_sweep_script(build_sweep, __doc__, answer=answer, table=table)
     plot = capray.plot_curves(results, results.path / "plot.html", metrics=METRICS)
     print("Plot:", plot, file=sys.stderr)  # With --json, standard output has only JSON.

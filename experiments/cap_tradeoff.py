@@ -7,7 +7,8 @@ the availability of each side, the stale reads, the lost writes (RPO) and the ti
 converge against the duration of the partition, with a line for each cluster size. `--scale full` adds
 clusters of 99 nodes and more seeds.
 
-To adapt a copy, edit the constants at its top. `capray policies` lists the databases.
+Options such as `--policy cp,ap --nodes 6,51 --durations 5s,30s` run other points. To adapt a copy,
+edit the constants at its top. `capray policies` lists the databases.
 """
 
 import sys
@@ -44,16 +45,21 @@ METRICS = [
 ]
 
 
-def build_sweep(options: Namespace) -> capray.Sweep:
+def configuration(label: str, policy: str, settings: dict) -> capray.Variant:
+    """Return a configuration. A label that ends in (CA), (CP) or (AP) declares it as that example."""
+    about = {"cap": label[-3:-1]} if label.endswith(("(CA)", "(CP)", "(AP)")) else {}
+    return capray.Variant(
+        label=label, policy=policy, settings=settings, shape="leader-zone", about=about
+    )
+
+
+def build_sweep(options: Namespace, *, nodes=(), durations=()) -> capray.Sweep:
     """Return the trials to run: configurations x cluster sizes x partition durations."""
-    durations = ["5s", "20s"] if options.scale == "ci" else DURATIONS
+    durations = durations or (["5s", "20s"] if options.scale == "ci" else DURATIONS)
     return capray.Sweep(
         name="cap-tradeoff",
-        variants=[
-            capray.Variant(label=label, policy=policy, settings=settings, shape="leader-zone")
-            for label, (policy, settings) in CONFIGURATIONS.items()
-        ],
-        grids=[capray.Grid(nodes=SIZES[options.scale], durations=durations)],
+        variants=[configuration(label, *model) for label, model in CONFIGURATIONS.items()],
+        grids=[capray.Grid(nodes=nodes or SIZES[options.scale], durations=durations)],
         # A final read of every key on every node would cost more than the rest of the trial.
         base={"zones": 3, "workload": WORKLOAD, "final_reads": False},
     )
@@ -64,5 +70,6 @@ STUDY = capray.Study(question="What does each database give up?", sweep=build_sw
 if __name__ == "__main__":
     results = capray.run_sweep_script(STUDY, __doc__)  # This also writes report.html.
     figure = capray.plot_curves(results, metrics=METRICS, x="duration", by="nodes")
-    figure.caption = f"{CAPTION} {figure.caption}"
+    if "zookeeper" in results.frame()["policy"]:
+        figure.caption = f"{CAPTION} {figure.caption}"
     print("Plot:", figure.save(results.path / "plot.html"), file=sys.stderr)

@@ -16,11 +16,11 @@ results, and `--engine local` needs no Ray.
 
 import sys
 
-import polars as pl
-
 import capray
 
-NODES, KEYS, START_US = 5, 40, 2_000_000
+NODES = 5
+KEYS = 40
+START_US = 2_000_000
 TITLE = f"Repair of {KEYS} keys that were written during a network partition"
 METRICS = ["convergence", "stale_read_fraction_after"]
 # For each configuration, whether it has hinted handoff and whether it has read repair.
@@ -35,7 +35,7 @@ MECHANISMS = {
 def cassandra(label: str, hints: bool, read_repair: bool) -> capray.Variant:
     """Return Cassandra with the given repair mechanisms."""
     settings = {
-        "replication_factor": NODES,
+        "replication_factor": "nodes",
         "write_consistency": "ONE",
         "read_consistency": "QUORUM",
         "hinted_handoff": hints,
@@ -44,13 +44,13 @@ def cassandra(label: str, hints: bool, read_repair: bool) -> capray.Variant:
     return capray.Variant(label=label, policy="cassandra", settings=settings)
 
 
-def writes_during(seconds: int) -> list[dict]:
+def writes_during(duration: str, nodes: int) -> list[dict]:
     """Return one write for each key, spread evenly over the nodes and the partition."""
-    step_us = seconds * 1_000_000 // (KEYS + 1)
+    step_us = capray.duration_us(duration, "durations") // (KEYS + 1)
     return [
         {
             "at_us": START_US + (key + 1) * step_us,
-            "node": key % NODES,
+            "node": key % nodes,
             "f": "write",
             "key": f"k{key}",
             "value": "new",
@@ -59,45 +59,55 @@ def writes_during(seconds: int) -> list[dict]:
     ]
 
 
-def build_sweep(small: bool) -> capray.Sweep:
+def build_sweep(small: bool, *, nodes=(NODES,), durations=()) -> capray.Sweep:
     """Return the trials to run: mechanisms x partition durations x seeds."""
-    # Each duration has its own grid, because the times of the writes depend on it.
+    durations = durations or (("3s", "5s") if small else ("5s", "10s", "20s", "40s"))
+    # Each point has its own grid, because the times and the nodes of the writes depend on it.
     grids = tuple(
         capray.Grid(
-            nodes=(NODES,), durations=(f"{seconds}s",), base={"requests": writes_during(seconds)}
+            nodes=[size], durations=[length], base={"requests": writes_during(length, size)}
         )
-        for seconds in ((3, 5) if small else (5, 10, 20, 40))
+        for size in nodes
+        for length in durations
     )
     return capray.Sweep(
-        name="cassandra-repair-ci" if small else "cassandra-repair",
+        name="cassandra-repair-small" if small else "cassandra-repair",
         variants=tuple(cassandra(label, *both) for label, both in MECHANISMS.items()),
         grids=grids,
         seeds=1 if small else 3,
         at_us=START_US,
-        after="2s" if small else "60s",
+        after="30s" if small else "60s",  # Read repair needs time until every key has been read.
         base={"workload": {"rate": 5, "keys": KEYS, "read_share": 1}},
     )
 
 
-def answer(trials: pl.DataFrame) -> str:
-    """Say how many trials converged with each mechanism, how fast, and how many reads were stale."""
-    counts, stale = [], []
-    for label in MECHANISMS:
-        own = trials.filter(label=label)
-        converged = own["convergence"].count()  # The time is null if a trial did not converge.
-        counts.append(f"{converged} of {len(own)} trials with {label.lower()}")
-        stale.append(f"{own['stale_read_fraction_after'].mean():.1%} with {label.lower()}")
-    sentences = [f"Replicas converged in {counts[0]}, and in {counts[-1]}."]
+def answer(results: capray.Results) -> str:
+    """Say how many trials converged with each mechanism, how fast, and for how long they ran."""
+    trials = results.frame("convergence")  # The time is null if a trial did not converge.
+    counts = [
+        f"in {own['convergence'].count()} of {len(own)} trials with {label.lower()}"
+        for label in MECHANISMS
+        if len(own := trials.filter(label=label))
+    ]
+    first_and_last = dict.fromkeys([counts[0], counts[-1]])
+    sentences = [f"Replicas converged {', and '.join(first_and_last)}."]
     if others := counts[1:-1]:
-        sentences.append(f"They converged in {', and in '.join(others)}.")
+        sentences.append(f"They converged {', and '.join(others)}.")
     if longest_us := trials["convergence"].max():
-        sentences.append(f"Convergence took at most {longest_us / 1e6:.0f} s.")
-    fractions = f"{', '.join(stale[:-1])} and {stale[-1]}"
-    return " ".join([*sentences, f"After the heal, the fraction of stale reads was {fractions}."])
+        sentences.append(f"The slowest trial that converged took {longest_us / 1e6:.1f} s.")
+    after_s = results.manifest()["spec"]["after_us"] / 1e6
+    return " ".join([*sentences, f"The clients kept reading for {after_s:g} s after the heal."])
+
+
+def table(results: capray.Results) -> list[list[str]]:
+    """Return the mean of each metric at each point."""
+    rows = [["Repair", "Nodes", "Partition", "Time to converge", "Stale reads afterwards"]]
+    for point, own in results.frame().group_by("label", "nodes", "duration", maintain_order=True):
+        rows.append([*map(str, point), *(capray.format_mean(own, metric) for metric in METRICS)])
+    return rows
 
 
 if __name__ == "__main__":
-    results = capray.run_sweep_script(build_sweep, __doc__)
-    print(answer(results.frame(*METRICS)), file=sys.stderr)
+    results = capray.run_sweep_script(build_sweep, __doc__, answer=answer, table=table)
     plot = results.path / "plot.html"
     print("Plot:", capray.plot_curves(results, plot, metrics=METRICS, title=TITLE), file=sys.stderr)

@@ -12,17 +12,22 @@ default engine, which makes every node a Ray actor, takes several times as long.
 """
 
 import sys
-
-import polars as pl
+from collections.abc import Sequence
 
 import capray
+from capray.measures.definition import Anomaly
+from capray.measures.findings import findings_of
+from capray.plain_data import Row
 from capray.report.curves import ALL_LOST_WRITES, Curves, Metric, build_curves
 from capray.report.figures.static.curves_svg import draw_curves_svg
+from capray.report.pages.plot_page import write_plot_page
 from capray.report.pages.sweep_page import add_display_names
 from capray.report.plot_series import normalize_rows
 from capray.report.prose.unsettled_trials import GROWTH_NOTE
 from capray.studies.partition_sweep import SET_UPS
-from capray.theme import bracket_qualifier, join_names
+from capray.sweep.anomalous_trials import has_lost_writes
+from capray.sweep.selection import select_configurations
+from capray.theme import bracket_qualifier, format_count, join_names
 
 TITLE = "Probability that a network partition loses an acknowledged write"
 LOST_A_WRITE = Metric("lost_a_write", "Trials that lost a write", "% of trials", "share")
@@ -38,16 +43,16 @@ RANGES = {
 CONFIGURATIONS = {variant.label: variant for variant in SET_UPS if variant.label in RANGES}
 
 
-def build_sweep(small: bool) -> capray.Sweep:
+def build_sweep(small: bool, *, policy=(), nodes=(5,), durations=()) -> capray.Sweep:
     """Return the trials to run: each configuration x its own partition durations x seeds."""
-    ranges = {"mysql, semisync": (14, 16)} if small else RANGES
-    return capray.Sweep(
+    ranges = {"mysql, semisync": (14, 16)} if small and not policy else RANGES
+    sweep = capray.Sweep(
         name="loss-probability-ci" if small else "loss-probability",
         variants=tuple(CONFIGURATIONS[label] for label in ranges),
         grids=tuple(
             capray.Grid(
-                nodes=(5,),
-                durations=tuple(f"{seconds}s" for seconds in range(shortest, longest + 1)),
+                nodes=nodes,
+                durations=durations or [f"{seconds}s" for seconds in range(shortest, longest + 1)],
                 labels=(label,),
             )
             for label, (shortest, longest) in ranges.items()
@@ -56,31 +61,84 @@ def build_sweep(small: bool) -> capray.Sweep:
         after="20s",
         base={"workload": {"rate": 5, "keys": 5}},  # The rate is in requests per second and node.
     )
+    return select_configurations(sweep, policy)
 
 
-def answer(trials: pl.DataFrame) -> str:
+def may_hide_loss(trial: Row) -> bool:
+    """Return whether a trial showed no loss, but ended too early to rule one out."""
+    return Anomaly.LOST_WRITES in findings_of(trial).unchecked
+
+
+def group_trials(results: capray.Results) -> dict[str, list[Row]]:
+    """Return the trials by their configuration's name, which has the size if there are several."""
+    trials = list(results.ordered())
+    has_sizes = len({trial["nodes"] for trial in trials}) > 1
+    groups = {}
+    for trial in trials:
+        name = bracket_qualifier(CONFIGURATIONS[trial["label"]].name)
+        groups.setdefault(f"{name} on {trial['nodes']} nodes" if has_sizes else name, []).append(
+            trial
+        )
+    return groups
+
+
+def first_loss_us(trials: Sequence[Row]) -> int:
+    """Return the shortest partition in which one of these trials lost a write."""
+    return min(trial["duration_us"] for trial in filter(has_lost_writes, trials))
+
+
+def format_first_loss(trials: Sequence[Row]) -> str:
+    """Return that duration, with "or less" unless the trials of shorter partitions rule out a loss."""
+    first_us = first_loss_us(trials)
+    shorter = [trial for trial in trials if trial["duration_us"] < first_us]
+    is_open = not shorter or any(map(may_hide_loss, shorter))
+    return f"{first_us / 1e6:g} s{' or less' if is_open else ''}"
+
+
+def answer(results: capray.Results) -> str:
     """Give each configuration's shortest partition in which any trial lost a write."""
-    lossy = trials.filter(pl.col("lost_writes") > 0).group_by("label").min()
-    firsts = [
-        f"{duration_us / 1e6:g} s for {name}"
-        for duration_us, label in sorted(lossy.select("duration_us", "label").rows())
-        for name in [bracket_qualifier(CONFIGURATIONS[label].name)]
-    ]
-    if not firsts:
-        return "No trial lost an acknowledged write."
-    ends = join_names(list(dict.fromkeys([firsts[0], firsts[-1]])))
-    others = f" The others lie in between, with {join_names(firsts[1:-1])}." if firsts[2:] else ""
-    return f"The shortest partition that lost a write lasted {ends}.{others}"
+    groups = group_trials(results)
+    lossy = [name for name, own in groups.items() if any(map(has_lost_writes, own))]
+    lossy.sort(key=lambda name: first_loss_us(groups[name]))
+    sentences = []
+    if firsts := [f"{format_first_loss(groups[name])} for {name}" for name in lossy]:
+        ends = join_names(list(dict.fromkeys([firsts[0], firsts[-1]])))
+        sentences.append(f"The shortest partition that lost a write lasted {ends}.")
+    if firsts[2:]:
+        sentences.append(f"The others lie in between, with {join_names(firsts[1:-1])}.")
+    for name in (name for name in groups if name not in lossy):
+        own = groups[name]
+        tried = f"in partitions of up to {max(trial['duration_us'] for trial in own) / 1e6:g} s"
+        if unsettled := sum(map(may_hide_loss, own)):
+            reason = f"{unsettled} of {format_count(len(own), 'trial')} had not settled"
+            sentences.append(
+                f"It is unknown whether {name} loses writes {tried}, because {reason}."
+            )
+        else:
+            sentences.append(f"{name} lost no acknowledged write {tried}.")
+    seeds = format_count(len({trial["seed"] for own in groups.values() for trial in own}), "seed")
+    return " ".join([*sentences, f"With {seeds} for each duration, a rarer loss can go unseen."])
+
+
+def table(results: capray.Results) -> list[list[str]]:
+    """Count each configuration's trials with a loss, and those that could still have had one."""
+    rows = [["Configuration", "Partitions", "Trials", "With a loss", "Undecided"]]
+    for name, own in group_trials(results).items():
+        seconds = [trial["duration_us"] / 1e6 for trial in own]
+        tried = " to ".join(f"{it:g}" for it in sorted({min(seconds), max(seconds)}))
+        counts = len(own), sum(map(has_lost_writes, own)), sum(map(may_hide_loss, own))
+        rows.append([name, f"{tried} s", *map(str, counts)])
+    return rows
 
 
 def loss_curves(results: capray.Results) -> Curves:
     """Return the fraction of trials that lost a write against the duration of the partition."""
-    rows = [row | {LOST_A_WRITE.column: row["lost_writes"] > 0} for row in results.ordered()]
+    rows = [row | {LOST_A_WRITE.column: has_lost_writes(row)} for row in results.ordered()]
     named = normalize_rows(add_display_names(rows, results.manifest()))
     # capray does not know that our metric shows the losses, so its own caption would list them.
     caption = build_curves(named, results.manifest(), [ALL_LOST_WRITES]).caption
     caption = caption.replace(f" {GROWTH_NOTE}", "")  # This figure has no such marks.
-    if at_risk := sum(bool(row.get("unsettled_loss")) for row in rows if not row["lost_writes"]):
+    if at_risk := sum(map(may_hide_loss, rows)):
         caption += (
             f" The fractions are lower bounds, because {at_risk} of the trials without a loss"
             " had not settled."
@@ -94,7 +152,6 @@ def draw_plot(results: capray.Results) -> str:
 
 
 if __name__ == "__main__":
-    results = capray.run_sweep_script(build_sweep, __doc__)
-    print(answer(results.frame()), file=sys.stderr)
+    results = capray.run_sweep_script(build_sweep, __doc__, answer=answer, table=table)
     (results.path / "plot.svg").write_text(draw_plot(results), encoding="utf-8")
-    print("Plot:", results.path / "plot.svg", file=sys.stderr)
+    print("Plot:", write_plot_page(results.path, loss_curves(results)), file=sys.stderr)

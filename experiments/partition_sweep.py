@@ -3,8 +3,10 @@
     python experiments/partition_sweep.py --scale ci
 
 This script defines the main experiment, which `capray sweep` also runs. A partition isolates a
-minority of the nodes, including the leader if there is one. The sweep varies the duration of that
-partition on 5 nodes, and the size of a cluster that loses one of its three zones.
+minority of the nodes, including the leader if there is one. Kafka has a leader for each key, so it loses
+only some of its leaders. The sweep varies the duration of that partition on 5 nodes, and the size of a
+cluster that loses one of its three zones. `--nodes` and `--durations` replace these curves with one
+grid, whose defaults are 5 nodes and 60 s.
 
 To adapt a copy, edit `CONFIGURATIONS` and `default_grids`, and delete the scales that you do not need.
 
@@ -286,9 +288,14 @@ def build_sweep(scale: str, seeds: int | None = None) -> capray.Sweep:
     )
 
 
-def sweep_of(options: Namespace) -> capray.Sweep:
+def sweep_of(options: Namespace, *, nodes=(), durations=()) -> capray.Sweep:
     """Return the sweep for a command line. `own_question` is true if no option changes the sweep."""
-    return build_sweep(options.scale, None if options.own_question else options.seeds)
+    sweep = build_sweep(options.scale, None if options.own_question else options.seeds)
+    if not (nodes or durations):
+        return sweep
+    nodes = nodes or (5,)
+    variants = [it for it in sweep.variants if it != POSTGRES_SYNC or nodes == (5,)]
+    return replace(sweep, variants=variants, grids=[grid(nodes, *(durations or ["60s"]))])
 
 
 # ---- The run and the plot ------------------------------------------------------------------------

@@ -16,10 +16,17 @@ from collections.abc import Iterator, Sequence
 from itertools import product
 from typing import Any, NamedTuple
 
-import polars as pl
-
 import capray
+from capray.measures.conditions import never_ended
+from capray.measures.definition import Anomaly
+from capray.measures.findings import findings_of
+from capray.plain_data import Row
 from capray.report.figures.static.cost_bars import CostRow, draw_cost_bars
+from capray.report.pages.plot_page import write_plot_page
+from capray.report.prose.unsettled_trials import can_grow
+from capray.sweep.anomalous_trials import has_lost_writes
+from capray.sweep.selection import select_configurations
+from capray.theme import format_count, format_duration, join_names
 
 
 class Database(NamedTuple):
@@ -32,6 +39,10 @@ class Database(NamedTuple):
     rolling: int  # A rolling restart of three nodes fits into this time.
     settings: dict[str, Any] | None = None
     has_switchover: bool = True
+
+    def offers(self, procedure: str) -> bool:
+        """Return whether the product has the commands that a procedure needs."""
+        return self.has_switchover or "switchover" not in procedure.lower()
 
 
 QUORUM = {"read_consistency": "QUORUM", "write_consistency": "QUORUM"}
@@ -58,6 +69,7 @@ PROCEDURES: dict[str, tuple[dict[str, Any], int]] = {
         1,
     ),
 }
+OUTAGE = "gap_write_us"
 AT = 5  # Every procedure begins after this many seconds.
 SLOW_RESTART = {"kind": "rolling-restart", "at": f"{AT}s", "settings": {"down": "45s"}}
 PARTITION = {"shape": "isolate-leader", "at": f"{AT + 5}s", "for": "60s"}
@@ -94,10 +106,7 @@ def trials_of(
 def procedure_trials(databases: Sequence[Database], is_real: bool) -> Iterator[tuple[Any, Any]]:
     """Yield the rows of the first figure."""
     for (row, (fault, real_trials)), database in product(PROCEDURES.items(), databases):
-        needs_switchover = fault["kind"] == "switchover" or "switchover_first" in fault.get(
-            "settings", {}
-        )
-        if needs_switchover and not database.has_switchover:
+        if not database.offers(row):
             continue
         fault, seconds = {**fault, "at": f"{AT}s"}, database.rolling
         if fault["kind"] == "switchover":
@@ -115,16 +124,17 @@ def overlap_trials(database: Database) -> Iterator[tuple[Any, Any]]:
         yield trials_of(database, row, faults, seconds, 2, nodes=(nodes,), max_seeds=3)
 
 
-def build_sweep(options: Namespace) -> capray.Sweep:
+def build_sweep(options: Namespace, *, policy=()) -> capray.Sweep:
     """Return the trials of both figures, or only those of the first figure for real servers."""
     is_real = options.engine == "real"
-    databases = DATABASES[:1] if options.scale == "ci" else DATABASES
+    databases = DATABASES[:1] if options.scale == "ci" and not policy else DATABASES
     rows = list(procedure_trials(databases, is_real))
     if not is_real:
         rows += [row for database in databases for row in overlap_trials(database)]
     variants, grids = zip(*rows)
     name = "planned-restarts-real" if is_real else "planned-restarts"
-    return capray.Sweep(name=name, variants=variants, grids=grids, at_us=0, after_us=0)
+    sweep = capray.Sweep(name=name, variants=variants, grids=grids, at_us=0, after_us=0)
+    return select_configurations(sweep, policy)
 
 
 def cost_rows(results: capray.Results, rows: dict[str, Any]) -> list[CostRow]:
@@ -138,12 +148,17 @@ def cost_rows(results: capray.Results, rows: dict[str, Any]) -> list[CostRow]:
             row,
             [trial for trial in simulated if trial["label"] == f"{database.name}: {row}"],
             [trial for trial in real if trial["label"] == f"{database.name}: {row}"],
-            "the product has no such command",
+            "not run" if database.offers(row) else "the product has no such command",
         )
         for database in DATABASES
         if any(trial["policy"] == database.policy for trial in simulated)
         for row in rows
     ]
+
+
+def count_trials(rows: Sequence[CostRow]) -> str:
+    """Return the number of trials behind each bar, as in `5 simulated trials`."""
+    return format_count(max(len(row.simulated) for row in rows), "simulated trial")
 
 
 def draw_plot(results: capray.Results) -> str:
@@ -154,7 +169,7 @@ def draw_plot(results: capray.Results) -> str:
         "node 0 takes that place. Each node's client sends 5 evenly spaced writes per second, so "
         "up to 0.2 s means that no outage was seen. A killed or stopped leader stays down until after the "
         "failover, and a rolling restart starts each node again at once. Bars and numbers are "
-        f"medians of {len(rows[0].simulated)} simulated trials."
+        f"medians of {count_trials(rows)}."
     )
     return draw_cost_bars(rows, "What a kill and four planned procedures cost", caption)
 
@@ -165,41 +180,81 @@ def draw_overlap_plot(results: capray.Results) -> str:
     caption = (
         "The leader is isolated for 60 s. The rolling restart keeps each node down for 45 s, and "
         "stops its first follower 5 s before the partition. Each node's client sends 2 writes per "
-        f"second. Bars and numbers are medians of {len(rows[0].simulated)} simulated trials."
+        f"second. Bars and numbers are medians of {count_trials(rows)}."
     )
     return draw_cost_bars(rows, "What a network partition costs during a rolling restart", caption)
 
 
-def answer(trials: pl.DataFrame) -> str:
-    """Compare the median write outages of a clean stop and a kill, and name the lossy procedures."""
-    outages = dict(trials.group_by("label").agg(pl.col("gap_write_us").median() / 1e6).rows())
-    stops = {it.name: outages.get(f"{it.name}: {CLEAN_STOP}") for it in DATABASES}
-    stops = {name: seconds for name, seconds in stops.items() if seconds is not None}
-    worst = max(stops, key=lambda name: stops[name])
-    others = max((seconds for name, seconds in stops.items() if name != worst), default=0)
-    kill = max(outages.get(f"{it.name}: {KILL}", 0) for it in DATABASES)
-    with_loss = set(trials.filter(pl.col("lost_writes") > 0)["label"])
-    planned = PROCEDURES.keys() - {KILL}
-    lossy = {it.name for it in DATABASES for row in planned if f"{it.name}: {row}" in with_loss}
-    rest = f" and for at most {others:.1f} s in the other databases" if len(stops) > 1 else ""
-    return (
-        f"Stopping the leader cleanly pauses writes for {stops[worst]:.1f} s in {worst}{rest}, "
-        f"whereas killing it pauses them for up to {kill:.1f} s. "
-        "Planned procedures lost acknowledged writes in "
-        f"{' and '.join(sorted(lossy)) or 'no database'}."
-    )
+def format_longest_outage(trials: Sequence[Row]) -> str:
+    """Return the longest write outage of these trials, with "or more" if one was not over."""
+    if any(trial[OUTAGE] is None for trial in trials):
+        return "an unknown time"
+    is_open = can_grow(trials, OUTAGE) or any(never_ended(trial, OUTAGE) for trial in trials)
+    return format_duration(max(trial[OUTAGE] for trial in trials)) + (" or more" if is_open else "")
+
+
+def describe_outages(rows: Sequence[CostRow]) -> str:
+    """Give the longest write outage of one procedure in the worst database and in the others."""
+    *others, worst = sorted(rows, key=lambda row: max(it[OUTAGE] or 0 for it in row.simulated))
+    text = f"up to {format_longest_outage(worst.simulated)} in {worst.database}"
+    if trials := [trial for row in others for trial in row.simulated]:
+        place = "the other databases" if others[1:] else others[0].database
+        text += f" and {format_longest_outage(trials)} in {place}"
+    return text
+
+
+def describe_losses(planned: Sequence[CostRow]) -> Iterator[str]:
+    """Yield the sentences that say which databases lost writes, or may yet have lost some."""
+    trials = [(row.database, trial) for row in planned for trial in row.simulated]
+    lossy = {name for name, trial in trials if has_lost_writes(trial)}
+    unknown = {name for name, it in trials if Anomaly.LOST_WRITES in findings_of(it).unchecked}
+    if lossy:
+        yield f"Planned procedures lost acknowledged writes in {join_names(sorted(lossy))}."
+    if unknown - lossy:
+        yield f"Some trials of {join_names(sorted(unknown - lossy))} could not rule out a loss."
+    elif trials and not lossy:
+        count = format_count(len(trials), "trial")
+        yield f"Planned procedures lost no acknowledged write in {count}."
+
+
+def answer(results: capray.Results) -> str:
+    """Compare the longest write outages of a clean stop and a kill, and name the lossy databases."""
+    rows = [row for row in cost_rows(results, PROCEDURES) if row.simulated]
+    subjects = {CLEAN_STOP: "Stopping the leader cleanly", KILL: "Killing the leader"}
+    sentences = [
+        f"{subject} paused writes for {describe_outages(own)}."
+        for procedure, subject in subjects.items()
+        if (own := [row for row in rows if row.procedure == procedure])
+    ]
+    return " ".join([*sentences, *describe_losses([row for row in rows if row.procedure != KILL])])
+
+
+def table(results: capray.Results) -> list[list[str]]:
+    """Return the longest write outage of each procedure in each database."""
+    cells = {}
+    for row in cost_rows(results, PROCEDURES):
+        text = format_longest_outage(row.simulated) if row.simulated else "not run"
+        cells.setdefault(row.database, [row.database]).append(text)
+    return [["Longest write outage", *PROCEDURES], *cells.values()]
 
 
 STUDY = capray.Study(
     question="What does a planned restart cost, compared with a kill?",
     sweep=build_sweep,
+    fixed={
+        "durations": "each procedure lasts as long as its database needs for it",
+        "nodes": "the trials' lengths are chosen for restarts of three and five nodes",
+    },
+    answer=answer,
+    table=table,
     seeds={"ci": 1, "default": 5, "full": 32},
 )
 
 if __name__ == "__main__":
     results = capray.run_sweep_script(STUDY, __doc__)  # This also writes report.html.
     if results.manifest()["engine"] != "real":
-        for name, draw in (("plot.svg", draw_plot), ("partition.svg", draw_overlap_plot)):
-            (results.path / name).write_text(draw(results), encoding="utf-8")
-            print("Plot:", results.path / name, file=sys.stderr)
-        print(answer(results.frame()), file=sys.stderr)
+        figures = {"plot.svg": draw_plot(results), "partition.svg": draw_overlap_plot(results)}
+        for name, svg in figures.items():
+            (results.path / name).write_text(svg, encoding="utf-8")
+        plot = write_plot_page(results.path, "".join(figures.values()), STUDY.question)
+        print("Plot:", plot, file=sys.stderr)

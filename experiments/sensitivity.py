@@ -4,21 +4,33 @@
 
 The script repeats the main experiment's 60 s partition for one configuration of each database. It
 changes one thing at a time: the request rate, the number of keys, the leader's side, or the servers
-that the clients can reach. It prints a table for each metric, with a column for each change.
+that the clients can reach. It names the change that moves each metric most, and plots every mean.
 """
 
 import sys
 from argparse import Namespace
-from contextlib import redirect_stdout
 
+import plotly.graph_objects as go
 import polars as pl
 from msgspec.structs import replace
 
 import capray
-from capray.commands.terminal.stdout import print_table
-from capray.report.prose.headline import format_mean_count
+from capray.rendering.results_directory import store_custom_figures
+from capray.report.applicability import has_few_requests
+from capray.report.figures.interactive.style import apply_common_layout, assign_line_styles
+from capray.report.pages.plot_page import write_plot_page
+from capray.report.prose.mean_text import format_mean_count
+from capray.report.prose.unsettled_trials import (
+    GROWTH_NOTE,
+    can_grow,
+    describe_unsettled_trials,
+    mark_growth,
+)
+from capray.studies.framework.drawing import make_panels, make_scatter
+from capray.studies.framework.study import only_value
 from capray.studies.partition_sweep import SET_UPS
-from capray.theme import percent
+from capray.sweep.selection import select_configurations
+from capray.theme import format_count, percent
 
 NODES = 5
 DATABASES = {  # These are the names of the rows, by their labels in the main experiment.
@@ -31,15 +43,23 @@ DATABASES = {  # These are the names of the rows, by their labels in the main ex
     "zookeeper, leader in minority": "ZooKeeper",
     "etcd": "etcd",
 }
+BASELINE = "No change"
 WORKLOAD = {"rate": 5, "keys": 5}  # The rate is in requests per second and node.
+
+
+def reach_all(nodes: int) -> dict:
+    """Return the change that replaces each node's client with one that can reach every server."""
+    return {"base": {"clients": [{"name": "app", "count": nodes}]}}
+
+
 CHANGES = {  # Each change replaces fields of a `Variant`.
-    "No change": {},
+    BASELINE: {},
     "Fifth of the rate": {"base": {"workload": WORKLOAD | {"rate": 1}}},
     "1 key": {"base": {"workload": WORKLOAD | {"keys": 1}}},
     # A final read of every key on every node would cost more than the rest of the trial.
     "5,000 keys": {"base": {"workload": WORKLOAD | {"keys": 5000}, "final_reads": False}},
     "Leader in majority": {"shape": "majority"},
-    "Clients reach all": {"base": {"clients": [{"name": "app", "count": NODES}]}},
+    "Clients reach all": reach_all(NODES),
 }
 SKIPPED = "Kafka acks=1: 5,000 keys"  # Each of Kafka's keys is a topic partition of its own.
 TABLES = {
@@ -48,25 +68,31 @@ TABLES = {
     "Lost writes": ("lost_writes", format_mean_count),
     "RPO": ("lost_write_time_us", lambda us: f"{format_mean_count(us / 1e6)} s"),
 }
+# The unit of each metric's axis in the figure, and the factor that converts to it.
+UNITS = (("% of requests", 100), ("% of successful reads", 100), ("writes", 1), ("seconds", 1e-6))
 
 
-def build_sweep(options: Namespace) -> capray.Sweep:
+def build_sweep(options: Namespace, *, policy=(), nodes=(NODES,), durations=()) -> capray.Sweep:
     """Return the trials to run: databases x changes."""
     is_short = options.scale == "ci"
+    reason = "the script varies the workload at one point"
+    size = only_value("nodes", nodes, reason)
+    duration = only_value("durations", durations or ["20s" if is_short else "60s"], reason)
     by_label = {variant.label: variant for variant in SET_UPS}
     variants = [
         replace(by_label[label], label=f"{name}: {change}", name="", note="", about={}, **fields)
         for label, name in DATABASES.items()
-        if not is_short or label == "mysql, semisync"
-        for change, fields in CHANGES.items()
+        if policy or not is_short or label == "mysql, semisync"
+        for change, fields in (CHANGES | {"Clients reach all": reach_all(size)}).items()
     ]
-    return capray.Sweep(
+    sweep = capray.Sweep(
         name="sensitivity",
         variants=[variant for variant in variants if variant.label != SKIPPED],
-        grids=[capray.Grid(nodes=[NODES], durations=["20s" if is_short else "60s"])],
+        grids=[capray.Grid(nodes=[size], durations=[duration])],
         after="20s",
         base={"workload": WORKLOAD},
     )
+    return select_configurations(sweep, policy)
 
 
 def tabulate(trials: pl.DataFrame, title: str) -> list[list[str]]:
@@ -77,10 +103,12 @@ def tabulate(trials: pl.DataFrame, title: str) -> list[list[str]]:
     column, format_value = TABLES[title]
 
     def cell(label: str) -> str:
-        values = trials.filter(label=label)[column]
-        if values.is_empty():
+        own = trials.filter(label=label)
+        if own.is_empty():
             return "not run"
-        return "unknown" if values.has_nulls() else format_value(values.mean())
+        if own[column].has_nulls():
+            return "unknown"
+        return mark_growth(format_value(own[column].mean()), can_grow(own.to_dicts(), column))
 
     table = [[title, *CHANGES]]
     for name in DATABASES.values():
@@ -89,15 +117,104 @@ def tabulate(trials: pl.DataFrame, title: str) -> list[list[str]]:
     return table
 
 
+def compute_means(trials: pl.DataFrame, column: str) -> dict[tuple[str, str], float]:
+    """Return a metric's mean by database and change, wherever every trial has a value."""
+    return {
+        tuple(label.split(": ")): own[column].mean()
+        for [label], own in trials.group_by("label", maintain_order=True)
+        if column in own.columns and not own[column].has_nulls()
+    }
+
+
+def answer(results: capray.Results) -> str:
+    """Name the change and the database that move each metric furthest from the main experiment."""
+    trials = results.frame()
+    if any(has_few_requests(own.to_dicts()) for own in trials.partition_by("label")):
+        return "This run is too small to tell, because some partitions had only a few requests."
+    lines = []
+    for title, (column, _) in TABLES.items():
+        means = compute_means(trials, column)
+        shifts = {
+            (name, change): abs(mean - means[name, BASELINE])
+            for (name, change), mean in means.items()
+            if change != BASELINE and (name, BASELINE) in means
+        }
+        if any(shifts.values()):
+            name, change = max(shifts, key=shifts.get)
+            before, after = (
+                capray.format_mean(trials.filter(label=f"{name}: {it}"), column)
+                for it in (BASELINE, change)
+            )
+            lines.append(
+                f'{title} changed most with "{change}", from {before} to {after} for {name}.'
+            )
+        elif shifts:
+            lines.append(f"{title} did not change in these trials.")
+    if lines and any(can_grow(trials.to_dicts(), column) for column, _ in TABLES.values()):
+        lines.append(GROWTH_NOTE)
+    return "\n".join(lines)
+
+
+def table(results: capray.Results) -> list[list[str]]:
+    """Join the `TABLES` below one row of headings."""
+    trials = results.frame()
+    rows = [["Configuration", *CHANGES]]
+    for title, (column, _) in TABLES.items():
+        if column in trials.columns and (body := tabulate(trials, title)[1:]):
+            rows += [[f"{title}:", *[""] * len(CHANGES)], *body]
+    return rows
+
+
+def plot_changes(results: capray.Results) -> go.Figure:
+    """Plot each metric in a panel, with a row for each database and a marker for each change."""
+    trials = results.frame()
+    names = [it for it in DATABASES.values() if trials["label"].str.starts_with(f"{it}: ").any()]
+    height = 180 + 2 * (90 + 42 * len(names))
+    figure, panels = make_panels(list(TABLES), 2, shared_yaxes=True, vertical_spacing=130 / height)
+    styles = assign_line_styles(list(CHANGES))
+    for panel, (column, _), (unit, factor) in zip(panels, TABLES.values(), UNITS):
+        means = compute_means(trials, column)
+        for index, (change, style) in enumerate(styles.items()):
+            shown = [name for name in names if (name, change) in means]
+            groups = [trials.filter(label=f"{name}: {change}") for name in shown]
+            ranges = [(it[column].mean(), it[column].min(), it[column].max()) for it in groups]
+            offset = 0.8 * (
+                (index + 0.5) / len(CHANGES) - 0.5
+            )  # Equal means must not hide each other.
+            trace = make_scatter(
+                change,
+                [tuple(factor * value for value in values) for values in ranges],
+                [names.index(name) + offset for name in shown],
+                style,
+                legend=panel is panels[0],
+                text=[f"{it['label'][0]}: {capray.format_mean(it, column)}" for it in groups],
+                hover="%{text}",
+            )
+            figure.add_trace(trace, **panel)
+        figure.update_xaxes(title_text=unit, rangemode="tozero", **panel)
+    caption = (
+        f"Means and ranges of {format_count(trials['seed'].n_unique(), 'simulated trial')} on "
+        f"{trials['nodes'][0]} nodes, with a partition of {trials['duration'][0]}. A marker is missing "
+        f"if its trials did not run or lack the metric. {describe_unsettled_trials(trials.to_dicts(), with_example=False)}"
+    )
+    apply_common_layout(figure, "The main experiment with one change at a time", caption, height)
+    rows = range(len(names))
+    figure.update_yaxes(
+        tickvals=list(rows), ticktext=names, range=[len(names) - 0.5, -0.5], showgrid=False
+    )
+    return figure.update_yaxes(minor={"tickvals": [row + 0.5 for row in rows], "showgrid": True})
+
+
 STUDY = capray.Study(
     question=__doc__.partition("\n")[0],
     sweep=build_sweep,
+    answer=answer,
+    table=table,
     seeds={"ci": 1, "default": 5, "full": 20},
 )
 
 if __name__ == "__main__":
-    trials = capray.run_sweep_script(STUDY, __doc__).frame()
-    with redirect_stdout(sys.stderr):  # With --json, standard output has only JSON.
-        for title in TABLES:
-            print()
-            print_table(tabulate(trials, title))
+    results = capray.run_sweep_script(STUDY, __doc__)
+    figure = plot_changes(results)
+    store_custom_figures(results.path, plot=figure)
+    print("Plot:", write_plot_page(results.path, figure), file=sys.stderr)

@@ -5,7 +5,7 @@
 This script defines both stores, and runs each of their nodes as a Ray actor. A partition isolates
 the largest possible minority, or splits a cluster of two nodes in half. `plot.html` shows the
 availability and the stale reads against the partition's duration, and `over_time.html` follows one
-partition from its start through the recovery.
+10 s partition of 5 nodes from its start through the recovery.
 
 The stores keep their data only in memory, so a node starts empty after a crash.
 """
@@ -144,12 +144,15 @@ SCENARIO = {
 }
 
 
-def build_sweep(is_small: bool) -> capray.Sweep:
+def build_sweep(is_small: bool, *, nodes=(), durations=("2s", "5s", "10s")) -> capray.Sweep:
     """Return the trials to run: stores x cluster sizes x partition durations x seeds."""
-    grid = capray.Grid(nodes=[2, 5] if is_small else [2, 5, 25], durations=["2s", "5s", "10s"])
+    grid = capray.Grid(nodes=nodes or ([2, 5] if is_small else [2, 5, 25]), durations=durations)
     return capray.Sweep(
         name="ci-textbook" if is_small else "textbook",
-        variants=[capray.Variant(label=label, policy=store) for label, store in STORES.items()],
+        variants=[
+            capray.Variant(label=label, policy=store, about={"cap": label})
+            for label, store in STORES.items()
+        ],
         grids=[grid],
         seeds=1 if is_small else 4,
         at="1s",
@@ -168,7 +171,8 @@ def simulate_one_partition(store: type[Replica]) -> list[capray.Record]:
 if __name__ == "__main__":
     results = capray.run_sweep_script(build_sweep, __doc__)  # This also writes report.html.
     capray.plot_curves(results, results.path / "plot.html", x="duration", by="nodes")
-    records = {label: simulate_one_partition(store) for label, store in STORES.items()}
+    labels = results.frame()["label"].unique(maintain_order=True)  # `--policy` may select one.
+    records = {label: simulate_one_partition(STORES[label]) for label in labels}
     page = capray.plot_over_time(records).to_html()
     page = page.replace("<head>", '<head><meta name="viewport" content="width=device-width">', 1)
     (results.path / "over_time.html").write_text(page, encoding="utf-8")

@@ -25,9 +25,10 @@ DATABASES = {
     "Redis Sentinel": ("redis", "down_after"),
     "MongoDB": ("mongodb", "election_timeout"),
 }
+POINT = ["database", "timeout_s", "nodes", "duration"]
 
 
-def build_sweep(small: bool) -> capray.Sweep:
+def build_sweep(small: bool, *, nodes=(3,), durations=()) -> capray.Sweep:
     """Return the trials to run: databases x timeouts x seeds."""
     variants = tuple(
         capray.Variant(
@@ -43,7 +44,7 @@ def build_sweep(small: bool) -> capray.Sweep:
     return capray.Sweep(
         name="timeout-vs-failover-ci" if small else "timeout-vs-failover",
         variants=variants,
-        grids=(capray.Grid(nodes=(3,), durations=("15s" if small else "45s",)),),
+        grids=(capray.Grid(nodes=nodes, durations=durations or ["15s" if small else "45s"]),),
         seeds=1 if small else 5,
         # The partition must begin after etcd's first election, which takes up to twice the timeout.
         at_us=9_000_000 if small else 35_000_000,
@@ -52,24 +53,56 @@ def build_sweep(small: bool) -> capray.Sweep:
     )
 
 
+def read_trials(results: capray.Results) -> pl.DataFrame:
+    """Return each trial's database, timeout and failover time, which is null without a failover."""
+    variants = results.manifest()["spec"]["variants"]
+    timeouts = pl.DataFrame([{"label": it["label"], **it["about"]} for it in variants])
+    trials = results.frame("failover_write").join(timeouts, on="label").sort(POINT)
+    # A write that succeeds only after the heal may have reached the old leader.
+    time_us = pl.col("failover_write_us")
+    return trials.with_columns(pl.when(time_us < pl.col("duration_us")).then(time_us))
+
+
+def answer(results: capray.Results) -> str:
+    """Compare each database's failover times with its timeouts."""
+    trials = read_trials(results)
+    failovers = trials.drop_nulls("failover_write_us")
+    count = f"{len(failovers)} of {len(trials)} trials failed over before the partition healed."
+    if failovers.is_empty():
+        return count
+    lines = [f"A failover took {describe_range(failovers)}."]
+    for [database], own in failovers.group_by("database", maintain_order=True):
+        lines.append(f"{database} took {describe_range(own)}.")
+    return "\n".join([*lines, count])
+
+
+def describe_range(failovers: pl.DataFrame) -> str:
+    """Return the range of these failover times, in seconds and as multiples of their timeouts."""
+    seconds = failovers["failover_write_us"] / 1e6
+    ratios = seconds / failovers["timeout_s"]
+    times = f"{seconds.min():.1f} to {seconds.max():.1f} s"
+    return f"{times}, or {ratios.min():.1f} to {ratios.max():.1f} times the timeout"
+
+
+def table(results: capray.Results) -> list[list[str]]:
+    """Return the mean failover time at each point."""
+    rows = [["Database", "Timeout (s)", "Nodes", "Partition", "Mean failover time"]]
+    for point, own in read_trials(results).group_by(POINT, maintain_order=True):
+        rows.append([*map(str, point), capray.format_mean(own, "failover_write_us")])
+    return rows
+
+
 def plot_failover_time(results: capray.Results, path: Path) -> None:
     """Plot the mean failover time against the timeout, with the range over the seeds."""
-    sweep, trials = results.manifest()["spec"], results.frame("failover_write")
-    timeouts = pl.DataFrame([{"label": it["label"], **it["about"]} for it in sweep["variants"]])
-    seconds = pl.col("failover_write") / 1e6
-    # The time is null if no failover happened. A mean skips such trials, so the title counts them.
-    never = trials["failover_write"].null_count()
-    title = f"Failover time after the leader is isolated (mean and range, n = {sweep['seeds']})"
-    title += f"<br>{never} of {len(trials)} trials never failed over" if never else ""
-    means = (
-        trials.join(timeouts, on="label")
-        .group_by("database", "timeout_s")
-        .agg(
-            failover_s=seconds.mean(),
-            above=seconds.max() - seconds.mean(),
-            below=seconds.mean() - seconds.min(),
-        )
-        .sort("database", "timeout_s")
+    trials = read_trials(results)
+    seconds = pl.col("failover_write_us") / 1e6
+    subtitle = f"Mean and range, n = {trials['seed'].n_unique()}."
+    if omitted := trials["failover_write_us"].null_count():  # A mean skips these trials.
+        subtitle += f" {omitted} of {len(trials)} trials had no failover before the heal."
+    means = trials.group_by(POINT, maintain_order=True).agg(
+        failover_s=seconds.mean(),
+        above=seconds.max() - seconds.mean(),
+        below=seconds.mean() - seconds.min(),
     )
     figure = px.line(
         means,
@@ -79,8 +112,11 @@ def plot_failover_time(results: capray.Results, path: Path) -> None:
         error_y_minus="below",
         color="database",
         symbol="database",
+        facet_col="nodes" if means["nodes"].n_unique() > 1 else None,
+        line_dash="duration" if means["duration"].n_unique() > 1 else None,
         template="simple_white",
-        title=title,
+        title="Failover time after the leader is isolated",
+        subtitle=subtitle,
         labels={
             "timeout_s": "Failure-detection timeout (s)",
             "failover_s": "Time until the first acknowledged write (s)",
@@ -91,7 +127,7 @@ def plot_failover_time(results: capray.Results, path: Path) -> None:
 
 
 if __name__ == "__main__":
-    results = capray.run_sweep_script(build_sweep, __doc__)
+    results = capray.run_sweep_script(build_sweep, __doc__, answer=answer, table=table)
     plot = results.path / "plot.html"
     plot_failover_time(results, plot)
     print("Plot:", plot, file=sys.stderr)  # With --json, standard output has only JSON.

@@ -1,11 +1,12 @@
 """Which requests can two nodes still serve while they are partitioned from each other?
 
-    python experiments/two_nodes.py --cut 10s
+    python experiments/two_nodes.py --durations 10s
 
 This is the thought experiment behind the CAP theorem. A database that chooses consistency (C)
 cannot accept writes on both nodes during the network partition. A database that chooses
-availability (A) accepts writes on both nodes, and the nodes diverge. The script first prints what
-each client sees, request by request. It then measures both databases under load with several seeds.
+availability (A) accepts writes on both nodes, and the nodes diverge. The script measures the
+databases under load with several seeds. An example with both databases and the first duration then
+shows what each client sees, request by request.
 
 By default the trials run in this process, without Ray. `--engine actors` runs every node as a Ray
 actor, and gives identical results.
@@ -36,11 +37,13 @@ CHOICES = (
     ("A", "cassandra", "availability, so each node serves requests on its own, at consistency level ONE", CASSANDRA_ONE),
 )  # fmt: skip
 NAMES_OF = {"C": "Read-one/write-all (2PC)", "A": "Cassandra ONE, RF=2"}
+DURATIONS = ("10s",)
+TIMEOUT_US = 1_000_000  # The clients wait this long for a response by default.
 TITLE = "Two nodes, with and without a partition"
 METRICS = ["availability_during_write", "availability_during_read", "stale_read_fraction_during"]
 
 
-def sweep_of(given: Namespace) -> capray.Sweep:
+def sweep_of(given: Namespace, *, durations=DURATIONS) -> capray.Sweep:
     """Return the trials to run: both databases, with and without the partition."""
     variants = tuple(
         capray.Variant(
@@ -49,12 +52,33 @@ def sweep_of(given: Namespace) -> capray.Sweep:
             policy=policy,
             settings=settings,
             shape="halves",
+            about={"cap": f"{choice}P"},
         )
         for choice, policy, _, settings in CHOICES
     )
     load = {"workload": {"rate": 10, "keys": 3}}  # The rate is in requests per second and node.
-    grid = capray.Grid(nodes=(2,), durations=("0s", given.cut), base=load)
+    partitions = [length for length in durations if capray.duration_us(length, "durations")]
+    grid = capray.Grid(nodes=(2,), durations=("0s", *partitions), base=load)
     return capray.Sweep(name="two-nodes", variants=variants, grids=(grid,))
+
+
+def answer(results: capray.Results) -> str:
+    """Give each database's accepted writes and stale reads in the longest partition."""
+    trials = results.frame()
+    longest_us = trials["duration_us"].max()
+    if not longest_us:
+        return ""  # Without a partition, the general summary is printed.
+    longest = trials.filter(duration_us=longest_us)
+    partition = f"partition of {longest_us / 1e6:g} s"
+    if longest_us <= TIMEOUT_US:
+        return f"A {partition} is too short to tell, because a request can wait until it heals."
+    clauses = []
+    for [name], own in longest.group_by("display_name", maintain_order=True):
+        writes, reads, stale = (capray.format_mean(own, metric) for metric in METRICS)
+        clauses.append(
+            f"{name.partition(',')[0]} served {writes} of the writes and {reads} of the reads ({stale} stale)"
+        )
+    return f"In a {partition}, {', and '.join(clauses)}."
 
 
 # ---- One partition, request by request -----------------------------------------------------------
@@ -138,33 +162,32 @@ def summarize_story(story: list[Seen]) -> str:
     if unsuccessful:
         summary = f"{unsuccessful} of {len(writes)} writes during the partition did not succeed"
     if all(len(set(seen["data"].values())) == 1 for seen in cut):
-        return f"{summary}. A and B never held different values."
+        return f"{summary}. A and B held the same value after each request."
     conflict, ends = values_held(cut[-1], "held", ", "), values_held(story[-1], between=", ")
-    wins = "The newest write wins, and the other write is overwritten although it was acknowledged"
-    return f"{summary}. The nodes diverged: {conflict}. After the partition healed, {ends}. {wins}."
+    summary += f". The nodes diverged: {conflict}. After the partition healed, {ends}."
+    if not unsuccessful and len(set(story[-1]["data"].values())) == 1:
+        summary += " The other write was overwritten, although it was acknowledged."
+    return summary
 
 
-def print_stories(given: Namespace) -> None:
+def print_stories(given: Namespace, *, durations=DURATIONS) -> None:
     """Print what the clients see with the consistent database and with the available database."""
-    cut_us, engine = capray.duration_us(given.cut, "cut"), given.engine
-    engine = engine if engine == "actors" else "local"
+    cut_us = capray.duration_us(durations[0], "durations")
+    engine = "actors" if given.engine == "actors" else "local"
     for choice, policy, meaning, settings in CHOICES:
         if not given.json:
-            print(f"\nChoose {choice} ({policy}): {meaning}")
+            print(f"Choose {choice} ({policy}): {meaning}")
         seen = list(story(choice, policy, settings, cut_us, engine, given.seed))
         for line in seen:
             print(json.dumps(line) if given.json else format_client_view(line))
         if not given.json:
-            print(f"  => {summarize_story(seen)}")
-    if not given.json:
-        print()
+            print(f"  => {summarize_story(seen)}\n")
     sys.stdout.flush()
 
 
 # ---- The run and the plot ------------------------------------------------------------------------
 def options(parser: ArgumentParser) -> None:
-    """Add the options for the partition's duration and for the seed of the printed example."""
-    parser.add_argument("--cut", default="10s", help="The duration of the network partition.")
+    """Add the option for the seed of the printed example."""
     parser.add_argument("--seed", type=int, default=0, help="The seed of the printed example.")
 
 
@@ -172,7 +195,10 @@ STUDY = capray.Study(
     question="What happens when two nodes are partitioned from each other?",
     sweep=sweep_of,
     options=options,
-    before=print_stories,
+    spellings={"--cut": "durations"},
+    fixed={"nodes": "the question is about exactly two nodes"},
+    answer=answer,
+    after=print_stories,
     seeds={"ci": 3, "default": 8, "full": 100},
     engine="local",
 )

@@ -2,15 +2,32 @@
 
 from __future__ import annotations
 
+from argparse import ArgumentParser, Namespace
+
 from capray.studies.two_nodes import _script
+from capray.sweep.grid import Sweep
 
 NAMES = _script.NAMES
 PAUSE = _script.PAUSE
 Seen = _script.Seen
 format_client_view = _script.format_client_view
-options = _script.options
-print_stories = _script.print_stories
 record_client_view = _script.record_client_view
 story = _script.story
 summarize_story = _script.summarize_story
-sweep_of = _script.sweep_of
+
+
+def options(parser: ArgumentParser) -> None:
+    """Add the script's options and `--cut`, which the script now receives as `durations`."""
+    parser.add_argument("--cut", default="10s", help="The duration of the network partition.")
+    _script.options(parser)
+
+
+def print_stories(given: Namespace) -> None:
+    """Print the script's example for the partition `given.cut`."""
+    _script.print_stories(given, durations=(given.cut,))
+
+
+def sweep_of(given: Namespace) -> Sweep:
+    """Return the script's sweep for the partition `given.cut`."""
+    sweep: Sweep = _script.sweep_of(given, durations=(given.cut,))
+    return sweep

@@ -13,6 +13,17 @@ from capray.measures.definition import Anomaly
 from capray.measures.findings import findings_of, is_linearizable
 from capray.plain_data import Row
 from capray.policies.profiles import registered_profile
+from capray.report.plot_series import mean_over_seeds
+
+LEAST_REQUESTS = 10  # With fewer requests in a trial, its availability is mostly chance.
+
+
+def has_few_requests(rows: Sequence[Row]) -> bool:
+    """Return whether the trials of one point had too few requests during their faults to judge."""
+    requests = mean_over_seeds(rows, "operations_during")
+    if requests is None:  # A period without requests has neither a count nor an availability.
+        return mean_over_seeds(rows, "availability_during") is None
+    return requests < LEAST_REQUESTS
 
 
 def stale_reads_apply(rows: Sequence[Row]) -> bool:

@@ -5,17 +5,23 @@ from __future__ import annotations
 from capray.errors import InputError
 from capray.plain_data import Row
 from capray.policies import POLICIES
+from capray.sweep.grid import sweep_from_manifest
+from capray.sweep.selection import CAP_CLASSES, cap_class_of
 from capray.sweep.storage.manifest import Manifest
 from capray.sweep.trial_replay import scenario_of_row
 
 
-def find_cap_class(manifest: Manifest | None, label: str) -> str:
-    """Return `CA`, `CP` or `AP` if the sweep declares a configuration as that example, or ""."""
-    if manifest and manifest.get("kind") == "sweep":
-        for variant in manifest["spec"]["variants"]:
-            if variant["label"] == label:
-                return str(variant.get("about", {}).get("cap", ""))
-    return ""
+def find_cap_classes(manifest: Manifest | None) -> dict[str, str]:
+    """Map the label of each declared example to `CA`, `CP` or `AP`, in that order."""
+    if not (manifest and manifest.get("kind") == "sweep"):
+        return {}
+    variants = sweep_from_manifest(manifest).variants
+    return {
+        it.label: name.upper()
+        for name in CAP_CLASSES
+        for it in variants
+        if cap_class_of(it) == name
+    }
 
 
 def count_log_leaders(manifest: Manifest | None, row: Row) -> int:

@@ -19,13 +19,14 @@ from capray.measures.findings import findings_of, is_linearizable
 from capray.plain_data import Row
 from capray.report.applicability import (
     explain_unknown_loss,
+    has_few_requests,
     has_remote_clients,
     is_loss_measurable,
     overwrites_conflicting_writes,
     stale_reads_apply,
 )
 from capray.report.cap_points import shows_violation
-from capray.report.declared_facts import count_log_leaders, find_cap_class
+from capray.report.declared_facts import count_log_leaders, find_cap_classes
 from capray.report.plot_series import (
     BROKE,
     WORKLOAD,
@@ -37,6 +38,7 @@ from capray.report.plot_series import (
     names_by_label,
     pick_size_and_duration,
 )
+from capray.report.prose.example_trends import describe_example_trends
 from capray.report.prose.policy_explanations import PartitionFacts, explain_behaviour
 from capray.report.prose.unsettled_trials import (
     can_grow,
@@ -60,7 +62,6 @@ if TYPE_CHECKING:
 
 
 ALL = 0.95  # A side counts as available if at least this fraction of its requests succeeded.
-LEAST_REQUESTS = 10  # With fewer requests in a trial, its availability is mostly chance.
 SEEN = 0.01  # A smaller fraction of stale reads, or difference between two, is negligible.
 MEMBERS = re.compile(r"availability_during_((?:n\d+)+)$")  # a side that is named by its nodes
 STALE_COLUMNS = ("stale_share_ordered_during", "stale_share_during")
@@ -167,7 +168,7 @@ class DatabaseSummary(NamedTuple):
     anomalies: Mapping[Anomaly, int] = {}  # The number of trials with each kind, worst first.
     waited_for_heal: bool = False  # Whether requests succeeded only after the partition healed.
     split: tuple[int, ...] = ()  # The planned sizes of the sides, even if `sides` combines them.
-    has_few_requests: bool = False  # Whether the trials had fewer than `LEAST_REQUESTS` on average.
+    has_few_requests: bool = False  # Whether the trials had too few to judge the availability.
     has_violation: bool = False  # Whether a read showed that a trial was not linearizable.
     cap_class: str = ""  # `CA`, `CP` or `AP`, if the sweep declares it.
     log_leaders: int = 0  # The nodes that lead a key, if each key is a log with its own leader.
@@ -246,6 +247,7 @@ class PartitionSummary(NamedTuple):
     hidden: HiddenTrials = HiddenTrials()  # The anomalous trials that `stores` does not show.
     never_worked: NeverWorked = NeverWorked()  # The clusters that failed before any fault.
     is_shorter_than_timeout: bool = False
+    trends: tuple[str, ...] = ()  # How the examples of CA, CP and AP change along each axis.
 
     @property
     def workload(self) -> str:
@@ -324,6 +326,7 @@ def summarize_partition(
         for row in partitioned
         if row.get("unsettled_loss") and row["duration_us"] < first_losses.get(row["label"], 0)
     }
+    cap_classes = find_cap_classes(manifest)
     configurations = [
         _summarize_configuration(
             [row for row in point_rows if row["label"] == label], name, manifest
@@ -331,6 +334,7 @@ def summarize_partition(
             first_loss_us=first_losses.get(label),
             can_lose_sooner=label in can_lose_sooner,
             has_hidden_anomalies=label in hidden.by_label,
+            cap_class=cap_classes.get(label, ""),
         )
         for label, name in names_by_label(point_rows).items()
     ]
@@ -355,6 +359,7 @@ def summarize_partition(
         hidden,
         describe_failed_sweep(rows, names),
         0 < lasted < deadline_us,
+        tuple(describe_example_trends(rows, nodes, length, manifest)),
     )
 
 
@@ -518,9 +523,8 @@ def _summarize_configuration(
         anomalies=anomalies,
         waited_for_heal=any(row.get("waited_for_heal") for row in rows),
         split=_planned_split(rows[0]),
-        has_few_requests=_has_few_requests(rows),
+        has_few_requests=has_few_requests(rows),
         has_violation=any(map(shows_violation, rows)),
-        cap_class=find_cap_class(manifest, rows[0]["label"]),
         log_leaders=count_log_leaders(manifest, rows[0]),
     )
     return _add_caveats(configuration._replace(why=_explain(rows, configuration)), rows)
@@ -533,13 +537,6 @@ def _add_caveats(configuration: DatabaseSummary, rows: Sequence[Row]) -> Databas
         can_lose_more=bool(configuration.lost_counts) and can_grow(rows, "lost_writes"),
         can_discard_more=configuration.overwrites and can_grow(rows, "discarded_writes"),
     )
-
-
-def _has_few_requests(rows: Sequence[Row]) -> bool:
-    requests = _mean(rows, "operations_during")
-    if requests is None:  # A period without requests has neither a count nor an availability.
-        return _mean(rows, "availability_during") is None
-    return requests < LEAST_REQUESTS
 
 
 def _planned_split(row: Row) -> tuple[int, ...]:

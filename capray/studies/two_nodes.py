@@ -1,12 +1,12 @@
 """What happens when two nodes are partitioned from each other?
 
 The script experiments/two_nodes.py defines the study. This module offers that definition under the
-study's name, and adds the answer and the figure for results/README.md.
+study's name, and adds the figure for results/README.md.
 """
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from capray.report.figures.static.canvas import Drawing
 from capray.report.figures.static.request_strips import StripsDrawing
@@ -14,12 +14,8 @@ from capray.report.prose.trial import summarize_trial
 from capray.studies.framework.scripts import load_script
 from capray.studies.framework.study import Study
 from capray.sweep.results import Results
-from capray.sweep.stats import summarize
 from capray.sweep.trial_replay import replay
-from capray.theme import LIGHT, bracket_qualifier, percent
-
-if TYPE_CHECKING:
-    import polars
+from capray.theme import LIGHT
 
 _script = load_script("two_nodes")
 STUDY: Study = _script.STUDY
@@ -28,25 +24,6 @@ NAMES_OF: dict[str, str] = _script.NAMES_OF
 CHOSEN = {"C": "consistency", "A": "availability"}
 
 values_held = _script.values_held
-
-
-def answer(trials: polars.DataFrame) -> str:
-    """Say what fraction of writes each database accepted during the partition, and what fraction of
-    its reads was stale.
-    """
-    cut = trials.filter(trials["duration_us"] > 0)
-    phrases = []
-    for choice, policy, _, _ in CHOICES:
-        own = cut.filter(label=f"{choice}: {policy}")
-        writes, stale = (
-            summarize(own[column].to_list()).mean
-            for column in ("availability_during_write", "stale_share_ordered_during")
-        )
-        if writes is not None and stale is not None:
-            name = bracket_qualifier(NAMES_OF[choice])
-            reads = f"{percent(stale)} stale reads" if stale else "no stale read"
-            phrases.append(f"{name} accepts {percent(writes)} of the writes and serves {reads}")
-    return f"{', whereas '.join(phrases)}."
 
 
 def draw_plot(results: Results) -> str:

@@ -12,6 +12,7 @@ from collections.abc import Sequence
 
 from capray.measures.definition import Anomaly
 from capray.policies.profiles import registered_profile
+from capray.report.applicability import LEAST_REQUESTS
 from capray.report.outcomes import has_distinct_outcomes
 from capray.report.prose.headline_examples import describe_cap_examples
 from capray.report.prose.mean_text import format_mean_count as format_mean_count  # noqa: PLC0414
@@ -23,7 +24,6 @@ from capray.report.summary_by_database import (
     BOTH,
     ELSEWHERE,
     HEADINGS,
-    LEAST_REQUESTS,
     NO_RESULT,
     TOO_FEW,
     TWO,
@@ -75,6 +75,7 @@ def headline(cut: PartitionSummary, sizes: Sequence[PartitionSummary] = ()) -> t
         (
             *map(_spell_out_bounds, (*cut.never_worked, finding, proof)),
             *describe_cap_examples(cut._replace(stores=results)),
+            *cut.trends,
             _describe_too_few_requests(cut),
             *cut.hidden.findings,
             cut.unsettled,

@@ -12,14 +12,13 @@ from statistics import fmean
 from capray.report.prose.mean_text import format_mean_count
 from capray.report.prose.unsettled_trials import mark_growth
 from capray.report.summary_by_database import ALL, DatabaseSummary, PartitionSummary
+from capray.sweep.selection import CAP_CLASSES
 from capray.theme import percent
-
-CAP_CLASSES = ("CA", "CP", "AP")
 
 
 def describe_cap_examples(summary: PartitionSummary) -> Iterator[str]:
     """Yield a sentence for each declared example whose two sides both received writes."""
-    for cap_class in CAP_CLASSES:
+    for cap_class in map(str.upper, CAP_CLASSES):
         for example in summary.stores:
             has_writes = [side.writes.has_requests for side in example.sides]
             if example.cap_class == cap_class and has_writes == [True, True]:

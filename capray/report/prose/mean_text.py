@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from statistics import fmean
 from typing import TYPE_CHECKING
 
 from capray.errors import invalid_value
-from capray.measures.conditions import is_lower_bound
+from capray.measures.conditions import is_lower_bound, never_ended
 from capray.measures.directions import find_definition
 from capray.measures.findings import unit_of
+from capray.plain_data import Row
 from capray.report.plot_series import measure_value
 from capray.report.prose.unsettled_trials import can_grow
 from capray.theme import format_duration, percent
@@ -16,6 +18,8 @@ from capray.vocabulary import metric_column
 
 if TYPE_CHECKING:
     import polars
+
+NO_VALUE = "n/a"
 
 
 def format_mean(trials: polars.DataFrame, metric: str) -> str:
@@ -29,8 +33,8 @@ def format_mean(trials: polars.DataFrame, metric: str) -> str:
         metric: The name of a metric. The suffix `_us` is optional.
 
     Returns:
-        A text such as `48%`, `312 or more` or `9.8 s in 2 of 3 trials`, or `n/a` if no trial has a
-        value.
+        A text such as `48%`, `312 or more` or `9.8 s in 2 of 3 trials`. It is `beyond the trial` if
+        every trial ended before the timed event, and otherwise `n/a` if no trial has a value.
 
     Raises:
         InputError: There is no such metric.
@@ -45,10 +49,15 @@ def format_mean(trials: polars.DataFrame, metric: str) -> str:
     column = next((name for name in names if name in trials.columns), names[0])
     if column not in trials.columns and not any(map(find_definition, names)):
         raise invalid_value("metric", metric, "a metric or a column of the trials")
-    rows = trials.to_dicts()
+    return format_mean_of_rows(trials.to_dicts(), column)
+
+
+def format_mean_of_rows(rows: Sequence[Row], column: str) -> str:
+    """Format the mean of a result column, as `format_mean` describes."""
     values = [value for row in rows if (value := measure_value(row, column)) is not None]
     if not values:
-        return "n/a"
+        is_endless = rows and all(never_ended(row, column) for row in rows)
+        return "beyond the trial" if is_endless else NO_VALUE
     mean = fmean(values)
     if unit_of(column) == "us":
         text = format_duration(mean) if mean else "0 s"

@@ -91,7 +91,7 @@ def test_a_complete_split_is_not_partial_if_a_side_had_no_request():
             "lost_writes",
             "0 or more",
         ),
-        ({"gap_write_us": [S], "gap_write_censored": True}, "write_outage", "n/a"),
+        ({"gap_write_us": [S], "gap_write_censored": True}, "write_outage", "beyond the trial"),
         ({"availability": [1]}, "availability_during_minority", "n/a"),
     ],
 )

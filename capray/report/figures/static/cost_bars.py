@@ -132,6 +132,9 @@ def _describe_gaps(rows: Sequence[CostRow]) -> list[str]:
         "the rolling restart did not finish": sum(
             bool(trial.get("restart_time_censored")) for trial in trials
         ),
+        "the cluster had not settled and could still have lost writes": sum(
+            bool(trial.get("unsettled_loss")) for trial in trials
+        ),
         "lost writes could not be measured": sum(it.get("lost_writes") is None for it in trials),
     }
     return [f"In {format_count(count, 'trial')}, {why}." for why, count in counts.items() if count]
