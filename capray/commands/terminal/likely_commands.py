@@ -56,7 +56,7 @@ def _replace_guessed_options(command: str, words: Sequence[str]) -> list[str]:
         instead = INSTEAD.get(command, {}).get(option, "").split()
         if option == "--partition-duration" and {option, "--partition"} <= set(words):
             instead = instead[-2:]  # The user has already chosen a topology.
-        if instead:
+        if instead and not word.startswith("-"):
             corrected[-1:] = [part.format(word) for part in instead]
         else:
             corrected.append(word)
@@ -70,7 +70,7 @@ def _join_lists(words: Sequence[str]) -> list[str]:
         is_value = not (
             word.startswith("-") or word.endswith(".toml") or "/" in word or os.path.isfile(word)
         )
-        if is_value and len(joined) > 1 and joined[-2] in LIST_OPTIONS:
+        if is_value and len(joined) > 1 and joined[-2] in LIST_OPTIONS and joined[-1][:1] != "-":
             joined[-1] = f"{joined[-1].removesuffix(',')},{word}"
         else:
             joined.append(word)

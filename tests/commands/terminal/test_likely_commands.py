@@ -1,0 +1,59 @@
+"""The error for a common wrong guess shows a command that works."""
+
+import random
+import shlex
+
+import pytest
+from support.command_line import run_cli
+
+from capray.commands.terminal.likely_commands import likely_command
+
+QUORUM = "--set read_consistency=QUORUM --set write_consistency=QUORUM"
+GUESSES = {
+    "sweep --policy zookeeper cassandra": "sweep --policy zookeeper,cassandra",
+    "sweep --policy=cp ap --nodes 3, 5": "sweep --policy cp,ap --nodes 3,5",
+    "sweep --partition-duration 2s": "sweep --durations 2s",
+    "sweep --partition 5s 10s": "sweep --durations 5s,10s",
+    "sweep --policy cassandra --consistency QUORUM": f"sweep --policy cassandra {QUORUM}",
+    "run cassandra --consistency QUORUM": f"run cassandra {QUORUM}",
+    "run etcd --partition 5s": "run etcd --partition majority --for 5s",
+    "run etcd --partition halves --partition-duration 2s": "run etcd --partition halves --for 2s",
+    "run mine.py --scale ci": "experiment mine.py --scale ci",
+    "sweep mine.py": "experiment mine.py",
+    "plot 'my results'": "report 'my results'",
+    "report out --format svg": "report out --figures svg",
+}
+WORK = (
+    "commands.run.run_one",
+    "commands.sweep_progress_and_report.sweep_and_report",
+    "commands.experiment.run_experiment",
+    "rendering.results_directory.write_report",
+    "rendering.results_directory.save_figures",
+)
+
+
+@pytest.mark.parametrize("guess", GUESSES)
+def test_the_error_shows_a_command_that_capray_accepts(guess, monkeypatch, capsys, tmp_path):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "mine.py").write_text("capray.run_sweep_script(build_sweep, __doc__)\n")
+    status, _, error = run_cli(monkeypatch, capsys, *shlex.split(guess))
+    assert status == 2
+    assert error.endswith(f". Did you mean `capray {GUESSES[guess]}`?\n")
+    for work in WORK:
+        monkeypatch.setattr(f"capray.{work}", lambda *_, **__: ())
+    status, _, error = run_cli(monkeypatch, capsys, *shlex.split(GUESSES[guess]))
+    assert status == 0, error
+
+
+@pytest.mark.parametrize("typed", ["", "sweep --policy etcd lost.toml", *GUESSES.values()])
+def test_other_commands_get_no_correction(typed):
+    assert likely_command(shlex.split(typed)) == ""
+
+
+def test_a_correction_keeps_unusual_arguments_as_text():
+    rng = random.Random(0)
+    words = ["--policy", "--partition", "--format", "--consistency", "5s", "", "a\0.py", "--=", "{"]
+    for _ in range(300):
+        typed = [rng.choice(["run", "sweep", "plot"]), *rng.choices(words, k=3), "--x", "$(a) {}"]
+        if meant := likely_command(typed):
+            assert shlex.split(meant)[-1] == "$(a) {}"
