@@ -213,6 +213,26 @@ CORRECTIONS = (
         "A sibling that loses under last-write-wins now counts as a discarded write.",
         lambda scenario: scenario.given_settings.get("client") == "last-write-wins",
     ),
+    ModelCorrection(
+        6,
+        ("postgres",),
+        "A restarted standby now takes no part in a failover until its primary has responded.",
+        lambda scenario: (
+            _may_restart(scenario) and scenario.policy_settings.promotion == "automatic"
+        ),
+    ),
+    ModelCorrection(
+        6,
+        ("patroni",),
+        "A restarted member now accepts no primary in failsafe mode until it has reached etcd.",
+        lambda scenario: _may_restart(scenario) and scenario.policy_settings.failsafe_mode,
+    ),
+    ModelCorrection(
+        6,
+        ("mysql",),
+        "A restarted Orchestrator now waits for three polls before it promotes a replica.",
+        lambda scenario: _may_restart(scenario) and scenario.policy_settings.failover_asks_replicas,
+    ),
 )
 REVISION = max(correction.revision for correction in CORRECTIONS)
 

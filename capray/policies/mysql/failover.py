@@ -7,11 +7,13 @@ the new source as soon as the operator reaches it. By default, nothing fences th
 `errant_transactions = "discard"`, the old source also becomes a replica once the operator reaches
 it.
 
-With `failover_asks_replicas`, the operator also follows two rules of Orchestrator (analysis_dao.go
+With `failover_asks_replicas`, the operator also follows three rules of Orchestrator (analysis_dao.go
 and topology_recovery.go). It promotes nobody while a responding replica is connected to the source
 (UnreachableMaster). A replica notices a silent source only after `replica_net_timeout`, so if all
 replicas lag, the operator makes them reconnect (UnreachableMasterWithLaggingReplicas). The model has
 no heartbeat table, so the replicas lag if they have received no transaction for `promote_after`.
+After its own restart, Orchestrator recovers nothing for three polls (ContinuousDiscovery in
+orchestrator.go). `promote_after` stands for two polls, so that wait is half as long again.
 
 The same operator carries out switchovers (source_switchover.py), even without `promote_after`.
 
@@ -46,12 +48,14 @@ class Operator:
         self.statuses: dict[int, Status] = {}  # the latest response of each server
         self.advanced_at = 0  # when a server last reported a new transaction
         self.reconnected_at = LONG_AGO_US  # when the replicas were last told to reconnect
+        self.restarted_at = LONG_AGO_US
         # The first switchover also starts the checks.
         self.is_polling = bool(self.promote_after_us)
         self.switchover: SourceSwitchover | None = None
 
     def recover(self, journal: list[Any]) -> None:
         """Remember the latest promotion after a restart, and give up an unfinished switchover."""
+        self.restarted_at = self.owner.elapsed
         for kind, body in journal:
             if kind == OPERATOR:
                 epoch, source = body
@@ -128,7 +132,8 @@ class Operator:
         self.silent_us = 0 if self.choice.source in responses else self.silent_us + POLL_US
         is_due = 0 < self.promote_after_us <= self.silent_us and self.switchover is None
         if is_due and self.settings.failover_asks_replicas:
-            is_due = self._confirm_with_replicas()
+            has_started = self.owner.elapsed - self.restarted_at >= 3 * self.promote_after_us // 2
+            is_due = has_started and self._confirm_with_replicas()
         if is_due and 2 * len(responses) >= self.owner.nodes:
             order = self.settings.promotion_order(self.owner.nodes)
             candidates = [node for node in order if node in responses]

@@ -71,6 +71,7 @@ class Agent:
             Part: self.backup.on_part,
         }
         self.woken = False
+        self.has_rest_api = True  # whether the process has reached etcd since its start
         self.leader = -1  # the leader as of the current cycle, or -1
         # whether to check for divergence before following a primary (trigger_check_diverged_lsn)
         self.may_differ = False
@@ -82,8 +83,10 @@ class Agent:
 
         Starting Patroni takes half as long as starting PostgreSQL through Patroni, because that
         first launches another Python process (postmaster.py, PostmasterProcess.start). Each step
-        was measured at 0.4 s of CPU time.
+        was measured at 0.4 s of CPU time. Patroni opens its REST API only after it has read the
+        cluster's state from etcd (__main__.py, ensure_dcs_access).
         """
+        self.has_rest_api = False
         yield Wait("", self.instance.start_takes() // 2)
         self.client.start_watch(self.client.base)
         yield from self.run(self.owner.now)
@@ -156,6 +159,7 @@ class Agent:
     def load(self) -> Thread[None]:
         """Read the cluster state, and update `leader` (load_cluster_from_dcs)."""
         yield from self.client.load()
+        self.has_rest_api = True
         self.leader = self.members.leader()
 
     @property

@@ -183,7 +183,14 @@ class Members:
         self.owner.threads.tell(("look", self.request_id), (node, None))
 
     def on_look(self, src: int, message: Look) -> None:
-        """Respond with the status of this member's server (do_GET_patroni, do_POST_failsafe)."""
+        """Respond with the status of this member's server (do_GET_patroni, do_POST_failsafe).
+
+        Without its REST API, a member cannot accept a primary in failsafe mode. For any other
+        request, the status of a stopped server has the same effect as a refused connection.
+        """
+        if message.failsafe and not self.agent.has_rest_api:
+            self.owner.close_named(src, f"{LOOKS} of {src}")
+            return
         instance = self.agent.instance
         log, leads = instance.log, instance.state == PRIMARY
         if message.failsafe and not leads:

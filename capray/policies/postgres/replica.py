@@ -183,6 +183,7 @@ class Postgres(Replica):
     def on_restart(self, journal: list[Any]) -> None:
         self.driver.lost_at_boot()
         self.server.restart([record for record in journal if record[0] != REGISTERED])
+        self.manager.restart()
         self.on_start()
         for what, removed, registered in journal:
             if what == REGISTERED:
@@ -296,7 +297,7 @@ class Postgres(Replica):
         # A request for a base backup comes from a node whose server is not running.
         is_from_server = message.between_servers or not message.client
         if is_from_server and self.others and src != self.node and type(message) is not Fetch:
-            self.manager.heard[src] = self.elapsed
+            self.manager.hear(src)
         self.handlers[type(message)](src, message)
         if self.server.process:
             self.server.look_whether_stopped()
@@ -334,7 +335,13 @@ class Postgres(Replica):
         if server.process or server.is_empty:  # PostgreSQL cannot start without its data.
             self.close_named(src, probe_connection_name(src))
             return
-        pong = Pong(message.id, server.state == PRIMARY, server.log.lsn, server.log.timeline)
+        pong = Pong(
+            message.id,
+            server.state == PRIMARY,
+            server.log.lsn,
+            server.log.timeline,
+            self.manager.is_running,
+        )
         self.send_named(src, probe_connection_name(src), pong)
         if message.primary and server.is_primary and message.timeline == server.log.timeline:
             self.manager.rivals[src] = self.elapsed

@@ -13,6 +13,9 @@
 - A standby that has no majority, or is not notified within a minute, keeps looking for the old
   primary or a new primary.
 - A standby never follows a primary on an older timeline than its own.
+- repmgrd exits if its standby's primary is unreachable when repmgrd starts. A restarted standby
+  therefore holds no election, is no candidate and follows no new primary until its own primary has
+  responded once. The model assumes that a supervisor keeps restarting repmgrd.
 
 With one standby and six attempts, failover therefore comes 50 s after the first refused connection.
 If packets are dropped, it comes after 66 to 68 s: eight checks of 2 s, five pauses of 10 s, and up
@@ -63,6 +66,7 @@ class Pong(Message, frozen=True):
     primary: bool
     lsn: int = 0
     timeline: int = 1
+    has_repmgrd: bool = True
 
 
 class Follow(Message, frozen=True):
@@ -104,11 +108,25 @@ class Manager:
         self.heard = dict.fromkeys(self.others, 0)  # when each server last sent a message
         self.has_lost_primary = False  # whether the latest checks of the primary have failed
         self.is_degraded = False  # whether an election since then has produced no primary
+        self.is_running = True  # whether repmgrd has been able to start since the last restart
         self.rivals: dict[int, int] = {}  # when each other primary on this timeline was last seen
 
     def count(self, members: tuple[int, ...]) -> None:
         """Register the other servers that are members at the start of the trial."""
         self.registered = {node for node in self.others if node in members}
+
+    def restart(self) -> None:
+        """Keep a restarted standby's repmgrd down until the primary responds."""
+        uses_repmgrd = (
+            self.settings.promotion == "automatic" and not self.settings.failover_timeout_us
+        )
+        self.is_running = not (uses_repmgrd and self.server.state == STANDBY)
+
+    def hear(self, src: int) -> None:
+        """Record a message from the server on `src`. A message of the primary lets repmgrd start."""
+        self.heard[src] = self.owner.elapsed
+        if src == self.server.upstream:
+            self.is_running = True
 
     def begin(self) -> None:
         """Restart the monitoring threads to suit the role that the server has just taken."""
@@ -132,6 +150,11 @@ class Manager:
             return self._second_primary() or self._too_few_standbys()
         if self.server.state != STANDBY:
             return None
+        if self.is_degraded and not self.is_running:
+            return background_work(
+                "had restarted without its primary, so repmgrd could not start",
+                "restore its connection to that primary, or promote or repoint it by hand",
+            )
         if self.is_degraded:
             return background_work(
                 "reached no primary, and repmgr could not elect one",
@@ -204,7 +227,12 @@ class Manager:
             self.has_lost_primary = self.is_degraded = False
             yield from sleep(self.settings.monitor_interval_us)
             primary = self.server.upstream
-            if (yield from self.ping(primary)) or (yield from self.reconnects()):
+            if (yield from self.ping(primary)):
+                continue
+            if not self.is_running:
+                yield from self.wait_for_start()
+                continue
+            if (yield from self.reconnects()):
                 continue
             wins = yield from self.wins()
             if wins and not (yield from self.ping(primary)):
@@ -212,6 +240,13 @@ class Manager:
                 return
             if wins is None or (wins is False and not (yield Wait("follow", NOTIFICATION_US))):
                 yield from self.find_primary()
+
+    def wait_for_start(self) -> Thread[None]:
+        """Try to start repmgrd again and again, until the primary has responded."""
+        self.is_degraded = True
+        while not self.is_running:
+            yield from sleep(self.settings.monitor_interval_us)
+            self.ask(self.server.upstream)
 
     def reconnects(self) -> Thread[bool]:
         """Retry the primary, and return whether it is back or has already been replaced.
@@ -260,7 +295,7 @@ class Manager:
                 self.follow(node)
                 return None
             seen.append(node)
-            if settings.priority(node) and not answer.primary:
+            if settings.priority(node) and answer.has_repmgrd and not answer.primary:
                 best = max(best, (answer.lsn, settings.priority(node), -node))
         near = any(settings.location(node) == location for node in seen)
         if self.server.upstream != primary or not near or 2 * len(seen) <= len(siblings) + 1:
@@ -290,7 +325,7 @@ class Manager:
 
     def follow(self, primary: int) -> None:
         """Make this standby follow `primary` (repmgr standby follow)."""
-        if self.server.state == STANDBY and primary != self.server.upstream:
+        if self.is_running and self.server.state == STANDBY and primary != self.server.upstream:
             self.registered.discard(self.server.upstream)
             self.heard[primary] = self.owner.elapsed
             self.is_degraded = False
