@@ -32,6 +32,7 @@ OF_SETTINGS = (
     "keeps_logs",
     "answers",
     "levels",
+    "write_only_levels",
 )
 # These expressions never produce a callable value.
 DATA = (ast.Constant, ast.Dict, ast.List, ast.Set, ast.Tuple, ast.DictComp, ast.ListComp)

@@ -102,11 +102,18 @@ def _timing_problems(scenario: Scenario) -> Iterator[str]:
         yield _problem("trace_us", trace, "a start time and an end time in microseconds")
 
 
+def _accepted_levels(scenario: Scenario, has_reads: bool) -> tuple[str, ...]:
+    """Return the consistency levels that requests can name, which are fewer if some are reads."""
+    policy = scenario.policy_class
+    settings = scenario.policy_settings
+    return (*policy.levels(settings), *(() if has_reads else policy.write_only_levels(settings)))
+
+
 def _load_problems(scenario: Scenario) -> Iterator[str]:
     """Yield an error message for each part of the workload that the policy does not support."""
     load = scenario.workload
     name = scenario.policy
-    levels = scenario.policy_class.levels(scenario.policy_settings)
+    levels = _accepted_levels(scenario, has_reads=bool(load.read_share or load.update_share))
     for level, _ in load.levels:
         if level not in levels:
             without = "no value, because this policy has no per-request consistency levels"
@@ -147,7 +154,8 @@ def _request_problems(scenario: Scenario) -> Iterator[str]:
     deletes = policy.deletes(settings)
     operations = (*scenario.answers, *([deletes] if deletes in ("delete", "remove") else ()))
     for request in scenario.requests:
-        yield from request.problems(scenario.hosts, operations, policy.levels(settings))
+        levels = _accepted_levels(scenario, has_reads=request.f == "read")
+        yield from request.problems(scenario.hosts, operations, levels)
         if request.node < scenario.nodes and request.f in FOR_THE_NAMED:
             accepts = "read or write, because other operations need a remote client from `clients`"
             yield _problem("request.f", request.f, accepts)

@@ -56,6 +56,7 @@ class PendingRead(msgspec.Struct, eq=False):
     row: Cell | None = None  # the first full row that arrived
     stale: list[int] = []
     best: Cell = ABSENT
+    level: str = ""  # the consistency level of a client's read
 
     def __post_init__(self) -> None:
         self.missing = list(map(list, self.needs))
@@ -156,6 +157,7 @@ class Reads:
         started: int,
         counted: bool = True,
         answer: Any = None,
+        level: str = "",
     ) -> None:
         """Start to coordinate a read, or reject it as UNAVAILABLE if too few replicas are alive.
 
@@ -179,6 +181,7 @@ class Reads:
             ordered = [n for n in ordered if n in candidates]
         since = now if counted else -1
         read = PendingRead(host.new_id(), request, key, started, since, needs, ordered, answer)
+        read.level = level
         if not enough:
             if counted:
                 self.percentile.add(now, 1)
@@ -277,7 +280,7 @@ class Reads:
         host = self.host
         if settings.speculative_retry == "never":
             return False
-        if settings.read_consistency == "EACH_QUORUM" and read.needs is host.read_needs:
+        if read.level == "EACH_QUORUM":
             return False
         if read.stage == DIGESTS:
             return not self.always_speculates and len(read.contacts) < len(read.candidates)
