@@ -32,6 +32,7 @@ from capray.checkers.verdict import Verdict, end_of
 from capray.checkers.weak.sequential import check_sequential, ties_in_a_process
 from capray.errors import invalid_value, unknown_name
 from capray.record.importers.operation_aliases import normalize_operation_names, rename_for_model
+from capray.record.initial_values import HistoryWithInitialValue
 from capray.record.record import Operation
 
 LADDER = "ladder"
@@ -233,7 +234,7 @@ def check(
             `package.module:name` for a model of your own. By default the data type is inferred from
             the operations, and common synonyms such as `GET` and `Put` are recognized.
         initial: The value of each key before the history began. By default the initial value is
-            inferred.
+            inferred, unless `read_history` has read a format that defines it.
         budget: The number of states that a search may explore before it gives up.
 
     Returns:
@@ -257,7 +258,11 @@ def check(
     if are_transactions(history, model, consistency):
         level = level_for(consistency)
         ops = interpret_transaction_results(history)
-        result = isolation(ops, initial, budget, session_snapshot=level not in LEVELS)
+        guess = True
+        if initial is None and isinstance(history, HistoryWithInitialValue):
+            initial = history.initial
+            guess = False
+        result = isolation(ops, initial, budget, guess, session_snapshot=level not in LEVELS)
         judged = result.verdict(level)
         return _with_notes(judged, [describe_vacuity(ops, judged), *describe_error_results(ops)])
     chosen = model_named(

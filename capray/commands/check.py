@@ -403,8 +403,8 @@ def _judge_transactions(file: str, history: HistoryFile, request: CheckOptions) 
     if analysis.initial:
         held = ", ".join(f"{key} = {value!r}" for key, value in list(analysis.initial.items())[:3])
         notes.append(
-            "These values were read but never written, so they are taken as initial values: "
-            f"{held}. Use --initial to override them."
+            "These values were read but never written by another transaction, so they are taken as "
+            f"initial values: {held}. Use --initial to override them."
         )
     levels = {level_verdict.consistency: level_verdict.status for level_verdict in analysis.levels}
     return CheckReport(

@@ -1,0 +1,13 @@
+"""A history that carries the initial value of its file format from `read_history` to `check`."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from capray.record.record import Operation
+
+
+class HistoryWithInitialValue(list[Operation]):
+    """The transactions of a file whose format defines the value with which every key starts."""
+
+    initial: Any = None
