@@ -21,6 +21,7 @@ from capray.scenario.scenario import from_dict
 from capray.scenario.zones import nodes_in_zones
 
 ASSUMED_NODES = 3
+OLD_VERSION = "old-version"  # This names the risk that the servers lack a rule of the model.
 LATER_FAILOVER = "later-failover"  # The name that accepts a setting of only the first primary.
 
 
@@ -351,6 +352,13 @@ class Draft:
     def has_image(self, *words: str) -> bool:
         """Return whether the name of some server's image contains all of `words`."""
         return any(all(word in section.image for word in words) for section in self.sections)
+
+    def is_older_than(self, *version: int) -> bool:
+        """Return whether the files give a version of the servers, and it is before `version`.
+
+        A shorter tag such as 8.0 stands for the latest release of its series.
+        """
+        return bool(self.version) and self.version < version[: len(self.version)]
 
     def is_set(self, setting: str) -> bool:
         """Return whether the files or the user give a setting."""

@@ -76,7 +76,8 @@ class ReadPaths(NamedTuple):
     Attributes:
         image: A pattern that is searched in the image's name.
         paths: A pattern for the whole paths of those files.
-        unless: A pattern for a flag or a mounted path with which the image skips those files.
+        unless: A pattern for a flag, a variable's name or a mounted path with which the image
+            skips those files.
     """
 
     image: str
@@ -87,11 +88,6 @@ class ReadPaths(NamedTuple):
 def official_image(name: str) -> str:
     """Return a pattern that matches one of Docker's official images up to the start of its tag."""
     return rf"^(?:(?:[\w.]+/)*library/|docker\.io/)?{name}(?:[:@]|$)"
-
-
-def bitnami_paths(files: str) -> ReadPaths:
-    """Return the paths of Bitnami's image, given a pattern for them below either of its roots."""
-    return ReadPaths("bitnami", f"(?:/opt)?/bitnami/(?:{files})")
 
 
 @dataclass(frozen=True)

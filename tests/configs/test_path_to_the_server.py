@@ -33,6 +33,26 @@ MONGO = ("mongod.conf", "setParameter:\n  rollbackTimeLimitSecs: 9", "rollback_t
         (REDIS, "redis, command: redis-server /a/redis.conf", "/a", "/usr/local/etc/redis"),
         (REDIS, "redis, command: 'sh -c \"cp /a/* /c; redis-server /c/redis.conf\"'", "/a", "/b"),
         (KAFKA, "apache/kafka", "/mnt/shared/config", "/opt/kafka/config"),
+        (KAFKA, "apache/kafka, environment: {KAFKA_HEAP_OPTS: a}", "/etc/kafka/docker", "/b"),
+        (
+            KAFKA,
+            "apache/kafka, environment: {KAFKA_NODE_ID: 1}",
+            "/mnt/shared/config",
+            "/etc/kafka/docker",
+        ),
+        (
+            KAFKA,
+            "'confluentinc/cp-kafka:8.0.0', command: kafka-server-start /a/server.properties",
+            "/a",
+            "/etc/confluent/docker",
+        ),
+        (KAFKA, "'bitnami/kafka:4.0'", "/bitnami/kafka/config", "/bitnami/kafka/config/kraft"),
+        (ZOO, "bitnami/zookeeper", "/opt/bitnami/zookeeper/conf", "/bitnami/zookeeper/conf"),
+        (MY, "bitnami/mysql", "/opt/bitnami/mysql/conf", "/bitnami/mysql/conf"),
+        (REDIS, "bitnami/redis", "/opt/bitnami/redis/mounted-etc", "/opt/bitnami/redis/conf"),
+        (REDIS, "bitnami/redis", "/opt/bitnami/redis/etc", "/bitnami/redis/mounted-etc"),
+        (("etcd.yaml", *ETCD[1:]), "bitnami/etcd", "/opt/bitnami/etcd/conf", "/bitnami/etcd/conf"),
+        (PG, "bitnami/postgresql", "/bitnami/postgresql/conf", "/bitnami/repmgr/conf"),
         (ZOO, "zookeeper", "/conf", "/etc/zookeeper"),
         (RING, "cassandra", "/etc/cassandra", "/etc/cassandra/conf"),
         (ETCD, "quay.io/coreos/etcd, command: etcd --config-file /a/etcd.yml", "/a", "/etc/etcd"),
@@ -57,6 +77,16 @@ def test_a_mounted_file_counts_only_where_it_is_read(tmp_path, file, image, righ
     risk = "command" if name == "redis.conf" else name  # Users' CI jobs accept Redis's risk so.
     assert risk in config.unsafe
     assert f"mounts {name} at a path" in config.reasons[risk]
+
+
+@pytest.mark.parametrize(
+    ("folder", "is_read"),
+    [("/bitnami/repmgr", True), ("/opt/bitnami/repmgr", False), ("/bitnami/postgresql", False)],
+)
+def test_the_image_with_repmgr_has_its_own_place_for_postgresql_conf(tmp_path, folder, is_read):
+    server = f"image: bitnami/postgresql-repmgr, volumes: ['./conf:{folder}/conf']"
+    config = read(tmp_path, compose(*[server] * 3) | {"conf/postgresql.conf": "fsync = off"})
+    assert ("fsync" in config.settings) == is_read
 
 
 def postgres(start, *more):

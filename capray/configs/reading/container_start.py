@@ -21,7 +21,7 @@ from capray.errors import InputError
 
 FIRST_START = PurePosixPath("/docker-entrypoint-initdb.d")
 _VARIABLE = re.compile(r"\$(?:\{[^{}\n]{0,100}\}|\([^()\n]{0,100}\)|\w+)")
-_INCLUDE = re.compile(r"(?im)^[ \t]*(?:!?include|init[-_]file).*")
+_INCLUDE = re.compile(r"(?im)^[ \t]*(?:!?include|init[-_]file|dynamicConfigFile).*")
 _SCRIPT_OF_IMAGE = re.compile(
     r"docker-entrypoint\.sh|^/opt/bitnami/|^/(?:entrypoint|run)\.sh|-server-start"
 )
@@ -69,7 +69,7 @@ class ContainerStart:
         self.renders_templates = not self.is_known or bool(
             re.search(r"\b(?:envsubst|eval|sed)\b", code)
         )
-        options = " ".join([command, *server.mounts])
+        options = " ".join([command, *self.environment, *server.mounts])
         self._usual = [rule.paths for rule in rules if not re.search(rule.unless, options)]
         texts = [text for path, text in self._given.items() if self.targets(path)]
         texts += [mount.text for mount in server.volumes]

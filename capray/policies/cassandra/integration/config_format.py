@@ -17,7 +17,6 @@ from capray.configs.format import (
     ConfigFormat,
     Image,
     ReadPaths,
-    bitnami_paths,
     official_image,
 )
 from capray.configs.parsing.bitnami import chart_section
@@ -353,7 +352,9 @@ FORMAT = ConfigFormat(
     complete=complete_cassandra,
     fold_key=str,
     read_paths=(
+        # The Dockerfile links the second directory to the first.
         ReadPaths(official_image("cassandra"), f"(?:/etc/cassandra|/opt/cassandra/conf)/{_FILES}"),
-        bitnami_paths(f"cassandra/conf/{_FILES}"),
+        # See the configuration directory and the mounted directory in cassandra-env.sh.
+        ReadPaths("bitnami", f"(?:/opt)?/bitnami/cassandra/conf/{_FILES}"),
     ),
 )

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from capray.configs.cluster import Draft
+from capray.configs.cluster import OLD_VERSION, Draft
 from capray.configs.contradictions import report_different_lists, report_unlisted_servers
 from capray.configs.entries import Section
 from capray.configs.format import (
@@ -10,7 +10,6 @@ from capray.configs.format import (
     ConfigFormat,
     Image,
     ReadPaths,
-    bitnami_paths,
 )
 from capray.configs.parsing.bitnami import GRACE, VARIABLES, chart_section
 from capray.configs.parsing.yaml_cursor import Cursor
@@ -72,7 +71,10 @@ def complete_etcd(draft: Draft) -> None:
         )
     draft.set_nodes(listed if listed > 1 and not is_joining else max(containers, listed))
     version = image_version(draft)
-    if len(version) > 1 and version[0] == 3:
+    if draft.is_older_than(3):
+        draft.report(OLD_VERSION, reason="etcd 2 is simulated with the rules of version 3")
+        draft.assume("The oldest model is that of etcd 3.4.", version="3.4")
+    elif len(version) > 1 and version[0] == 3:
         modelled = f"3.{min(max(version[1], 4), 6)}"
         draft.assume(f"The image's tag selects the model of etcd {modelled}.", version=modelled)
     elif not draft.is_set("pre_vote"):
@@ -125,5 +127,8 @@ FORMAT = ConfigFormat(
     images=(Image("", r"ETCD_\w+"),),  # etcd reads these variables itself.
     complete=complete_etcd,
     fold_key=str.lower,
-    read_paths=(ReadPaths("(?:coreos|etcd-development)/etcd"), bitnami_paths("etcd/conf/[^/]+")),
+    read_paths=(
+        ReadPaths("(?:coreos|etcd-development)/etcd"),
+        ReadPaths("bitnami", r"/opt/bitnami/etcd/conf/etcd\.yaml"),  # See etcd-env.sh.
+    ),
 )

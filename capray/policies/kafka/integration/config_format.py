@@ -6,7 +6,7 @@ import re
 from collections.abc import Sequence
 from itertools import compress
 
-from capray.configs.cluster import ASSUMED_NODES, Draft
+from capray.configs.cluster import ASSUMED_NODES, OLD_VERSION, Draft
 from capray.configs.contradictions import report_unlisted_servers, report_unplaced_service
 from capray.configs.entries import Entry, Section, last_value
 from capray.configs.format import (
@@ -14,7 +14,6 @@ from capray.configs.format import (
     ConfigFormat,
     Image,
     ReadPaths,
-    bitnami_paths,
 )
 from capray.configs.parsing.line_files import parse_properties
 from capray.configs.topology import (
@@ -40,6 +39,7 @@ _MIN_IN_SYNC, _UNCLEAN = "min.insync.replicas", "unclean.leader.election.enable"
 _BROKER_KEYS = ("process.roles", "zookeeper.connect", "listeners", "advertised.listeners")
 _DERIVED_IMAGE = re.compile(r"kafka-(?!native|broker|server|kraft|\d)[\w.-]+(?::[^/]*)?$")
 _PRODUCER_SETTINGS = ("acks", "linger", "request_timeout", "retry_backoff", "metadata_max_age")
+_LATEST_IMAGE = re.compile(r"(?:apache|bitnami\w*|confluentinc)/[\w-]+(?::latest)?$")
 # The controllers take these from their own files (ControllerServer.scala).
 _CONTROLLER_SETTINGS = (
     *("broker_session_timeout", "unclean_leader_election_enable"),
@@ -215,6 +215,7 @@ def complete_kafka(draft: Draft) -> None:
         draft.decide("topics use the brokers' defaults")
     if has_factor:
         _assume_acks(draft)
+    _check_old_minimum_isr(draft)
     for section in draft.sections:
         acks = draft.value("acks", section=section)
         is_idempotent = parse_boolean(draft.value("enable.idempotence", section=section))
@@ -375,6 +376,35 @@ def _apply_version(draft: Draft) -> None:
         )
 
 
+def _check_old_minimum_isr(draft: Draft) -> None:
+    """Report a min.insync.replicas whose effect differs from the model's before Kafka 3.7.
+
+    That version capped the minimum at the replication factor (effectiveMinIsr), and stopped the
+    high watermark while the ISR is below the minimum (maybeIncrementLeaderHW in Partition.scala).
+    """
+    given = {**draft.settings, **draft.overrides}
+    try:
+        minimum = int(given.get("min_insync_replicas", 1))
+        factor = int(given["default_replication_factor"])
+    except (KeyError, ValueError):  # The scenario's validation reports a malformed --set.
+        return
+    is_old = draft.is_older_than(7 if _is_confluent(draft) else 3, 7)
+    has_version = draft.version or any(_LATEST_IMAGE.search(s.image) for s in draft.sections)
+    if str(given.get("acks")) in ("0", "1"):
+        if is_old and min(minimum, factor) > 1:
+            reason = (
+                "before Kafka 3.7, consumers get new records even while the ISR is smaller than "
+                "min.insync.replicas, whereas the simulated consumers wait"
+            )
+            draft.report(OLD_VERSION, reason=reason)
+    elif minimum > factor and (is_old or not has_version):
+        reason = (
+            "min.insync.replicas exceeds the replication factor, so Kafka before 3.7 rejects every "
+            "write with acks=all, whereas the simulated Kafka accepts them"
+        )
+        draft.report(OLD_VERSION, reason=reason)
+
+
 def kafka_ignores(entry: Entry, section: Section, setting: str) -> str:
     """Return why a producer's key is ignored in a broker's configuration, or "" for other keys."""
     if setting not in _PRODUCER_SETTINGS:
@@ -475,8 +505,17 @@ FORMAT = ConfigFormat(
     complete=complete_kafka,
     fold_key=str,
     read_paths=(  # Apache's and Confluent's images overwrite the file with which they start Kafka.
-        ReadPaths("apache/kafka", r"(?:/mnt/shared/config|/etc/kafka/docker)/server\.properties"),
-        ReadPaths("confluentinc/cp-", "/etc/confluent/docker/.+"),
-        bitnami_paths(r"kafka/config/(?:kraft/)?server\.properties"),
+        # See prepareServerConfigs in KafkaDockerWrapper, which uses the default file only if
+        # neither the mounted file nor a variable sets a property.
+        ReadPaths("apache/kafka", r"/mnt/shared/config/server\.properties"),
+        ReadPaths(
+            "apache/kafka",
+            r"/etc/kafka/docker/server\.properties",
+            r"/mnt/shared/config|\bKAFKA_(?!\w*(?:OPTS\b|LOG4J)|VERSION\b|JMX_HOSTNAME\b)",
+        ),
+        # The script `configure` renders this template.
+        ReadPaths("confluentinc/cp-", r"/etc/confluent/docker/kafka\.properties\.template"),
+        # See KAFKA_CONF_FILE and KAFKA_MOUNTED_CONF_DIR in kafka-env.sh.
+        ReadPaths("bitnami", r"(?:/opt)?/bitnami/kafka/config/server\.properties"),
     ),
 )

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from capray.configs.cluster import Draft
+from capray.configs.cluster import OLD_VERSION, Draft
 from capray.configs.contradictions import report_different_names, report_unlisted_servers
 from capray.configs.entries import DEFAULT_OF, Entry, Section, as_running, normalize
 from capray.configs.format import (
@@ -12,7 +12,6 @@ from capray.configs.format import (
     ConfigFormat,
     Image,
     ReadPaths,
-    bitnami_paths,
     official_image,
 )
 from capray.configs.reading.servers import list_servers
@@ -166,6 +165,9 @@ def _apply_version(draft: Draft) -> None:
     keys = {entry.key for entry in draft.entries}
     words = {normalize(word) for entry in draft.entries for word in (*entry.parents, entry.key)}
     words.add(draft.value("engine", "storageEngine").lower())
+    if draft.is_older_than(3, 2) and draft.nodes > 1:
+        reason = "MongoDB before 3.2 has the election protocol version 0, which is not modelled"
+        draft.report(OLD_VERSION, reason=reason)
     if draft.version:
         modelled = min(max(draft.version[0], 4), 8)
         draft.assume(f"The image's tag selects the model of MongoDB {modelled}.", version=modelled)
@@ -255,5 +257,9 @@ FORMAT = ConfigFormat(
     images=(Image("bitnami", "MONGODB_EXTRA_FLAGS", is_complete=False), Image("")),
     complete=complete_mongodb,
     fold_key=str.lower,
-    read_paths=(ReadPaths(official_image("mongo")), bitnami_paths(r"mongodb/conf/mongodb\.conf")),
+    read_paths=(
+        ReadPaths(official_image("mongo")),
+        # See MONGODB_CONF_DIR and MONGODB_MOUNTED_CONF_DIR in mongodb-env.sh.
+        ReadPaths("bitnami", r"(?:/opt)?/bitnami/mongodb/conf/mongodb\.conf"),
+    ),
 )

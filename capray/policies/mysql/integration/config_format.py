@@ -17,7 +17,6 @@ from capray.configs.format import (
     ConfigFormat,
     Image,
     ReadPaths,
-    bitnami_paths,
     official_image,
 )
 from capray.configs.topology import (
@@ -76,7 +75,8 @@ _READ_PATHS = (
         _ONE_FILE,
     ),
     ReadPaths(rf"{_OFFICIAL}[5$]", r"/etc/mysql/(?:mysql|mysql\.conf\.d/[^/]+)\.cnf", _ONE_FILE),
-    bitnami_paths(r"mysql/conf/(?:my|(?:bitnami/)?my_custom)\.cnf"),  # See libmysql.sh.
+    # See mysql_initialize in libmysql.sh.
+    ReadPaths("bitnami", r"/opt/bitnami/mysql/conf/(?:my|(?:bitnami/)?my_custom)\.cnf"),
 )
 
 
@@ -247,8 +247,10 @@ def _apply_version(draft: Draft, is_group: bool) -> None:
     if version >= (8, 4):
         return
     note = f"The defaults are those of MySQL {version[0]}.{version[1]}."
-    patch = (*version, 99)[:3]  # A tag without the third number is the latest of its series.
-    if patch < (5, 7, 7):  # See "Replication Defaults in MySQL-5.7.7" in the MySQL blog.
+    if draft.is_older_than(5, 7, 2) and draft.settings.get("replication") == "semisync":
+        # Version 5.7.2 added rpl_semi_sync_master_wait_point, whose default is AFTER_SYNC.
+        draft.assume(note, rpl_semi_sync_source_wait_point="AFTER_COMMIT")
+    if draft.is_older_than(5, 7, 7):  # See "Replication Defaults in MySQL-5.7.7" in the MySQL blog.
         draft.assume(note, sync_binlog=0)
     if is_group:
         action = "READ_ONLY"
@@ -257,7 +259,7 @@ def _apply_version(draft: Draft, is_group: bool) -> None:
             group_replication_consistency="EVENTUAL",
             group_replication_exit_state_action=action,
         )
-        if patch < (8, 0, 21):
+        if draft.is_older_than(8, 0, 21):
             draft.assume(
                 note,
                 group_replication_member_expel_timeout="0s",

@@ -18,7 +18,6 @@ from capray.configs.format import (
     ConfigFormat,
     Image,
     ReadPaths,
-    bitnami_paths,
     official_image,
 )
 from capray.configs.parsing.bitnami import chart_section
@@ -38,6 +37,7 @@ from capray.policies.postgres.integration.config_keys import NO_STANDBYS
 from capray.policies.postgres.integration.config_replication import check_replication
 from capray.policies.postgres.integration.config_syntax import (
     find_short_options,
+    find_subscriptions,
     parse_conf,
     parse_settings_table,
     spell_value,
@@ -369,7 +369,7 @@ FORMAT = ConfigFormat(
     },
     parse=parse_conf,
     parse_output=parse_settings_table,
-    find_in_code=find_short_options,
+    find_in_code=lambda text: [*find_short_options(text), *find_subscriptions(text)],
     charts=(
         Chart(
             "postgresql",
@@ -433,9 +433,13 @@ FORMAT = ConfigFormat(
             r"/var/lib/postgresql/(?:data|\d+/docker)/postgresql(?:\.auto)?\.conf"
             r"|/usr/(?:local/)?share/postgresql/(?:\d+/)?postgresql\.conf\.sample",
         ),
-        bitnami_paths(
-            r"(?:postgresql|repmgr)/conf/(?:postgresql|repmgr|conf\.d/[^/]+)\.conf"
-            r"|postgresql/data/postgresql\.auto\.conf"
+        ReadPaths(  # See postgresql_initialize in libpostgresql.sh.
+            "bitnami",
+            r"(?:/opt)?/bitnami/postgresql/conf/conf\.d/[^/]+\.conf"
+            r"|/bitnami/postgresql/data/postgresql\.auto\.conf",
         ),
+        ReadPaths("bitnami(?!.*repmgr)", r"(?:/opt)?/bitnami/postgresql/conf/postgresql\.conf"),
+        # librepmgr.sh overwrites the postgresql.conf below /bitnami/postgresql.
+        ReadPaths("bitnami.*repmgr", r"/bitnami/repmgr/conf/(?:postgresql|repmgr)\.conf"),
     ),
 )

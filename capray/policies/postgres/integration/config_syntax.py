@@ -53,6 +53,14 @@ def find_short_options(text: str) -> list[Section]:
     return [Section([Entry("fsync", "off")])] if is_off else []
 
 
+def find_subscriptions(text: str) -> list[Section]:
+    """Return a refused section if a script makes a server a subscriber, which is no standby."""
+    statement = r"(?i)\bcreate\s+subscription\s+\S+\s+connection\b"
+    extensions = r"\b(?:pglogical\.create_subscription|spock\.sub_create)\s*\("
+    is_subscriber = re.search(f"{statement}|{extensions}", text)
+    return [Section([], refused="PostgreSQL's logical replication")] if is_subscriber else []
+
+
 def _parse_number(digits: str) -> float:
     """Parse an octal, hexadecimal or decimal number. Raises ValueError if it is not valid."""
     if digits.startswith("0") and digits.isdecimal():

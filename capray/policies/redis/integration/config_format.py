@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-from capray.configs.cluster import Draft
+from capray.configs.cluster import OLD_VERSION, Draft
 from capray.configs.contradictions import (
     find_tools,
     report_failover_tools,
@@ -18,7 +18,6 @@ from capray.configs.format import (
     ConfigFormat,
     Image,
     ReadPaths,
-    bitnami_paths,
     official_image,
 )
 from capray.configs.reading.servers import Server, list_servers
@@ -145,6 +144,12 @@ def complete_redis(draft: Draft) -> None:
     if draft.nodes > 1:
         _check_passwords(draft)
         _decide_failover(draft, servers, sentinels)
+        if sentinels and draft.is_older_than(6, 2, 2):  # See the pull request redis/redis#8785.
+            reason = (
+                "before Redis 6.2.2, Sentinel promotes no replica that restarted without its "
+                "primary, whereas the simulated Sentinel does"
+            )
+            draft.report_for_several_faults(OLD_VERSION, reason)
 
 
 def _check_passwords(draft: Draft) -> None:
@@ -262,8 +267,24 @@ def _bitnami_images(product: str) -> tuple[Image, Image]:
     server = Image(
         f"bitnami.*{product}",
         f"{product.upper()}_(?:AOF_ENABLED|EXTRA_FLAGS|REPLICATION_MODE)",
-        own_file=rf".*/mounted-etc/{product}\.conf",
+        own_file=rf"/opt/bitnami/{product}/mounted-etc/{product}\.conf",
         included=r"\boverrides\.conf",  # See redis_append_include_conf in libredis.sh.
+    )
+    return sentinel, server
+
+
+def _bitnami_read_paths(product: str) -> tuple[ReadPaths, ReadPaths]:
+    """Return the files that Bitnami's Sentinel and server read, for `redis` or `valkey`.
+
+    See redis_initialize in libredissentinel.sh and in libredis.sh. The Sentinel's image deletes its
+    directory `etc`, and links to the directory in its volume instead.
+    """
+    sentinel = ReadPaths(
+        f"bitnami.*{product}-sentinel", rf"/bitnami/{product}-sentinel/conf/sentinel\.conf"
+    )
+    server = ReadPaths(
+        f"bitnami.*{product}(?!-sentinel)",
+        rf"/opt/bitnami/{product}/(?:etc/{product}|mounted-etc/(?:{product}|overrides))\.conf",
     )
     return sentinel, server
 
@@ -359,7 +380,8 @@ FORMAT = ConfigFormat(
     fold_key=str.lower,
     read_paths=(
         ReadPaths(f"{official_image('redis')}|valkey/valkey"),
-        ReadPaths("redis/redis-stack", r"/redis-stack\.conf"),
-        bitnami_paths(r"[\w-]+/(?:conf|etc|mounted-etc)/[^/]+"),
+        ReadPaths("redis/redis-stack", r"/redis-stack\.conf"),  # See entrypoint.sh.
+        *_bitnami_read_paths("redis"),
+        *_bitnami_read_paths("valkey"),
     ),
 )

@@ -22,7 +22,6 @@ from capray.configs.format import (
     ConfigFormat,
     Image,
     ReadPaths,
-    bitnami_paths,
     official_image,
 )
 from capray.configs.parsing.bitnami import GRACE, VARIABLES, chart_section, report_no_effect
@@ -245,8 +244,9 @@ FORMAT = ConfigFormat(
     complete=complete_zookeeper,
     fold_key=str,
     read_paths=(
-        ReadPaths(_OFFICIAL_IMAGE, r"/conf/zoo\.cfg|.*dynamic.*"),
-        ReadPaths("confluentinc/cp-", "/etc/confluent/docker/.+"),
-        bitnami_paths(r"zookeeper/conf/zoo\.cfg|.*dynamic.*"),
+        ReadPaths(_OFFICIAL_IMAGE, r"/conf/zoo\.cfg"),  # See docker-entrypoint.sh.
+        # The script `configure` renders this template.
+        ReadPaths("confluentinc/cp-", r"/etc/confluent/docker/zookeeper\.properties\.template"),
+        ReadPaths("bitnami", r"/opt/bitnami/zookeeper/conf/zoo\.cfg"),  # See zookeeper-env.sh.
     ),
 )
