@@ -330,14 +330,16 @@ def _story_section(manifest: Manifest) -> StorySection | None:
 
     presentation = presentation_from_dict(kept["story"], Path(kept["name"]))
     busy = any(
-        is_busy(animation) for side in presentation.sides for animation in animations_of(side.shown)
+        is_busy(animation)
+        for group in presentation.groups
+        for animation in animations_of(group.player_data)
     )
     steps = (
         ""
         if busy
         else f"<style>{read_web_asset('story.css')}</style>{render_story_tables(presentation)}"
     )
-    return StorySection(presentation.title, presentation.line, steps)
+    return StorySection(presentation.title, presentation.summary, steps)
 
 
 def store_custom_figures(directory: Path, **drawn: Any) -> None:

@@ -20,7 +20,7 @@ from capray.errors import Check, describe_failed_checks, invalid_value
 from capray.policies import POLICIES, load
 from capray.policies.common.transactions.settings import Isolation, SessionSettings
 from capray.scenario.remote_clients import MOST, ClientGroup
-from capray.scenario.workload import TRANSACTS
+from capray.scenario.workload import ROWS_PER_TRANSACTION
 
 if TYPE_CHECKING:
     from capray.scenario.scenario import Scenario
@@ -78,7 +78,7 @@ def with_transaction_libraries(scenario: Scenario) -> tuple[ClientGroup, ...]:
     override those of `[transactions]`.
     """
     functions = {request.f for request in scenario.requests}
-    if not scenario.transactions and functions.isdisjoint(TRANSACTS):
+    if not scenario.transactions and functions.isdisjoint(ROWS_PER_TRANSACTION):
         return scenario.clients
     shared = {"work": "on_call"} if "leave" in functions else {}
     shared |= scenario.transactions
@@ -122,7 +122,7 @@ def unused_transaction_settings(scenario: Scenario) -> Iterator[str]:
     hosts = [group for group in scenario.clients for _ in range(group.count)]
     reasons: dict[str, list[str]] = {}
     for host, how in running.items():
-        programs = TRANSACTS.keys() & {
+        programs = ROWS_PER_TRANSACTION.keys() & {
             str(request.f) for request in scenario.requests if request.node == host
         }
         has_load = bool(scenario.rates[host])
@@ -147,7 +147,7 @@ def _describe_transactional_policies() -> str:
 def transaction_problems(scenario: Scenario) -> Iterator[str]:
     """Yield an error message for each part of the scenario that cannot work with transactions."""
     running, load = application_settings_by_host(scenario), scenario.workload
-    named = [request for request in scenario.requests if request.f in TRANSACTS]
+    named = [request for request in scenario.requests if request.f in ROWS_PER_TRANSACTION]
     if not (running or named or scenario.transactions):
         return
     able = isinstance(scenario.policy_settings, SessionSettings)
@@ -178,7 +178,7 @@ def transaction_problems(scenario: Scenario) -> Iterator[str]:
         ("transactions", scenario.transactions, plain, "a workload with only reads and writes"),
     ]
     for request in scenario.requests:
-        if request.f in TRANSACTS:
+        if request.f in ROWS_PER_TRANSACTION:
             checks.append(
                 (
                     "request.node",

@@ -18,7 +18,7 @@ from capray.replica.messages import Settings
 from capray.scenario.fault_triggers import unknown_message_problems
 from capray.scenario.faults import Fault
 from capray.scenario.transaction_clients import transaction_problems
-from capray.scenario.workload import FOR_THE_NAMED, Workload
+from capray.scenario.workload import REMOTE_ONLY_OPERATIONS, Workload, describe_accepted_levels
 
 if TYPE_CHECKING:
     from capray.scenario.scenario import Scenario
@@ -116,8 +116,7 @@ def _load_problems(scenario: Scenario) -> Iterator[str]:
     levels = _accepted_levels(scenario, has_reads=bool(load.read_share or load.update_share))
     for level, _ in load.levels:
         if level not in levels:
-            without = "no value, because this policy has no per-request consistency levels"
-            yield _problem("workload.levels", level, ", ".join(levels) or without)
+            yield _problem("workload.levels", level, describe_accepted_levels(levels))
     if load.update_share and scenario.keeps_logs:
         accepts = f"only 0, because {name}'s clients can only append to a log and poll it"
         yield _problem("workload.update_share", load.update_share, accepts)
@@ -156,7 +155,7 @@ def _request_problems(scenario: Scenario) -> Iterator[str]:
     for request in scenario.requests:
         levels = _accepted_levels(scenario, has_reads=request.f == "read")
         yield from request.problems(scenario.hosts, operations, levels)
-        if request.node < scenario.nodes and request.f in FOR_THE_NAMED:
+        if request.node < scenario.nodes and request.f in REMOTE_ONLY_OPERATIONS:
             accepts = "read or write, because other operations need a remote client from `clients`"
             yield _problem("request.f", request.f, accepts)
         if request.at_us > scenario.load_us:

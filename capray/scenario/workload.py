@@ -25,20 +25,26 @@ import msgspec
 
 from capray.errors import describe_failed_checks, invalid_value, refused_because
 
-RATES = "0.001 to 100000 operations per second per node, or 0 for no load"
+# An error message ends with one of these descriptions of what its field accepts.
+RATES_ACCEPTED = "0.001 to 100000 operations per second per node, or 0 for no load"
+LEVEL_SHARES_ACCEPTED = (
+    "fractions that add up to at most 1 (other requests use the policy's default level)"
+)
+INCREMENTS_ACCEPTED = "only false if the workload also has deletes, updates or writes with a TTL"
+EXPONENTS_ACCEPTED = "a number above 0 and at most 100"
+_AMOUNTS_ACCEPTED = "an amount to pay, from 1 to 10^12"
+_VALUES_ACCEPTED = "a number or text for a write or remove, and no value for other operations"
+
 RATE_FIELDS = frozenset(("rate", "total_rate"))  # A workload states its rate in one of these.
-LEVELS = "fractions that add up to at most 1 (other requests use the policy's default level)"
-ALONE = "only false if the workload also has deletes, updates or writes with a TTL"
-ABOVE_0 = "a number above 0 and at most 100"
 LEADER = -1  # As a node number, this stands for the current leader.
 FOLLOWER = -2  # In the nodes of a fault, this stands for a node that follows the leader.
 LEADER_ZONE = -3  # In the nodes of a fault, this stands for all nodes in the leader's zone.
-OF_LOGS = {"write": "append", "read": "poll"}  # The operations used if keys are logs.
-# Only remote clients can send these operations.
-FOR_THE_NAMED = ("cas", "acquire", "release", "increment", "write-for")
+LOG_OPERATIONS = {"write": "append", "read": "poll"}  # The operations used if keys are logs.
+_OPERATIONS_WITHOUT_VALUE = ("read", "delete", "acquire", "release", "leave", "count", "check")
+REMOTE_ONLY_OPERATIONS = ("cas", "acquire", "release", "increment", "write-for")
 # The number of rows that each transaction (capray/clients/transactions/programs.py) names, where 0
 # means any number.
-TRANSACTS = {"pay": 2, "leave": 2, "count": 1, "check": 0}
+ROWS_PER_TRANSACTION = {"pay": 2, "leave": 2, "count": 1, "check": 0}
 
 
 class Workload(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
@@ -55,9 +61,8 @@ class Workload(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=
     # time. Both need remote clients.
     increments: bool = False
     ttl_us: int = 0
-    levels: tuple[
-        tuple[str, float], ...
-    ] = ()  # (consistency level, fraction of requests) for per-request levels.
+    # Each pair has a consistency level and the fraction of the requests that name this level.
+    levels: tuple[tuple[str, float], ...] = ()
     keys: int = 5
     key_distribution: Literal["uniform", "zipfian"] = "uniform"
     zipf_exponent: float = 0.99
@@ -91,23 +96,33 @@ class Workload(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=
 
     def problems(self) -> list[str]:
         """Return an error message for each invalid field of the workload."""
-        rate, updates = self.rate, self.update_share
-        levels = [share for _, share in self.levels]
-        part, rest = (
-            "a fraction from 0 to 1",
-            "a fraction from 0 to 1 of the requests that are not reads",
+        fraction = "a fraction from 0 to 1"
+        of_non_reads = f"{fraction} of the requests that are not reads"
+        level_shares = [share for _, share in self.levels]
+        are_shares_valid = min(level_shares, default=0) >= 0 and sum(level_shares) <= 1
+        mixes_increments = self.increments and (
+            self.delete_share or self.update_share or self.ttl_us
         )
-        alone = not (self.delete_share or self.update_share or self.ttl_us)
         checks = [
-            ("rate", rate, rate == 0 or 0.001 <= rate <= 100_000, RATES),
-            ("read_share", self.read_share, 0 <= self.read_share <= 1, part),
-            ("delete_share", self.delete_share, 0 <= self.delete_share <= 1, rest),
-            ("update_share", updates, 0 <= updates <= 1, f"{rest} or deletes"),
-            ("levels", self.levels, min(levels, default=0) >= 0 and sum(levels) <= 1, LEVELS),
-            ("increments", self.increments, alone or not self.increments, ALONE),
+            ("rate", self.rate, self.rate == 0 or 0.001 <= self.rate <= 100_000, RATES_ACCEPTED),
+            ("read_share", self.read_share, 0 <= self.read_share <= 1, fraction),
+            ("delete_share", self.delete_share, 0 <= self.delete_share <= 1, of_non_reads),
+            (
+                "update_share",
+                self.update_share,
+                0 <= self.update_share <= 1,
+                f"{of_non_reads} or deletes",
+            ),
+            ("levels", self.levels, are_shares_valid, LEVEL_SHARES_ACCEPTED),
+            ("increments", self.increments, not mixes_increments, INCREMENTS_ACCEPTED),
             ("ttl", self.ttl_us, self.ttl_us >= 0, "a duration of 0 or more"),
             ("keys", self.keys, 1 <= self.keys <= 100_000, "a whole number from 1 to 100000"),
-            ("zipf_exponent", self.zipf_exponent, 0 < self.zipf_exponent <= 100, ABOVE_0),
+            (
+                "zipf_exponent",
+                self.zipf_exponent,
+                0 < self.zipf_exponent <= 100,
+                EXPONENTS_ACCEPTED,
+            ),
             ("deadline", self.deadline_us, self.deadline_us > 0, "a duration above 0"),
         ]
         return describe_failed_checks(checks, "workload.")
@@ -169,35 +184,42 @@ class ScheduledRequest(msgspec.Struct, frozen=True, forbid_unknown_fields=True, 
         """Return an error message for each invalid field, given the supported operations and
         levels.
         """
-        at = (
-            ", ".join(levels)
-            or "no value, because this policy has no per-request consistency levels"
-        )
-        logs = "poll" in operations
-        known = operations if logs else ("read", "write", *operations)
-        asks = f"an operation that these clients support: {', '.join(known)}"
-        asks += " (in a story, write `send x 1 at A` or `poll x at A`)" if logs else ""
-        without = self.f in ("read", "delete", "acquire", "release", "leave", "count", "check")
-        whole = self.f == "poll" or (self.value is None) == without
-        rows, wanted = self.key.split(","), TRANSACTS.get(self.f)
-        named = all(rows) and len(set(rows)) == len(rows) == (wanted or len(rows))
-        amount = self.f != "pay" or (isinstance(self.value, int) and 0 < self.value <= 10**12)
-        somewhere = f"a node from 0 to {nodes - 1}, or {LEADER} for the current leader"
+        uses_logs = "poll" in operations
+        supported = operations if uses_logs else ("read", "write", *operations)
+        is_supported = self.f in supported or self.f in ROWS_PER_TRANSACTION
+        operations_accepted = f"an operation that these clients support: {', '.join(supported)}"
+        if uses_logs:
+            operations_accepted += " (in a story, write `send x 1 at A` or `poll x at A`)"
+        nodes_accepted = f"a node from 0 to {nodes - 1}, or {LEADER} for the current leader"
+        rows_accepted = f"{ROWS_PER_TRANSACTION.get(self.f) or 'one or more'} different rows"
+        has_amount = isinstance(self.value, int) and 0 < self.value <= 10**12
+        takes_no_value = self.f in _OPERATIONS_WITHOUT_VALUE
+        value_suits_operation = self.f == "poll" or (self.value is None) == takes_no_value
         checks = [
             ("at", self.at_us, self.at_us >= 0, "a duration of 0 or more"),
-            ("node", self.node, LEADER <= self.node < nodes, somewhere),
-            ("f", self.f, self.f in known or self.f in TRANSACTS, asks),
-            ("key", self.key, named or wanted is None, f"{wanted or 'one or more'} different rows"),
-            ("value", self.value, amount, "an amount to pay, from 1 to 10^12"),
-            ("level", self.level, self.level in ("", *levels), at),
-            (
-                "value",
-                self.value,
-                whole,
-                "a number or text for a write or remove, and no value for other operations",
-            ),
+            ("node", self.node, LEADER <= self.node < nodes, nodes_accepted),
+            ("f", self.f, is_supported, operations_accepted),
+            ("key", self.key, self._has_valid_rows(), rows_accepted),
+            ("value", self.value, self.f != "pay" or has_amount, _AMOUNTS_ACCEPTED),
+            ("level", self.level, self.level in ("", *levels), describe_accepted_levels(levels)),
+            ("value", self.value, value_suits_operation, _VALUES_ACCEPTED),
         ]
         return describe_failed_checks(checks, "request.")
+
+    def _has_valid_rows(self) -> bool:
+        """Return False if a transaction's key does not list the right number of distinct rows."""
+        if self.f not in ROWS_PER_TRANSACTION:
+            return True
+        rows = self.key.split(",")
+        expected = ROWS_PER_TRANSACTION[self.f] or len(rows)
+        return all(rows) and len(set(rows)) == len(rows) == expected
+
+
+def describe_accepted_levels(levels: Sequence[str]) -> str:
+    """List a policy's consistency levels for an error message, or say that it has none."""
+    return (
+        ", ".join(levels) or "no value, because this policy has no per-request consistency levels"
+    )
 
 
 @lru_cache(maxsize=16)
@@ -210,8 +232,10 @@ def zipf_thresholds(keys: int, exponent: str) -> tuple[int, ...]:
 
     with localcontext(Context(prec=30)):
         weights = [Decimal(i + 1) ** -Decimal(exponent) for i in range(keys)]
-        total, running, out = sum(weights), Decimal(0), []
+        total = sum(weights)
+        running = Decimal(0)
+        thresholds = []
         for weight in weights:
             running += weight
-            out.append(int(running / total * (1 << 32)))
-    return tuple(out)
+            thresholds.append(int(running / total * (1 << 32)))
+    return tuple(thresholds)

@@ -128,7 +128,17 @@ RENAMED_ARGUMENTS: dict[str, dict[str, dict[str, str]]] = {
         "incident_page": _TOLD_PRESENTATION,
         "player_page": _TOLD_PRESENTATION,
     },
-    "capray.play.site.story_presentation": {"build_player_data": _TOLD_PRESENTATION},
+    "capray.play.site.story_presentation": {
+        "StoryPresentation.__new__": {
+            "line": "summary",
+            "sides": "groups",
+            "still": "key_event_index",
+            "shows": "key_event_times",
+            "helps": "mitigations",
+        },
+        "VariantGroup.__new__": {"shown": "player_data"},
+        "build_player_data": _TOLD_PRESENTATION,
+    },
     "capray.record.importers.jepsen_events": {
         "are_independent_tuples": {"asked": "invoked_values"}
     },

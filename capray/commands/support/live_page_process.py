@@ -16,25 +16,23 @@ sweep's process by at most `ORPHANED_S`.
 
 from __future__ import annotations
 
-import html
 import json
 import math
 import os
-import re
 import signal
 import sys
 import threading
 import time
 from collections import Counter
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from enum import Enum, auto
 from pathlib import Path
 from select import select
 from typing import Any
 
 from capray.atomic_write import (
     clear_links,
-    replace_generated_file,
 )
 from capray.commands.support.live_page import PAGE, PARENT_VARIABLE, show_page
 from capray.engines.trial_jobs import reduce_gc_frequency
@@ -47,6 +45,7 @@ from capray.rendering.results_directory import (
     write_report,
 )
 from capray.report.pages.html import Status
+from capray.report.pages.live_status import mark_page_as_stopped, status_words
 from capray.report.pages.sweep_page import write_early_report
 from capray.report.pages.trial_section import trial_section
 from capray.report.summary_by_database import default_size_and_duration
@@ -55,7 +54,6 @@ from capray.sweep.grid import Point, points, sweep_from_manifest, trial_key
 from capray.sweep.results import Results, parse_json_line
 from capray.sweep.run import run_one_trial
 from capray.sweep.storage.compact_rows import compact_row
-from capray.sweep.storage.manifest import Manifest
 from capray.sweep.storage.trials_file import open_trials, stored_file
 
 assert sys.platform != "win32"  # Windows has no live report.
@@ -67,10 +65,9 @@ MOST_POINTS = 100  # With more points, no trials run here, because they would de
 FIRST_S = 1.5  # after this time, the first report shows the trials finished so far
 SHARE = 0.02
 MOST_ROWS = 20_000  # the live report of a larger sweep uses only its first trials
-OFTEN_S, SELDOM_S = 4.0, 60.0  # the shortest and longest time between updates
+OFTEN_S = 4.0  # the shortest time between two updates
+SELDOM_S = 60.0  # the longest time between two updates
 ORPHANED_S = 2.0
-RUNNING = "the sweep is running"
-RUNNING_STATUS = re.compile(f"(id=status><b>[^<]*</b>[^<]*: ){re.escape(RUNNING)}[^<]*")
 
 
 class LivePageRenderer:
@@ -102,7 +99,8 @@ class LivePageRenderer:
         Trials that fail or exceed `ALONE_S` are skipped. `meanwhile` is called once if this takes
         longer than `FIRST_S`.
         """
-        sweep, due = self.sweep, time.monotonic() + FIRST_S
+        sweep = self.sweep
+        due = time.monotonic() + FIRST_S
         opened = default_size_and_duration(self.manifest, ())
         by_label: dict[str, list[Point]] = {}
         for point in points(sweep):
@@ -120,12 +118,10 @@ class LivePageRenderer:
                 meanwhile()
             seed = sweep.first_seed + point.variant.seed_offset
             if trial_key(point, seed) not in self.rows:
-                signal.setitimer(signal.ITIMER_REAL, ALONE_S)
-                with suppress(Exception):
+                with suppress(Exception), _time_limit(ALONE_S):
                     row, record = run_one_trial(sweep, point, seed)
                     self.records[row["record"]] = record
                     self.keep(row)
-                signal.setitimer(signal.ITIMER_REAL, 0)
 
     def keep(self, row: dict[str, Any]) -> None:
         """Keep a row in memory for the next update of the report."""
@@ -178,59 +174,62 @@ def _place(point: Point) -> tuple[str, int, str]:
     return point.variant.label, point.nodes, point.duration
 
 
-def status_words(where: dict[str, Any], running: bool, manifest: Manifest) -> str:
-    """Return the status line of the live report as HTML."""
-    done, total, failed = (f"{where[name]:,}" for name in ("done", "total", "failed"))
-    counts = f"<b>{done} of {total} trials</b>" + (f", {failed} failed" if where["failed"] else "")
-    if running and where.get("missing"):
-        return f"{counts}: {RUNNING}, and this page updates as trials finish."
-    if running:
-        return f"{counts}: {RUNNING}. Every point has a trial, and more seeds will follow."
-    return f"{counts}: {describe_how_to_resume(manifest)}"
-
-
-def describe_how_to_resume(manifest: Manifest) -> str:
-    """Say in HTML that the sweep was stopped, and give the command that resumes the sweep."""
-    command = re.sub(r" --fresh(?= |$)", "", str(manifest.get("command", "")))
-    return f"the sweep was stopped. To resume it, run <code>{html.escape(command)}</code>"
-
-
 def render_until_done(directory: Path, show: bool) -> None:
     """Keep updating the report until the sweep finishes or its process exits."""
-    drawer, lines = LivePageRenderer(directory), SweepStatusReader()
-    drawer.look()
+    renderer = LivePageRenderer(directory)
+    sweep = SweepStatusReader()
+    renderer.look()
 
-    def first() -> None:
-        if lines.read() and lines.where["total"] and not lines.over:
-            drawer.draw(lines.where, running=True)
+    def draw_first_report() -> None:
+        if sweep.read() and sweep.where["total"] and not sweep.over:
+            renderer.draw(sweep.where, running=True)
 
-    drawer.run_ahead(first)
-    due, drawn = 0.0, -1
-    while lines.read() and not lines.complete:
-        if lines.over:
+    renderer.run_ahead(draw_first_report)
+    next_update_at = 0.0
+    trials_drawn = -1
+    while sweep.read() and not sweep.complete:
+        if sweep.phase is SweepPhase.RENDERS_ITSELF:
             return
-        if lines.where["done"] == drawn or not lines.where["total"]:
+        if sweep.where["done"] == trials_drawn or not sweep.where["total"]:
             continue
-        milestones = drawer.milestones()
-        drawer.look()
-        if drawer.rows and (time.monotonic() >= due or drawer.milestones() != milestones):
-            drawn = lines.where["done"]
-            drawer.draw(lines.where, running=True)
-            if not drawer.missing:  # all points are shown, so give the sweep priority
+        milestones = renderer.milestones()
+        renderer.look()
+        is_due = time.monotonic() >= next_update_at or renderer.milestones() != milestones
+        if renderer.rows and is_due:
+            trials_drawn = sweep.where["done"]
+            renderer.draw(sweep.where, running=True)
+            if not renderer.missing:  # All points are shown, so the sweep gets priority.
                 os.nice(max(0, 5 - os.nice(0)))
-                drawer.draw_ahead()
-            due = time.monotonic() + drawer.pause()
+                renderer.draw_ahead()
+            next_update_at = time.monotonic() + renderer.pause()
             if show:
-                show_page(drawer.page)
+                show_page(renderer.page)
                 show = False
-    if lines.complete:
-        with suppress(EOFError):  # the sweep was killed or could not write its tables
-            write_report(directory, drawer.records, lines.wait)
+    if sweep.complete:
+        with suppress(EOFError):  # The sweep was killed, or could not write its tables.
+            write_report(directory, renderer.records, sweep.wait)
             if show:
-                show_page(drawer.page)
+                show_page(renderer.page)
             return
-    drawer.look()
-    drawer.draw(lines.where, running=False)
+    renderer.look()
+    renderer.draw(sweep.where, running=False)
+
+
+class SweepPhase(Enum):
+    """What the sweep is doing, according to its messages. Its input can end in any phase."""
+
+    RUNS_TRIALS = auto()
+    WRITES_TABLES = auto()  # The final report can be rendered, but must not be written yet.
+    AWAITS_REPORT = auto()
+    RENDERS_ITSELF = auto()  # The sweep wants nothing more from this process.
+
+
+# The phase that follows a phase and the key of a message.
+NEXT_PHASE = {
+    (SweepPhase.RUNS_TRIALS, "complete"): SweepPhase.WRITES_TABLES,
+    (SweepPhase.RUNS_TRIALS, "over"): SweepPhase.RENDERS_ITSELF,
+    (SweepPhase.WRITES_TABLES, "over"): SweepPhase.AWAITS_REPORT,
+}
 
 
 class SweepStatusReader:
@@ -238,9 +237,18 @@ class SweepStatusReader:
 
     def __init__(self) -> None:
         self.where = {"done": 0, "total": 0, "failed": 0}
-        self.complete = False  # all trials have finished, and the final report is wanted
-        self.over = False
-        self.rest = b""
+        self.phase = SweepPhase.RUNS_TRIALS
+        self.rest = b""  # the beginning of a line that has not arrived in full
+
+    @property
+    def complete(self) -> bool:
+        """Whether all trials have finished, and the sweep wants the final report."""
+        return self.phase in (SweepPhase.WRITES_TABLES, SweepPhase.AWAITS_REPORT)
+
+    @property
+    def over(self) -> bool:
+        """Whether the sweep has sent its last message."""
+        return self.phase in (SweepPhase.AWAITS_REPORT, SweepPhase.RENDERS_ITSELF)
 
     def read(self) -> bool:
         """Process the messages that arrive within 0.25 s, and return False once the input has
@@ -252,8 +260,8 @@ class SweepStatusReader:
         *lines, self.rest = (self.rest + data).split(b"\n")
         for line in lines:
             message = json.loads(line)
-            self.complete |= "complete" in message
-            self.over |= "over" in message
+            for key in message:
+                self.phase = NEXT_PHASE.get((self.phase, key), self.phase)
             self.where = {name: message.get(name, value) for name, value in self.where.items()}
         return bool(data)
 
@@ -262,15 +270,6 @@ class SweepStatusReader:
         while not self.over:
             if not self.read():
                 raise EOFError
-
-
-def mark_page_as_stopped(page: Path, manifest: Manifest) -> None:
-    """Make a live report say that its sweep was stopped, without rendering the report again."""
-    stopped = describe_how_to_resume(manifest)
-    text = re.sub(r"data-renew=\d+ data-written=\d+", "", page.read_text("utf-8"), count=1)
-    replace_generated_file(
-        page, RUNNING_STATUS.sub(lambda found: found[1] + stopped, text, count=1)
-    )
 
 
 def _exit_soon_after_parent(directory: Path, parent: int) -> None:
@@ -284,13 +283,23 @@ def _exit_soon_after_parent(directory: Path, parent: int) -> None:
         os._exit(1)
 
 
-def _too_long(*_: object) -> None:
+@contextmanager
+def _time_limit(seconds: float) -> Iterator[None]:
+    """Send this process SIGALRM, which raises TimeoutError, if the block takes too long."""
+    signal.setitimer(signal.ITIMER_REAL, seconds)
+    try:
+        yield
+    finally:
+        signal.setitimer(signal.ITIMER_REAL, 0)
+
+
+def _raise_timeout(*_: object) -> None:
     raise TimeoutError
 
 
 if __name__ == "__main__":
-    signal.signal(signal.SIGINT, signal.SIG_IGN)
-    signal.signal(signal.SIGALRM, _too_long)
+    signal.signal(signal.SIGINT, signal.SIG_IGN)  # After Ctrl-C, the partial results are drawn.
+    signal.signal(signal.SIGALRM, _raise_timeout)
     reduce_gc_frequency()
     watched = Path(sys.argv[1]), int(os.environ.get(PARENT_VARIABLE) or os.getppid())
     threading.Thread(target=_exit_soon_after_parent, args=watched, daemon=True).start()

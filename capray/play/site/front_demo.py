@@ -62,7 +62,7 @@ def render_front_demo(presentation: StoryPresentation, touch: bool = False) -> s
     """Return the HTML section of the three-click demo. `touch` says whether the site includes the
     interactive page play.html.
     """
-    shown, value_colours = presentation.sides[0].shown, ValueColours()
+    shown, value_colours = presentation.groups[0].player_data, ValueColours()
     free, cut, buys, _, asks = (scene.at for scene in shown.scenes)
     steps = (
         Step(

@@ -159,7 +159,7 @@ def incident_card(presentation: StoryPresentation) -> str:
     """Return the HTML of an incident's card on the front page, which is a short animation of the
     incident's first database.
     """
-    shown = presentation.sides[0].shown
+    shown = presentation.groups[0].player_data
     animation, value_colours, events = (
         animations_of(shown)[0],
         ValueColours(),
@@ -195,5 +195,5 @@ def incident_card(presentation: StoryPresentation) -> str:
         database=escape(database),
         frames="".join(frames),
         title=escape(presentation.title),
-        line=escape(presentation.line),
+        line=escape(presentation.summary),
     )

@@ -76,25 +76,25 @@ def incident_page(
     """
     after, side, value_colours = (
         _next_incident(presentation.name),
-        presentation.sides[0],
+        presentation.groups[0],
         ValueColours(),
     )
-    events = list_story_events(side.shown)
+    events = list_story_events(side.player_data)
     frames = "".join(
         _frame(side, event, value_colours) for event in events
     ) + _render_verdict_frame(side)
-    about = {"title": escape(presentation.title), "line": escape(presentation.line)}
+    about = {"title": escape(presentation.title), "line": escape(presentation.summary)}
     body = INCIDENT.format(
         **about,
         story=escape(f"{presentation.story}."),
         poster="".join(
             _still(side, event, value_colours)
-            for event in pick_key_events(events, shows=presentation.shows)
+            for event in pick_key_events(events, shows=presentation.key_event_times)
         ),
         frames=frames,
         key=f'<p class="faint below">{COUNTS}</p>' if shows_counts(side) else "",
         player=player_file(presentation.name),
-        helps=_render_mitigations(presentation.helps) if presentation.helps else "",
+        helps=_render_mitigations(presentation.mitigations) if presentation.mitigations else "",
         tables=render_story_tables(presentation),
         touch=TOUCH.format(name=presentation.name) if touch else "",
         source=_render_source(presentation.source),
@@ -106,7 +106,7 @@ def incident_page(
     if url:
         head += PREVIEW.format(**about, url=escape(url.rstrip("/")), picture=picture)
     return static_page(
-        presentation.line,
+        presentation.summary,
         body,
         read_web_asset("site.css") + read_web_asset("incident.css"),
         read_web_asset("incident.js"),
@@ -137,7 +137,7 @@ def _render_caption(event: StoryEvent) -> str:
 def _machines(
     side: VariantGroup, column: int, event: StoryEvent, value_colours: ValueColours
 ) -> str:
-    animation, cell = animations_of(side.shown)[column], event.cells[column]
+    animation, cell = animations_of(side.player_data)[column], event.cells[column]
     return machines_svg(animation, event.key, cell.at, value_colours, cell.answered)
 
 
@@ -171,7 +171,7 @@ def _frame(side: VariantGroup, event: StoryEvent, value_colours: ValueColours) -
 
 def _render_verdict_frame(side: VariantGroup) -> str:
     """Render the last frame of the animation, which shows the verdict for each database."""
-    animations = animations_of(side.shown)
+    animations = animations_of(side.player_data)
     panels = (
         _panel(name, cell, "") for name, cell in zip(side.columns, map(verdict_cell, animations))
     )

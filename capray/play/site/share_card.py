@@ -68,17 +68,17 @@ def pick_key_events(
 def render_share_card(presentation: StoryPresentation) -> str:
     """Return the SVG of a story's share card, which has a heading and up to three key events."""
     drawing = Card()
-    [side, *_] = presentation.sides
+    [side, *_] = presentation.groups
     animation, value_colours, events = (
-        animations_of(side.shown)[0],
+        animations_of(side.player_data)[0],
         ValueColours(),
-        list_story_events(side.shown),
+        list_story_events(side.player_data),
     )
     for event in events:  # Assign colours to values in the same order as the story's page.
         draw_machines(animation, event.key, event.cells[0].at, value_colours)
-    chosen = pick_key_events(events, presentation.still, presentation.shows)
+    chosen = pick_key_events(events, presentation.key_event_index, presentation.key_event_times)
     wrong = any(event.cells[0].kind == WRONG for event in chosen)
-    top = drawing.heading(presentation.title, presentation.line, "said" if wrong else "ink")
+    top = drawing.heading(presentation.title, presentation.summary, "said" if wrong else "ink")
     wide = (WIDTH - 2 * EDGE - GAP * (len(chosen) - 1)) / len(chosen)
     for i, event in enumerate(chosen):
         cell = event.cells[0]
@@ -93,7 +93,7 @@ def render_share_card(presentation: StoryPresentation) -> str:
         drawing.text(WIDTH - EDGE, 598, f"capray play {presentation.name}", 22, "ink", 700, "end")
     else:
         drawing.text(WIDTH - EDGE, 598, "capray", 22, "ink", 700, "end")
-    return drawing.svg(presentation.line)
+    return drawing.svg(presentation.summary)
 
 
 class Card:

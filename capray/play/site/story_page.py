@@ -47,17 +47,17 @@ def story_page(presentation: StoryPresentation) -> str:
     """Return a standalone HTML page that shows a story step by step."""
     body = STORY_BODY.format(
         title=escape(presentation.title),
-        line=escape(presentation.line),
+        line=escape(presentation.summary),
         tables=render_story_tables(presentation),
         name=escape(presentation.name),
     )
-    return static_page(presentation.line, body)
+    return static_page(presentation.summary, body)
 
 
 def render_story_tables(presentation: StoryPresentation) -> str:
     """Return the HTML table of a story, followed by a table for each variant with its own steps."""
     drawn = []
-    for i, side in enumerate(presentation.sides):
+    for i, side in enumerate(presentation.groups):
         heading = f"<h2>{escape(side.columns[0])}</h2>" if i else ""
         drawn.append(f"{heading}{_key(side)}{render_story_table(side)}")
     return "".join(drawn)
@@ -65,13 +65,15 @@ def render_story_tables(presentation: StoryPresentation) -> str:
 
 def shows_counts(side: VariantGroup) -> bool:
     """Return whether the pictures show how many requests a machine answered, and not its value."""
-    return any(is_busy(animation) and not animation.bank for animation in animations_of(side.shown))
+    return any(
+        is_busy(animation) and not animation.bank for animation in animations_of(side.player_data)
+    )
 
 
 def _key(side: VariantGroup) -> str:
     if shows_counts(side):
         return f'<p class="faint">A circle is a machine (a node). {_SYMBOLS} {COUNTS}</p>'
-    animation = animations_of(side.shown)[0]
+    animation = animations_of(side.player_data)[0]
     locks_alone = has_locks(animation) and not any(fault.groups for fault in animation.faults)
     if animation.bank:
         legend = BANK
@@ -84,9 +86,9 @@ def _key(side: VariantGroup) -> str:
 
 def render_story_table(side: VariantGroup) -> str:
     """Return an HTML grid with a row for each event of a story and a column for each database."""
-    animations, value_colours = animations_of(side.shown), ValueColours()
+    animations, value_colours = animations_of(side.player_data), ValueColours()
     parts = ["<div></div>", *(f'<div class="head">{escape(name)}</div>' for name in side.columns)]
-    for event in list_story_events(side.shown):
+    for event in list_story_events(side.player_data):
         parts.append(render_event_row(event))
         drawn = [
             machines_svg(animation, event.key, cell.at, value_colours, cell.answered)

@@ -24,7 +24,7 @@ class VariantGroup(NamedTuple):
     """The animations of databases that ran the same steps, with a column heading for each."""
 
     columns: tuple[str, ...]
-    shown: PlayerData
+    player_data: PlayerData
 
 
 class StoryPresentation(NamedTuple):
@@ -33,23 +33,24 @@ class StoryPresentation(NamedTuple):
     Attributes:
         name: The argument with which `capray play` finds the story.
         title: The incident's title, or "" for a story that is not an incident.
-        line: A sentence that summarizes what happened.
-        sides: The groups of databases that ran the same steps.
-        shows: The times of the events on the share card, if incidents.toml specifies them.
+        summary: A sentence that summarizes what happened.
+        groups: The groups of databases that ran the same steps.
+        key_event_index: The index of an event that replaces the worst one on the share card.
+        key_event_times: The times of the events on the share card, if incidents.toml specifies them.
         story: The `story` field of the file.
-        helps: The incident's table of mitigations, if it has one.
+        mitigations: The incident's table of mitigations, if it has one.
     """
 
     name: str
     title: str
-    line: str
+    summary: str
     source: str
     policy: str
-    sides: tuple[VariantGroup, ...]
-    still: int | None = None  # The index of an event that replaces the worst on the share card.
-    shows: tuple[str, ...] = ()
+    groups: tuple[VariantGroup, ...]
+    key_event_index: int | None = None
+    key_event_times: tuple[str, ...] = ()
     story: str = ""
-    helps: MitigationTable | None = None
+    mitigations: MitigationTable | None = None
 
 
 def load_presentation(file: Path, variant: str = "") -> StoryPresentation:
@@ -65,39 +66,44 @@ def presentation_from_dict(raw: dict[str, Any], file: Path, variant: str = "") -
     """
     incident = incidents().get(file.stem)
     variants = variants_of(raw)
-    names = dict(zip(("", *variants), incident.columns)) if incident else {}
-    if len(names) != 1 + len(variants) or (incident and len(incident.columns) != len(names)):
-        names = {}  # The incident's column names do not match this story's variants.
-    beside = [name for name, fields in variants.items() if "steps" not in fields]
-    alone = [name for name, fields in variants.items() if "steps" in fields]
-    if variant:
-        beside, alone = [], []
-    shown = [
-        _record_to_end(build_session_from_dict(raw, variant=name)) for name in (variant, *alone)
-    ]
-    titles = [store["title"] for store in shown[0].stores]
-    first = tuple(names.get(name, title) for name, title in zip((variant, *beside), titles))
-    columns = [first, *((names.get(name, name),) for name in alone)]
+    all_variants = ("", *variants)  # The empty name stands for the story itself.
+    headings: dict[str, str] = {}
+    if incident and len(incident.columns) == len(all_variants):
+        headings = dict(zip(all_variants, incident.columns))
+    others = {} if variant else variants
+    with_same_steps = [variant, *(name for name in others if "steps" not in others[name])]
+    with_own_steps = [name for name in others if "steps" in others[name]]
+
+    first = _record_to_end(build_session_from_dict(raw, variant=variant))
+    columns = (
+        headings.get(name, store["title"]) for name, store in zip(with_same_steps, first.stores)
+    )
+    groups = [VariantGroup(tuple(columns), first)]
+    for name in with_own_steps:
+        player_data = _record_to_end(build_session_from_dict(raw, variant=name))
+        groups.append(VariantGroup((headings.get(name, name),), player_data))
     return StoryPresentation(
         name=file.stem if incident else str(file),
         title=incident.title if incident else "",
-        line=incident.line if incident else str(raw.get("story") or file.stem),
+        summary=incident.line if incident else str(raw.get("story") or file.stem),
         source=str(raw.get("source", "")),
         policy=str(raw.get("policy", "")),
-        sides=tuple(VariantGroup(own, player_data) for own, player_data in zip(columns, shown)),
-        shows=incident.shows if incident else (),
+        groups=tuple(groups),
+        key_event_times=incident.shows if incident else (),
         story=str(raw.get("story", "")),
-        helps=build_mitigation_table(file, raw) if incident else None,
+        mitigations=build_mitigation_table(file, raw) if incident else None,
     )
 
 
 def build_player_data(presentation: StoryPresentation) -> PlayerData:
     """Return the player's data for a story's first group of databases, titled as in its table."""
-    side = presentation.sides[0]
-    stores = [{**store, "title": name} for store, name in zip(side.shown.stores, side.columns)]
-    opening = side.shown.opening or f"{presentation.story}."
+    group = presentation.groups[0]
+    stores = [
+        {**store, "title": name} for store, name in zip(group.player_data.stores, group.columns)
+    ]
+    opening = group.player_data.opening or f"{presentation.story}."
     return msgspec.structs.replace(
-        side.shown, title=presentation.line, stores=stores, opening=opening
+        group.player_data, title=presentation.summary, stores=stores, opening=opening
     )
 
 
@@ -117,15 +123,15 @@ def _record_to_end(session: PlayerSession) -> PlayerData:
     story's end instead, so that its counts match those of a normal run.
     """
     ends = [_story_end_us(store.story) for store in session.stores]
-    shown = session.show(until=max(ends))
-    stores = list(shown.stores)
+    recorded = session.show(until=max(ends))
+    stores = list(recorded.stores)
     for i, (store, end) in enumerate(zip(session.stores, ends)):
-        if store.story.asks_load() and end < shown.until:
-            recorder = AnimationRecorder(with_steps(store.story, shown.scenes))
+        if store.story.asks_load() and end < recorded.until:
+            recorder = AnimationRecorder(with_steps(store.story, recorded.scenes))
             recorder.advance(end)
             stores[i] = {**stores[i], "film": recorder.animation()}
     until = max(store["film"].until for store in stores)
-    return msgspec.structs.replace(shown, stores=stores, until=until)
+    return msgspec.structs.replace(recorded, stores=stores, until=until)
 
 
 def _story_end_us(story: Story) -> int:

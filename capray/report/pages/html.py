@@ -68,6 +68,9 @@ def plotly_js() -> str:
     return f"{head}this, (() => {{{body}}})));{tail}" if begins and ends else text
 
 
+_STATUS_TAG = "<p class=status id=status>"
+
+
 class Status(NamedTuple):
     """The progress message of an unfinished sweep as HTML, and the page's reload interval.
 
@@ -76,6 +79,25 @@ class Status(NamedTuple):
 
     message: str
     renew_s: float = 0.0
+
+
+def _reload_attributes(status: Status | None) -> str:
+    if status is None or status.renew_s <= 0:
+        return ""
+    return f"data-renew={status.renew_s:.0f} data-written={time.time():.0f}"
+
+
+def read_status_message(page: str) -> str:
+    """Return the message of the status in the HTML of a page, or "" if the page has no status."""
+    return page.partition(_STATUS_TAG)[2].partition("</p>")[0]
+
+
+def replace_status(page: str, status: Status) -> str:
+    """Return the HTML of a page with `status` in place of the status that the page has."""
+    start = FRAME.index("$attributes")
+    rest = page[page.index(">", start) :]
+    rest = rest.replace(_STATUS_TAG + read_status_message(rest), _STATUS_TAG + status.message, 1)
+    return page[:start] + _reload_attributes(status) + rest
 
 
 def write_page(path: Path, *page: Any, **more: Any) -> None:
@@ -101,19 +123,16 @@ def page_text(
     """
     text = "\n".join(sections)
     lines = "\n".join(f"{name}\t{value}" for name, value in EMBEDDED.findall(text))
-    renewed = status is not None and status.renew_s > 0
     has_library = PLOTLY_USE.search(text) is not None
     return Template(FRAME).substitute(
-        attributes=f"data-renew={status.renew_s:.0f} data-written={time.time():.0f}"
-        if status is not None and renewed
-        else "",
+        attributes=_reload_attributes(status),
         policy=POLICY,
         title=html.escape(title),
         css=f"{theme.css()}\n{CSS}",
         heading=html.escape(heading or title),
         said=overline,
         subtitle=f"<p class=kicker id=subtitle>{html.escape(subtitle)}</p>" if subtitle else "",
-        status="" if status is None else f"<p class=status id=status>{status.message}</p>",
+        status="" if status is None else f"{_STATUS_TAG}{status.message}</p>",
         links="".join(f"<a href='#{anchor}'>{html.escape(name)}</a>" for anchor, name in nav),
         sections=EMBEDDED.sub("", text),
         data=embed_compressed("packed-data", lines),

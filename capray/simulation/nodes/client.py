@@ -21,7 +21,7 @@ from capray.record.record import Operation
 from capray.replica.monotonic_clock import NEVER_US
 from capray.replica.random_streams import ALONE, IN_BLOCKS, Stream
 from capray.scenario.latency.distributions import Exponential, inverse_cdf_table
-from capray.scenario.workload import OF_LOGS, Workload, zipf_thresholds
+from capray.scenario.workload import LOG_OPERATIONS, Workload, zipf_thresholds
 from capray.simulation.batched_random import sample_request_batches
 
 OUTCOMES = ("ok", "fail", "info")
@@ -140,8 +140,8 @@ class Client:
         The operation is assigned to an idle logical client process, or to a new one if all are
         busy.
         """
-        if self.uses_logs and f in OF_LOGS:
-            f = OF_LOGS[f]
+        if self.uses_logs and f in LOG_OPERATIONS:
+            f = LOG_OPERATIONS[f]
             value = 0 if final else value
         if self.idle_processes:
             process = self.idle_processes.pop()

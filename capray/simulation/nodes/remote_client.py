@@ -18,7 +18,7 @@ from capray.clients.transactions.workload import generate_on_call_rounds, genera
 from capray.record.record import Operation
 from capray.replica.monotonic_clock import NEVER_US
 from capray.scenario.latency.distributions import Exponential, inverse_cdf_table
-from capray.scenario.workload import TRANSACTS
+from capray.scenario.workload import ROWS_PER_TRANSACTION
 from capray.simulation.nodes.client import Client
 
 
@@ -60,7 +60,7 @@ class RemoteClient(Client):
     def begin(self, now: int, f: str, key: str, value: Any, final: bool = False) -> int:
         """Start an operation and return its request id. A transaction gets no deadline."""
         request = super().begin(now, f, key, value, final)
-        if f in TRANSACTS:
+        if f in ROWS_PER_TRANSACTION:
             self.open[request].deadline = NEVER_US
         return request
 
@@ -72,7 +72,7 @@ class RemoteClient(Client):
             return False
         operation = self.history[-1]
         library = self.library
-        if operation.f in TRANSACTS and isinstance(library, Application):
+        if operation.f in ROWS_PER_TRANSACTION and isinstance(library, Application):
             attempt = library.tries.pop(request)
             library.forget(request)
             if attempt.again is not None:
@@ -101,7 +101,7 @@ class RemoteClient(Client):
         operations = super().snapshot_pending_operations(now)
         library = self.library
         for request, operation in zip(self.open, operations):
-            if operation.f in TRANSACTS and isinstance(library, Application):
+            if operation.f in ROWS_PER_TRANSACTION and isinstance(library, Application):
                 # If the client is paused, its library has not seen the request yet.
                 attempt = library.tries.get(request) or TransactionAttempt(
                     request,

@@ -84,7 +84,7 @@ def in_terminal(raw: dict[str, Any]) -> NarratedStory:
 
 
 def filmed(raw: dict[str, Any]) -> Animation:
-    return animations_of(presentation_from_dict(raw, Path("mine.toml")).sides[0].shown)[0]
+    return animations_of(presentation_from_dict(raw, Path("mine.toml")).groups[0].player_data)[0]
 
 
 @pytest.mark.repeats
@@ -129,9 +129,9 @@ def test_narrow_table_prints_the_node_values_on_a_separate_line(
 def test_write_rejected_for_too_few_replicas_shows_the_reason() -> None:
     settings = {"min_replicas_to_write": 1, "min_replicas_max_lag": "1s"}
     raw = {**REDIS, "settings": settings, "steps": "3s cut A|B,C\n6s write n = 4 at A"}
-    [cell] = list_story_events(presentation_from_dict(raw, Path("mine.toml")).sides[0].shown)[
-        -1
-    ].cells
+    [cell] = list_story_events(
+        presentation_from_dict(raw, Path("mine.toml")).groups[0].player_data
+    )[-1].cells
     assert cell[:2] == ("refused", "is heard by too few copies")
 
 

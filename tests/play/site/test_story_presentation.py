@@ -34,7 +34,7 @@ def told(story: StoryPresentation) -> list[tuple[str, ...]]:
     """What happened, and what each database's people were told."""
     return [
         (f"{one.broke} {one.says}".strip(), *(cell.told for cell in one.cells))
-        for one in list_story_events(story.sides[0].shown)
+        for one in list_story_events(story.groups[0].player_data)
     ]
 
 
@@ -72,7 +72,7 @@ def test_story_page_ends_with_a_verdict_for_each_database(lost: StoryPresentatio
 def test_share_card_shows_three_key_events_at_1200_by_630_pixels(
     lost: StoryPresentation,
 ) -> None:
-    chosen = [one.says for one in pick_key_events(list_story_events(lost.sides[0].shown))]
+    chosen = [one.says for one in pick_key_events(list_story_events(lost.groups[0].player_data))]
     assert chosen[0] == "Somebody writes x = 2 at East." and len(chosen) == 3
     svg = ElementTree.fromstring(render_share_card(lost))
     assert svg.attrib["viewBox"] == "0 0 1200 630"
@@ -86,10 +86,10 @@ def test_share_card_shows_three_key_events_at_1200_by_630_pixels(
 
 def test_single_broken_link_is_the_first_key_event_and_is_drawn_as_a_link() -> None:
     story = load_presentation(file_of("etcd-one-link"))
-    first = pick_key_events(list_story_events(story.sides[0].shown))[0]
+    first = pick_key_events(list_story_events(story.groups[0].player_data))[0]
     assert first.says == "A and C do not reach each other."
     drawn = machines_svg(
-        animations_of(story.sides[0].shown)[0], "x", first.cells[0].at, ValueColours()
+        animations_of(story.groups[0].player_data)[0], "x", first.cells[0].at, ValueColours()
     )
     assert re.findall(r'<path d="([^"]+)"', drawn) == ["M29 7V1.5H129V7"]  # from A over B to C
 
@@ -123,7 +123,7 @@ def test_story_with_a_workload_shows_successful_requests_per_node(tmp_path: Path
         'policy = "abd"\nnodes = 3\nworkload = { rate = 8 }\nsteps = "1s cut B|A,C for 3s"'
     )
     story = load_presentation(tmp_path / "busy.toml")
-    a, b, c = list_story_events(story.sides[0].shown)[0].cells[0].answered
+    a, b, c = list_story_events(story.groups[0].player_data)[0].cells[0].answered
     assert b == 0 and min(a, c) > 10
     for drawn in (story_page(story), render_share_card(story)):
         assert f">{a}</text>" in drawn and ">0</text>" in drawn
