@@ -17,6 +17,7 @@ from capray.sweep.storage.manifest import Manifest
 
 def describe_answer_caveats(rows: Sequence[Row], manifest: Manifest) -> str:
     """Describe the clusters that failed before any fault, and the anomalies of all trials."""
+    rows = [row if "label" in row else row | {"label": str(row.get("policy"))} for row in rows]
     names = {row["label"]: row["label"] for row in rows} | _unambiguous_names(manifest)
     anomalies = find_hidden_trials(rows, names, lambda row, anomaly: False).findings
     return " ".join(filter(None, [str(describe_failed_sweep(rows, names)), *anomalies]))
