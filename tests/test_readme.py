@@ -76,7 +76,7 @@ def test_the_readme_has_no_typed_number_but_the_supported_pythons() -> None:
 
 def test_the_single_trial_has_the_partition_and_the_workload_of_the_first_figure() -> None:
     [block] = [
-        block.text for block in code_blocks(README) if block.text.startswith("capray run redis")
+        block.text for block in code_blocks(MANUAL) if block.text.startswith("capray run redis")
     ]
     words = block.replace("\\\n", "").splitlines()[0].split()
     command = [sys.executable, "-m", *words, "--engine", "local"]
@@ -98,7 +98,7 @@ def test_the_sweep_of_the_readme_plots_its_trials_and_notices_a_change(tmp_path:
         return subprocess.run([*command, *options], cwd=tmp_path, check=False).returncode
 
     assert exit_code(script.text) == 0
-    results = Results(tmp_path / "results/my-sweep")
+    results = Results(tmp_path / "results/my-sweep-ci")
     minority = dict(results.frame().filter(duration="20s")[["label", SHOWN[1]]].rows())
     assert minority["zookeeper"] < 0.5 < min(minority["mysql"], minority["cassandra"])
     assert all(name in (results.path / "plot.html").read_text() for name in minority)
@@ -106,7 +106,7 @@ def test_the_sweep_of_the_readme_plots_its_trials_and_notices_a_change(tmp_path:
     assert exit_code(script.text.replace('"keys": 100', '"keys": 5'), "--check") == 1
 
 
-def test_the_sweep_of_the_readme_prints_no_warning(tmp_path: Path) -> None:
+def test_the_sweep_of_the_readme_prints_no_warning_and_then_runs_at_the_small_scale(tmp_path: Path) -> None:
     """Only the full sweep has more nodes than replicas, where too few keys or tokens matter."""
     [script] = [block for block in code_blocks(README) if block.language == "python"]
     (tmp_path / script.file).write_text(script.text)
@@ -114,6 +114,7 @@ def test_the_sweep_of_the_readme_prints_no_warning(tmp_path: Path) -> None:
     output = subprocess.check_output(command, cwd=tmp_path, stderr=subprocess.STDOUT, text=True)
     assert "6 simulated nodes" in output
     assert "warning" not in output.lower()
+    subprocess.run([*command, "--scale=ci"], cwd=tmp_path, check=True)
 
 
 def test_links_to_code_lead_to_the_definitions_that_they_name() -> None:

@@ -1,4 +1,4 @@
-"""The README's second figure, its page and the index of results omit nothing that would mislead."""
+"""The figure of the trade-off experiment, its page and the index of results omit nothing that would mislead."""
 
 import pytest
 from generators.doc_pages import ROOT

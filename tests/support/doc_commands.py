@@ -27,6 +27,7 @@ printf '\\036' >> "$CALLS"
 # The commands that exit with code 1, and the result that each one's page describes. An exception in
 # a policy has the same exit code.
 ANSWERS_NO = {
+    r"compare results/a results/b ": "The specifications differ in tick_time",
     r"capray check history\.edn": r"invalid \(not linearizable\)\. A read returned 2",
     r"capray check doctors\.jsonl": r"write skew.*G2-item|G2-item.*write skew",
     r"capray run --config .*--require": r"lost_writes=0 is violated when the primary is isolated",
