@@ -75,6 +75,8 @@ def build_sweep(small: bool, *, nodes=(5,), durations=()) -> capray.Sweep:
 def answer(results: capray.Results) -> str:
     """Count the configurations with each anomaly, and give the shortest partitions that lost writes."""
     trials = results.frame()
+    if not trials["duration_us"].max():
+        return ""  # Without a partition, the general summary is printed.
     stale = trials.filter(pl.col("stale_reads_ordered_during") > 0)
     lossy = trials.filter(pl.col("lost_writes") > 0).sort("duration_us", "label")
     finding = (

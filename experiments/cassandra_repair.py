@@ -41,12 +41,15 @@ def cassandra(label: str, hints: bool, read_repair: bool) -> capray.Variant:
         "hinted_handoff": hints,
         "read_repair": "blocking" if read_repair else "none",
     }
-    return capray.Variant(label=label, policy="cassandra", settings=settings)
+    name = f"Cassandra, {label.lower()}"
+    return capray.Variant(label=label, name=name, policy="cassandra", settings=settings)
 
 
 def writes_during(duration: str, nodes: int) -> list[dict]:
     """Return one write for each key, spread evenly over the nodes and the partition."""
     step_us = capray.duration_us(duration, "durations") // (KEYS + 1)
+    if not step_us:
+        raise capray.InputError(f"durations: {duration} has no room for the writes; try 1s or more")
     return [
         {
             "at_us": START_US + (key + 1) * step_us,
@@ -83,9 +86,9 @@ def build_sweep(small: bool, *, nodes=(NODES,), durations=()) -> capray.Sweep:
 
 def answer(results: capray.Results) -> str:
     """Say how many trials converged with each mechanism, how fast, and for how long they ran."""
-    trials = results.frame("convergence")  # The time is null if a trial did not converge.
+    trials = results.frame("convergence_us")  # The time is null if a trial did not converge.
     counts = [
-        f"in {own['convergence'].count()} of {len(own)} trials with {label.lower()}"
+        f"in {own['convergence_us'].count()} of {len(own)} trials with {label.lower()}"
         for label in MECHANISMS
         if len(own := trials.filter(label=label))
     ]
@@ -93,7 +96,7 @@ def answer(results: capray.Results) -> str:
     sentences = [f"Replicas converged {', and '.join(first_and_last)}."]
     if others := counts[1:-1]:
         sentences.append(f"They converged {', and '.join(others)}.")
-    if longest_us := trials["convergence"].max():
+    if longest_us := trials["convergence_us"].max():
         sentences.append(f"The slowest trial that converged took {longest_us / 1e6:.1f} s.")
     after_s = results.manifest()["spec"]["after_us"] / 1e6
     return " ".join([*sentences, f"The clients kept reading for {after_s:g} s after the heal."])

@@ -253,7 +253,14 @@ STUDY = capray.Study(
 if __name__ == "__main__":
     results = capray.run_sweep_script(STUDY, __doc__)  # This also writes report.html.
     if results.manifest()["engine"] != "real":
-        figures = {"plot.svg": draw_plot(results), "partition.svg": draw_overlap_plot(results)}
+        figures = {
+            name: draw(results)
+            for name, draw, rows in (
+                ("plot.svg", draw_plot, PROCEDURES),
+                ("partition.svg", draw_overlap_plot, OVERLAPS),
+            )
+            if any(row.simulated for row in cost_rows(results, rows))
+        }
         for name, svg in figures.items():
             (results.path / name).write_text(svg, encoding="utf-8")
         plot = write_plot_page(results.path, "".join(figures.values()), STUDY.question)

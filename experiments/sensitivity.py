@@ -98,7 +98,7 @@ def build_sweep(options: Namespace, *, policy=(), nodes=(NODES,), durations=()) 
 def tabulate(trials: pl.DataFrame, title: str) -> list[list[str]]:
     """Return one of the `TABLES` as means over the seeds, beginning with its headings.
 
-    A database has no row if the metric is zero in all its trials.
+    A database has no row if the metric is zero in all its trials, and could not have grown.
     """
     column, format_value = TABLES[title]
 
@@ -112,7 +112,8 @@ def tabulate(trials: pl.DataFrame, title: str) -> list[list[str]]:
 
     table = [[title, *CHANGES]]
     for name in DATABASES.values():
-        if trials.filter(pl.col("label").str.starts_with(f"{name}: "))[column].ne_missing(0).any():
+        own = trials.filter(pl.col("label").str.starts_with(f"{name}: "))
+        if own[column].ne_missing(0).any() or can_grow(own.to_dicts(), column):
             table.append([name, *(cell(f"{name}: {change}") for change in CHANGES)])
     return table
 

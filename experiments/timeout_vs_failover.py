@@ -67,13 +67,14 @@ def answer(results: capray.Results) -> str:
     """Compare each database's failover times with its timeouts."""
     trials = read_trials(results)
     failovers = trials.drop_nulls("failover_write_us")
-    count = f"{len(failovers)} of {len(trials)} trials failed over before the partition healed."
+    count = f"{len(failovers)} of {len(trials)} trials"
+    outcome = f"The majority acknowledged a write before the heal in {count}."
     if failovers.is_empty():
-        return count
+        return outcome
     lines = [f"A failover took {describe_range(failovers)}."]
     for [database], own in failovers.group_by("database", maintain_order=True):
         lines.append(f"{database} took {describe_range(own)}.")
-    return "\n".join([*lines, count])
+    return "\n".join([*lines, outcome])
 
 
 def describe_range(failovers: pl.DataFrame) -> str:

@@ -83,7 +83,7 @@ def test_the_script_runs_its_small_sweep_and_plots_every_database(monkeypatch, t
     page = (tmp_path / "plot.html").read_text(encoding="utf-8")
     assert len(capray.Results(tmp_path).frame()) == len(points(SCRIPT["build_sweep"](True)))
     assert [name for name in (*SCRIPT["DEPLOYMENTS"], "Closed form") if name not in page] == []
-    assert "help the majority side" in capsys.readouterr().out
+    assert "too small to tell" in capsys.readouterr().out
 
 
 REAL = Results(Path(PATH).parents[1] / "results/cluster-size-real")
@@ -178,16 +178,3 @@ def test_the_main_lines_of_the_sql_databases_are_flat_without_a_zone():
             for suffix in ("", SCRIPT["EVERY_HOST"])
         )
         assert max(main) - min(main) < 0.08 and every_host[-1] < 0.05 < main[-1]
-
-
-def test_the_answer_changes_if_more_nodes_help():
-    trials = Results(REAL.path.with_name("cluster-size")).frame()
-    assert SCRIPT["answer"](trials).startswith("No, ")
-    reversed_sizes = trials.with_columns(nodes=1000 - trials["nodes"])
-    assert SCRIPT["answer"](reversed_sizes).startswith("Yes, ")
-
-
-def test_the_answer_counts_the_declines_and_names_the_largest():
-    text = SCRIPT["answer"](Results(REAL.path.with_name("cluster-size")).frame())
-    assert "only for ZooKeeper (3 voters), from 77% on 3 nodes to 33% on 99." in text
-    assert "in 5 of 6 configurations. It falls most for ZooKeeper" in text

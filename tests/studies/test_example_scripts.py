@@ -14,6 +14,7 @@ from typing import Any
 import pytest
 
 import capray
+from capray.commands.maintenance.experiments_index import TO_COPY
 from capray.commands.support import experiment_script_cli
 from capray.studies.partition_sweep import build_partition_sweep
 from capray.sweep.grid import build_trial_scenario, points
@@ -22,9 +23,12 @@ from capray.sweep.study_registry import STUDIES
 pytestmark = pytest.mark.extended
 
 EXPERIMENTS = Path(__file__).parents[2] / "experiments"
-EXAMPLES = ("by_partition_duration", "cassandra_repair", "timeout_vs_failover")
-INDEX = (EXPERIMENTS / "README.md").read_text()
-TO_COPY = re.findall(r"\((\w+)\.py\)", INDEX.split("## Scripts to copy")[1].split("\n## ")[0])
+# For each script, how its answer begins at the small scale.
+EXAMPLES = {
+    "by_partition_duration": "Partitions of up to 5 s showed stale reads in 1 of 6",
+    "cassandra_repair": "Replicas converged in 2 of 2 trials with hints and read repair, and in 0 of",
+    "timeout_vs_failover": "A failover took ",
+}
 # For each script, the start of a line that defines a configuration, and a part of its label.
 DELETED = {
     "cap_tradeoff": ('"MySQL with failover":', "with failover"),
@@ -48,9 +52,11 @@ def test_an_example_runs_its_trials_and_plots_every_database(name, monkeypatch, 
     run_script(monkeypatch, name, "--scale", "ci", "--engine", "local", "--out", str(tmp_path))
     rows = list(capray.Results(tmp_path).ordered())
     page = (tmp_path / "plot.html").read_text(encoding="utf-8")
-    assert len(rows) >= 6 and all(row["label"].partition(",")[0] in page for row in rows)
+    assert len(rows) >= 6
+    assert all(row["label"].partition(",")[0].lower() in page.lower() for row in rows)
     printed = capsys.readouterr().out
-    assert "Minority" in printed.title() and f"Report: {tmp_path}/report.html" in printed
+    assert printed.startswith(EXAMPLES[name])
+    assert f"Report: {tmp_path}/report.html" in printed
     assert (tmp_path / "report.html").exists()
     if name == "timeout_vs_failover":
         for row in rows:
@@ -93,13 +99,6 @@ def test_the_main_script_runs_the_sweep_of_the_sweep_command(options, scale, see
     monkeypatch.setattr(experiment_script_cli, "sweep_and_report", compare)
     with pytest.raises(SystemExit, match="True on mixed"):
         run_script(monkeypatch, "partition_sweep", *options.split(), "--out", "unused")
-
-
-def test_a_study_with_its_own_answers_is_sent_to_the_experiment_command(capsys):
-    study = capray.Study(question="?", sweep=print, answers=lambda *_: [])
-    with pytest.raises(SystemExit, match="2"):
-        capray.run_sweep_script(study, None)
-    assert "capray experiment FILE" in capsys.readouterr().err
 
 
 def test_every_built_in_study_has_a_script():

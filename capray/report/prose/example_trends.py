@@ -57,8 +57,10 @@ def _list_changes(
         if any(map(has_few_requests, own)):
             continue
         first, last = (format_mean_of_rows(end, column) for end in own)
+        if NO_VALUE in (first, last):
+            continue
         if first != last:
             changes.append(f"went from {first} to {last} for {name}")
-        elif first not in (NO_VALUE, unremarkable):
+        elif first != unremarkable:
             changes.append(f"stayed at {first} for {name}")
     return join_names(changes) if changes else ""
