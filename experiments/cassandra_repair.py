@@ -32,10 +32,10 @@ MECHANISMS = {
 }
 
 
-def cassandra(label: str, hints: bool, read_repair: bool) -> capray.Variant:
+def cassandra(label: str, hints: bool, read_repair: bool, replicas: int | str) -> capray.Variant:
     """Return Cassandra with the given repair mechanisms."""
     settings = {
-        "replication_factor": "nodes",
+        "replication_factor": replicas,
         "write_consistency": "ONE",
         "read_consistency": "QUORUM",
         "hinted_handoff": hints,
@@ -73,9 +73,10 @@ def build_sweep(small: bool, *, nodes=(NODES,), durations=()) -> capray.Sweep:
         for size in nodes
         for length in durations
     )
+    replicas = nodes[0] if len(nodes) == 1 else "nodes"  # This word stands for each size in turn.
     return capray.Sweep(
         name="cassandra-repair-small" if small else "cassandra-repair",
-        variants=tuple(cassandra(label, *both) for label, both in MECHANISMS.items()),
+        variants=tuple(cassandra(label, *both, replicas) for label, both in MECHANISMS.items()),
         grids=grids,
         seeds=1 if small else 3,
         at_us=START_US,

@@ -106,7 +106,9 @@ def test_the_sweep_of_the_readme_plots_its_trials_and_notices_a_change(tmp_path:
     assert exit_code(script.text.replace('"keys": 100', '"keys": 5'), "--check") == 1
 
 
-def test_the_sweep_of_the_readme_prints_no_warning_and_then_runs_at_the_small_scale(tmp_path: Path) -> None:
+def test_the_sweep_of_the_readme_prints_no_warning_and_then_runs_at_the_small_scale(
+    tmp_path: Path,
+) -> None:
     """Only the full sweep has more nodes than replicas, where too few keys or tokens matter."""
     [script] = [block for block in code_blocks(README) if block.language == "python"]
     (tmp_path / script.file).write_text(script.text)
