@@ -38,6 +38,7 @@ from capray.report.figures.files import (
 )
 from capray.report.figures.interactive.curves_plot import plot_curves_figure
 from capray.report.figures.interactive.paths_plot import plot_metric_paths
+from capray.report.figures.interactive.plotly_sheet import plot_curves_as_drawn
 from capray.report.figures.interactive.restylable import build_restylable_figure
 from capray.report.figures.static.curves_svg import (
     LEAST_WIDTH,
@@ -112,19 +113,26 @@ class CurvesFigure:
         write_file("path", table, curves_as_csv(self._changed()))
         return path
 
-    def to_plotly(self) -> go.Figure:
+    def to_plotly(self, *, as_drawn: bool = False) -> go.Figure:
         """Convert the figure to a Plotly figure, of which every part can be changed.
 
+        Args:
+            as_drawn: Whether the figure has the rows, columns, shared axes and remarks of the
+                drawing, like a saved `.html` file. It then needs a width of 800 pixels or more. By
+                default, the configurations are overlaid and each panel has axes of its own.
+
         Returns:
-            A figure in which the configurations are overlaid. Each line takes one colour of a
-            `colorway` or a template, in the order of the legend.
+            A figure in which each line takes one colour of a `colorway` or a template, in the
+            order of the legend.
         """
         curves = self._changed()
-        figure = build_restylable_figure(
-            plot_metric_paths(curves)
-            if isinstance(curves, MetricPaths)
-            else plot_curves_figure(curves)
-        )
+        if as_drawn:
+            plain = plot_curves_as_drawn(curves)
+        elif isinstance(curves, MetricPaths):
+            plain = plot_metric_paths(curves)
+        else:
+            plain = plot_curves_figure(curves)
+        figure = build_restylable_figure(plain)
         return figure.update_layout(font_family=self.font) if self.font else figure
 
     def show(self, renderer: str | None = None, **options: Any) -> None:

@@ -22,8 +22,8 @@ from capray.report.figures.interactive.label_placement import (
     place_label,
 )
 from capray.report.figures.interactive.style import format_trial_coverage
-from capray.report.figures.static.canvas import wrap_evenly
-from capray.report.figures.static.plot_frame import format_point, text_width
+from capray.report.figures.static.canvas import text_width, wrap_evenly
+from capray.report.figures.static.plot_frame import format_point
 from capray.report.metric_paths import NEVER, NO_VALUE, MetricPaths, find_bands
 from capray.report.plot_series import describe_missing
 

@@ -33,6 +33,7 @@ from capray.report.curves import (
 from capray.report.figures.files import resolve_file_format, write_svg_or_html
 from capray.report.figures.interactive.style import LineStyle
 from capray.report.figures.static.canvas import PAGE, Drawing, wrap_evenly
+from capray.report.figures.static.curve_sheet import CurveSheet
 from capray.report.figures.static.curves_svg import draw_curve_panel, room_below, shared_value_ticks
 from capray.report.figures.static.plot_frame import MARGIN, Pen, PlotArea, draw_legend, trial_legend
 from capray.report.pages.html import collapsible_section, page_text
@@ -245,7 +246,7 @@ def _draw_panel(
     on_same_scale: Sequence[CurveLine],
     colours: Mapping[str, str],
 ) -> Drawing:
-    figure = Drawing(WIDTH, dict(colours))
+    figure = CurveSheet(WIDTH, dict(colours))
     centre = AREA.left + AREA.width / 2
     title = wrap_evenly(panel.metric.title, 27)[:2]
     for number, text in enumerate(title, 2 - len(title)):

@@ -5,22 +5,29 @@ from __future__ import annotations
 from html import escape
 
 from capray.report.curves import CurveLine, Curves
+from capray.report.figures.interactive.plotly_sheet import SCREEN_WIDTH, plot_curves_as_drawn
 from capray.report.figures.static.canvas import PAGE, render_responsive
 from capray.report.figures.static.curves_svg import NARROW, draw_curves_svg, draw_line_sample
-from capray.report.pages.html import folded_notes, page_text
+from capray.report.pages.html import embed_plot, figure_page_text, folded_notes
 from capray.theme import make_units_nonbreaking
 
 HINT = " Click a point to list its trials."
 DESKTOP = 1040  # pixels
-OWN_PAGE = 830  # With this width, the text stays legible in a window of half a screen.
 
 
-def curves_as_html(curves: Curves, hint: str = HINT, width: int = DESKTOP) -> str:
-    """Return the figure and its caption. `hint` follows the caption."""
-    drawn = render_responsive(
+def curves_as_html(curves: Curves) -> str:
+    """Return the drawing and its caption."""
+    return _with_caption(_draw(curves, DESKTOP), curves.caption + HINT)
+
+
+def _draw(curves: Curves, width: int) -> str:
+    return render_responsive(
         lambda is_wide: draw_curves_svg(curves, width if is_wide else NARROW, PAGE, titled=False)
     )
-    caption = f"<figcaption class=hint>{escape(make_units_nonbreaking(curves.caption) + hint)}</figcaption>"
+
+
+def _with_caption(drawn: str, text: str) -> str:
+    caption = f"<figcaption class=hint>{escape(make_units_nonbreaking(text))}</figcaption>"
     return f"<figure class=curves id=curves>{drawn}{caption}</figure>"
 
 
@@ -31,9 +38,15 @@ def curves_in_report(curves: Curves) -> str:
 
 
 def curves_as_page(curves: Curves) -> str:
-    """Return a page that contains only the figure and opens offline."""
-    figure = f"<div style='max-width: {OWN_PAGE}px'>{curves_as_html(curves, '', OWN_PAGE)}</div>"
-    return page_text(curves.title, "", (), [figure])
+    """Return an offline page with the Plotly figure.
+
+    In a narrow window or without JavaScript, the page shows the drawing instead.
+    """
+    plot = embed_plot("curves", plot_curves_as_drawn(curves._replace(title="")))
+    forms = (
+        f"<div class=interactive>{plot}</div><div class=still>{_draw(curves, SCREEN_WIDTH)}</div>"
+    )
+    return figure_page_text(curves.title, _with_caption(forms, curves.caption))
 
 
 def line_sample_svg(line: CurveLine) -> str:

@@ -1,7 +1,8 @@
 """Draw the curves figure with plotly.
 
-`CurvesFigure.to_plotly` returns this form, so that a user can change any part of the figure. The
-configurations are overlaid, and one legend entry switches a configuration in every panel.
+`CurvesFigure.to_plotly` returns this form by default. The configurations are overlaid, and one
+legend entry switches a configuration in every panel. Users' programs edit the figure, so the order
+of its traces and the domains of its subplots must not change.
 """
 
 from __future__ import annotations
@@ -12,20 +13,32 @@ from typing import Any
 
 from capray.plain_data import Row
 from capray.report.curve_axes import CurveAxis, Tick, point_of
-from capray.report.curves import CurveLine, Curves, Panel, axis_range, is_log_scale, readable_ticks
+from capray.report.curves import (
+    CurveLine,
+    CurvePoint,
+    Curves,
+    Panel,
+    axis_fraction,
+    axis_range,
+    is_log_scale,
+    readable_ticks,
+)
 from capray.report.figures.interactive.restylable import (
     layout_with_template,
+    legend_height,
     linear_range,
     make_panel_title,
+    set_wrapped_title,
 )
 from capray.report.figures.interactive.style import (
     escape_for_plotly,
     format_trial_coverage,
     hollow_marker,
-    legend_room,
     make_error_bars,
     scatter,
+    wrap_for_plotly,
 )
+from capray.report.figures.point_notes import NOTE_SIZE, NotePlacer, PointNote
 from capray.report.figures.static.curves_svg import shared_value_ticks
 from capray.report.figures.static.plot_frame import (
     BUSY_TRIAL,
@@ -38,8 +51,9 @@ from capray.report.plot_series import describe_missing
 PLOT_HEIGHT, ABOVE, BELOW = 165, 28, 48  # pixels: a plot area, its title and its axis
 NAME_HEIGHT = 18  # pixels for a configuration's name above a panel's title
 DESKTOP_WIDTH, PHONE_WIDTH = 780, 366  # pixels: the least width that each layout is used at
-TOP = 48  # pixels for the title
+RIGHT = 36  # pixels for the titles of the last column, which can be wider than its panels
 LEFT = 62  # pixels for the ticks and the title of a vertical axis
+TEXT_SIDES = {"start": "right", "middle": "center", "end": "left"}
 
 
 def plot_curves_figure(curves: Curves, narrow: bool = False) -> dict[str, Any]:
@@ -53,9 +67,17 @@ def plot_curves_figure(curves: Curves, narrow: bool = False) -> dict[str, Any]:
     above = ABOVE + (NAME_HEIGHT if any(panel.axis.configuration for panel in panels) else 0)
     plot_height = PLOT_HEIGHT if narrow or len(curves.panels) > 1 else 2 * PLOT_HEIGHT
     row_height = above + plot_height + BELOW + 15 * (max(map(len, titles)) - 1)
-    height, below = row_height * -(-len(panels) // across), legend_room([x.name for x in lines])
-    layout = layout_with_template(escape_for_plotly(curves.title), TOP + height + below)
-    layout |= {"margin": {"l": LEFT, "r": 8, "t": TOP, "b": below}, "annotations": []}
+    height = row_height * -(-len(panels) // across)
+    size = 14 if across < 4 else 12
+    headings = [_panel_title(curves, panel, width / across - 8, size) for panel in panels]
+    # Wrapped headings get their room from a taller figure, which leaves the domains as they are.
+    excess = max(0, round(1.3 * size * max(it.count("<br>") + 1 for it in headings)) + 20 - above)
+    stretch = 1 + excess / (row_height - plot_height) if len(panels) > across else 1
+    below = legend_height([line.name for line in lines], width - LEFT - RIGHT) + 14
+    layout = layout_with_template("", excess + round(stretch * height) + below)
+    layout |= {"margin": {"l": LEFT, "r": RIGHT, "t": excess, "b": below}, "annotations": []}
+    layout["legend"]["traceorder"] = "normal"
+    set_wrapped_title(layout, curves.title, width)
     gap = (LEFT + 10) / (width - LEFT)
     cell = (1 + gap) / across
     data = []
@@ -80,24 +102,30 @@ def plot_curves_figure(curves: Curves, narrow: bool = False) -> dict[str, Any]:
             "anchor": f"x{suffix}",
             "automargin": False,
         }
-        title = _panel_title(curves, panel)
-        layout["annotations"].append(make_panel_title(title, (left + right) / 2, top))
-        for rank, line in enumerate(lines, 1):
-            if panel.has(line.label):
-                place = {"xaxis": f"x{suffix}", "yaxis": f"y{suffix}", "legendrank": rank}
-                traces = line_traces(panel, line, ticks)
-                data += [{**_with_one_colour(trace, line), **place} for trace in traces]
+        heading = make_panel_title(headings[number], (left + right) / 2, top, size)
+        layout["annotations"].append(heading | {"yshift": 8})  # The notes of points fit below.
+        place = {"xaxis": f"x{suffix}", "yaxis": f"y{suffix}"}
+        traces = [
+            {**_with_one_colour(trace, line), **place, "legendrank": rank}
+            for rank, line in enumerate(lines, 1)
+            if panel.has(line.label)
+            for trace in line_traces(panel, line, ticks)
+        ]
+        # Plotly pads an automatic range, which brings the points closer together.
+        inner_width = 0.8 * (right - left) * (width - LEFT)
+        separate_notes(traces, panel, ticks, inner_width, stretch * plot_height)
+        data += traces
     first_traces = {trace["legendgroup"]: trace for trace in reversed(data)}
     for trace in data:
         trace["showlegend"] = trace is first_traces[trace["legendgroup"]]
     return {"data": data, "layout": layout}
 
 
-def _panel_title(curves: Curves, panel: Panel) -> str:
+def _panel_title(curves: Curves, panel: Panel, width: float, size: int) -> str:
     """Return the metric's title, after the configuration's name if the panel has only one."""
     name = curves.name_of(panel.axis.configuration) if panel.axis.configuration else ""
-    title = f"<b>{escape_for_plotly(panel.metric.title)}</b>"
-    return f"{escape_for_plotly(name)}<br>{title}" if name else title
+    title = f"<b>{wrap_for_plotly(panel.metric.title, width, 0.62 * size)}</b>"
+    return f"{wrap_for_plotly(name, width, 0.6 * size)}<br>{title}" if name else title
 
 
 def _with_one_colour(trace: dict[str, Any], line: CurveLine) -> dict[str, Any]:
@@ -191,7 +219,7 @@ def line_traces(panel: Panel, line: CurveLine, value_ticks: Sequence[Tick]) -> l
         "name": escape_for_plotly(line.name),
         "legendgroup": line.label,
         "textposition": "top center",
-        "textfont": {"size": 10, "color": colour},
+        "textfont": {"size": NOTE_SIZE, "color": colour},
         "cliponaxis": False,
         "hovertemplate": "<b>%{fullData.name}</b><br>%{hovertext}<extra></extra>",
     }
@@ -209,17 +237,11 @@ def line_traces(panel: Panel, line: CurveLine, value_ticks: Sequence[Tick]) -> l
         line={"color": colour, "dash": dash, "width": 2},
         marker={"symbol": marker, "size": 8, "color": colour},
         error_y={**make_error_bars(estimates, lambda y: y / metric.divisor), "color": colour},
-        hovertext=[
-            point
-            and f"{escape_for_plotly(panel.axis.title)}: {escape_for_plotly(point.tick.text)}<br>"
-            f"{format_point(point, metric)}, "
-            f"{format_trial_coverage(point.estimate, point.trials)}"
-            for point in points
-        ],
+        hovertext=[point and describe_point(panel, point) for point in points],
         **shared,
     )
     others = [
-        (tick.position, estimate.mean / metric.divisor, _name_trial(trial), "", trial)
+        (tick.position, estimate.mean / metric.divisor, name_trial(trial), "", trial)
         for group in (panel.singles, panel.real_points)
         for tick, estimate, [trial], _ in group.get(line.label, ())
     ]
@@ -235,7 +257,49 @@ def line_traces(panel: Panel, line: CurveLine, value_ticks: Sequence[Tick]) -> l
     return [means, {**singles, "hovertext": tooltips, "customdata": places}]
 
 
-def _name_trial(trial: Row) -> str:
+def separate_notes(
+    traces: Sequence[dict[str, Any]],
+    panel: Panel,
+    ticks: Sequence[Tick],
+    width: float,
+    height: float,
+) -> None:
+    """Move the texts of a panel's traces apart if they collide in a plot area of this size."""
+    placer = NotePlacer(0, width, 0)
+    ends = axis_range(panel.axis)
+    low, high = vertical_axis(panel, ticks)["range"]
+
+    def place(x: float, y: float, text: str) -> PointNote:
+        if not text:
+            return PointNote()
+        down = (high - (math.log10(y) if is_log_scale(ticks) else y)) / (high - low)
+        return placer.place(width * axis_fraction(panel.axis, x, ends), height * down, text)
+
+    for trace in traces:
+        if any(trace["text"]):
+            trace |= notes_as_trace_text(list(map(place, trace["x"], trace["y"], trace["text"])))
+
+
+def notes_as_trace_text(notes: Sequence[PointNote]) -> dict[str, list[str]]:
+    """Return the texts of a trace and their positions. Blank lines move a text from its point."""
+    texts = []
+    positions = []
+    for text, level, anchor in notes:
+        blanks = [" "] * (abs(level) - 1)
+        texts.append("<br>".join([text, *blanks] if level > 0 else [*blanks, text]))
+        positions.append(f"{'top' if level > 0 else 'bottom'} {TEXT_SIDES[anchor]}")
+    return {"text": texts, "textposition": positions}
+
+
+def describe_point(panel: Panel, point: CurvePoint) -> str:
+    """Return a point's tooltip, with its value, its interval and the number of its trials."""
+    place = escape_for_plotly(f"{panel.axis.title}: {point.tick.text}")
+    value = escape_for_plotly(format_point(point, panel.metric))
+    return f"{place}<br>{value}, {format_trial_coverage(point.estimate, point.trials)}"
+
+
+def name_trial(trial: Row) -> str:
+    """Return a trial's seed, and say if the trial ran on real servers."""
     seed = f"seed {trial['seed']}"
     if not trial.get("real_server"):
         return seed

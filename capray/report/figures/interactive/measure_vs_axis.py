@@ -26,6 +26,7 @@ from capray.report.curves import (
 from capray.report.figures.interactive.curves_plot import (
     horizontal_axis,
     line_traces,
+    separate_notes,
     vertical_axis,
 )
 from capray.report.figures.interactive.style import (
@@ -153,6 +154,8 @@ def _draw_panel(panel: Panel, lines: Sequence[CurveLine]) -> tuple[list[Plain], 
         if panel.has(line.label)
         for number, trace in enumerate(line_traces(panel, line, ticks))
     ]
+    shown = [trace for trace in traces if trace["visible"] is True]
+    separate_notes(shown, panel, ticks, 2 * NARROWEST, HIGH)
     title = metric.title[0].upper() + metric.title[1:]
     if metric.unit and metric.unit not in metric.title:
         title += f" ({metric.unit})"

@@ -1,7 +1,7 @@
 """Convert the plots of one metric against another to Plotly, at the places from `path_layout.py`.
 
-A Plotly figure takes the width of its page. The plots therefore form one column, and their texts
-are placed for a phone, which leaves them more room on a wider page.
+A Plotly figure takes the width of its page. By default, the plots therefore form one column, and
+their texts are placed for a phone, which leaves them more room on a wider page.
 """
 
 from __future__ import annotations
@@ -12,14 +12,20 @@ from typing import Any
 
 from capray.report.configuration_styles import GREY
 from capray.report.figures.interactive.curves_plot import PHONE_WIDTH
-from capray.report.figures.interactive.restylable import layout_with_template, make_panel_title
+from capray.report.figures.interactive.restylable import (
+    TOP_LEGEND,
+    layout_with_template,
+    legend_height,
+    make_panel_title,
+    set_wrapped_title,
+)
 from capray.report.figures.interactive.style import (
     escape_for_plotly,
     hollow_marker,
-    legend_room,
     make_line_shape,
     scatter,
     with_opacity,
+    wrap_for_plotly,
 )
 from capray.report.figures.path_layout import (
     NAME_SIZE,
@@ -31,34 +37,53 @@ from capray.report.figures.path_layout import (
     Scale,
     lay_out_plots,
 )
-from capray.report.figures.static.canvas import wrap_evenly
+from capray.report.figures.static.paths_svg import count_columns
 from capray.report.metric_paths import MetricPaths
 
 PLOT_HEIGHT, ABOVE, BELOW = 310, 40, 56  # pixels: a plot area, its heading and its axis
-LEFT, RIGHT, TOP = 72, 8, 70  # pixels around the plots
-TITLE_LENGTH = 38  # The characters that fit on a phone, because Plotly does not wrap text.
+LEFT, RIGHT = 72, 8  # pixels beside a plot
 
 
-def plot_metric_paths(paths: MetricPaths) -> dict[str, Any]:
-    """Return the figure as plotly.js reads it."""
-    plots = lay_out_plots(paths, PHONE_WIDTH - LEFT - RIGHT, PLOT_HEIGHT)
-    height = len(plots) * (ABOVE + PLOT_HEIGHT + BELOW)
-    below = legend_room([line.name for line in paths.printed_lines], PHONE_WIDTH)
-    layout = layout_with_template(_wrap(paths.title), TOP + height + below)
-    layout["title"] |= {"xref": "container", "pad": {"l": 8}, "y": 1 - 40 / layout["height"]}
-    layout["legend"]["itemsizing"] = "constant"
-    layout["margin"] = {"l": LEFT, "r": RIGHT, "t": TOP, "b": below}
+def plot_metric_paths(paths: MetricPaths, drawn_width: int = 0) -> dict[str, Any]:
+    """Return the figure as plotly.js reads it.
+
+    With `drawn_width`, it has the columns of a drawing of that many pixels, and the legend on top.
+    """
+    width = drawn_width or PHONE_WIDTH
+    across = count_columns(paths, width) if drawn_width else 1
+    inner_width = width - LEFT - RIGHT
+    plot_width = width / across - LEFT - RIGHT
+    plots = lay_out_plots(paths, plot_width, PLOT_HEIGHT)
+    row_count = math.ceil(len(plots) / across)
+    height = row_count * (ABOVE + PLOT_HEIGHT + BELOW)
+    room = legend_height([line.name for line in paths.printed_lines], inner_width) + 14
+    layout = layout_with_template("", height + room)
+    layout["margin"] = {"l": LEFT, "r": RIGHT, "t": 0, "b": room}
+    if drawn_width:
+        layout["margin"] |= {"t": room - 14, "b": 14}
+        layout["legend"] = TOP_LEGEND | {"yanchor": "bottom"}
+    layout["legend"] |= {"itemsizing": "constant", "traceorder": "normal"}
+    set_wrapped_title(layout, paths.title, width)
     layout |= {"annotations": [], "shapes": []}
     data = []
     in_legend = set()
     for number, plot in enumerate(plots):
+        row, column = divmod(number, across)
         suffix = str(number + 1) if number else ""
         x, y = f"x{suffix}", f"y{suffix}"
-        top = 1 - number / len(plots) - ABOVE / height
-        domain = [top - PLOT_HEIGHT / height, top]
-        layout[f"xaxis{suffix}"] = _build_axis(plot.x) | {"anchor": y}
-        layout[f"yaxis{suffix}"] = _build_axis(plot.y) | {"anchor": x, "domain": domain}
-        layout["annotations"].append(make_panel_title(f"<b>{_wrap(plot.heading)}</b>", 0.5, top))
+        top = 1 - row / row_count - ABOVE / height
+        left = column * width / across / inner_width
+        right = min(1, left + plot_width / inner_width)
+        x_axis = _build_axis(plot.x, plot_width) | {"domain": [left, right]}
+        y_axis = _build_axis(plot.y, PLOT_HEIGHT) | {"domain": [top - PLOT_HEIGHT / height, top]}
+        if drawn_width and number:
+            x_axis["matches"] = "x"
+            if plot.y.metric == plots[0].y.metric:
+                y_axis["matches"] = "y"
+        layout[f"xaxis{suffix}"] = x_axis | {"anchor": y}
+        layout[f"yaxis{suffix}"] = y_axis | {"anchor": x}
+        heading = f"<b>{wrap_for_plotly(plot.heading, plot_width, 8)}</b>"
+        layout["annotations"].append(make_panel_title(heading, (left + right) / 2, top))
         axes = {"xref": x, "yref": y}
         _add_names(layout, plot, axes)
         layout["annotations"] += [text | axes for text in _annotate_durations(plot)]
@@ -72,10 +97,6 @@ def plot_metric_paths(paths: MetricPaths) -> dict[str, Any]:
     return {"data": data, "layout": layout}
 
 
-def _wrap(text: str) -> str:
-    return _join_lines(wrap_evenly(text, TITLE_LENGTH))
-
-
 def _join_lines(lines: Sequence[str]) -> str:
     return "<br>".join(map(escape_for_plotly, lines))
 
@@ -85,9 +106,13 @@ def _on_axis(scale: Scale, value: float) -> float:
     return math.log10(value) if scale.is_log else value
 
 
-def _build_axis(scale: Scale) -> dict[str, Any]:
+def _build_axis(scale: Scale, length: float) -> dict[str, Any]:
     return {
-        "title": {"text": _wrap(scale.title), "standoff": 4, "font": {"size": 12}},
+        "title": {
+            "text": wrap_for_plotly(scale.title, length),
+            "standoff": 4,
+            "font": {"size": 12},
+        },
         "type": "log" if scale.is_log else "linear",
         "range": [_on_axis(scale, end) for end in scale.ends],
         "tickvals": [tick.position for tick in scale.labelled_ticks],

@@ -8,14 +8,25 @@ those colours again whenever the colorway or the template changes.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import math
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 import plotly.graph_objects as go
 
-from capray.report.figures.interactive.style import page_layout
+from capray.report.figures.interactive.style import page_layout, wrap_for_plotly
+from capray.report.figures.static.canvas import text_width
 
 LOOK = ("font", "paper_bgcolor", "plot_bgcolor", "hoverlabel", "xaxis", "yaxis")
+TOP_LEGEND = {
+    "orientation": "h",
+    "traceorder": "normal",
+    "x": 0,
+    "y": 1,
+    "yanchor": "top",
+    "bgcolor": "rgba(0,0,0,0)",
+}
+TOOLBAR = 26  # pixels at the top of a figure, which Plotly's buttons cover
 
 
 def layout_with_template(title: str, height: int) -> dict[str, Any]:
@@ -26,10 +37,32 @@ def layout_with_template(title: str, height: int) -> dict[str, Any]:
     return {**layout, "template": {"layout": look}}
 
 
-def make_panel_title(text: str, x: float, y: float) -> dict[str, Any]:
+def set_wrapped_title(layout: dict[str, Any], title: str, width: float) -> None:
+    """Give a layout a title that fits `width` pixels, and add the room for it to the top margin."""
+    text = wrap_for_plotly(title, width - 24, 9)
+    room = TOOLBAR + (21 * text.count("<br>") + 22 if text else 0)
+    layout["margin"]["t"] += room
+    layout["height"] += room
+    # Plotly anchors a title of several lines at its first baseline, and not at its top.
+    top = 22 + (12 if "<br>" in text else 0)
+    place = {"xref": "container", "pad": {"l": 12}, "y": 1 - top / layout["height"]}
+    layout["title"] |= {"text": text, **place}
+
+
+def legend_height(names: Sequence[str], width: float) -> int:
+    """Return the pixels for a horizontal legend, which has equal columns if it needs several rows."""
+    if not names:
+        return 0
+    widths = [45 + text_width(name, 12) for name in names]
+    across = len(names) if sum(widths) < width - 10 else max(1, (width - 10) // max(widths))
+    breaks = sum(wrap_for_plotly(name, width - 60).count("<br>") for name in names)
+    return 10 + 19 * (math.ceil(len(names) / across) + breaks)
+
+
+def make_panel_title(text: str, x: float, y: float, size: int = 14) -> dict[str, Any]:
     """Return an annotation that is centred above a point of the paper, in the template's colour."""
     place = {"xref": "paper", "yref": "paper", "xanchor": "center", "yanchor": "bottom"}
-    return {"x": x, "y": y, "text": text, "font": {"size": 14}, "showarrow": False, **place}
+    return {"x": x, "y": y, "text": text, "font": {"size": size}, "showarrow": False, **place}
 
 
 def linear_range(lowest: float, highest: float) -> dict[str, Any]:
@@ -44,11 +77,11 @@ def linear_range(lowest: float, highest: float) -> dict[str, Any]:
 def build_restylable_figure(plain: Mapping[str, Any]) -> go.Figure:
     """Return a figure whose lines follow a later colorway or template.
 
-    Each trace needs a `line.color`, and the position of its line in the legend as `legendrank`,
+    Each trace of a line needs a `line.color`, and the line's position in the legend as `legendrank`,
     counted from 1. Markers and error bars without a colour of their own take the line's colour.
     """
     figure = go.Figure(plain)
-    assigned = {trace.legendrank: trace.line.color for trace in figure.data}
+    assigned = {trace.legendrank: trace.line.color for trace in figure.data if trace.legendrank}
 
     def recolour(layout: go.Layout, *_: object) -> None:
         colorway = layout.colorway or layout.template.layout.colorway

@@ -14,8 +14,9 @@ from typing import Any, NamedTuple
 import plotly.graph_objects as go
 
 from capray.errors import show_us
+from capray.report.figures.static.canvas import wrap_evenly
 from capray.report.plot_series import Estimate, SymlogScale
-from capray.theme import FONT, LIGHT, LINES, format_duration, percent
+from capray.theme import FONT, LIGHT, LINES, format_count, format_duration, percent
 
 
 def with_opacity(colour: str, strength: float) -> str:
@@ -239,11 +240,9 @@ def format_trial_coverage(estimate: Estimate, rows: Sequence[Mapping[str, Any]])
     """Say how many trials an estimate covers: `8 trials`, or `3 of 8 trials` if some lack a
     value.
     """
-    return (
-        f"{estimate.trials} trials"
-        if estimate.trials == len(rows)
-        else f"{estimate.trials} of {len(rows)} trials"
-    )
+    if estimate.trials < len(rows):
+        return f"{estimate.trials} of {len(rows)} trials"
+    return format_count(estimate.trials, "trial")
 
 
 def format_trial_count(rows: Sequence[Mapping[str, Any]]) -> str:
@@ -306,6 +305,11 @@ def escape_for_plotly(name: str) -> str:
     Quotes are left alone, because plotly.js does not decode their HTML entities.
     """
     return html.escape(name, quote=False)
+
+
+def wrap_for_plotly(text: str, width: float, letter: float = 7) -> str:
+    """Escape a text, and break it into lines of `width` pixels for letters of the given width."""
+    return "<br>".join(map(escape_for_plotly, wrap_evenly(text, max(1, int(width / letter)))))
 
 
 def contrasting_text_colour(colour: str) -> str:

@@ -104,6 +104,11 @@ class Drawing:
         )
 
 
+def text_width(text: str, size: float) -> float:
+    """Estimate the width of a text in pixels, in the widest of the fonts."""
+    return size * (0.55 * len(text) + 0.17 * sum(letter.isupper() for letter in text))
+
+
 def wrap_evenly(text: str, most: int) -> list[str]:
     """Wrap a text into the fewest lines of at most `most` characters, all of similar length.
 

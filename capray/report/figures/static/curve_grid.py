@@ -14,14 +14,14 @@ from typing import NamedTuple
 from capray.report.applicability import overwrites_conflicting_writes
 from capray.report.curve_axes import NODES, CurveAxis, Tick
 from capray.report.curves import Curves, Metric, Panel, is_log_scale
-from capray.report.figures.static.canvas import Drawing
+from capray.report.figures.static.canvas import text_width
 from capray.report.figures.static.curve_rows import describe_zero
+from capray.report.figures.static.curve_sheet import UNIT_SIZE, CurveSheet
 from capray.report.figures.static.plot_frame import (
     MARGIN,
     Pen,
     PlotArea,
     PlotFrame,
-    text_width,
     wrap_axis_title,
 )
 from capray.report.prose.curves_caption import common_fixed_values
@@ -49,7 +49,7 @@ class GridDrawing:
 
     def __init__(
         self,
-        figure: Drawing,
+        figure: CurveSheet,
         curves: Curves,
         by_axis: Sequence[Sequence[Panel]],
         scales: Mapping[Metric, Sequence[Tick]],
@@ -121,9 +121,7 @@ class GridDrawing:
         self.figure.y += 6
         for column, lines in enumerate(names):
             area = self._area(column)
-            place = f'x="{area.left - 4:g}" y="{self.figure.y:g}" width="{area.width + 8:g}"'
-            look = f'fill="{self.figure.colours["rule"]}" opacity=".45"'
-            self.figure.parts.append(f'<rect {place} height="{depth}" {look}/>')
+            self.figure.add_strip(PlotArea(area.left - 4, 0, area.width + 8, depth), 0.45)
             centre = area.left + area.width / 2
             for number, text in enumerate(lines, 1):
                 self.figure.text(centre, text, 11.5, weight=600, anchor="middle", down=14 * number)
@@ -140,12 +138,12 @@ class GridDrawing:
         scale = "log scale" if is_log_scale(self.scales[metric]) else ""
         caveat = "excluding overwritten writes" if metric.is_loss and self.has_overwrites else ""
         unit = ", ".join(filter(None, (metric.unit, scale, caveat)))
-        if BOLD_LETTER * len(lines[-1]) + text_width(unit, 10.5) > room:
+        if BOLD_LETTER * len(lines[-1]) + text_width(unit, UNIT_SIZE) > room:
             for text in wrap(unit, int(room / 5.6)):
                 self.figure.y += 13
-                self.figure.text(MARGIN, text, 10.5, "faint")
+                self.figure.text(MARGIN, text, UNIT_SIZE, "faint")
         elif unit:
-            self.figure.go_on(unit, "faint", 'font-size="10.5" font-weight="400" dx="4"')
+            self.figure.append_unit(unit)
 
     def _draw_row(self, band: Sequence[Facet], metric: Metric, has_labels: bool) -> None:
         """Draw one metric for each facet. All frames get the same lanes, so that their scales agree."""
@@ -153,14 +151,11 @@ class GridDrawing:
         lanes = list(dict.fromkeys(label for panel in panels if panel for label in panel.censored))
         self.figure.y += 12
         for column, panel in enumerate(panels):
-            frame = PlotFrame(
-                self.figure, self._area(column), self.axis, self.scales[metric], lanes
-            )
+            frame = self.figure.add_frame(self._area(column), self.axis, self.scales[metric], lanes)
             frame.draw_axes(10.5, has_labels, has_values=column == 0)
             remark = self._draw_lines(frame, panel) if panel else "no values"
             if remark:
-                right = frame.area.left + frame.area.width
-                frame.write(right, frame.floor - 9, remark, 10, "faint", "end")
+                frame.write_remark(remark, 10)
         self.figure.y += self.height + 3
 
     def _draw_lines(self, frame: PlotFrame, panel: Panel) -> str:

@@ -32,14 +32,13 @@ from capray.report.curves import (
     value_ticks_for,
 )
 from capray.report.figures.interactive.style import LineStyle
-from capray.report.figures.static.canvas import Drawing, wrap_evenly
+from capray.report.figures.static.canvas import text_width, wrap_evenly
+from capray.report.figures.static.curve_sheet import CurveSheet
 from capray.report.figures.static.plot_frame import (
     MARGIN,
     Pen,
     PlotArea,
     PlotFrame,
-    draw_legend,
-    text_width,
     trial_legend,
     wrap_axis_title,
 )
@@ -57,7 +56,6 @@ SIDE_NAMES = {
 MINORITY_COLOUR = "#b558b0"  # A purple that is legible on light and dark backgrounds.
 ABOVE_MARKERS = 9  # pixels from the top of a panel to the baseline of a label
 DOES_NOT_APPLY = "does not apply"
-DOTTED = 'stroke-dasharray="2 3"'
 
 
 class Column(NamedTuple):
@@ -74,7 +72,7 @@ class Column(NamedTuple):
         return self.panels[0].axis
 
 
-def draw_configuration_rows(figure: Drawing, curves: Curves) -> None:
+def draw_configuration_rows(figure: CurveSheet, curves: Curves) -> None:
     """Draw the legend and every block of the figure, and move `y` below them."""
     drawing = RowsDrawing(figure, curves)
     drawing.draw_legend()
@@ -105,7 +103,7 @@ def draw_configuration_rows(figure: Drawing, curves: Curves) -> None:
 class RowsDrawing:
     """Draws the blocks of the figure from top to bottom."""
 
-    def __init__(self, figure: Drawing, curves: Curves) -> None:
+    def __init__(self, figure: CurveSheet, curves: Curves) -> None:
         self.figure, self.curves = figure, curves
         self.is_wide = figure.width >= NAMES_BESIDE_FROM
 
@@ -152,7 +150,7 @@ class RowsDrawing:
             entries.append(
                 ("Depends on which nodes hold replicas or votes", Pen(style, 12, 0, 0.6))
             )
-        draw_legend(self.figure, entries)
+        self.figure.add_legend(entries)
 
     # ---- blocks ----------------------------------------------------------------------------------
     def draw_rows(self, columns: Sequence[Column], lines: Sequence[CurveLine]) -> None:
@@ -266,14 +264,10 @@ class RowsDrawing:
     def draw_panel(self, column: Column, line: CurveLine, area: PlotArea) -> PlotFrame:
         """Draw one configuration's lines of a column, and return their frame."""
         lanes = [line.label] if any(line.label in own.censored for own in column.panels) else []
-        frame = PlotFrame(self.figure, area, column.axis, column.value_ticks, lanes)
+        frame = self.figure.add_frame(area, column.axis, column.value_ticks, lanes)
         mark = self.curves.marks.get((NODES, line.label)) if column.axis.name == NODES else None
         if mark:  # The placement of the replicas decides from this size on, and not the size.
-            left = frame.x(mark.position) - 6
-            place = f'x="{left:g}" y="{frame.top:g}" height="{area.height:g}"'
-            look = f'fill="{self.figure.colours["rule"]}" opacity=".6"'
-            width = area.left + area.width - left
-            self.figure.parts.append(f'<rect {place} width="{width:g}" {look}/>')
+            frame.shade_from(mark.position)
         frame.draw_axes(10)
         is_alone = len(column.panels) == 1
         for panel in column.panels:
@@ -285,25 +279,24 @@ class RowsDrawing:
                 continue
             pen = self.pen(panel.metric)
             pen = pen._replace(fills=pen.fills and is_alone)
-            name, break_at = (
-                f"{line.name}. {panel.metric.title}",
-                mark.position if mark else math.inf,
-            )
-            frame.draw_line(panel, line.label, name, pen, break_at)
+            name = f"{line.name}. {panel.metric.title}"
+            break_at = mark.position if mark else math.inf
+            legend_name = SIDE_NAMES.get(panel.metric, panel.metric.title)
+            frame.draw_line(panel, line.label, name, pen, break_at, legend_name)
         if is_alone:
             self.annotate(frame, column.panels[0], line.label)
         return frame
 
     def annotate(self, frame: PlotFrame, panel: Panel, label: str) -> None:
         """Say if a line has no values or no anomaly, or from which duration on writes were lost."""
-        right, above_zero = frame.area.left + frame.area.width, frame.floor - ABOVE_MARKERS
+        right = frame.area.left + frame.area.width
         if not panel.has(label):
-            frame.write(right, above_zero, "no values", 10.5, "faint", "end")
+            frame.write_remark("no values", 10.5)
         elif panel.metric.is_anomaly:
             points = (*panel.points.get(label, ()), *panel.singles.get(label, ()))
             harmful = [point.tick for point in points if point.estimate.mean]
             if panel.is_zero(label):
-                frame.write(right, above_zero, describe_zero(panel, [label]), 10.5, "faint", "end")
+                frame.write_remark(describe_zero(panel, [label]), 10.5)
             elif harmful and panel.metric.is_loss and panel.axis.name == DURATION:
                 text = _describe_first_loss(min(harmful), panel.axis.trials[label])
                 self.figure.text(
@@ -327,7 +320,7 @@ class RowsDrawing:
         else:
             x = right
         if is_inside and axis.name == DURATION:
-            self.figure.path(f"M{x:g} {frame.top - 2:g}V{frame.bottom:g}", "faint", 1, DOTTED)
+            frame.draw_threshold(mark.position)
         if has_text:
             half = text_width(mark.text, 10.5) / 2
             # A text that is wider than the panel extends to the left first, above the scale.

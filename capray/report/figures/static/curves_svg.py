@@ -11,7 +11,6 @@ from __future__ import annotations
 import math
 import textwrap
 from collections.abc import Mapping, Sequence
-from html import escape
 
 from capray.errors import invalid_value
 from capray.report.curve_axes import NODES, Tick
@@ -20,6 +19,7 @@ from capray.report.figures.interactive.style import LineStyle
 from capray.report.figures.static.canvas import Drawing, wrap_evenly
 from capray.report.figures.static.curve_grid import GridDrawing
 from capray.report.figures.static.curve_rows import draw_configuration_rows
+from capray.report.figures.static.curve_sheet import CurveSheet
 from capray.report.figures.static.paths_svg import draw_metric_paths
 from capray.report.figures.static.plot_frame import (
     LANE,
@@ -27,8 +27,6 @@ from capray.report.figures.static.plot_frame import (
     MARGIN,
     Pen,
     PlotArea,
-    PlotFrame,
-    draw_legend,
     trial_legend,
     wrap_axis_title,
 )
@@ -78,23 +76,29 @@ def fit_to_height(curves: Curves, width: float, height_pt: float, pixels_per_pt:
 
 def _lay_out(curves: Curves, width: float, colours: Mapping[str, str], titled: bool) -> Drawing:
     """Draw the title, the panels and the caption from top to bottom."""
-    figure = Drawing(width, dict(colours))
+    figure = CurveSheet(width, dict(colours))
     figure.y = MARGIN / 2
     if titled and curves.title:
         _write_paragraph(figure, curves.title, 18 if width > NARROW else 15, "ink", 700)
     if isinstance(curves, MetricPaths):
         draw_metric_paths(figure, curves)
-    elif curves.is_overlay:
-        _draw_overlay(figure, curves)
     else:
-        draw_configuration_rows(figure, curves)
+        lay_out_panels(figure, curves)
     if titled and curves.caption:
         _write_paragraph(figure, curves.caption, 12, "faint")
     figure.y += MARGIN / 2
     return figure
 
 
-def _draw_overlay(figure: Drawing, curves: Curves) -> None:
+def lay_out_panels(figure: CurveSheet, curves: Curves) -> None:
+    """Put the legend, the panels and their labels on a sheet, and move `y` below them."""
+    if curves.is_overlay:
+        _draw_overlay(figure, curves)
+    else:
+        draw_configuration_rows(figure, curves)
+
+
+def _draw_overlay(figure: CurveSheet, curves: Curves) -> None:
     """Draw the legend and a panel for each metric and axis. A metric has one scale throughout.
 
     Several axes along the same dimension form a grid, and so does a single column of panels.
@@ -125,14 +129,16 @@ def _draw_overlay(figure: Drawing, curves: Curves) -> None:
         _draw_panels(figure, curves, rows[0], scales)
 
 
-def _draw_line_legend(figure: Drawing, lines: Sequence[CurveLine], panels: Sequence[Panel]) -> None:
+def _draw_line_legend(
+    figure: CurveSheet, lines: Sequence[CurveLine], panels: Sequence[Panel]
+) -> None:
     radius = 0 if any(panel.real_points for panel in panels) else 4  # Such lines have no markers.
     entries = [(line.name, Pen(line.style, radius=radius)) for line in lines]
-    draw_legend(figure, entries + trial_legend(panels, figure.colours["ink"]))
+    figure.add_legend(entries + trial_legend(panels, figure.colours["ink"]))
 
 
 def _draw_panels(
-    figure: Drawing,
+    figure: CurveSheet,
     curves: Curves,
     panels: Sequence[Panel],
     scales: Mapping[Metric, Sequence[Tick]],
@@ -180,7 +186,7 @@ def shared_value_ticks(panels: Sequence[Panel], lines: Sequence[CurveLine]) -> l
 
 
 def _write_paragraph(
-    figure: Drawing, text: str, size: float, colour: str, weight: int = 400
+    figure: CurveSheet, text: str, size: float, colour: str, weight: int = 400
 ) -> None:
     letter = size * (LETTER + 0.03 if weight > 400 else 0.53)
     for line in textwrap.wrap(
@@ -197,7 +203,7 @@ def draw_line_sample(style: LineStyle, x: float, y: float) -> str:
 
 
 def draw_curve_panel(
-    figure: Drawing,
+    figure: CurveSheet,
     panel: Panel,
     lines: Sequence[CurveLine],
     area: PlotArea,
@@ -210,19 +216,14 @@ def draw_curve_panel(
     `breaks` holds the position at which a line is interrupted, by the line's label.
     """
     lanes = [line.label for line in lines if line.label in panel.censored]
-    frame = PlotFrame(figure, area, panel.axis, value_ticks, lanes)
+    frame = figure.add_frame(area, panel.axis, value_ticks, lanes)
     frame.draw_axes()
     axis_title = wrap_axis_title(panel.axis, area.width + 2 * RIGHT) if has_axis_title else []
     for number, text in enumerate(axis_title):
         y = frame.bottom + 32 + 14 * number
         frame.write(area.left + area.width / 2, y, text, 12, "ink", "middle")
     scale_note = "log scale" if is_log_scale(value_ticks) else ""
-    unit = ", ".join(filter(None, (panel.metric.unit, scale_note)))
-    place = f"translate({area.left - 44:g} {frame.top + area.height / 2:g}) rotate(-90)"
-    figure.parts.append(
-        f'<text transform="{place}" font-size="11" text-anchor="middle" '
-        f'fill="{figure.colours["ink"]}">{escape(unit)}</text>'
-    )
+    frame.write_unit(", ".join(filter(None, (panel.metric.unit, scale_note))))
     for line in lines:
         radius = 4 if len(panel.axis.ticks) * 20 < area.width else 2.6
         pen = Pen(line.style, radius=radius)

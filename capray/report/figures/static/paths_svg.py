@@ -24,12 +24,17 @@ INK_FRACTION = 0.45
 TEXT_ANCHORS = {"left": "start", "center": "middle", "right": "end"}
 
 
-def draw_metric_paths(figure: Drawing, paths: MetricPaths) -> None:
-    """Draw the plots in rows of equal length, and move `y` below them."""
+def count_columns(paths: MetricPaths, width: float) -> int:
+    """Return how many plots lie side by side in `width` pixels, in rows of equal length."""
     has_short_names = all(len(line.name) <= SHORT_NAME for line in paths.printed_lines)
     least = LEAST_CELL_FOR_SHORT_NAMES if has_short_names else LEAST_CELL
-    row_count = math.ceil(len(paths.pairs) / max(1, figure.width // least))
-    across = math.ceil(len(paths.pairs) / row_count)
+    row_count = math.ceil(len(paths.pairs) / max(1, width // least))
+    return math.ceil(len(paths.pairs) / row_count)
+
+
+def draw_metric_paths(figure: Drawing, paths: MetricPaths) -> None:
+    """Draw the plots, and move `y` below them."""
+    across = count_columns(paths, figure.width)
     cell = figure.width // across
     width = cell - LEFT - MARGIN
     height = paths.plot_height or min(340, max(210, round(0.86 * width)))

@@ -17,6 +17,7 @@ from typing import NamedTuple
 from capray.plain_data import Row
 from capray.report.curve_axes import CurveAxis, Tick
 from capray.report.curves import (
+    CensoredPoint,
     CurvePoint,
     Metric,
     Panel,
@@ -26,13 +27,15 @@ from capray.report.curves import (
     readable_ticks,
 )
 from capray.report.figures.interactive.style import LineStyle, format_estimate_briefly
-from capray.report.figures.static.canvas import Drawing, wrap_evenly
+from capray.report.figures.point_notes import NOTE_SIZE, NotePlacer, PointNote
+from capray.report.figures.static.canvas import Drawing, text_width, wrap_evenly
 from capray.report.plot_series import describe_missing
 
 MARK_GAP = 7  # The pixels that two growth marks need between their centres.
 MARGIN = 12  # pixels around a figure
 LETTER = 0.58  # the average width of a letter in the widest of the fonts, relative to its size
 LANE = 13  # the height in pixels that one line takes in the band of censored trials
+UNIT_OFFSET = 44  # pixels from a vertical axis to the baseline of its unit
 DASH_ARRAYS = {
     "dash": "7 5",
     "dot": "2 3",
@@ -132,7 +135,8 @@ def real_trial_pen(colour: str, is_busy: bool = False) -> Pen:
     return Pen(LineStyle(colour, "circle", "solid"), 0, REAL_RADIUS)
 
 
-def _was_busy(point: CurvePoint) -> bool:
+def was_busy(point: CurvePoint) -> bool:
+    """Return whether a real trial of the point ran on a machine that was too busy."""
     return any(trial.get("machine_busy") for trial in point.trials)
 
 
@@ -145,7 +149,7 @@ def trial_legend(panels: Sequence[Panel], colour: str) -> list[tuple[str, Pen]]:
     if any(side.real_points for side in drawn):
         entries.append((REAL_TRIAL, real_trial_pen(colour)))
     real = (point for side in drawn for points in side.real_points.values() for point in points)
-    if any(map(_was_busy, real)):
+    if any(map(was_busy, real)):
         entries.append((BUSY_TRIAL, real_trial_pen(colour, is_busy=True)))
     return entries
 
@@ -180,6 +184,7 @@ class PlotFrame:
         self.band = LANE * len(lanes) + 2 if lanes else 0
         self.ceiling = self.top + (self.band + 9 if lanes else 0)  # where the highest tick is
         self.floor = self.bottom - min(8, area.height / 14)  # A line at 0 stays off the axis.
+        self.notes = NotePlacer(area.left, area.left + area.width, self.ceiling)
 
     def x(self, position: float) -> float:
         """Return the horizontal pixel of a position on the axis."""
@@ -201,6 +206,36 @@ class PlotFrame:
         down = round(y - self.figure.y, 1)
         self.figure.text(round(x, 1), text, size, colour, anchor=anchor, down=down)
 
+    def write_unit(self, unit: str, offset: float = UNIT_OFFSET) -> None:
+        """Write the unit along the vertical axis, `offset` pixels to its left."""
+        place = f"translate({self.area.left - offset:g} {self.top + self.area.height / 2:g})"
+        self.figure.parts.append(
+            f'<text transform="{place} rotate(-90)" font-size="11" text-anchor="middle" '
+            f'fill="{self.figure.colours["ink"]}">{escape(unit)}</text>'
+        )
+
+    def write_remark(self, text: str, size: float) -> None:
+        """Write a remark such as `none seen` into the lower right corner, above any notes there."""
+        right = self.area.left + self.area.width
+        note = self.notes.place(right, self.floor - 2, text, size)
+        self.write(right, self.floor - 2 + note.down, text, size, "faint", "end")
+
+    def draw_threshold(self, position: float) -> None:
+        """Draw a dotted vertical line."""
+        way = f"M{self.x(position):g} {self.top - 2:g}V{self.bottom:g}"
+        self.figure.path(way, "faint", 1, f'stroke-dasharray="{DASH_ARRAYS["dot"]}"')
+
+    def shade_from(self, position: float) -> None:
+        """Shade the panel from just before a position to its right end."""
+        left = self.x(position) - 6
+        width = self.area.left + self.area.width - left
+        shade(self.figure, PlotArea(left, self.top, width, self.area.height), 0.6)
+
+    def labelled_ticks(self, size: float) -> Sequence[Tick]:
+        """Return the vertical ticks that have room for a text of this size."""
+        spacing = max(1, self.floor - self.ceiling) / (len(self.value_ticks) - 1)
+        return self.value_ticks[:: math.ceil(size / spacing)]
+
     def draw_axes(self, size: float = 11, has_labels: bool = True, has_values: bool = True) -> None:
         """Draw the grid and both scales.
 
@@ -208,16 +243,12 @@ class PlotFrame:
         """
         left, _, width, _ = self.area
         if self.lanes:
-            place = f'x="{left:g}" y="{self.top:g}" width="{width:g}" height="{self.band:g}"'
-            fill = self.figure.colours["rule"]
-            self.figure.parts.append(f'<rect {place} fill="{fill}" opacity=".4"/>')
+            shade(self.figure, PlotArea(left, self.top, width, self.band), 0.4)
         if self.lanes and has_values:
             self.write(left - 4, self.top + self.band / 2 + 4, "never", size, "faint", "end")
         grid = "".join(f"M{left:g} {self.y(t.position):g}h{width:g}" for t in self.value_ticks)
         self.figure.path(grid, "rule", 0.6)
-        is_crowded = self.floor - self.ceiling < size * (len(self.value_ticks) - 1)
-        labelled = self.value_ticks[::2] if is_crowded else self.value_ticks
-        for tick in labelled if has_values else ():
+        for tick in self.labelled_ticks(size) if has_values else ():
             self.write(
                 left - 4, self.y(tick.position) + 0.35 * size, tick.text, size, "faint", "end"
             )
@@ -229,37 +260,40 @@ class PlotFrame:
             self.write(self.x(tick.position), y, tick.text, size, "faint", "middle")
 
     def draw_line(
-        self, panel: Panel, label: str, name: str, pen: Pen, break_at: float = math.inf
+        self,
+        panel: Panel,
+        label: str,
+        name: str,
+        pen: Pen,
+        break_at: float = math.inf,
+        legend_name: str = "",
     ) -> None:
         """Draw the points of one line with their intervals, and its single trials.
 
-        The points from the position `break_at` on are not joined to the earlier points.
+        The points from the position `break_at` on are not joined to the earlier points. `name`
+        heads the tooltips, and `legend_name` is the line's entry in the legend if that differs.
         """
         if not panel.has(label):
             return
         points = panel.points.get(label, ())
         parts = [self._connect(panel, label, pen, break_at)]
-        marked = (-math.inf, 0.0)  # Points that lie close together share one growth mark.
+        notes = self.place_notes(panel, label)
         for point in points:
             x, y = self._place(panel, point)
-            _, low, high, trials = point.estimate
+            _, low, high, _ = point.estimate
             if low is not None and high is not None and low < high:
                 top, base = (self.y(end / panel.metric.divisor) for end in (high, low))
                 bar = f"M{x - 2:g} {top:g}h4m-2 0V{base:g}m-2 0h4"
                 parts.append(f'<path d="{bar}" fill="none" stroke="{pen.style.colour}"/>')
             if not panel.real_points:
                 parts.append(pen.marker(x, y))
-            count = f"{trials} of {len(point.trials)}" if trials < len(point.trials) else ""
-            mark = point.growth_mark(panel.metric) if math.dist(marked, (x, y)) > MARK_GAP else ""
-            if mark:
-                marked = (x, y)
-            if note := f"{mark} {count}".strip():
-                self.write(x, y - 7, note, 9, "faint", "middle")
+            if (note := notes[point.tick]).text:
+                self.write(x, y + note.down, note.text, NOTE_SIZE, "faint", note.anchor)
         places = dict.fromkeys(self._place(panel, trial) for trial in panel.singles.get(label, ()))
         parts += [single_trial_pen(pen.style.colour).marker(*place) for place in places]
         self.figure.parts.append(pen.group("".join(parts), "curve"))
         for point in panel.real_points.get(label, ()):  # The outline sets it off from its line.
-            real_pen = real_trial_pen(pen.style.colour, _was_busy(point))
+            real_pen = real_trial_pen(pen.style.colour, was_busy(point))
             marker = real_pen.marker(*self._place(panel, point))
             self.figure.parts.append(f'<g stroke="{self.figure.colours["ink"]}">{marker}</g>')
         self._draw_censored(panel, label, name, pen)
@@ -271,37 +305,70 @@ class PlotFrame:
     def _place(self, panel: Panel, point: CurvePoint) -> tuple[float, float]:
         return self.x(point.tick.position), self.y(point.estimate.mean / panel.metric.divisor)
 
+    def place_notes(self, panel: Panel, label: str) -> dict[Tick, PointNote]:
+        """Note at each point of a line whether it could still grow, and whether it omits trials."""
+        notes = {}
+        marked = (-math.inf, 0.0)  # Points that lie close together share one growth mark.
+        for point in panel.points.get(label, ()):
+            place = self._place(panel, point)
+            known = point.estimate.trials
+            count = f"{known} of {len(point.trials)}" if known < len(point.trials) else ""
+            mark = point.growth_mark(panel.metric) if math.dist(marked, place) > MARK_GAP else ""
+            if mark:
+                marked = place
+            notes[point.tick] = self.notes.place(*place, f"{mark} {count}".strip())
+        return notes
+
+    def joined_points(self, panel: Panel, label: str, break_at: float) -> list[list[CurvePoint]]:
+        """Split a line's points at `break_at` and at every tick without a value."""
+        points = {point.tick: point for point in panel.points.get(label, ())}
+        runs = groupby(
+            sorted({*panel.axis.trials[label], *points}),  # A computed line has no trials.
+            lambda tick: (tick in points, tick.position < break_at),
+        )
+        return [[points[tick] for tick in ticks] for (has_value, _), ticks in runs if has_value]
+
     def _connect(self, panel: Panel, label: str, pen: Pen, break_at: float) -> str:
-        """Return the line through the points, which is interrupted at every tick without a value."""
-        places = {point.tick: self._place(panel, point) for point in panel.points.get(label, ())}
+        """Return the line through the points."""
         drawn = ""
-        for (has_value, _), ticks in groupby(
-            sorted({*panel.axis.trials[label], *places}),  # A computed line has no trials.
-            lambda tick: (tick in places, tick.position < break_at),
-        ):
-            if has_value:
-                run = [places[tick] for tick in ticks]
-                path = "M" + "L".join(f"{x:g} {y:g}" for x, y in run)
-                if pen.fills:
-                    outline = f"{path}V{self.y(0):g}H{run[0][0]:g}z"
-                    drawn += f'<path d="{outline}" fill="{pen.style.colour}" opacity=".22"/>'
-                drawn += pen.stroke(path)
+        for points in self.joined_points(panel, label, break_at):
+            run = [self._place(panel, point) for point in points]
+            path = "M" + "L".join(f"{x:g} {y:g}" for x, y in run)
+            if pen.fills:
+                outline = f"{path}V{self.y(0):g}H{run[0][0]:g}z"
+                drawn += f'<path d="{outline}" fill="{pen.style.colour}" opacity=".22"/>'
+            drawn += pen.stroke(path)
         return drawn
+
+    def lane_y(self, label: str) -> float:
+        """Return the vertical pixel of a line's markers in the band of censored trials."""
+        return self.top + 1 + LANE * (self.lanes.index(label) + 0.5)
+
+    def count_censored(self, point: CensoredPoint) -> tuple[str, bool]:
+        """Return the count beside a marker in the band, and whether it is left of the marker."""
+        if len(point.trials) == 1:
+            return "", False
+        places = [self.x(tick.position) for tick in self.axis.ticks]
+        room = 9 + text_width(f"{len(point.trials)}/{len(point.trials)}", NOTE_SIZE)
+        gaps = [right - left for left, right in pairwise(places)]
+        # The last count is left of its marker, and so shares a gap with the one before it.
+        is_crowded = bool(gaps) and (min(gaps) < room + 4 or gaps[-1] < 2 * room)
+        end = self.x(point.tick.position) + (0 if is_crowded else room)
+        text = str(point.censored) if is_crowded else f"{point.censored}/{len(point.trials)}"
+        return text, end > self.area.left + self.area.width
 
     def _draw_censored(self, panel: Panel, label: str, name: str, pen: Pen) -> None:
         """Put a marker into the line's lane at each tick with censored trials, and count them."""
-        places = [self.x(tick.position) for tick in self.axis.ticks]
-        is_crowded = any(right - left < 28 for left, right in pairwise(places))
-        for tick, count, trials in panel.censored.get(label, ()):
-            x, y = self.x(tick.position), self.top + 1 + LANE * (self.lanes.index(label) + 0.5)
+        for point in panel.censored.get(label, ()):
+            x = self.x(point.tick.position)
+            y = self.lane_y(label)
             self.figure.parts.append(pen._replace(radius=3.2).marker(x, y, True))
-            if len(trials) > 1:
-                is_last = x + (12 if is_crowded else 24) > self.area.left + self.area.width
-                place, anchor = (x - 6, "end") if is_last else (x + 6, "start")
-                text = str(count) if is_crowded else f"{count}/{len(trials)}"
-                self.write(place, y + 3.2, text, 9, "ink", anchor)
+            text, is_left = self.count_censored(point)
+            if text:
+                place, anchor = (x - 6, "end") if is_left else (x + 6, "start")
+                self.write(place, y + 3.2, text, NOTE_SIZE, "ink", anchor)
             if self.figure.in_page:
-                self._add_tooltip(x, y, panel, trials, name)
+                self._add_tooltip(x, y, panel, point.trials, name)
 
     def _add_tooltip(
         self, x: float, y: float, panel: Panel, trials: Sequence[Row], text: str
@@ -315,6 +382,12 @@ class PlotFrame:
             f'data-rows="{escape(json.dumps({"pick": pick}))}">'
             f"<title>{escape(chr(10).join(lines))}</title></circle>"
         )
+
+
+def shade(figure: Drawing, area: PlotArea, opacity: float) -> None:
+    """Fill a rectangle with grey. Its `top` counts from the top of the drawing."""
+    place = f'x="{area.left:g}" y="{area.top:g}" width="{area.width:g}" height="{area.height:g}"'
+    figure.parts.append(f'<rect {place} fill="{figure.colours["rule"]}" opacity="{opacity:g}"/>')
 
 
 def draw_legend(figure: Drawing, entries: Sequence[tuple[str, Pen]]) -> None:
@@ -332,11 +405,6 @@ def draw_legend(figure: Drawing, entries: Sequence[tuple[str, Pen]]) -> None:
             figure.text(x + 33, text, 12)
         x = round(x + width + 10)
     figure.y += 6
-
-
-def text_width(text: str, size: float) -> float:
-    """Estimate the width of a text in pixels, in the widest of the fonts."""
-    return size * (0.55 * len(text) + 0.17 * sum(letter.isupper() for letter in text))
 
 
 def wrap_axis_title(axis: CurveAxis, width: float) -> list[str]:
