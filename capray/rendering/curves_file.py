@@ -2,19 +2,22 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NoReturn, TypedDict, Unpack, overload
+from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn, TypedDict, Unpack, overload
 
 import plotly.graph_objects as go
+from msgspec.structs import replace
 
 from capray.atomic_write import (
     clear_links,
     write_file,
 )
-from capray.errors import InputError, invalid_value, require_writable, unknown_name
+from capray.errors import InputError, invalid_value, require_writable, unknown_name, warn_input
 from capray.plain_data import Row
+from capray.rendering.plot_arguments import PlotArguments, load_plot_arguments, store_plot_arguments
 from capray.report.curve_axes import CONFIGURATION, dimension_name, line_label, select_trials
 from capray.report.curve_dimensions import find_dimensions
 from capray.report.curve_points import STATISTICS
@@ -40,6 +43,7 @@ from capray.report.figures.interactive.curves_plot import plot_curves_figure
 from capray.report.figures.interactive.paths_plot import plot_metric_paths
 from capray.report.figures.interactive.plotly_sheet import plot_curves_as_drawn
 from capray.report.figures.interactive.restylable import build_restylable_figure
+from capray.report.figures.paper_fit import draw_curves_for_paper
 from capray.report.figures.static.curves_svg import (
     LEAST_WIDTH,
     WIDE,
@@ -49,12 +53,13 @@ from capray.report.figures.static.curves_svg import (
 from capray.report.metric_paths import MetricPaths, build_metric_paths
 from capray.report.metric_titles import join_titles
 from capray.report.pages.curves_html import curves_as_page
+from capray.report.pages.plot_page import PLOT_PAGE
 from capray.report.pages.sweep_page import add_display_names, variants_of
 from capray.report.plot_series import normalize_rows, sort_rows
 from capray.sweep.results import LazyRows, Results
 from capray.sweep.storage.manifest import NO_MANIFEST, Manifest
 from capray.sweep.storage.rows import results_directory
-from capray.theme import DARK, LIGHT
+from capray.theme import DARK, LIGHT, join_names
 
 REAL_TITLE = "A network partition in the simulation (lines) and on real servers (markers)"
 LONGEST_TITLE = 70  # characters
@@ -91,9 +96,14 @@ class CurvesFigure:
     font: str
     dark: bool
     height: float = 0
+    # The results directory and the arguments from which an export can draw this figure again.
+    _origin: tuple[Path, PlotArguments] | None = field(default=None, repr=False)
 
     def save(self, path: str | Path) -> Path:
         """Write the figure, and write its numbers beside it into a file that ends in `.csv`.
+
+        An `.html` file shows the figure of `to_plotly(as_drawn=True)`. If that file is `plot.html`
+        in the results directory, `save_figures` exports the figure too.
 
         Args:
             path: A file that ends in `.svg`, `.html`, `.pdf` or `.png`.
@@ -106,7 +116,7 @@ class CurvesFigure:
         """
         path = Path(path)
         if _require_format(path, self.width, self.font, self.height) == "html":
-            write_file("path", path, curves_as_page(self._changed()))
+            self._save_page(path)
         elif problem := write_pictures({path: self._draw()}, PictureFormat(self.width, self.font)):
             raise InputError(f"path: {problem}")
         table = clear_links(path.parent, f"{path.stem}.csv")
@@ -154,6 +164,20 @@ class CurvesFigure:
 
     def _repr_svg_(self) -> str:
         return apply_picture_format(self._draw(), PictureFormat(self.width, self.font))
+
+    def _save_page(self, path: Path) -> None:
+        page = curves_as_page(self._changed())
+        if not self._origin or path.parent.resolve() / path.name != self._origin[0] / PLOT_PAGE:
+            write_file("path", path, page)
+            return
+        directory, arguments = self._origin
+        write_file("path", clear_links(directory, PLOT_PAGE), page)
+        if self.title != self._curves.title:
+            arguments = replace(arguments, title=self.title or "")
+        if list(self.names.items()) != [(it.label, it.name) for it in self._curves.printed_lines]:
+            arguments = replace(arguments, names=self.names)
+        caption = tuple(self._changed().caption.split(self._curves.caption))
+        store_plot_arguments(directory, replace(arguments, caption=caption))
 
     def _draw(self) -> str:
         require_picture_options((), self.width)
@@ -231,7 +255,8 @@ def plot_curves(
         path: The file to write, beside which the numbers are written as CSV. The formats `.html` and
             `.svg` need no further packages, and `.pdf` and `.png` need the optional extra `png`.
         metrics: The result columns to plot. By default, each configuration gets a row with the
-            availability of each side of the partition, stale reads and lost writes.
+            availability of each side of the partition, stale reads and lost writes. A metric
+            for which no trial has a value is left out with a note, unless no other remains.
         labels: The configurations to plot. By default, all configurations are plotted.
         title: The title of the figure.
         dark: Whether a picture is drawn for a dark background. A page follows the browser.
@@ -263,6 +288,8 @@ def plot_curves(
     _require_height(height)
     if path is not None:
         _require_format(Path(path), width, font, height)
+    metrics = _as_list(metrics)
+    labels = _as_list(labels)
     curves = load_curves(
         results,
         metrics,
@@ -281,7 +308,73 @@ def plot_curves(
     figure = CurvesFigure(
         curves, title, curves.caption, not width, names, width, font, dark, height
     )
+    directory = _directory_of(results)
+    real_directory = _directory_of(real)
+    if directory and (real is None or real_directory):
+        arguments = PlotArguments(
+            metrics=metrics,
+            labels=labels,
+            overlay=overlay,
+            x=x or "",
+            by=by or "",
+            where=dict(where or {}),
+            statistic=statistic,
+            dark=bool(dark),
+            real=_relative_path(real_directory, directory) if real_directory else None,
+        )
+        figure._origin = directory.resolve(), arguments
     return figure if path is None else figure.save(path)
+
+
+class StoredPlot(NamedTuple):
+    """The figure of a directory's `plot.html`, computed again from the directory's trials."""
+
+    curves: Curves
+    arguments: PlotArguments
+
+    def draw(self, width_pt: float) -> str:
+        """Return the figure as SVG. As in `plot_curves`, a width drops the caption and a default title."""
+        colours = DARK if self.arguments.dark else LIGHT
+        if not width_pt:
+            return draw_curves_svg(self.curves, colours=colours)
+        curves = self.curves._replace(title=self.arguments.title or "", caption="")
+        return draw_curves_for_paper(curves, round(width_pt * POINT), colours)
+
+
+def load_stored_plot(directory: Path) -> StoredPlot | None:
+    """Return the figure that `plot_curves` saved as `plot.html`, or None if there is none.
+
+    Raises InputError if its arguments are damaged or no longer suit the results.
+    """
+    arguments = load_plot_arguments(directory)
+    if arguments is None:
+        return None
+    figure = plot_curves(
+        directory,
+        metrics=arguments.metrics,
+        labels=arguments.labels,
+        overlay=arguments.overlay,
+        x=arguments.x,
+        by=arguments.by,
+        where=arguments.where,
+        statistic=arguments.statistic,
+        real=None if arguments.real is None else directory / arguments.real,
+    )
+    figure.title = figure.title if arguments.title is None else arguments.title
+    figure.names = arguments.names or figure.names
+    figure.caption = figure.caption.join(arguments.caption)
+    return StoredPlot(figure._changed(), arguments)
+
+
+def _as_list(names: Iterable[str] | None) -> list[str]:
+    return [names] if isinstance(names, str) else [] if names is None else list(names)
+
+
+def _relative_path(path: Path, start: Path) -> str:
+    try:
+        return Path(os.path.relpath(path.resolve(), start.resolve())).as_posix()
+    except ValueError:  # On Windows, the two can lie on different drives.
+        return str(path.resolve())
 
 
 def _require_height(height: float) -> None:
@@ -328,7 +421,6 @@ def load_curves(
     rows, manifest = _read(results)
     order = variants_of(manifest) or list(dict.fromkeys(str(row.get("label")) for row in rows))
     rows = normalize_rows(add_display_names(sort_rows(rows, order), manifest))
-    labels, metrics = ([names] if isinstance(names, str) else names for names in (labels, metrics))
     known_labels = list(dict.fromkeys(map(line_label, rows)))
     for label in labels:
         if label not in known_labels:
@@ -348,14 +440,27 @@ def load_curves(
             raise invalid_value("by", by, f"only {CONFIGURATION} if x is a metric")
         chosen = chosen or [AVAILABILITY]
         paths = build_metric_paths(rows, manifest, horizontal, chosen, labels, overlay, statistic)
-        return paths._replace(title=title or paths.title)
-    curves = build_curves(
-        rows, manifest, chosen, title or _default_title(chosen), labels, overlay, x, by, statistic
-    )
+        return _note_omitted_metrics(paths._replace(title=title or paths.title), chosen)
+    curves = build_curves(rows, manifest, chosen, title, labels, overlay, x, by, statistic)
     if not curves.panels:
         columns = ", ".join(metrics) or AVAILABILITY.column
         raise invalid_value("metrics", columns, "metrics that the plotted trials have values for")
-    return curves
+    plotted = [panel.metric for panel in curves.panels[0]] if chosen else []
+    return _note_omitted_metrics(curves._replace(title=title or _default_title(plotted)), chosen)
+
+
+def _note_omitted_metrics(curves: Curves, chosen: Sequence[Metric]) -> Curves:
+    """Name the chosen metrics that have no panel, both in the caption and in a note."""
+    plotted = {panel.metric.column for panel in curves.panels[0]}
+    omitted = [f'"{metric.title}"' for metric in chosen if metric.column not in plotted]
+    if not omitted:
+        return curves
+    note = f"figure omits {join_names(omitted)}, for which no plotted trial has a value"
+    warn_input(f"the {note}")
+    return curves._replace(
+        caption=f"{curves.caption} The {note}.",
+        caption_of_lines=f"{curves.caption_of_lines} The {note}.",
+    )
 
 
 def _find_horizontal_metric(x: str, rows: Sequence[Row]) -> Metric | None:
@@ -386,11 +491,20 @@ def _default_title(metrics: Sequence[Metric]) -> str:
     return join_titles(list(dict.fromkeys(title.partition(", ")[0] for title in titles)))
 
 
-def _read(results: ResultsSource) -> tuple[list[Row], Manifest]:
-    """Return the rows and their manifest, which is empty for rows without a directory."""
+def _directory_of(results: ResultsSource | None) -> Path | None:
+    """Return the directory of the results, or None for rows without a directory."""
+    if isinstance(results, Results):
+        return results.path
     is_returned = isinstance(results, tuple) and any(isinstance(it, LazyRows) for it in results)
     if is_returned or isinstance(results, str | Path | LazyRows):
-        results = Results(results_directory(results, "results"))
+        return results_directory(results, "results")
+    return None
+
+
+def _read(results: ResultsSource) -> tuple[list[Row], Manifest]:
+    """Return the rows and their manifest, which is empty for rows without a directory."""
+    if directory := _directory_of(results):
+        results = results if isinstance(results, Results) else Results(directory)
     manifest: Manifest = results.manifest() if isinstance(results, Results) else NO_MANIFEST
     rows: list[Any] = list(results.ordered() if isinstance(results, Results) else results)
     if not rows or not all(isinstance(row, dict) for row in rows):

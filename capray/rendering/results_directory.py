@@ -13,7 +13,7 @@ from collections.abc import Callable, Collection, Iterator
 from contextlib import suppress
 from functools import cache, partial
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from msgspec.structs import asdict
 
@@ -54,9 +54,13 @@ from capray.sweep.storage.rows import results_directory
 from capray.sweep.trial_replay import replay, scenario_of_row
 from capray.theme import database_name
 
+if TYPE_CHECKING:
+    from capray.rendering.curves_file import StoredPlot
+
 ResultsLike = str | Path | Results | LazyRows | tuple[str, LazyRows]
 PLACE = ("label", "nodes", "duration")  # the columns that identify a grid point
 WHY = "why.json"  # the findings of `capray why`, stored with a single trial
+PLOT = "plot"  # the name under which the figure of a script's plot.html is exported
 FEW = 16  # the most configurations for which a study's report shows individual trials
 # The file names of a sweep's exported figures, by each figure's key in the report. Earlier versions
 # used the keys as file names.
@@ -167,7 +171,8 @@ def save_figures(
     The data of the standard figures, or the results that a study computed, are written beside the
     figures as CSV. A sweep's figures are named after what they plot, such as
     `availability-by-duration`. The file names of earlier versions, such as `answered.svg`, are
-    links to these files.
+    links to these files. The figure `plot` is the one that `plot_curves` saved as `plot.html` in
+    the directory.
 
     Args:
         directory: A results directory, a `Results` object or what `run_sweep` returns.
@@ -176,6 +181,8 @@ def save_figures(
             SVG without further packages. All other images need capray's optional extra `png`. A
             note lists the SVG files that were skipped because the extra is missing.
         width: The width of each figure in points, for example the width of a column in a paper.
+            If a figure is then too narrow for its labels or taller than 650 points, a note says
+            which width the figure needs.
         font: The font family of the figures' text.
         x: The horizontal axis of the figure `curves`, as in `plot_curves`.
         by: The axis whose values become the lines of that figure, or `configuration`.
@@ -191,12 +198,26 @@ def save_figures(
         >>> "curves.csv" in [file.name for file in save_figures("results/mine")]
         True
     """
+    from capray.report.curves import curves_as_csv
     from capray.report.figures import files
+    from capray.report.figures.paper_fit import adapt_for_paper, describe_needed_widths
 
     files.require_picture_options(formats, width)
     results = Results(results_directory(directory, "directory"))
     _require_roles(results, x, by)
     drawn, numbers = _figures(results, width, x, by)
+    plot = _find_script_plot(results, drawn)
+    if plot:
+        numbers[PLOT] = curves_as_csv(plot.curves)
+
+    def complete(figures: dict[str, Any], width_pt: float) -> dict[str, Any]:
+        adapted = {name: adapt_for_paper(figure, width_pt) for name, figure in figures.items()}
+        return adapted | ({PLOT: plot.draw(width_pt)} if plot else {})
+
+    def redraw(width_pt: float) -> dict[str, Any]:
+        return complete(_figures(results, width_pt, x, by)[0], width_pt)
+
+    drawn = complete(drawn, width)
     folder = results.path / "figures"
     wanted = {
         folder / f"{name}.{extension}": figure
@@ -213,8 +234,37 @@ def save_figures(
     problem = files.write_pictures(wanted, files.PictureFormat(width, font))
     if problem:
         raise InputError(problem)
+    pictures = {name: drawn[name] for name in drawn if any(it.stem == name for it in wanted)}
+    for note in describe_needed_widths(pictures, width, redraw):
+        warn_input(note)
     written = [*wanted, *(folder / f"{name}.csv" for name in numbers)]
     return sorted([*written, *_link_earlier_names(written)])
+
+
+def _find_script_plot(results: Results, exported: Collection[str]) -> StoredPlot | None:
+    """Return the curves of `plot.html`, and say in a note if the export will lack its figure."""
+    from capray.rendering.curves_file import load_stored_plot
+    from capray.report.pages.plot_page import PLOT_PAGE
+
+    omits = f"the export omits the figure of {PLOT_PAGE}"
+    try:
+        plot = load_stored_plot(results.path)
+    except InputError as error:
+        warn_input(f"{omits}: {error}")
+        return None
+    if PLOT in exported:
+        if plot:
+            warn_input(f"{omits}, because another figure has the name `{PLOT}`")
+        return None
+    manifest = results.manifest()
+    # The page of a study shows one of the figures of its report.
+    is_exported = exported and (manifest["spec"].get("study") or manifest["kind"] == "pbs")
+    if not plot and not is_exported and (results.path / PLOT_PAGE).exists():
+        warn_input(
+            f"{omits}, because no arguments of `plot_curves` are stored for it. A script can store "
+            f"any Plotly figure with `store_custom_figures(directory, {PLOT}=figure)`."
+        )
+    return plot
 
 
 def _link_earlier_names(files: Collection[Path]) -> Iterator[Path]:

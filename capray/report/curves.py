@@ -38,13 +38,13 @@ from capray.report.prose.curves_caption import (
     describe_curves,
     describe_missing_values,
     describe_omitted_points,
+    describe_unknown_loss,
     name_real_servers,
 )
 from capray.report.prose.unsettled_trials import GROWTH_MARK, can_grow
 from capray.report.summary_by_database import default_size_and_duration
 from capray.sweep.partition_side_sizes import splits_evenly
 from capray.sweep.results import resolve_metric_column
-from capray.sweep.stats import is_censored
 from capray.sweep.storage.manifest import Manifest
 from capray.text_files import format_csv
 from capray.theme import bracket_qualifier, join_names
@@ -238,16 +238,15 @@ def metric_for(column: str) -> Metric:
 
 
 def require_metric(name: str, rows: Sequence[Row]) -> Metric:
-    """Return the metric that a user named. Raise InputError if the rows have no numbers for it."""
+    """Return the metric that a user named. Raise InputError if it is unknown or not numeric."""
     columns = {column for row in rows for column in row}
     column = resolve_metric_column(name, columns)
     # An exported table has a metric under both of its names, but only the stored name has a title.
     stored = metric_column(column)
     if stored != column and all(row.get(stored) == row.get(column) for row in rows):
         column = stored
-    if not any(
-        isinstance(row.get(column), int | float) or is_censored(row, column) for row in rows
-    ):
+    values = [value for row in rows if (value := row.get(column)) is not None]
+    if values and not any(isinstance(value, int | float) for value in values):
         raise invalid_value("metrics", name, "a metric for which some trial has a number")
     if any(isinstance(row.get(column), bool) for row in rows):
         return Metric(column, title_of(column), "% of trials", "share")
@@ -286,18 +285,22 @@ def build_curves(
     columns = [[build_panel(axis, metric, statistic) for axis in axes] for metric in metrics]
     columns = columns or _build_default_columns(axes, statistic)
     columns = [in_fitting_unit(own) for own in columns if any(map(_has_trials, own))]
+    has_loss_values = any(own[0].metric.is_loss for own in columns)
     notes = describe_omitted_points(omitted, shown)
     if not metrics:
         absent = (own[0].metric.column for own in columns if _shows_no_anomaly(own))
         notes += [describe_absent_anomaly(drawn, column) for column in absent]
         columns = [own for own in columns if not _shows_no_anomaly(own)]
+    asks_for_loss = not metrics or any(metric.is_loss for metric in metrics)
+    if asks_for_loss and not has_loss_values:
+        notes += describe_unknown_loss(drawn)
     if not metrics and _mixes_even_and_uneven_splits(axes):
         notes.append("Availability covers all clients, because an even split has no minority.")
     notes += _describe_waiting_for_heal(chain(*columns))
     plotted = [own[0].metric.column for own in columns]
     caption = describe_curves(axes, manifest, plotted, has_medians(chain(*columns)), omitted)
     caption = caption.extended(notes)
-    if not metrics or any(metric.is_loss for metric in metrics):
+    if asks_for_loss:
         is_in_panel = any(own[0].metric.is_loss for own in columns)
         caption = caption.extended(describe_overwriting(lines, drawn), is_folded=is_in_panel)
     if overlay is None:

@@ -47,20 +47,18 @@ def build_metric_paths(
     """Compute the figure of `metrics` against `x` from normalized rows.
 
     By default, at most `MOST_OVERLAID` configurations share a panel. Raises InputError if no
-    plotted trial has a value for one of `metrics`.
+    plotted trial has a value for any of `metrics`.
     """
     # Without labels, the curves would leave out a configuration that has only one point.
     labels = labels or list(dict.fromkeys(map(line_label, rows)))
-    title = title_against([metric.title for metric in metrics], x.title)
     rows = drop_stale_reads_of_logs(rows)
     curves = build_curves(
-        rows, manifest, [x, *metrics], title, labels, True, DURATION, CONFIGURATION, statistic
+        rows, manifest, [x, *metrics], "", labels, True, DURATION, CONFIGURATION, statistic
     )
     known = {panel.metric.column for panel in chain(*curves.panels)}
-    for metric in metrics:
-        if metric.column not in known:
-            accepts = "a metric that the plotted trials have values for"
-            raise invalid_value("metrics", metric.column, accepts)
+    if not any(metric.column in known for metric in metrics):
+        accepts = "a metric that the plotted trials have values for"
+        raise invalid_value("metrics", metrics[0].column, accepts)
     if x.column not in known:  # All markers then lie in a band.
         curves = curves._replace(
             panels=[(Panel(row[0].axis, x, {}), *row) for row in curves.panels]
@@ -73,6 +71,7 @@ def build_metric_paths(
         *_describe_bands(curves),
     ]
     return MetricPaths(*curves)._replace(
+        title=title_against([it.title for it in metrics if it.column in known], x.title),
         panels=[part for row in curves.panels for part in _split_row(row, most)],
         caption=" ".join(filter(None, sentences)),
     )

@@ -12,6 +12,7 @@ from collections.abc import Iterator, Sequence
 from itertools import combinations
 from pathlib import Path
 
+from generators import chromium
 from generators.chromium import Browser, open_browser
 
 WIDTHS = (830, 1300)
@@ -97,6 +98,7 @@ def main() -> int:
     parser.add_argument("--widths", nargs="+", type=int, default=WIDTHS)
     parser.add_argument("--screenshots", type=Path, metavar="FOLDER")
     options = parser.parse_args()
+    chromium.PATIENCE_S = 600  # A large page takes minutes on a busy machine.
     count = 0
     with open_browser() as browser:
         for page in options.pages:

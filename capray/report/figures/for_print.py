@@ -23,8 +23,11 @@ from capray.report.curves import (
     curves_as_csv,
 )
 from capray.report.figures.interactive.sweep_figures import plot_detail_figures
+from capray.report.figures.paper_fit import draw_curves_for_paper
 from capray.report.figures.static.by_duration import (
     ACROSS,
+    BOUND_LEGEND,
+    DURATION_LEGEND,
     draw_bound_panels,
     draw_duration_panels,
     tile_panels,
@@ -33,7 +36,7 @@ from capray.report.figures.static.by_duration import (
     WIDTH as PANEL_WIDTH,
 )
 from capray.report.figures.static.canvas import render_svg_versions
-from capray.report.figures.static.curves_svg import LEAST_WIDTH, draw_curves_svg
+from capray.report.figures.static.curves_svg import draw_curves_svg
 from capray.report.figures.static.headline_bars import draw_headline_bars
 from capray.report.metric_paths import build_metric_paths, drop_stale_reads_of_logs
 from capray.report.pages.labels_and_captions import CAPTIONS, SUMMARY
@@ -88,12 +91,10 @@ DOTS = tuple(  # the result columns behind the bar figure
 TRADE_OFF = (STALE_READS.column, AVAILABILITY.column, WORST_NODE.column)
 
 KEYS = {
-    "answered": "The lines show availability on the majority side (thick) and on the minority side "
-    "(thin), stale reads (orange) and the lost fraction of all acknowledged writes (dashed), by "
-    "partition duration.",
-    "allowed": "The lines show the highest availability that any protocol could reach (pale) and "
-    "the measured availability of reads (thin) and writes (dashed), by partition duration.",
+    "answered": "Availability and anomalies by partition duration",
+    "allowed": "The measured and the highest possible availability by partition duration",
 }
+LEGENDS = {"answered": DURATION_LEGEND, "allowed": BOUND_LEGEND}
 COLUMNS = {name: caption.columns for name, caption in CAPTIONS.items()}
 
 
@@ -133,7 +134,7 @@ def build_print_figures(
         ("answered", draw_duration_panels(summaries, LIGHT) if len(summaries) > 1 else []),
         ("allowed", draw_bound_panels(rows_of_size, lengths, LIGHT)),
     ):
-        drawn |= {name: tile_panels(panels, KEYS[name], across)} if panels else {}
+        drawn |= {name: tile_panels(panels, KEYS[name], across, LEGENDS[name])} if panels else {}
     default_rows = [row for row in normalized if (row["nodes"], row["duration"]) == (nodes, length)]
     named = dict.fromkeys(name for row in default_rows for name in row if MEMBERS.match(name))
     numbers = {"headline": as_csv(default_rows, [*DOTS, *named, "lost_writes"])}
@@ -160,7 +161,7 @@ def build_print_figures(
 def _draw_for_width(curves: Curves, width: int) -> str:
     """Draw an untitled SVG for a paper's column of `width` pixels, or one for a screen if it is 0."""
     if width:
-        return draw_curves_svg(curves, max(width, LEAST_WIDTH), titled=False)
+        return draw_curves_for_paper(curves._replace(title="", caption=""), width)
     return draw_curves_svg(curves)
 
 

@@ -48,7 +48,7 @@ def adapt_for_phone(made: Mapping[str, Any]) -> dict[str, Any] | None:
     if "xaxis2" in layout or layout.get("width"):
         return None
     data = [
-        {**trace, "name": _in_lines(trace["name"], 40)} if trace.get("name") else trace
+        {**trace, "name": _in_lines(trace["name"], 38)} if trace.get("name") else trace
         for trace in made["data"]
     ]
     x, y, margin = layout.get("xaxis", {}), layout.get("yaxis", {}), layout["margin"]
@@ -61,7 +61,7 @@ def adapt_for_phone(made: Mapping[str, Any]) -> dict[str, Any] | None:
         high, left = min(high, 300), 8
     # The name of a node's side moves below the node's name.
     ticks = [str(text).replace(" <span", "<br><span") for text in y.get("ticktext") or ()]
-    place = {"x": 0, "xanchor": "left", "xref": "paper", "y": 0, "yanchor": "bottom"}
+    place = {"x": 0, "xanchor": "left", "xref": "container", "y": 0, "yanchor": "bottom"}
     place["tracegroupgap"] = 0  # `room` has no space for gaps between the legend's groups.
     changed = {
         "xaxis": {**x, "title": {"text": "<br>".join(below)}},

@@ -157,6 +157,13 @@ def describe_missing_values(
     return [f"{title}: {group}{', ' if group else ''}{note}." for title, note in notes if note]
 
 
+def describe_unknown_loss(rows: Sequence[Row]) -> list[str]:
+    """Say if no trial has a count of lost writes, because a missing panel would suggest no loss."""
+    if any(row.get("lost_writes") is not None for row in rows):
+        return []
+    return ["Whether writes were lost is unknown, because no plotted trial has a count of them."]
+
+
 def describe_omitted_points(omitted: Sequence[Row], shown: Collection[str]) -> list[str]:
     """Count what a figure leaves out, given those trials and the labels that the figure shows."""
     hidden: dict[str, set[tuple[str, int, str]]] = {}
@@ -241,14 +248,23 @@ def _describe_partition(rows: Sequence[Row]) -> str:
         return ""
     [zones, *other_counts] = {row.get(ZONES) for row in partitioned}
     if zones and not other_counts and all(shape == "leader-zone" for shape, _ in places):
-        return f"The partition isolates one of {describe_zones(zones)}, including any leader."
+        return f"The partition isolates one of {describe_zones(zones)}, {_name_isolated_leaders(partitioned)}."
     if not all(_has_minority(*place) for place in places):
         shapes = sorted({shape for shape, _ in places})
         return f"The partition topology is {join_names(shapes, 'or')}."
     with_leader = [row for row in partitioned if _has_leader(row)]
     if with_leader and all(_isolates_leader(row["shape"], row["nodes"]) for row in with_leader):
-        return "The partition isolates a minority of the nodes, including any leader."
+        return f"The partition isolates a minority of the nodes, {_name_isolated_leaders(with_leader)}."
     return "The partition isolates a minority of the nodes."
+
+
+def _name_isolated_leaders(rows: Sequence[Row]) -> str:
+    """Say which leaders a partition isolates. A log has a leader for each of its keys."""
+    logs = {str(row.get("policy", "")) for row in rows if row.get("reader_lag_us") is not None}
+    titles = sorted(it.title for it in map(registered_profile, logs) if it.leader)
+    if not titles:
+        return "including any leader"
+    return f"including a leader ({join_names(titles)} has one for each key, so others can remain)"
 
 
 def _has_leader(row: Row) -> bool:

@@ -20,14 +20,14 @@ from capray.report.curve_points import summarize_point
 from capray.report.curves import AVAILABILITY, CurvePoint, Panel
 from capray.report.figures.interactive.style import LineStyle, format_estimate_briefly
 from capray.report.figures.static.canvas import PAGE, Drawing, wrap_evenly
-from capray.report.figures.static.plot_frame import Pen, PlotArea, PlotFrame
+from capray.report.figures.static.plot_frame import Pen, PlotArea, PlotFrame, draw_legend
 from capray.report.plot_series import Estimate, names_by_label
 from capray.report.prose.headline import format_partition_duration
 from capray.report.summary_by_database import DatabaseSummary, PartitionSummary
 from capray.theme import LIGHT, format_count
 
 WIDTH, HEIGHT = 246.0, 172.0
-LEFT, RIGHT, TOP, HIGH = 36.0, 234.0, 44.0, 96.0  # the plot area of a panel, in pixels
+LEFT, RIGHT, TOP, HIGH = 48.0, 234.0, 44.0, 96.0  # the plot area of a panel, in pixels
 ACROSS = 3  # panels per row in an exported figure
 SHARE_TICKS = [Tick(share, f"{share:.0%}") for share in (0.0, 0.5, 1.0)]
 DASHED = 'stroke-dasharray="4 3"'
@@ -44,6 +44,32 @@ class PanelLine(NamedTuple):
     tooltip: str
     points: Mapping[str, Estimate]
     look: str = ""
+
+    def pen(self, colours: Mapping[str, str]) -> Pen:
+        """Return the pen that draws the line."""
+        marker, dash = ("circle-open", "dash") if self.look == DASHED else ("circle", "solid")
+        style = LineStyle(colours[self.colour], marker, dash)
+        return Pen(style, self.width, 0.6 * self.width + 0.7, 0.25 if self.look == BOUND else 1)
+
+
+MAJORITY_LINE = PanelLine("answered", 4, "", {})
+MINORITY_LINE = PanelLine("answered", 1.6, "", {})
+STALE_LINE = PanelLine("stale", 3, "of reads were stale", {})
+LOST_LINE = PanelLine("stale", 3, "of acknowledged writes were lost in total", {}, DASHED)
+BOUND_LINE = PanelLine("answered", 8, "", {}, BOUND)
+READ_LINE = PanelLine("answered", 2, "of reads succeeded", {})
+WRITE_LINE = PanelLine("answered", 2, "of writes succeeded", {}, DASHED)
+DURATION_LEGEND = {
+    "Availability, majority side": MAJORITY_LINE,
+    "Availability, minority side": MINORITY_LINE,
+    "Stale, of successful reads": STALE_LINE,
+    "Lost, of acknowledged writes": LOST_LINE,
+}
+BOUND_LEGEND = {
+    "Limit for any protocol": BOUND_LINE,
+    "Availability of reads": READ_LINE,
+    "Availability of writes": WRITE_LINE,
+}
 
 
 class PanelSubject(NamedTuple):
@@ -88,14 +114,14 @@ def draw_duration_panels(
                 if i < len(summary.sides) and (availability := summary.sides[i].measured)
             }
             machines = f"availability on the {side.machines}-node side"
-            lines.append(PanelLine("answered", 4 if i == len(sides) - 1 else 1.6, machines, known))
+            line = MAJORITY_LINE if i == len(sides) - 1 else MINORITY_LINE
+            lines.append(line._replace(tooltip=machines, points=known))
         if any(summary.stale for summary in by_duration.values()):
             stale = {length: summary.old for length, summary in by_duration.items() if summary.old}
-            lines.append(PanelLine("stale", 3, "of reads were stale", stale))
+            lines.append(STALE_LINE._replace(points=stale))
         if any(summary.lost for summary in by_duration.values()):
             lost = {length: _lost(summary) for length, summary in by_duration.items()}
-            caption = "of acknowledged writes were lost in total"
-            lines.append(PanelLine("stale", 3, caption, lost, DASHED))
+            lines.append(LOST_LINE._replace(points=lost))
         omitted = (
             max(
                 by_duration[length].trials - value.trials
@@ -134,14 +160,15 @@ def draw_bound_panels(
             for length in lengths
         }
         lines = []
-        for kind, look in (("read", ""), ("write", DASHED)):
-            for column, width, tooltip, more in (
-                (f"allowed_availability_{kind}", 8, f"of {kind}s could succeed", BOUND),
-                (f"availability_during_{kind}", 2, f"of {kind}s succeeded", look),
+        for kind, measured in (("read", READ_LINE), ("write", WRITE_LINE)):
+            bound = BOUND_LINE._replace(tooltip=f"of {kind}s could succeed")
+            for column, line in (
+                (f"allowed_availability_{kind}", bound),
+                (f"availability_during_{kind}", measured),
             ):
                 summaries = {at: summarize_point(by_duration[at], column) for at in lengths}
                 points = {at: value for at, it in summaries.items() if (value := it.mean)}
-                lines.append(PanelLine("answered", width, tooltip, points, more))
+                lines.append(line._replace(points=points))
         if any(line.points for line in lines if line.look == BOUND):
             omitted = max(
                 len(by_duration[length]) - value.trials
@@ -166,14 +193,12 @@ def draw_panel(place: PanelSubject, lines: Sequence[PanelLine], colours: Mapping
     axis = CurveAxis(DURATION, "", (), False, {"": {tick: [] for tick in ticks.values()}}, is_fixed)
     frame = PlotFrame(figure, PlotArea(LEFT, TOP, RIGHT - LEFT, HIGH), axis, SHARE_TICKS)
     frame.draw_axes(10)
+    frame.write_unit("% of requests", LEFT - 11)
     for line in lines:
         points = [CurvePoint(ticks[length], value, ()) for length, value in line.points.items()]
         # Other configurations can have further durations, which must not interrupt this line.
         panel = Panel(axis._replace(trials={"": {}}), AVAILABILITY, {"": points})
-        marker, dash = ("circle-open", "dash") if line.look == DASHED else ("circle", "solid")
-        style = LineStyle(colours[line.colour], marker, dash)
-        pen = Pen(style, line.width, 0.6 * line.width + 0.7, 0.25 if line.look == BOUND else 1)
-        frame.draw_line(panel, "", line.tooltip, pen)
+        frame.draw_line(panel, "", line.tooltip, line.pen(colours))
         figure.parts += [_spot(frame, ticks[length], length, place, line) for length in line.points]
     figure.text(RIGHT, "partition duration (s)", 10, "faint", anchor="end", down=TOP + HIGH + 27)
     measured = {length for line in lines for length in line.points}
@@ -187,15 +212,18 @@ def draw_panel(place: PanelSubject, lines: Sequence[PanelLine], colours: Mapping
     return figure.svg(f"{place.name}, by partition duration")
 
 
-def tile_panels(panels: Sequence[str], key: str, most_across: int = ACROSS) -> str:
-    """Arrange SVG panels in a grid as one SVG, with the explanation `key` below them."""
+def tile_panels(
+    panels: Sequence[str], key: str, most_across: int = ACROSS, legend: Mapping[str, PanelLine] = {}
+) -> str:
+    """Arrange SVG panels in a grid as one SVG, with a legend or else the text `key` below them."""
     across = min(most_across, len(panels))
     sheet = Drawing(across * (WIDTH + 16) - 16, LIGHT)
     for i, panel in enumerate(panels):
         place = f'x="{i % across * (WIDTH + 16):g}" y="{i // across * (HEIGHT + 10):g}"'
         sheet.parts.append(panel.replace("<svg ", f"<svg {place} ", 1))
     sheet.y = -(-len(panels) // across) * (HEIGHT + 10)
-    for line in wrap_evenly(key, 38 * across):
+    draw_legend(sheet, [(name, line.pen(LIGHT)) for name, line in legend.items()])
+    for line in () if legend else wrap_evenly(key, 38 * across):
         sheet.y += 17
         sheet.text(0, line, 12, "faint")
     sheet.y += 6
