@@ -23,6 +23,8 @@ Corners = Sequence[tuple[float, float]]
 DRAW_ALL = "window.dispatchEvent(new Event('beforeprint'))"
 IS_DRAWN = """return [...document.querySelectorAll('.plot, .plotly-graph-div')]
     .every(box => !box.checkVisibility() || box.querySelector('.main-svg'))"""
+RESIZE = """return Promise.all([...document.querySelectorAll('.js-plotly-plot')]
+    .filter(box => box.checkVisibility()).map(box => Plotly.Plots.resize(box))).then(() => true)"""
 NEXT_FRAMES = "return new Promise(done => requestAnimationFrame(() => setTimeout(done, 150)))"
 # Each line of text with its figure, its corners (it may be rotated) and the boxes that clip it.
 MEASURE = """
@@ -51,12 +53,26 @@ def open_figures(browser: Browser, page: Path, width: int) -> None:
     browser.js(NEXT_FRAMES)
 
 
-def find_text_faults(browser: Browser, page: Path, widths: Sequence[int] = WIDTHS) -> list[str]:
-    """Describe each overlap, each cut-off text and each error of the page's script."""
+def find_text_faults(
+    browser: Browser, page: Path, widths: Sequence[int] = WIDTHS, screenshots: Path | None = None
+) -> list[str]:
+    """Describe each overlap, each cut-off text and each error of the page's script.
+
+    The page is loaded only once, so check a phone's width in a call of its own.
+    """
     faults = []
+    open_figures(browser, page, widths[0])
     for width in widths:
-        open_figures(browser, page, width)
+        if width != widths[0]:
+            browser.size(width, 1000)
+            browser.js(RESIZE)
+            browser.js(NEXT_FRAMES)
         faults += [f"{width} px, {fault}" for fault in (*_find_faults(browser), *browser.errors())]
+        if screenshots:
+            screenshots.mkdir(parents=True, exist_ok=True)
+            name = f"{page.resolve().parent.name}-{page.stem}-{width}.png"
+            height = browser.js("return document.body.scrollHeight")
+            browser.screenshot(screenshots / name, 0, 0, width, height)
     return list(dict.fromkeys(faults))
 
 
@@ -102,15 +118,9 @@ def main() -> int:
     count = 0
     with open_browser() as browser:
         for page in options.pages:
-            for width in options.widths:
-                faults = find_text_faults(browser, page, [width])
-                count += len(faults)
-                print(f"{page} at {width} px: {len(faults)} faults", *faults, sep="\n  ")
-                if options.screenshots:
-                    options.screenshots.mkdir(parents=True, exist_ok=True)
-                    name = f"{page.resolve().parent.name}-{page.stem}-{width}.png"
-                    height = browser.js("return document.body.scrollHeight")
-                    browser.screenshot(options.screenshots / name, 0, 0, width, height)
+            faults = find_text_faults(browser, page, options.widths, options.screenshots)
+            count += len(faults)
+            print(f"{page}: {len(faults)} faults", *faults, sep="\n  ")
     return int(count > 0)
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from html import escape
 
 from capray.report.curves import CurveLine, Curves
-from capray.report.figures.interactive.plotly_sheet import SCREEN_WIDTH, plot_curves_as_drawn
+from capray.report.figures.interactive.plotly_sheet import plot_curves_as_drawn
 from capray.report.figures.static.canvas import PAGE, render_responsive
 from capray.report.figures.static.curves_svg import NARROW, draw_curves_svg, draw_line_sample
 from capray.report.pages.html import embed_plot, figure_page_text, folded_notes
@@ -13,6 +13,7 @@ from capray.theme import make_units_nonbreaking
 
 HINT = " Click a point to list its trials."
 DESKTOP = 1040  # pixels
+OWN_PAGE = 830  # With this width, the text stays legible in a window of half a screen.
 
 
 def curves_as_html(curves: Curves) -> str:
@@ -43,9 +44,7 @@ def curves_as_page(curves: Curves) -> str:
     In a narrow window or without JavaScript, the page shows the drawing instead.
     """
     plot = embed_plot("curves", plot_curves_as_drawn(curves._replace(title="")))
-    forms = (
-        f"<div class=interactive>{plot}</div><div class=still>{_draw(curves, SCREEN_WIDTH)}</div>"
-    )
+    forms = f"<div class=interactive>{plot}</div><div class=still>{_draw(curves, OWN_PAGE)}</div>"
     return figure_page_text(curves.title, _with_caption(forms, curves.caption))
 
 

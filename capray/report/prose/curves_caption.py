@@ -143,6 +143,11 @@ def _describe_scenario(axes: Sequence[CurveAxis], is_brief: bool) -> list[str]:
             sentences.append(f"The plots by {noun} have a different {' and '.join(clauses)}.")
         else:
             sentences.append(f"In the plots by {noun}, {', and '.join(clauses.values())}.")
+    if not is_brief:  # A report says this with its first figure.
+        sentences += [
+            f"{name} has a leader for each key, so the partition may isolate only some leaders."
+            for name in _name_logs(row for rows in by_noun.values() for row in rows)
+        ]
     return sentences
 
 
@@ -259,12 +264,14 @@ def _describe_partition(rows: Sequence[Row]) -> str:
 
 
 def _name_isolated_leaders(rows: Sequence[Row]) -> str:
-    """Say which leaders a partition isolates. A log has a leader for each of its keys."""
-    logs = {str(row.get("policy", "")) for row in rows if row.get("reader_lag_us") is not None}
-    titles = sorted(it.title for it in map(registered_profile, logs) if it.leader)
-    if not titles:
-        return "including any leader"
-    return f"including a leader ({join_names(titles)} has one for each key, so others can remain)"
+    return "including a leader" if _name_logs(rows) else "including any leader"
+
+
+def _name_logs(rows: Iterable[Row]) -> list[str]:
+    """Name the partitioned databases that are logs, in which each key has its own leader."""
+    logs = (row for row in rows if row["duration_us"] and row.get("reader_lag_us") is not None)
+    profiles = map(registered_profile, {str(row.get("policy", "")) for row in logs})
+    return sorted(profile.title for profile in profiles if profile.leader)
 
 
 def _has_leader(row: Row) -> bool:

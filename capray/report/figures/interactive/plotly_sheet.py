@@ -54,6 +54,7 @@ from capray.theme import LIGHT
 
 Plain = dict[str, Any]
 SCREEN_WIDTH = 800  # pixels: the least width that the figure is laid out for, half of a screen
+HEADROOM = 3  # pixels above a panel, without which Plotly would cut a line at 100% in half
 X_ANCHORS = {"start": "left", "middle": "center", "end": "right"}
 SHADE = "rgba(128,140,152,0.35)"  # This grey suits both light and dark templates.
 
@@ -154,7 +155,7 @@ class PlotlySheet(CurveSheet):
         layout["annotations"] = [on_paper(text, "y") for text in self.annotations]
         layout["shapes"] = [on_paper(shape, "y0", "y1") for shape in self.shapes]
         for frame in self.frames:
-            domain = [1 - frame.bottom / height, 1 - frame.top / height]
+            domain = [1 - frame.bottom / height, 1 - (frame.top - HEADROOM) / height]
             layout[f"xaxis{frame.suffix}"] = frame.x_axis
             layout[f"yaxis{frame.suffix}"] = frame.y_axis | {"domain": domain}
         return {"data": self._traces_with_legend(), "layout": layout}
@@ -162,7 +163,8 @@ class PlotlySheet(CurveSheet):
     def _traces_with_legend(self) -> list[Plain]:
         """Return all traces. An entry of the legend that only explains a mark gets an empty one."""
         traces = [trace for frame in self.frames for trace in frame.traces]
-        first_traces = {trace["legendrank"]: trace for trace in reversed(traces)}
+        lines_first = sorted(traces, key=lambda trace: "lines" not in trace["mode"])
+        first_traces = {trace["legendrank"]: trace for trace in reversed(lines_first)}
         for rank, (name, pen) in enumerate(self.legend, 1):
             if rank in first_traces:
                 first_traces[rank]["showlegend"] = True
@@ -214,7 +216,7 @@ class PlotlyFrame(PlotFrame):
 
     def _vertical_scale(self, size: float) -> Plain:
         is_log = is_log_scale(self.value_ticks)
-        ends = self._value_at(self.bottom), self._value_at(self.top)
+        ends = self._value_at(self.bottom), self._value_at(self.top - HEADROOM)
         scale = {
             "type": "log" if is_log else "linear",
             "range": [float(f"{math.log10(end) if is_log else end:.6g}") for end in ends],
@@ -300,8 +302,9 @@ class PlotlyFrame(PlotFrame):
             trace |= notes_as_trace_text([notes[point.tick] for point in run])
             trace["mode"] += "+text"
             trace["hovertext"] = [describe_point(panel, point) for point in run]
-            estimates = [point.estimate for point in run]
-            trace["error_y"] = make_error_bars(estimates, lambda y: y / panel.metric.divisor)
+            bars = [it.estimate if it.estimate.low != it.estimate.high else None for it in run]
+            if any(bars):
+                trace["error_y"] = make_error_bars(bars, lambda y: y / panel.metric.divisor)
             if pen.fills:
                 trace |= {"fill": "tozeroy", "fillcolor": with_opacity(pen.style.colour, 0.22)}
             yield trace
