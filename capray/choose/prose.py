@@ -15,6 +15,8 @@ from capray.choose.question import Candidate, differing_setting_names
 from capray.choose.ranking import Findings
 from capray.choose.setting_advice_and_safety import is_safer, phrase_advice
 from capray.errors import UNITS_US, duration_us
+from capray.measures.definition import Anomaly
+from capray.measures.findings import findings_of
 from capray.policies.profiles import registered_profile
 from capray.theme import format_count, join_names, policy_name
 
@@ -206,7 +208,7 @@ class RecommendationText:
                 yield f"The mean meets {wish.text}, but {count} of {len(rows)} trials did not."
 
     def _describe_losses(self) -> Iterator[str]:
-        """Yield a sentence for each recommended candidate that lost writes, or may have."""
+        """Yield sentences on the losses, possible losses and anomalies of the recommended candidates."""
         findings = self.found
         names = (
             ["The first option", "The second option"]
@@ -223,11 +225,28 @@ class RecommendationText:
                 yield f"{name} lost acknowledged writes in {trials} (up to {max(lossy):,} in one)."
             elif None in losses:
                 yield f"{name} may lose writes, which capray cannot count for this workload."
-            elif discarded := max(row.get("discarded_writes") or 0 for row in rows):
+            elif any(Anomaly.LOST_WRITES in findings_of(row).unchecked for row in rows):
+                yield f"{name} may lose writes, which not every trial could rule out."
+            if not lossy and (discarded := max(row.get("discarded_writes") or 0 for row in rows)):
                 most = format_count(discarded, "acknowledged write")
                 yield f"{name} let last-write-wins discard up to {most} in a trial."
+            yield from self._describe_other_anomalies(name, candidate)
         if all(any(findings.losses(it)) for it in range(len(self.settings))):
-            yield "Every configuration that was tried lost some."
+            yield "Every configuration that was tried lost some writes."
+
+    def _describe_other_anomalies(self, name: str, candidate: int) -> Iterator[str]:
+        """Yield a sentence on the kinds of anomaly that no sentence on lost writes has named.
+
+        Wrong reads are named only if nothing worse happened, because they usually follow from it.
+        """
+        found = self.found.anomalies(candidate)
+        found.pop(Anomaly.DISCARDED_WRITES, None)
+        kinds = [kind for kind in found if not kind.is_of_reads] or list(found)[:1]
+        if any(self.found.losses(candidate)):
+            kinds = [kind for kind in kinds if kind is not Anomaly.LOST_WRITES]
+        trials = format_count(len(self.found.trials.rows[candidate]), "trial")
+        if clauses := [f"{kind.value} in {found[kind]} of {trials}" for kind in kinds]:
+            yield f"{name} {join_names(clauses)}."
 
     # ---- what else -------------------------------------------------------------------------------
     def remark(self) -> str:

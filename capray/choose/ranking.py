@@ -7,6 +7,7 @@ better on one. If some candidates meet the user's requirements, only those are c
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Sequence
 from itertools import combinations
 
@@ -15,6 +16,8 @@ from capray.choose.constraints import Constraint, find_conflicting_constraints
 from capray.choose.elimination_race import Standing, ranking_key
 from capray.choose.trials import CandidateTrials
 from capray.measures.conditions import NEVER
+from capray.measures.definition import Anomaly
+from capray.measures.findings import findings_of
 from capray.plain_data import Row
 from capray.sweep.stats import paired_difference, summarize_metric
 
@@ -149,6 +152,7 @@ class Findings:
             if self._as_good(other, one)
             and self._as_good(one, other)
             and self.grants(other) == self.grants(one)
+            and self.anomalies(other).keys() == self.anomalies(one).keys()
         ]
 
     def instead_of(self, one: int) -> int:
@@ -178,6 +182,12 @@ class Findings:
             row.get("lost_writes") if row.get("transfers_lost") is None else row["transfers_lost"]
             for row in self.trials.rows[one].values()
         ]
+
+    def anomalies(self, one: int) -> dict[Anomaly, int]:
+        """Return how many of a candidate's trials had each kind of anomaly, worst kind first."""
+        rows = self.trials.rows[one].values()
+        counts = Counter(kind for row in rows for kind in findings_of(row).anomalies)
+        return {kind: counts[kind] for kind in Anomaly if kind in counts}
 
     def tells_truth(self, one: int) -> bool:
         """Return whether a candidate was linearizable in every trial. An unknown verdict is not."""

@@ -11,6 +11,7 @@ from functools import cached_property
 from itertools import combinations
 from typing import Any
 
+from capray.choose.anomaly_criteria import anomaly_columns, select_anomaly_criteria
 from capray.choose.comparison_metrics import MACHINES, Criterion, select_criteria
 from capray.choose.elimination_race import Standing, race
 from capray.choose.question import Candidate, TuningQuestion, format_run_command
@@ -36,13 +37,13 @@ Progress = Callable[[int, int, int, dict[str, Any] | None], None]
 
 
 def measure_candidate_trial(scenario: Scenario, record: Record) -> dict[str, Any]:
-    """Return a trial's metrics, plus `copies` (the replicas per key), any `money_wrong`, and the
-    lost writes of each fault if there are several faults.
+    """Return a trial's metrics, plus `copies` (the replicas per key), any `money_wrong`, its kinds
+    of anomaly, and the lost writes of each fault if there are several faults.
     """
     row = {**add_money_wrong_column(measure(record)), "copies": len(scenario.placement("k0"))}
     if len(record.faults) > 1 and row.get("lost_writes"):
         row |= count_lost_writes_by_fault(record)
-    return row
+    return row | anomaly_columns(row)
 
 
 class CandidateTrials:
@@ -100,11 +101,21 @@ class CandidateTrials:
             done += 1
             progress(done, total, self.messages, outcome)
 
-    @cached_property
+    @property
     def counts(self) -> tuple[Criterion, ...]:
-        """The criteria on which candidates are compared. Read this only after the first round."""
-        rows = [row for own in self.rows.values() for row in own.values()]
-        return select_transaction_criteria(rows) or select_criteria(rows)
+        """The criteria on which candidates are compared. Read this only after the first round.
+
+        A later round adds a criterion if it finds a new kind of anomaly.
+        """
+        return (*self._usual_counts, *select_anomaly_criteria(self._all_rows, self._usual_counts))
+
+    @cached_property
+    def _usual_counts(self) -> tuple[Criterion, ...]:
+        return select_transaction_criteria(self._all_rows) or select_criteria(self._all_rows)
+
+    @property
+    def _all_rows(self) -> list[Row]:
+        return [row for own in self.rows.values() for row in own.values()]
 
     @property
     def all_counts(self) -> tuple[Criterion, ...]:

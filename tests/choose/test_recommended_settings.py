@@ -46,7 +46,10 @@ def test_recommendation_names_the_setting_that_meets_the_requirement():
         )
 
     answer = answered(ask("postgres", require=("lost_writes=0",)), runs)
-    assert answer.said == "To meet lost_writes=0, set synchronous=true."
+    assert answer.said == (
+        "To meet lost_writes=0, set synchronous=true. "
+        "This configuration served stale reads in 5 of 5 trials."
+    )
     assert len(answer.lines) == 2 and answer.shared == "All rows have synchronous=true."
     assert "synchronous_standby_names = '*'" in answer.to_copy[0].files["postgresql.conf"]
 

@@ -19,7 +19,7 @@ def test_a_loss_that_all_options_share_is_stated(choose):
     out = choose(REDIS + "down_after=2s,3s")
     assert re.search(r"lost acknowledged writes in \d+ of \d+ trials \(up to \d+ in one\)", out)
     assert (
-        "Every configuration that was tried lost some." in out
+        "Every configuration that was tried lost some writes." in out
         and " lost " in out.partition("Configuration")[2]
     )
 

@@ -24,10 +24,12 @@ from capray.atomic_write import replace_file
 from capray.commands.support.narrate_story import narrate_story, simulate_in_process
 from capray.errors import InputError, duration_us, invalid_value
 from capray.measures.consistency.list_anomalous_operations import LOST, OLD
-from capray.measures.findings import unit_of
+from capray.measures.definition import Anomaly
+from capray.measures.findings import findings_of, unit_of
 from capray.measures.inputs.phases import is_ok
 from capray.measures.measure import find_column, measure
 from capray.measures.story_expectations import MeasuredRecord, judge
+from capray.plain_data import Row
 from capray.play.animation.verdict import NO_REQUESTS_YET
 from capray.play.site.incidents import file_of, incidents
 from capray.play.site.mitigations import (
@@ -136,7 +138,9 @@ def describe_watched_outcome(watch: str, narration: NarratedStory, seen: Measure
         if value is None:
             return "never"
         return format_duration(value) if value else "0 s"
-    return percent(value) if unit_of(column) == "share" else f"{value or 0:,}"
+    if unit_of(column) == "share":
+        return percent(value)
+    return "unknown" if value is None else f"{value:,}"
 
 
 def summarize_response(line: StoryLine) -> str:
@@ -174,14 +178,27 @@ def _trials(setup: str, fault: dict[str, Any], more: dict[str, Any]) -> list[Rec
 @cache  # Many incidents share a configuration.
 def _cut(setup: str, at_us: int, for_us: int) -> PartitionImpact:
     fault = {"kind": "partition", "shape": "isolate-leader", "at_us": at_us, "for_us": for_us}
-    rows = [measure(record) for record in _trials(setup, fault, {})]
+    return summarize_impact([measure(record) for record in _trials(setup, fault, {})])
+
+
+def summarize_impact(rows: Sequence[Row]) -> PartitionImpact:
+    """Summarize the trials of one partition. A mean leaves out the trials without a value."""
 
     def mean(column: str) -> float:
-        return round(fmean(row.get(column) or 0 for row in rows), 4)
+        return round(fmean([row[column] for row in rows if row.get(column) is not None] or [0]), 4)
 
     unanswered = round(1 - mean("availability_during"), 4)
     stale = mean("stale_share_ordered_during")
-    return PartitionImpact(mean("lost_writes"), stale, unanswered, conflicts=mean("conflicts") > 0)
+    impact = PartitionImpact(mean("lost_writes"), stale, unanswered, mean("conflicts") > 0)
+    if impact.lost:
+        return impact
+    findings = list(map(findings_of, rows))
+    worst = next((kind for kind in Anomaly if any(kind in it.anomalies for it in findings)), None)
+    return msgspec.structs.replace(
+        impact,
+        is_loss_unknown=any(Anomaly.LOST_WRITES in it.unchecked for it in findings),
+        anomaly="" if worst is None or (worst.is_of_reads and stale) else worst.name,
+    )
 
 
 def _death(setup: str, at_us: int, for_us: int, workload: dict[str, Any]) -> list[Record]:

@@ -16,6 +16,7 @@ import msgspec
 
 from capray.errors import InputError, duration_us
 from capray.measures.consistency.list_anomalous_operations import LOST, OLD
+from capray.measures.definition import Anomaly
 from capray.policies.common.render_config_files import render_config_files
 from capray.scenario.stories.story import apply_variant
 from capray.theme import format_duration, percent
@@ -31,7 +32,7 @@ METHOD = (
 )
 ACKNOWLEDGED_AND_LOST = f"ok, and {LOST}"  # The stored outcome of a watched write that was lost.
 FEW = 0.005  # A smaller fraction of unanswered requests is not mentioned.
-WRONG = "stale"  # The CSS class of a cell that reports lost writes or stale reads.
+WRONG = "stale"  # The CSS class of a cell that reports an anomaly.
 
 
 class MitigationSpec(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -69,18 +70,22 @@ class Mitigation(NamedTuple):
     lines: dict[str, list[str]]
 
 
-class PartitionImpact(msgspec.Struct, frozen=True):
+class PartitionImpact(msgspec.Struct, frozen=True, omit_defaults=True):
     """The effect of a network partition on a cluster under load.
 
     `lost` is the mean number of lost writes. `stale` is the fraction of reads that were stale, and
     `unanswered` is the fraction of requests that did not succeed during the partition. `conflicts`
-    says whether conflicting writes were accepted.
+    says whether conflicting writes were accepted. If no lost write was counted, `is_loss_unknown`
+    says whether some trial could not rule one out, and `anomaly` names the worst kind of `Anomaly`
+    unless `stale` already shows it.
     """
 
     lost: float
     stale: float
     unanswered: float
     conflicts: bool
+    is_loss_unknown: bool = False
+    anomaly: str = ""
 
 
 class MitigationResult(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -234,15 +239,24 @@ def _story_cell(run: MitigationResult, was: MitigationResult) -> MitigationCell:
 
 
 def _partition_cell(outage: PartitionImpact) -> MitigationCell:
-    """Describe the effect of a network partition in a table cell: first lost writes, then stale
+    """Describe the effect of a network partition in a table cell: first harmed data, then wrong
     reads, then unanswered requests.
     """
     lost = max(1, round(outage.lost)) if outage.lost else 0
     parts = [f"{lost:,} write{'s' if lost > 1 else ''} lost"] if lost else []
+    anomaly = Anomaly[outage.anomaly] if outage.anomaly else None
+    if anomaly and not anomaly.is_of_reads:
+        parts.append(anomaly.value)
     if outage.stale > 0:
         parts.append(f"{percent(outage.stale)} out of date")
-    kind = WRONG if parts else ""
-    parts = parts or ["conflicting writes" if outage.conflicts else "nothing lost"]
+    kind = WRONG if parts or anomaly else ""
+    if outage.conflicts and not parts:
+        parts.append("conflicting writes")
+    if outage.is_loss_unknown:
+        parts.append("loss unknown")
+    parts = parts or ["nothing lost"]
+    if anomaly and anomaly.is_of_reads:
+        parts.append(anomaly.value)
     if outage.unanswered > FEW:
         parts.append(f"{percent(outage.unanswered)} no answer")
     return MitigationCell(parts[0], ", ".join(parts[1:]), kind)
@@ -257,5 +271,6 @@ def _crash_cell(run: MitigationResult) -> MitigationCell:
 
 
 def _sentence(head: str, cell: MitigationCell) -> str:
-    small = f"{',' if '%' in cell.small else ''} {cell.small}" if cell.small else ""
+    is_list = bool(cell.kind) or "%" in cell.small or "unknown" in cell.small
+    small = f"{',' if is_list else ''} {cell.small}" if cell.small else ""
     return f"With each of them, if {head}: {cell.result}{small}."

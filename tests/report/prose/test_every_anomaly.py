@@ -10,17 +10,29 @@ from typing import Any, NamedTuple
 
 import msgspec
 import pytest
+from support.candidate_rows import candidate_row
 
 import capray
+from capray.choose.anomaly_criteria import anomaly_columns
+from capray.choose.elimination_race import Standing
+from capray.choose.question import Candidate, TuningQuestion
+from capray.choose.recommended_settings import Recommendation, build_recommendation
+from capray.choose.transaction_comparison_metrics import add_money_wrong_column
+from capray.choose.trials import CandidateTrials
 from capray.commands.cli import main
+from capray.commands.maintenance.run_mitigations import summarize_impact
 from capray.commands.terminal.sweep_table import format_sweep_table
 from capray.measures.definition import Anomaly
-from capray.measures.findings import findings_of
+from capray.measures.findings import anomaly_kind_of, findings_of
 from capray.measures.measure import DEFINITIONS
+from capray.plain_data import Row
+from capray.play.site.mitigations import _partition_cell
 from capray.report.pages.first_screen import build_sweep_overview
 from capray.report.pages.sweep_page import add_display_names, summarize_default_and_sizes
 from capray.report.plot_series import normalize_rows
+from capray.scenario.scenario import from_dict
 from capray.scenario.stories.story import story_from_dict
+from capray.scenario.toml_format import read_toml
 from capray.sweep.trial_replay import scenario_toml
 
 
@@ -54,13 +66,13 @@ NO_FAULTS: dict[str, Any] = {"faults": []}
 SKEW = {"faults": [{"kind": "skew", "nodes": [0], "at": "1s", "offset": "-5s"}]}
 ISOLATED = {"faults": [{"shape": "isolate-leader", "at": "1s", "for": "5s"}]}
 # A stale read and a violated session guarantee also violate linearizability.
-WRONG_READS = Case("crdt", SKEW, {"policy": "abd"}, "stale|not linearizable")
+WRONG_READS = Case("crdt", SKEW, {"policy": "abd"}, "stale|out of date|not linearizable")
 CASES = {
     Anomaly.LOST_WRITES: Case(
         "redis",
         ISOLATED | {"settings": {"down_after": "1s"}, "workload": {"rate": 4, "keys": 100}},
         NO_FAULTS,
-        r"lost .{0,30}writes|writes were lost",
+        r"lost .{0,30}writes|writes (were )?lost",
         "20s",
     ),
     Anomaly.MONEY: Case(
@@ -101,7 +113,7 @@ CASES = {
         "cassandra",
         SKEW | {"workload": {"read_share": 0, "rate": 3}, "final_reads": False},
         NO_FAULTS,
-        "discarded",
+        "discarded|discard up to",
     ),
 }
 ALL_CLEAR = "no anomaly|stayed consistent|and consistent|stayed linearizable"
@@ -139,6 +151,20 @@ def summarize_sweep(results: capray.Results) -> dict[str, str]:
     }
 
 
+def choose_between(file: Path, first: Row, second: Row) -> Recommendation:
+    """Return the answer of `capray choose` for two configurations whose trials give these rows."""
+    scenario = from_dict(read_toml(file))
+    question = TuningQuestion((scenario.policy,), {})
+    candidates = [
+        Candidate(scenario.policy, {"value": it}, (), scenario) for it in ("first", "second")
+    ]
+    trials = CandidateTrials(question, candidates)
+    for number, row in enumerate((first, second)):
+        measured = add_money_wrong_column(dict(row)) | anomaly_columns(row)
+        trials.rows[number] = dict.fromkeys(range(5), measured)
+    return build_recommendation(trials, Standing(5, (0, 1), {}, certain=True))
+
+
 @pytest.fixture
 def run_command(monkeypatch, capsys):
     def run(*arguments: object) -> tuple[object, str]:
@@ -172,10 +198,41 @@ def test_every_summary_mentions_the_anomaly(kind: Anomaly, tmp_path: Path, run_c
     summaries = summarize_sweep(broken)
     _, summaries["run"] = run_command("run", file, "--seed", 0, "--engine", "local")
     _, summaries["run --seeds"] = run_command("run", file, "--seeds", 2, "--engine", "local")
+    summaries["mitigations"] = " ".join(_partition_cell(summarize_impact([row]))[:2])
+    summaries["choose"] = choose_between(file, row, row).advice
     for place, text in summaries.items():
         assert re.search(case.mention, text), place
         assert not re.search(ALL_CLEAR, text, re.IGNORECASE), place
 
+    assert "performed equally" in choose_between(file, row, row).remark
+    # These two rows differ only in the anomalies, so no other metric can tell them apart.
+    harmless = {
+        **row,
+        **{column: clean.ordered()[0].get(column) for column in row if anomaly_kind_of(column)},
+    }
+    answer = choose_between(file, row, harmless)
+    assert "performed equally" not in answer.remark
+    assert answer.advised[0].moved == {"value": "second"}
+
     assert run_command("compare", clean.path, broken.path, "--worse")[0] == 1
     column = findings_of(row).anomalies[kind][0]
     assert run_command("compare", clean.path, broken.path, "--worse", "--measure", column)[0] == 1
+
+
+@pytest.mark.extended
+def test_choose_prefers_the_producer_that_applies_no_write_twice(run_command) -> None:
+    cluster = "kafka --nodes 3 --rate 2 --set request_timeout=300ms --fault pause=1s --engine local"
+    _, answer = run_command("choose", *cluster.split(), "--vary", "enable_idempotence=false,true")
+    assert "et enable_idempotence=true" in answer
+    assert "twice" in answer
+
+
+@pytest.mark.parametrize("doubt", [{"lost_writes": None}, {"unsettled_loss": True}])
+def test_unknown_loss_does_not_count_as_none(doubt: Row, tmp_path: Path) -> None:
+    clean = candidate_row(1.0)
+    unknown = {**clean, **doubt}
+    assert _partition_cell(summarize_impact([clean])).result == "nothing lost"
+    assert _partition_cell(summarize_impact([clean, unknown])).result == "loss unknown"
+    file = tmp_path / "trial.toml"
+    file.write_text('policy = "etcd"')
+    assert "may lose writes" in choose_between(file, unknown, unknown).advice
