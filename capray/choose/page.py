@@ -43,7 +43,7 @@ tr{display:flex;flex-wrap:wrap;border-bottom:1px solid var(--rule);padding:4px 0
 td:first-child{width:100%;font-weight:700}td::before{content:attr(data-is);display:block;color:var(--faint);font-size:12px;font-weight:400}
 tr+tr td:first-child::before{content:none}}
 .no{border-top:2px solid var(--ink);padding-top:12px;margin-top:10px}summary{font-weight:700;cursor:pointer;margin:18px 0 8px}
-pre{white-space:pre-wrap;overflow-wrap:anywhere}
+pre{white-space:pre-wrap;overflow-wrap:anywhere}li{max-width:80ch;margin:4px 0;overflow-wrap:anywhere}
 """
 BODY = """
 <p class="faint">{about}</p><h1>{said}</h1><p>{remark}</p>{to_copy}
@@ -71,7 +71,7 @@ def choice_page(answer: Recommendation, whole: Recommendation, trials: Candidate
         about=escape(make_units_nonbreaking(f"{answer.about}.")),
         said=escape(make_units_nonbreaking(answer.advice)),
         remark=escape(make_units_nonbreaking(answer.remark)),
-        to_copy="".join(map(_render_snippet, answer.to_copy)),
+        to_copy="".join(map(render_snippet, answer.to_copy)),
         shared=escape(answer.shared),
         jitter=escape(make_units_nonbreaking(answer.jitter)),
         figure=render_responsive(lambda wide: draw_settings_grid(grid, wide, PAGE)),
@@ -92,11 +92,14 @@ def _describe_trials(line: SettingRow) -> str:
     return f"{count}. {line.left_out}" if line.left_out else count
 
 
-def _render_snippet(snippet: ConfigSnippet) -> str:
-    lines = [
-        line for file, file_lines in snippet.files.items() for line in (f"# {file}", *file_lines)
-    ]
-    return f'<p class="faint">{escape(snippet.title)}</p><pre>{escape(chr(10).join(lines))}</pre>'
+def render_snippet(snippet: ConfigSnippet) -> str:
+    """Render the lines of a recommended change with its steps and prices."""
+    parts = [f'<p class="faint">{escape(snippet.title)}</p>'] if snippet.title else []
+    parts.append(f"<pre>{escape(chr(10).join(snippet.code))}</pre>")
+    for heading, sentences in snippet.notes.items():
+        items = "".join(f"<li>{escape(make_units_nonbreaking(it))}" for it in sentences)
+        parts.append(f"<h3>{heading}</h3><ul>{items}</ul>")
+    return f"{''.join(parts)}<p>{escape(snippet.testing)}</p>"
 
 
 def _cell(head: str, cell: str) -> TableCell:

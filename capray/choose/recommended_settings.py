@@ -71,10 +71,38 @@ class SettingRow(NamedTuple):
 
 
 class ConfigSnippet(NamedTuple):
-    """Lines to copy into a database's configuration files, by file name, under a title."""
+    """Lines to copy into a database's configuration files, with the notes that belong to them.
+
+    Attributes:
+        title: The heading, which may be empty.
+        files: The lines, by the file or the command that takes them.
+        steps: What the user must also do to change a running cluster.
+        prices: The drawbacks of the change.
+        testing: Sentences on how the lines were tested.
+        untried: The settings whose lines were never tried on a real server.
+    """
 
     title: str
     files: Mapping[str, Sequence[str]]
+    steps: tuple[str, ...] = ()
+    prices: tuple[str, ...] = ()
+    testing: str = ""
+    untried: tuple[str, ...] = ()
+
+    @property
+    def code(self) -> list[str]:
+        """All lines, each group under a comment that names its file."""
+        return [line for file, lines in self.files.items() for line in (f"# {file}", *lines)]
+
+    @property
+    def notes(self) -> dict[str, tuple[str, ...]]:
+        """The steps and the prices by their headings, if there are any."""
+        notes = {"To apply the change": self.steps, "Price of the change": self.prices}
+        return {heading: sentences for heading, sentences in notes.items() if sentences}
+
+    def notes_as_json(self) -> dict[str, tuple[str, ...]]:
+        """Return the fields that `--json` prints beside the lines."""
+        return {"prices": self.prices, "steps": self.steps, "untried": self.untried}
 
 
 class Recommendation(NamedTuple):
@@ -143,7 +171,9 @@ def build_recommendation(
         seed=findings.seed,
         every=every,
         shared="" if text.stores else _shared(settings, trials.settings),
-        to_copy=build_snippets(advised, lambda it, values: render_config_files(it.policy, values)),
+        to_copy=build_snippets(
+            advised, lambda it, values: ConfigSnippet("", render_config_files(it.policy, values))
+        ),
         advised=advised,
     )
 
@@ -166,28 +196,29 @@ def typed_settings(candidate: Candidate) -> dict[str, str]:
 
 def build_snippets(
     advised: Sequence[Candidate],
-    write: Callable[[Candidate, Mapping[str, str]], Mapping[str, Sequence[str]]],
+    write: Callable[[Candidate, Mapping[str, str]], ConfigSnippet],
     current: Candidate | None = None,
 ) -> tuple[ConfigSnippet, ...]:
     """Return the configuration lines of the first candidate, and the changes for a second.
 
-    `write` turns some of a candidate's settings into lines by file. The settings that the `current`
+    `write` turns some of a candidate's settings into a snippet. The settings that the `current`
     configuration already has are left out for the first candidate.
     """
     first, *others = advised
     title = "Configuration for the first option:" if others else "Configuration:"
-    snippets = [ConfigSnippet(title, write(first, changed_settings(first, current)))]
+    snippets = [write(first, changed_settings(first, current))._replace(title=title)]
     snippets += [
-        ConfigSnippet("Changes for the second option:", write(it, changed_settings(it, first)))
+        write(it, changed_settings(it, first))._replace(title="Changes for the second option:")
         for it in others
     ]
     return tuple(snippet for snippet in snippets if snippet.files)
 
 
 def changed_settings(candidate: Candidate, base: Candidate | None) -> dict[str, str]:
-    """Return the settings in which a candidate differs from `base`, or all its typed settings."""
+    """Return the settings in which a candidate differs from `base`, or all its varied settings."""
     if base is None or base.policy != candidate.policy:
-        return typed_settings(candidate)
+        typed = typed_settings(candidate)
+        return {name.removesuffix("_us"): typed[name] for name in typed if name in candidate.moved}
     own, other = setting_values(candidate.scenario), setting_values(base.scenario)
     typed = typed_settings(candidate)
     # The table of keys knows only the policy's settings, so a client's settings can be left out.

@@ -13,6 +13,7 @@ from capray.atomic_write import (
     replace_generated_file,
 )
 from capray.commands.run import RunRequest
+from capray.commands.terminal.config_snippet import format_bullets, format_snippet
 from capray.commands.terminal.wrap_and_progress import (
     Terminal,
     columns,
@@ -158,27 +159,19 @@ def _wrap(text: str) -> list[str]:
     return wrap_line(text, min(WIDTH, columns())) if text else []
 
 
-def _bullets(heading: str, sentences: Sequence[str]) -> list[str]:
-    lines = [heading] if sentences else []
-    for sentence in sentences:
-        first, *rest = _wrap(f"    {sentence}")
-        lines += [f"  - {first.lstrip()}", *rest]
-    return lines
-
-
 def _advice(table: FaultTable) -> list[str]:
     lines = []
     if sentence := describe.fix_sentence(table):
         lines += ["", *_wrap(sentence)]
     if table.fix:
-        lines += ["", *(f"  {line}" for line in describe.fix_lines(table.fix))]
-        details = _bullets("To apply the change:", describe.fix_steps(table))
-        details += _bullets("Price of the change:", describe.fix_prices(table))
-        lines += ["", *details] if details else []
+        lines += [
+            "",
+            *format_snippet(describe.fix_snippet(table, table.fix), WIDTH),
+        ]
     if racks := describe.rack_advice(table):
         lines += ["", *_wrap(racks)]
     if remedies := describe.remedies(table):
-        lines += ["", *_bullets("Remedies that were not simulated:", remedies)]
+        lines += ["", *format_bullets("Remedies that were not simulated:", remedies, WIDTH)]
     return lines
 
 
@@ -204,7 +197,7 @@ def _inputs(config: ClusterConfig, show_all: bool) -> list[str]:
     lines += aligned
     if keys := unmodelled_keys(config):
         lines += ["Keys that matter but are not modelled:", *_wrap("  " + ", ".join(keys))]
-    lines += _bullets("Assumptions:", describe.assumptions(config))
+    lines += format_bullets("Assumptions:", describe.assumptions(config), WIDTH)
     if config.ignored and show_all:
         lines += ["Ignored keys:", *_wrap("  " + ", ".join(config.ignored))]
     elif config.ignored:

@@ -8,8 +8,11 @@ from typing import Any
 import msgspec
 
 from capray.choose.constraints import Constraint
+from capray.choose.recommended_settings import ConfigSnippet
 from capray.configs.advice import advice_of
+from capray.configs.advice.checked_lines import CheckedLines
 from capray.configs.advice.find_fix import IMPROVEMENT, Fix
+from capray.configs.advice.instructions import explain_change
 from capray.configs.cluster import ClusterConfig
 from capray.configs.fault_table import FaultTable
 from capray.configs.fault_trials import (
@@ -36,12 +39,6 @@ from capray.theme import format_duration, join_names, policy_name
 
 HEADINGS = (("Write outage", "(RTO)"), ("Writes lost", "(RPO)"), ("Stale", "reads"))
 UNKNOWN = "unknown"
-CHECKS = {
-    "passed": "In capray's own reader, a copy of your files with these lines gave the same "
-    "settings. The lines were not deployed.",
-    "untested": "Not all of these lines can be tested on your files, so check them before use.",
-    "failed": "capray found no lines that give your files these settings, so make the change yourself.",
-}
 
 
 def title(config: ClusterConfig) -> str:
@@ -267,7 +264,7 @@ def fix_sentence(table: FaultTable) -> str:
     if table.fix.scenario and table.worst.outcome.lost_us and not remaining.outcome.lost_us:
         after = table._replace(scenario=table.fix.scenario)
         cost = f"{cost} {_describe_risk(after, POWER_FAILURE)}".rstrip()
-    return f"The change below {effect} in a rerun of every fault.{cost} {CHECKS[table.fix.check]}"
+    return f"The change below {effect} in a rerun of every fault.{cost}"
 
 
 def rack_advice(table: FaultTable) -> str:
@@ -288,19 +285,13 @@ def rack_advice(table: FaultTable) -> str:
     )
 
 
-def fix_lines(fix: Fix) -> list[str]:
-    """Return the configuration lines of a fix, each group under a comment that names its file."""
-    return [line for file, lines in fix.lines.items() for line in (f"# {file}", *lines)]
-
-
-def fix_prices(table: FaultTable) -> list[str]:
-    """Return a sentence for each fault that the fix makes worse, and for its unsimulated costs."""
-    if table.fix is None:
-        return []
+def fix_snippet(table: FaultTable, fix: Fix) -> ConfigSnippet:
+    """Return the instructions for a fix, whose prices begin with the faults that it makes worse."""
+    config = table.config or ClusterConfig(policy=table.scenario.policy, nodes=table.scenario.nodes)
+    snippet = explain_change(config, fix.settings, CheckedLines(fix.lines, fix.check))
     before = [row for row in table.rows if row.level == table.worst.level]
-    simulated = [_describe_worsening(_counterpart(before, row), row) for row in table.fix.rows]
-    prices = advice_of(table.scenario.policy).prices
-    return [*filter(None, dict.fromkeys([*simulated, *map(prices.get, table.fix.settings)]))]
+    simulated = [_describe_worsening(_counterpart(before, row), row) for row in fix.rows]
+    return snippet._replace(prices=(*filter(None, dict.fromkeys(simulated)), *snippet.prices))
 
 
 def _counterpart(rows: Sequence[FaultRow], changed: FaultRow) -> FaultRow:
@@ -334,12 +325,6 @@ def _recommend_third_site(table: FaultTable) -> Iterator[str]:
             f"With two {site}s, every majority depends on one of them. Use three, of which "
             "each holds less than half of the voters or replicas."
         )
-
-
-def fix_steps(table: FaultTable) -> list[str]:
-    """Return what the user must do besides pasting the lines to change an existing cluster."""
-    steps = advice_of(table.scenario.policy).steps
-    return [*filter(None, dict.fromkeys(map(steps.get, table.fix.settings if table.fix else ())))]
 
 
 def _describe_worsening(before: FaultRow, after: FaultRow) -> str:
@@ -523,8 +508,7 @@ def as_json(
         "settings": table.fix.settings,
         "lines": table.fix.lines,
         "lines_check": table.fix.check,
-        "prices": fix_prices(table),
-        "steps": fix_steps(table),
+        **fix_snippet(table, table.fix).notes_as_json(),
         "faults": list(map(_row_as_json, table.fix.rows)),
     }
     return {

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from html import escape
 from typing import TYPE_CHECKING
 
+from capray.choose.page import render_snippet
 from capray.configs import describe
 from capray.configs.cluster import ClusterConfig
 from capray.configs.fault_table import FaultTable
@@ -49,11 +50,8 @@ def render_page(
     if sentence := describe.fix_sentence(table):
         parts.append(f"<h2>What would help</h2><p>{_text(sentence)}</p>")
     if table.fix:
-        lines = "\n".join(describe.fix_lines(table.fix))
         parts += [
-            f"<pre>{escape(lines)}</pre>",
-            _list("<h3>To apply the change</h3>", describe.fix_steps(table)),
-            _list("<h3>Price of the change</h3>", describe.fix_prices(table)),
+            render_snippet(describe.fix_snippet(table, table.fix)),
             "<p>With this change, the same faults have these results:</p>",
             _table(table.fix.rows, None, config),
         ]

@@ -15,13 +15,14 @@ import msgspec
 
 from capray.choose.question import Candidate, TuningQuestion, default_settings_to_vary
 from capray.choose.recommended_settings import (
+    ConfigSnippet,
     Recommendation,
     build_snippets,
-    changed_settings,
     setting_values,
 )
 from capray.configs.advice import advice_of
 from capray.configs.advice.checked_lines import checked_lines
+from capray.configs.advice.instructions import explain_change
 from capray.configs.cluster import ClusterConfig
 from capray.configs.fault_table import FaultTable, simulate_manual_promotion
 from capray.configs.requirements import (
@@ -119,19 +120,20 @@ def with_pasteable_lines(
 ) -> Recommendation:
     """Return the answer with its lines in the form that changes an existing cluster.
 
-    Only the settings that differ from `current` have lines. With `--config`, the advice also states
-    its assumptions.
+    Only the settings that differ from `current` have lines. The answer also states its
+    assumptions.
     """
     config: ClusterConfig | None = question.config
 
-    def write(candidate: Candidate, settings: Mapping[str, str]) -> dict[str, list[str]]:
+    def write(candidate: Candidate, settings: Mapping[str, str]) -> ConfigSnippet:
         cluster = config or ClusterConfig(policy=candidate.policy, nodes=candidate.scenario.nodes)
         after = replace_fields(cluster, settings=setting_values(candidate.scenario))
-        return checked_lines(after, settings).lines
+        return explain_change(after, settings, checked_lines(after, settings))
 
+    answer = answer._replace(to_copy=build_snippets(answer.advised, write, current))
     if config is None:
-        return answer._replace(to_copy=build_snippets(answer.advised, write, current))
-    steps = map(advice_of(config.policy).steps.get, changed_settings(answer.advised[0], current))
+        remarks = dict.fromkeys([answer.remark, *map(_describe_fixed_settings, answer.advised)])
+        return answer._replace(remark=" ".join(filter(None, remarks)))
     unsafe = describe_unsafe_keys(config)
     sentences = [
         config.nearest and f"{config.nearest}.",
@@ -140,11 +142,13 @@ def with_pasteable_lines(
         f"This assumes that {join_names(config.deciding, 'and that')}." if config.deciding else "",
         unsafe and f"Whether writes are lost is unknown, because {unsafe}.",
     ]
-    return answer._replace(
-        advice=" ".join(filter(None, sentences)),
-        remark=" ".join(filter(None, dict.fromkeys([answer.remark, *steps]))),
-        to_copy=build_snippets(answer.advised, write, current),
-    )
+    return answer._replace(advice=" ".join(filter(None, sentences)))
+
+
+def _describe_fixed_settings(candidate: Candidate) -> str:
+    """Name the usual settings that the trials assume, which get no lines because nobody varied them."""
+    pairs = [pair for pair in candidate.typed if pair.partition("=")[0] not in candidate.moved]
+    return f"The trials assume {join_names(pairs)}." if pairs else ""
 
 
 def _describe_manual_promotion(scenario: Scenario) -> str:

@@ -362,9 +362,8 @@ def test_quorum_is_recommended_only_together_with_a_third_replica(simulate):
 def test_cost_of_a_fix_lists_each_fault_that_a_shorter_timeout_makes_worse():
     glitch = {"name": "the leader is isolated for 6 s", "is_short": True}
     fix = Fix({"election_timeout": "1s"}, {}, [harm(outage_s=3), harm(outage_s=12, **glitch)])
-    assert describe.fix_prices(
-        table_of(harm(outage_s=30), harm(outage_s=6, **glitch), fix=fix)
-    ) == [
+    table = table_of(harm(outage_s=30), harm(outage_s=6, **glitch), fix=fix)
+    assert list(describe.fix_snippet(table, fix).prices) == [
         "If the leader is isolated for 6 s, writes fail for 12 s instead of 6 s.",
         "A disk or network stall of 1 s can cause an election.",
     ]

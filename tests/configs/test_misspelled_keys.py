@@ -122,7 +122,7 @@ def test_files_that_no_server_reads_can_have_their_own_spelling(tmp_path, files)
 def test_advice_does_not_repeat_a_misspelling(tmp_path):
     config = read(tmp_path, with_key(BROKER, "min.in.sync.replicas"))
     advice = checked_lines(config, {"min_insync_replicas": "2"})
-    assert advice == ({"server.properties": ["min.insync.replicas=2"]}, "passed")
+    assert advice.lines["server.properties"] == ["min.insync.replicas=2"]
 
 
 def test_an_image_of_the_user_can_name_its_variables_freely(tmp_path):

@@ -280,16 +280,16 @@ ADVISED = {
         },
     ),
     "a variable whose name has a terminal's escape character": (
-        {"kafka-vars.yml": '"min\\einsync_replicas": 1'},
-        {"min_insync_replicas": "2"},
-        {"kafka-vars.yml": ["min?insync_replicas: 2"]},
+        {"kafka-vars.yml": '"default\\ereplication_factor": 1'},
+        {"default_replication_factor": "2"},
+        {"kafka-vars.yml": ["default?replication_factor: 2"]},
     ),
     "the names of MySQL 5.7": (
         compose(m="image: 'mysql:5.7', command: [--log-bin]"),
-        {"replica_net_timeout": "8s"},
+        {"rpl_semi_sync_source_timeout": "8s"},
         {
             "c.yaml, under services.m.command, and likewise for every other instance": [
-                '- "--slave_net_timeout=8"'
+                '- "--loose_rpl_semi_sync_master_timeout=8000"'
             ]
         },
     ),

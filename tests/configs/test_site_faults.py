@@ -200,7 +200,7 @@ def test_local_quorum_is_recommended_only_with_three_replicas_in_each_site(simul
     table = simulate("replica crashes", "center is isolated", with_advice=True, **cluster)
     assert (table.fix and table.fix.settings["write_consistency"]) == level
     if level:
-        assert "of reads are stale" in describe.fix_prices(table)[0]
+        assert "of reads are stale" in describe.fix_snippet(table, table.fix).prices[0]
     else:
         assert "Keep three replicas" in describe.remedies(table)[-1]
 

@@ -7,7 +7,7 @@ Each takes a few minutes, and needs CAPRAY_REAL=1. CAPRAY_SERVER_PATH lists furt
 import os
 
 import pytest
-from support.real_servers import assert_kill_9_leaves_nothing, successes_within
+from support.real_servers import SERVER_PATH, assert_kill_9_leaves_nothing, successes_within
 
 import capray
 from capray.real.engine import run_plan
@@ -20,7 +20,6 @@ pytestmark = [
     pytest.mark.timeout(600),
 ]
 
-SERVER_PATH = [*filter(None, os.environ.get("CAPRAY_SERVER_PATH", "").split(os.pathsep))]
 # The timeouts are shortened, so that the partition causes a failover.
 CONFIGURATIONS = {
     "mysql-semisync": {

@@ -21,7 +21,7 @@ OTHER_FILES = {
     "cqlsh": "schema.cql",
     "your driver (for Java, in application.conf)": "application.conf",
     "your failover tool": "my.cnf",
-    "CHANGE REPLICATION SOURCE TO": "source.cnf",
+    "mysql, on one replica at a time": "replica.sql",
     "mysql, only on the current source (a failover must move this)": "source.sql",
     "mongosh on the primary": "reconfig.js",
 }
@@ -31,6 +31,8 @@ def paste(folder: Path, blocks: dict[str, list[str]]) -> list[Path]:
     """Edit or create files in `folder`, and return all files in the order in which they apply."""
     files = sorted(folder.iterdir())
     for heading, lines in blocks.items():
+        if heading == "once for the cluster":
+            continue  # Kafka's command repeats a line of the files.
         text = "\n".join(lines) + "\n"
         if heading == "the connection string":
             heading, text = "uri.txt", f"mongodb://a,b,c/?{'&'.join(lines)}\n"

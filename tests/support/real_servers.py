@@ -9,6 +9,7 @@ from pathlib import Path
 
 from generators.doc_pages import ROOT
 
+SERVER_PATH = [*filter(None, os.environ.get("CAPRAY_SERVER_PATH", "").split(os.pathsep))]
 FIRST_NODE_LOG = "dev/shm/trial0/node0/notes.log"
 
 

@@ -2,7 +2,8 @@
 
 A database describes its faults and fixes with a subclass of `Advice`, whose instance is `ADVICE` in
 the database's `integration/advice.py`. `find_fix.py` tries the fixes in simulations, and
-`placed_lines.py` writes a change in the form of the files that were read.
+`placed_lines.py` writes a change in the form of the files that were read. `instructions.py` adds its
+steps and prices.
 """
 
 from __future__ import annotations
@@ -13,6 +14,7 @@ from math import prod
 from typing import Any, ClassVar, NamedTuple
 
 from capray.configs.cluster import ClusterConfig, Place
+from capray.policies.common.render_config_files import config_files, format_value
 from capray.policies.profiles import profile_of
 from capray.replica import SECOND
 from capray.replica.profile import DatabaseProfile
@@ -46,6 +48,11 @@ class Change(NamedTuple):
         """Whether the setting was read from a server's output, which the user cannot edit."""
         return self.place is not None and self.place.form == "running"
 
+    def label(self, policy: str) -> str:
+        """Return the name of the line's entry in the policy's table of keys."""
+        own = f"{self.setting}={format_value(self.value)}"
+        return own if any(own in lines for lines in config_files(policy).values()) else self.setting
+
 
 class Advice:
     """Which faults matter for one database, and which changes of settings reduce their harm.
@@ -64,8 +71,14 @@ class Advice:
         has_manual_promotion: Whether an operator can promote a follower if no failover happens.
         at_least: The settings whose value in a fix is a minimum, so that a larger value stays.
         at_most: The settings whose value in a fix is a maximum, so that a smaller value stays.
-        prices: For each setting in the fixes, a sentence on the costs that the table does not show.
-        steps: For a setting, what the user must also do to change an existing cluster.
+        prices: For a setting, a sentence on the costs that the table does not show. `{value}`
+            stands for the new value, and an entry `setting=value` takes precedence for that value.
+        steps: For a setting, what the user must also do to change an existing cluster. The entries
+            have the same form as those of `prices`.
+        file_steps: For a value of `Change.file`, how its lines take effect on a running cluster.
+        tried: For a value of `Change.file`, the settings whose lines a test has applied to a running
+            real server, separated by spaces. A value with a line of its own is `setting=value`.
+        tried_on: The product and the version of that server.
         rack_steps: Sentences on how to apply the change of `missing_racks`, and on its price.
         also_varied: The settings that `capray choose --config` varies besides the policy's usual
             ones, each with its values. An empty tuple means all values.
@@ -84,6 +97,9 @@ class Advice:
     at_most: ClassVar[tuple[str, ...]] = ()
     prices: ClassVar[Mapping[str, str]] = {}
     steps: ClassVar[Mapping[str, str]] = {}
+    file_steps: ClassVar[Mapping[str, str]] = {}
+    tried: ClassVar[Mapping[str, str]] = {}
+    tried_on: ClassVar[str] = ""
     rack_steps: ClassVar[str] = ""
     also_varied: ClassVar[Mapping[str, tuple[str, ...]]] = {}
     example_names: ClassVar[tuple[str, ...]] = ()
@@ -171,8 +187,12 @@ class Advice:
         return change
 
     def further_changes(self, settings: Settings, config: ClusterConfig) -> Sequence[Change]:
-        """Return the changes that `settings` need on only some servers. `config` is as in `adapt`."""
+        """Return the changes that `settings` need besides their own lines. `config` is as in `adapt`."""
         return ()
+
+    def is_tried(self, change: Change, config: ClusterConfig) -> bool:
+        """Return whether a test has applied this kind of line to a running real server."""
+        return change.label(config.policy) in self.tried.get(change.file, "").split()
 
 
 def advice_of(policy: str) -> Advice:

@@ -87,12 +87,13 @@ def _keeps_promise(policy: str, source: Source, edited: Source, promised: Settin
 
 
 def _in_words(config: ClusterConfig, changes: Sequence[Change]) -> CheckedLines:
-    sentences = []
-    scripts = {change.file: list(change.lines) for change in changes if change.script}
-    for change in changes:
-        if change.script:
-            continue
-        pairs = key_value_pairs(config.policy, change) if change.place else []
-        for key, value in pairs or [(change.setting, change.value)]:
-            sentences.append(f"Set {key} to {value}.")
-    return CheckedLines({IN_WORDS: list(dict.fromkeys(sentences)), **scripts}, "failed")
+    """Describe the edits of files in sentences, and keep the commands as they are."""
+    sentences = [
+        f"Set {key} to {value}."
+        for change in changes
+        if change.place
+        for key, value in key_value_pairs(config.policy, change) or [(change.setting, change.value)]
+    ]
+    commands = [change for change in changes if not change.place]
+    kept = group_lines(commands, [list(change.lines) for change in commands])
+    return CheckedLines({IN_WORDS: list(dict.fromkeys(sentences)), **kept}, "failed")

@@ -20,7 +20,6 @@ from capray.configs.format import (
     official_image,
 )
 from capray.configs.parsing.bitnami import chart_section
-from capray.configs.parsing.comments import without_comments
 from capray.configs.parsing.stop_keys import CHART_HOOK, read_pod_stop
 from capray.configs.parsing.yaml_cursor import Cursor
 from capray.configs.parsing.yaml_files import as_mapping
@@ -28,6 +27,11 @@ from capray.configs.reading.servers import list_servers
 from capray.configs.topology import drop_entries
 from capray.configs.values import parse_boolean
 from capray.policies.cassandra.integration.config_hints import DISABLED, SIZE_LIMIT, THROTTLE
+from capray.policies.cassandra.integration.config_keyspaces import (
+    KEYSPACE,
+    UNKNOWN_FACTORS,
+    parse_keyspaces,
+)
 from capray.policies.cassandra.integration.config_placement import apply_placement, shipped_tokens
 from capray.policies.cassandra.integration.config_rack_files import (
     GOSSIPING_SNITCH,
@@ -36,13 +40,9 @@ from capray.policies.cassandra.integration.config_rack_files import (
     mark_rack_files,
     parse_rack_file,
 )
-from capray.policies.cassandra.integration.config_tables import keep_one_table, parse_tables
+from capray.policies.cassandra.integration.config_tables import keep_one_table
 from capray.policies.cassandra.settings import ReadLevel, WriteLevel
 
-_KEYSPACE = re.compile(
-    r"(?i)\bKEYSPACE\s+(?:IF NOT EXISTS\s+)?(\S{1,60})[^{};]{0,200}\{([^{}]{0,999})\}?([^;]{0,99})"
-)
-_FACTOR = re.compile(r"'([\w-]+)'\s*:\s*'?([\w$]+)")
 # The system's tables have columns that are named after the options of a table.
 _OPTION_COLUMN = re.compile(r"\b(?:speculative_retry text|read_repair text|gc_grace_seconds int),")
 _SNITCH = {"endpoint_snitch": GOSSIPING_SNITCH}
@@ -58,43 +58,6 @@ _DRAIN_NOTE = "The pods' preStop hook drains the node, which the simulated SIGTE
 _DRIVER_LEVEL = "request.consistency"
 
 
-def parse_keyspaces(text: str) -> list[Entry]:
-    """Parse CQL statements, and return the replication settings of one user keyspace.
-
-    If there are several keyspaces, the one with the fewest replicas is chosen.
-
-    With NetworkTopologyStrategy, the factor is the smallest of the data centers' factors, and
-    `keyspace.factors` lists them if they differ. The options of tables are returned too.
-    """
-    text = re.sub(r"(?m)^[ \t]*--.*", "", without_comments(text))
-    periods = re.findall(r"(?i)\b(?:WITH|AND) gc_grace_seconds ?= ?([\w$]+)", text)
-    tables = parse_tables(text)
-    if not (_KEYSPACE.search(text) or any(entry.value for entry in tables)):
-        tables = []  # The statements may be another database's SQL.
-    keyspaces: dict[str, tuple[list[int], list[Entry]]] = {}  # An ALTER replaces a CREATE.
-    for name, body, rest in _KEYSPACE.findall(text):
-        factors = {
-            key: value for key, value in _FACTOR.findall(body) if key != "class" and value != "0"
-        }
-        if not factors or name.startswith("system"):
-            continue
-        numbers = {value: int(value[:3]) if value.isdecimal() else 0 for value in factors.values()}
-        own = {"replication_factor": min(numbers, key=lambda value: numbers[value])}
-        is_simple = "SimpleStrategy" in body
-        named = "all" if "replication_factor" in factors else str(len(factors))
-        own["keyspace.datacenters"] = "none" if is_simple else named
-        if not is_simple:
-            own["keyspace.names"] = " ".join(dc for dc in factors if dc != "replication_factor")
-        if len(numbers) > 1:
-            own["keyspace.factors"] = ",".join(f"{dc}:{numbers[n]}" for dc, n in factors.items())
-        if re.search(r"(?i)durable_writes\s*=\s*'?false", rest):
-            own["durable_writes"] = "false"
-        strength = sorted(numbers[factor] for factor in factors.values())
-        keyspaces[name] = strength, [Entry(key, value) for key, value in own.items()]
-    weakest = min(keyspaces.values(), key=lambda pair: pair[0], default=([], []))[1]
-    return [*(Entry("gc_grace_seconds", seconds) for seconds in periods), *tables, *weakest]
-
-
 def _find_statements(text: str) -> list[Section]:
     entries = parse_keyspaces(text)
     # A driver's application.conf may nest the key in braces.
@@ -102,7 +65,7 @@ def _find_statements(text: str) -> list[Section]:
     if level := re.search(r"(?<![\w-])consistency ?[=:] ?\"?(\w+)", block):
         entries.append(Entry(_DRIVER_LEVEL, level[1]))
     # Only the keyspace with the fewest replicas is simulated, but all of them have been compared.
-    keyspaces = [match[0] for match in _KEYSPACE.finditer(text)]
+    keyspaces = [match[0] for match in KEYSPACE.finditer(text)]
     inactive = [*keyspaces, *_OPTION_COLUMN.findall(text)]
     return [Section(entries, inactive=inactive)] if entries or keyspaces else []
 
@@ -185,7 +148,7 @@ def _read_chart(values: Cursor) -> list[Section]:
     section.unread += [key for key in ("initDBConfigMap", "initDBSecret") if values[key]]
     statements = "\n".join(script.text for script in values["initDB"].children())
     section.entries += [e._replace(file=values.loader.name) for e in parse_keyspaces(statements)]
-    section.inactive += [match[0] for match in _KEYSPACE.finditer(statements)]
+    section.inactive += [match[0] for match in KEYSPACE.finditer(statements)]
     return [section]
 
 
@@ -193,6 +156,12 @@ def prepare_cassandra(draft: Draft) -> None:
     """Find the rack files, and keep the keyspace with the smallest replication factor."""
     mark_rack_files(draft)
     keep_one_table(draft)
+    if draft.value(UNKNOWN_FACTORS) and "replication_factor" not in draft.overridden:
+        reason = (
+            "an ALTER KEYSPACE keeps the factors of the data centers that it does not name, and "
+            "its file lacks the CREATE KEYSPACE"
+        )
+        draft.report("NetworkTopologyStrategy", reason=reason)
     factors = [draft.value("replication_factor", section=section) for section in draft.sections]
     least = min(filter(None, factors), key=lambda text: text.zfill(9), default="")
     stronger = [one for one, factor in zip(draft.sections, factors) if factor not in ("", least)]

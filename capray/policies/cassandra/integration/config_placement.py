@@ -134,7 +134,7 @@ def _apply_factors(draft: Draft, names: list[str], count: int) -> None:
         return
     usual = by_name.pop("replication_factor", 0)  # This applies to every other data centre.
     factors = [by_name.get(name, usual) for name in names] if by_name.keys() <= {*names} else []
-    if not (any(names) or usual):
+    if not any(names) and (not usual or usual >= max(by_name.values())):
         factors = sorted(by_name.values(), reverse=True)
     is_overridden = not draft.overridden.isdisjoint(("datacenters", "strategy"))
     if len(factors) == count and all(factors) and not is_overridden:

@@ -29,6 +29,10 @@ _INSTALL_SEMISYNC = re.compile(r"(?i)\bINSTALL\s+PLUGIN\s+\w+\s+SONAME\W{1,9}(se
 _CHANGE_SOURCE = re.compile(
     r"(?i)\bCHANGE\s+(?:MASTER|REPLICATION\s+SOURCE)\s+TO\b[^;]{0,1000}?\b(?:MASTER|SOURCE)_HOST\b"
 )
+_CHANGE_RETRIES = re.compile(
+    r"(?i)\bCHANGE\s+(?:MASTER|REPLICATION\s+SOURCE)\s+TO\s+"
+    r"(?:MASTER|SOURCE)_(CONNECT_RETRY|RETRY_COUNT)\s*=\s*(\d+)\s*;"
+)
 
 
 class _Variable(msgspec.Struct):
@@ -108,6 +112,7 @@ def find_statements(text: str) -> list[Section]:
         section = transient if "GLOBAL" in scope.upper() else persistent
         section.entries.append(Entry(key.lower(), value))
     entries = [Entry("plugin_load_add", name) for name in _INSTALL_SEMISYNC.findall(text)]
+    entries += [Entry(f"SOURCE_{key.upper()}", n) for key, n in _CHANGE_RETRIES.findall(text)]
     if _CHANGE_SOURCE.search(text):
         entries.append(Entry("source_host", "given"))
     if re.search(r"\bdba\.create_?[cC]luster\(", text):
