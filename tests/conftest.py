@@ -170,6 +170,12 @@ def delay_live_reports() -> None:
         live_page.WAIT_S = 600
 
 
+@pytest.fixture(scope="session", autouse=True)
+def use_temporary_trial_cache(tmp_path_factory: pytest.TempPathFactory) -> None:
+    """Keep the tests and the commands that they start out of the user's cache of valid trials."""
+    os.environ["CAPRAY_TRIAL_CACHE"] = str(tmp_path_factory.mktemp("trial-cache"))
+
+
 @pytest.fixture(scope="session")
 def shared_ray() -> None:
     """Start one local Ray cluster for all tests, because a start takes longer than most tests."""

@@ -27,30 +27,29 @@ from capray._compat.model_corrections import describe_model_corrections
 from capray.commands.terminal.rerun_differences import print_differences
 from capray.engines.engine import EngineConfig
 from capray.errors import InputError, invalid_value
-from capray.measures.corrections import describe_corrections, is_known_at_revision
-from capray.measures.measure import downgrade_row
+from capray.measures.corrections import describe_corrections
 from capray.plain_data import Row
 from capray.record.stored_records import is_real
 from capray.sweep.extend_seeds import keep_stored_fixed_seed_count
 from capray.sweep.grid import Sweep, inline_sweep_sample_files, sweep_from_manifest
-from capray.sweep.last_digits import (
-    differs_in_last_digits,
-    has_custom_metrics,
-    note_last_digits,
-)
 from capray.sweep.provenance import (
     METRICS_REVISION,
     MODELS_REVISION,
     build_provenance,
 )
-from capray.sweep.resolved_trials import describe_changed_trials
 from capray.sweep.results import SOURCES, LazyRows, Results, digest, sort_rows_by_key
 from capray.sweep.run import build_sweep_manifest, run_sweep
-from capray.sweep.storage.changed_files import find_changed_files
 from capray.sweep.storage.manifest import Manifest
-from capray.sweep.storage.resume_checks import describe_spec_change
-from capray.sweep.storage.source_notes import without_source_notes
 from capray.sweep.trial_replay import scenario_of_row
+from capray.sweep.validity.matching import describe_changed_trials, describe_spec_change
+from capray.sweep.validity.row_comparison import (
+    compare_with_rerun,
+    differs_in_last_digits,
+    has_custom_metrics,
+    note_last_digits,
+)
+from capray.user_files.changed_files import find_changed_files
+from capray.user_files.source_notes import temporary_results
 
 if TYPE_CHECKING:
     from capray.studies.pbs.study import Study as PbsStudy
@@ -233,13 +232,18 @@ def _find_corrections(
     # A corrected model changes the record of a trial, whereas a corrected metric does not.
     keys = {difference["key"] for difference in differences if difference["column"] == "record"}
     changed = []
+    remeasured = None
     if manifest["kind"] in ("sweep", "run"):
         changed = [scenario_of_row(manifest, row) for row in stored if row["key"] in keys]
+        others = {difference["key"] for difference in differences} - keys
+        remeasured = [scenario_of_row(manifest, row) for row in stored if row["key"] in others]
     corrections = describe_model_corrections(manifest.get(MODELS_REVISION, 0), changed)
     if changed and may_be_longer:
         corrections.append(SETTLING_CORRECTION)
     columns = (difference["column"] for difference in differences if difference["key"] not in keys)
-    return corrections + describe_corrections(manifest.get(METRICS_REVISION, 0), columns)
+    return corrections + describe_corrections(
+        manifest.get(METRICS_REVISION, 0), columns, remeasured
+    )
 
 
 def _print_corrections(corrections: Sequence[str], manifest: Manifest) -> None:
@@ -264,7 +268,7 @@ def _warn_if_custom_code_changed(manifest: Manifest, directory: Path) -> None:
         current = build_provenance(policies, spec).get(SOURCES, {})
     except InputError as error:
         raise InputError(f"{error}; the results include its source, so {remedy}") from None
-    if changed := find_changed_files(directory, manifest, current):
+    if changed := find_changed_files(directory, manifest[SOURCES], current):
         print(
             f"{', '.join(changed)}: this code has changed since the results were made; {remedy}",
             file=sys.stderr,
@@ -301,7 +305,7 @@ def _run_in_temporary_directory(sweep: Sweep, where: EngineConfig) -> Iterator[L
     from capray.commands.sweep_progress_and_report import Progress
 
     with tempfile.TemporaryDirectory() as folder:
-        with closing(Progress()) as progress, without_source_notes():
+        with closing(Progress()) as progress, temporary_results():
             _, rows = run_sweep(sweep, Path(folder) / "again", where, progress=progress)
         yield rows
 
@@ -338,10 +342,5 @@ def row_differences(
             words = ("present" if entry else "absent" for entry in (old, new))
             yield {"key": key, "column": "(row)", **dict(zip(("there", "now"), words))}
             continue
-        added = {it for it in new.keys() - old.keys() if is_known_at_revision(it, revision)}
-        new = downgrade_row(old.keys() | added, new)
-        for column in sorted({*old, *new}):
-            was = old.get(column)
-            now_is = new.get(column)
-            if was != now_is and not column.startswith("wall_"):
-                yield {"key": key, "column": column, "there": was, "now": now_is}
+        for change in compare_with_rerun(old, new, revision):
+            yield {"key": key, **change._asdict()}

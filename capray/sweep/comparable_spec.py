@@ -41,6 +41,24 @@ def without_display_fields(spec: dict[str, Any]) -> dict[str, Any]:
     return {**spec, "variants": variants, "grids": grids}
 
 
+def spec_with_larger_seed_count(there: dict[str, Any], wanted: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the stored specification `there` with the seed count of `wanted`, if that is larger.
+
+    A sweep with `--until-interval` is returned unchanged, because it adds seeds in batches whose
+    sizes depend on the initial number of seeds.
+    """
+    seeds = there.get("seeds")
+    wanted_seeds = wanted.get("seeds")
+    if (
+        isinstance(seeds, int)
+        and isinstance(wanted_seeds, int)
+        and seeds < wanted_seeds
+        and not there.get("until")
+    ):
+        return {**there, "seeds": wanted_seeds}
+    return there
+
+
 def describe_first_difference(a: Any, b: Any, where: str) -> str:
     """Describe the first difference between a stored value `a` and a new value `b`, or return "".
 

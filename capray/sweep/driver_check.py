@@ -26,16 +26,15 @@ from capray.engines.trial_jobs import (
 )
 from capray.engines.worker_bootstrap import FILES_REMEDY
 from capray.errors import InputError, TrialFailure
-from capray.plain_data import Row
 from capray.record.first_difference import describe_first_record_difference
 from capray.record.record import Record
 from capray.scenario.fault_kinds import KINDS
 from capray.scenario.scenario import Scenario
 from capray.sweep.grid import Point, Sweep, trial_key
-from capray.sweep.last_digits import (
+from capray.sweep.validity.row_comparison import (
+    compare_with_rerun,
     has_custom_metrics,
-    note_last_digits,
-    select_tolerated_values,
+    without_last_digits,
 )
 
 if TYPE_CHECKING:
@@ -88,7 +87,9 @@ class DriverCheck:
         on the driver.
         """
         discard_outdated_pickles()  # The user's files may have changed since an earlier sweep.
-        checked = {job.key: job for job in jobs if self._has_user_code(job.scenario)}
+        checked = {
+            job.key: job for job in jobs if self.has_user_metrics or has_user_code(job.scenario)
+        }
         awaited = choose_cheapest_jobs(
             (configuration_of(places[key][0]), job) for key, job in checked.items()
         )
@@ -143,24 +144,27 @@ class DriverCheck:
         if isinstance(there, TrialFailure):
             return f"fails {ON_CLUSTER} ({there.reason}), but not {ON_DRIVER}"
         record, row = here
-        tolerated = select_tolerated_values(there, row) if self.has_user_metrics else {}
-        difference = _describe_first_column_difference(there, row | tolerated)
-        if not difference:
-            note_last_digits(tolerated)
-        elif there.get("record") != row.get("record"):
+        changes = compare_with_rerun(there, row)
+        if not (changes := without_last_digits(changes) if self.has_user_metrics else changes):
+            return ""
+        column, on_cluster, on_driver = changes[0]
+        difference = f"`{column}` is {on_cluster!r} {ON_CLUSTER}, but {on_driver!r} {ON_DRIVER}"
+        if there.get("record") != row.get("record"):
             if isinstance(results, Generator):
                 results.close()
             [((_, again, _), _)] = engine.run_and_report_where_jobs_ran([job])
             if isinstance(again, Record):
                 located = describe_first_record_difference(again, record, ON_CLUSTER, ON_DRIVER)
                 difference = located or difference
-        return difference and f"gave different results {ON_CLUSTER} and {ON_DRIVER}: {difference}"
+        return f"gave different results {ON_CLUSTER} and {ON_DRIVER}: {difference}"
 
-    def _has_user_code(self, scenario: Scenario) -> bool:
-        has_user_fault = any(fault.kind not in KINDS for fault in scenario.faults)
-        has_user_policy = scenario.policy_class.__module__.partition(".")[0] != "capray"
-        has_user_library = any(":" in group.library for group in scenario.clients)
-        return self.has_user_metrics or has_user_fault or has_user_policy or has_user_library
+
+def has_user_code(scenario: Scenario) -> bool:
+    """Return whether simulating `scenario` runs a custom policy, fault or client library."""
+    has_user_fault = any(fault.kind not in KINDS for fault in scenario.faults)
+    has_user_policy = scenario.policy_class.__module__.partition(".")[0] != "capray"
+    has_user_library = any(":" in group.library for group in scenario.clients)
+    return has_user_fault or has_user_policy or has_user_library
 
 
 def _has_run_on_cluster(site: Site) -> bool:
@@ -171,13 +175,3 @@ def _has_run_on_cluster(site: Site) -> bool:
     from capray.engines.ray_cluster import cluster_can_grow
 
     return cluster_can_grow()
-
-
-def _describe_first_column_difference(on_cluster: Row, on_driver: Row) -> str:
-    """Describe the first column that differs between two rows, apart from wall-clock times."""
-    for name in sorted(on_cluster | on_driver, key=lambda name: name == "record"):
-        there, here = on_cluster.get(name), on_driver.get(name)
-        # NaN is unequal to itself, but has the same text.
-        if there != here and repr(there) != repr(here) and not name.startswith("wall_"):
-            return f"`{name}` is {there!r} {ON_CLUSTER}, but {here!r} {ON_DRIVER}"
-    return ""

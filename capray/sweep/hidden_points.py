@@ -11,8 +11,7 @@ import msgspec
 
 from capray.errors import InputError, warn_input
 from capray.sweep.grid import Point, Sweep, points, trial_key
-from capray.sweep.growth import name_grid_point
-from capray.sweep.resolved_trials import most_seeds_of, resolve_scenario
+from capray.sweep.validity.matching import identify_first_trial, most_seeds_of, name_grid_point
 
 OTHER_SCENARIO = (
     "another scenario; to run both, add a second variant with its own label, or list the values "
@@ -43,7 +42,7 @@ def _describe_conflict(sweep: Sweep, kept: Point, hidden: Point) -> str:
     if kept == hidden:
         return ""
     try:
-        if resolve_scenario(sweep, kept) != resolve_scenario(sweep, hidden):
+        if identify_first_trial(sweep, kept) != identify_first_trial(sweep, hidden):
             return OTHER_SCENARIO
     except InputError:  # An invalid scenario is an error only if it runs.
         return OTHER_SCENARIO

@@ -67,6 +67,8 @@ from capray.sweep.user_measures import (
     register_user_measures,
     row_builder_with_user_measures,
 )
+from capray.sweep.validity.sweep_reruns import SweepRerunner, row_of_rerun
+from capray.sweep.validity.verification import TrialRerunner
 
 if TYPE_CHECKING:
     from capray.real.engine import RealEngine
@@ -237,9 +239,7 @@ def run_sweep(
         engine_scope.enter_context(runner)
         if isinstance(runner, Engine) and (fresh or not stored_file(results.trials_path).exists()):
             runner.require_memory_for(stage.jobs)  # This refuses before anything is written.
-        rerun = partial(rerun_row, sweep)
-        if is_real(manifest):
-            rerun = partial(_remeasure_stored_real_trial, sweep, results)
+        rerun = _create_rerunner(sweep, results, runner, progress)
         session = runner.session if isinstance(runner, Engine) else None
         with (
             results.open_for_writing(manifest, rerun, fresh) as index,
@@ -273,6 +273,17 @@ def _create_sweep_engine(
     if sweep.study:
         raise invalid_value("study", sweep.study, "a simulated engine")
     return RealEngine(where, results.path, stage.jobs, show_status)
+
+
+def _create_rerunner(
+    sweep: Sweep, results: ResultsWriter, engine: Engine | RealEngine, progress: Progress | None
+) -> TrialRerunner:
+    """Choose how stored trials are verified. Real servers are not started again for that."""
+    if not isinstance(engine, Engine):
+        return TrialRerunner(partial(_remeasure_stored_real_trial, sweep, results))
+    return SweepRerunner(
+        partial(rerun_row, sweep), sweep, make_row_builder(sweep), engine, progress
+    )
 
 
 def _point_of_row(sweep: Sweep, row: Row) -> Point:
@@ -311,10 +322,7 @@ def rerun_row(sweep: Sweep, row: Row) -> Row:
     point = _point_of_row(sweep, row)
     scenario = build_trial_scenario(sweep, point, row["seed"])
     [(_, outcome, _)] = run_local([(0, scenario, row["seed"])], make_row_builder(sweep))
-    place = coordinates(sweep, point, scenario, row["seed"])
-    if isinstance(outcome, TrialFailure):
-        return {**place, "record": f"a failure ({outcome.reason})"}
-    return {**place, **outcome}
+    return row_of_rerun(coordinates(sweep, point, scenario, row["seed"]), outcome)
 
 
 class Stage:

@@ -11,6 +11,8 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 
 IMPORTING_FUNCTIONS = {"import_module", "__import__"}
+LISTING_FUNCTIONS = {"iterdir", "listdir", "scandir", "walk", "glob", "rglob"}
+FILE_NAME = re.compile(r"[^\0\n]{0,200}\.[A-Za-z]\w*")
 WRITE_MODE = re.compile(r"[wax][bt+]*")
 # These functions of pandas, Polars, NumPy, Matplotlib and `logging` take the name of their output.
 WRITING_FUNCTION = re.compile(
@@ -41,7 +43,7 @@ def select_statements_of_trials(names: set[str], statements: list[ast.stmt]) -> 
     pending = [it for it in statements if _runs_code_on_import(it)]
     pending += [it for name in names for it in definitions.pop(name, ())]
     # A metric may be defined inside another function.
-    functions = (it for it in _walk(statements) if isinstance(it, ast.FunctionDef))
+    functions = (it for it in walk(statements) if isinstance(it, ast.FunctionDef))
     pending += [it for it in functions if it.name in names]
     used = []
     while pending:
@@ -69,14 +71,15 @@ def _names_defined_by(statement: ast.stmt) -> set[str]:
     return {name.id for name in names if isinstance(name.ctx, ast.Store)}
 
 
-def _walk(code: Iterable[ast.AST]) -> Iterator[ast.AST]:
+def walk(code: Iterable[ast.AST]) -> Iterator[ast.AST]:
+    """Yield every node of the syntax trees `code`."""
     return (node for tree in code for node in ast.walk(tree))
 
 
 def find_identifiers(code: Iterable[ast.AST]) -> set[str]:
     """Return the names of the variables, attributes and imports in `code`."""
     names = set()
-    for node in _walk(code):
+    for node in walk(code):
         match node:
             case ast.Name(id=name) | ast.Attribute(attr=name) | ast.alias(name=name):
                 names.add(name)
@@ -87,7 +90,7 @@ def find_strings(code: Iterable[ast.AST]) -> set[str]:
     """Return the string literals in `code`, with `*` for each field of an f-string."""
     strings = set()
     fragments = set[ast.AST]()
-    for node in _walk(code):
+    for node in walk(code):
         if isinstance(node, ast.JoinedStr):
             fragments.update(node.values)
             parts = (part.value if isinstance(part, ast.Constant) else "*" for part in node.values)
@@ -101,12 +104,13 @@ def find_strings(code: Iterable[ast.AST]) -> set[str]:
 
 def find_names_of_dynamic_imports(statements: list[ast.stmt]) -> set[str]:
     """Return the module names that `statements` pass as literals to `import_module`."""
-    calls = (node for node in _walk(statements) if isinstance(node, ast.Call))
-    strings = find_strings(it for it in calls if _name_of_function(it) in IMPORTING_FUNCTIONS)
+    calls = (node for node in walk(statements) if isinstance(node, ast.Call))
+    strings = find_strings(it for it in calls if name_of_function(it) in IMPORTING_FUNCTIONS)
     return {text for text in strings if all(map(str.isidentifier, text.split(".")))}
 
 
-def _name_of_function(call: ast.Call) -> str:
+def name_of_function(call: ast.Call) -> str:
+    """Return the name of the called function or method, or "" if it has none."""
     return str(getattr(call.func, "attr", getattr(call.func, "id", "")))
 
 
@@ -114,10 +118,10 @@ def find_strings_of_outputs(statements: list[ast.stmt]) -> set[str]:
     """Return the strings in the paths to which `statements` visibly write, such as a log's name."""
     paths: list[ast.AST] = []
     values: dict[str, list[ast.expr]] = {}
-    for node in _walk(statements):
+    for node in walk(statements):
         match node:
             case ast.Call():
-                paths += _find_written_paths(node)
+                paths += find_written_paths(node)
             case ast.Assign([ast.Name(name)], value) | ast.AnnAssign(
                 ast.Name(name), _, ast.expr() as value
             ):
@@ -127,9 +131,9 @@ def find_strings_of_outputs(statements: list[ast.stmt]) -> set[str]:
     return find_strings(paths)
 
 
-def _find_written_paths(call: ast.Call) -> list[ast.expr]:
+def find_written_paths(call: ast.Call) -> list[ast.expr]:
     """Return the expressions in `call` that may hold the path of a file that the call writes."""
-    name = _name_of_function(call)
+    name = name_of_function(call)
     arguments = [*call.args, *(keyword.value for keyword in call.keywords)]
     constants = (str(it.value) for it in arguments if isinstance(it, ast.Constant))
     if name == "open" and any(map(WRITE_MODE.fullmatch, constants)):

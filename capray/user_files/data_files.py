@@ -15,12 +15,15 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from capray.user_files.code_strings import (
+    FILE_NAME,
     IMPORTING_FUNCTIONS,
+    LISTING_FUNCTIONS,
     find_identifiers,
     find_strings,
     find_strings_of_outputs,
     select_statements_of_trials,
 )
+from capray.user_files.file_reads import FileReads
 from capray.user_files.module_files import is_readable_file
 
 # Code that uses files usually has one of these identifiers.
@@ -28,8 +31,6 @@ FILE_IDENTIFIER = re.compile(
     r"open|Path|path|__file__|__path__|resources|pkgutil|glob|listdir|loadtxt|genfromtxt"
     r"|(read|scan)_(text|bytes|csv|json|parquet)"
 )
-LISTING_FUNCTIONS = {"iterdir", "listdir", "scandir", "walk", "glob", "rglob"}
-FILE_NAME = re.compile(r"[^\0\n]{0,200}\.[A-Za-z]\w*")
 PLAIN_NAME = re.compile(r"[\w./ -]{1,200}")
 SUFFIX = re.compile(r"\*?\.[\w.]+")
 PLACEHOLDER = re.compile(r"\{[^{}]*\}|%\d*[sd]")
@@ -44,14 +45,16 @@ class DataFiles(NamedTuple):
         written: The files that this code visibly writes.
         named: The files that a string names in full, in any part of the code.
         guessed: The files that match a loose reading of a string, such as `*.csv` for `".csv"`.
-        has_unknown_files: Whether the code seems to read a file that was not found.
+        inputs: All matches on which a trial may depend, which excludes those that are only written.
+        unknown_read: The code of a call that reads a file which was not found, or "".
     """
 
     read: set[Path]
     written: set[Path]
     named: set[Path]
     guessed: set[Path]
-    has_unknown_files: bool
+    inputs: set[Path]
+    unknown_read: str
 
 
 def find_data_files(
@@ -69,7 +72,8 @@ def find_data_files(
     used = select_statements_of_trials(entry_names, statements)
     identifiers = find_identifiers(used)
     uses_files = any(map(FILE_IDENTIFIER.fullmatch, identifiers))
-    strings = find_strings(used) | set(_strings_in_spec({**spec, "files": ()}))
+    settings = set(_strings_in_spec({**spec, "files": ()}))
+    strings = find_strings(used) | {text for _, text in settings}
     folders = _find_folders(strings, code_files, roots)
 
     def match_closely(text: str) -> set[Path]:
@@ -89,15 +93,17 @@ def find_data_files(
         words = filter(PLAIN_NAME.fullmatch, strings - matches.keys())
         matches |= {word: paths for word in words if (paths := _glob([word], folders))}
     outputs = find_strings_of_outputs(used)
+    reads = FileReads(used, settings)
+    unknown_read = reads.find_call_with_unknown_file({text for text in matches if matches[text]})
+    inputs = {path for text in matches.keys() - (outputs - reads.strings) for path in matches[text]}
     written = {path for text in outputs for path in matches.pop(text, ())}
     read = {path for paths in matches.values() for path in paths if path.suffix != ".py"}
     other_strings = find_strings(statements) - find_strings_of_outputs(statements)
     full_names = [it for it in other_strings if FILE_NAME.fullmatch(it) and "*" not in it]
     guessed = _match_loosely(strings - outputs, identifiers, folders, roots)
-    is_all_found = bool(read) and all(matches.values()) and not identifiers & {"environ", "getenv"}
-    return DataFiles(
-        read, written, _glob(full_names, folders), guessed, uses_files and not is_all_found
-    )
+    named = _glob(full_names, folders)
+    inputs |= (named | guessed) - written
+    return DataFiles(read, written, named, guessed, inputs, unknown_read)
 
 
 def _match_loosely(
@@ -145,10 +151,13 @@ def _glob(patterns: Iterable[str], folders: set[Path]) -> set[Path]:
     return set(filter(is_readable_file, paths))
 
 
-def _strings_in_spec(value: Any) -> Iterator[str]:
-    """Yield the strings among the values of a specification, such as a policy's settings."""
+def _strings_in_spec(value: Any, field: str = "") -> Iterator[tuple[str, str]]:
+    """Yield each string of a specification, such as a policy's setting, after its field's name."""
     if isinstance(value, str):
-        yield value
-    elif isinstance(value, (Mapping, list, tuple)):
-        for item in value.values() if isinstance(value, Mapping) else value:
-            yield from _strings_in_spec(item)
+        yield field, value
+    elif isinstance(value, Mapping):
+        for name, item in value.items():
+            yield from _strings_in_spec(item, name)
+    elif isinstance(value, (list, tuple)):
+        for item in value:
+            yield from _strings_in_spec(item, field)

@@ -1,7 +1,8 @@
-"""Ask git which of the user's files it tracks or ignores, which shows what the user shares.
+"""Ask git which of the user's files it would share.
 
 Each file is looked up in the nearest repository above it. Outside a repository, a file is neither
-tracked nor ignored. If git cannot answer for a repository, all files there count as ignored.
+tracked nor ignored. If git cannot answer for a repository, all files there count as ignored
+and as withheld.
 """
 
 from __future__ import annotations
@@ -23,8 +24,8 @@ def select_tracked(paths: Iterable[Path]) -> set[Path]:
     targets = {path: path.resolve() for path in paths}
     tracked = set[Path]()
     for repository, names in _group_by_repository(targets.values()).items():
-        listed = _run_git(repository, ["ls-files"]) or set()
-        tracked.update(repository / name for name in names & listed)
+        listed = _run_git(repository, ["ls-files"]) or ()
+        tracked.update(repository / name for name in names.intersection(listed))
     return {path for path, target in targets.items() if target in tracked}
 
 
@@ -36,6 +37,36 @@ def select_ignored(paths: Iterable[Path]) -> set[Path]:
         listed = _run_git(repository, ["check-ignore", "--stdin"], names)
         ignored.update(repository / name for name in (names if listed is None else listed))
     return {path for path in places if places[path] & ignored}
+
+
+def select_withheld(paths: Iterable[Path], project_folders: Iterable[Path]) -> set[Path]:
+    """Return those `paths` whose bytes `git add` in `project_folders` would not share.
+
+    Git may track such a file, but pass it through a filter such as git-crypt, or overlook its local
+    edits (`skip-worktree` and `assume-unchanged`). A submodule may have other readers than the
+    repository around it. For a link, its target decides.
+    """
+    targets = {path: path.resolve() for path in paths}
+    outer = _group_by_repository(folder / "any" for folder in project_folders).keys()
+    withheld = set[Path]()
+    for repository, names in _group_by_repository(targets.values()).items():
+        is_submodule = not outer.isdisjoint(repository.parents)
+        private = names if is_submodule else _select_altered(repository, names)
+        withheld.update(repository / name for name in private)
+    return {path for path, target in targets.items() if target in withheld}
+
+
+def _select_altered(repository: Path, names: set[str]) -> set[str]:
+    """Return the files for which git may commit other bytes than the working tree has."""
+    entries = _run_git(repository, ["ls-files", "-v"])
+    attributes = _run_git(repository, ["check-attr", "--stdin", "filter"], names)
+    if entries is None or attributes is None:
+        return names
+    # The tag S means skip-worktree, and a tag in lower case means assume-unchanged.
+    overlooked = {entry[2:] for entry in entries if entry[0] == "S" or entry[0].islower()}
+    filters = zip(attributes[::3], attributes[2::3])
+    filtered = {name for name, value in filters if value not in ("unspecified", "unset")}
+    return names & (overlooked | filtered)
 
 
 def _group_by_repository(paths: Iterable[Path]) -> dict[Path, set[str]]:
@@ -52,8 +83,8 @@ def _is_repository(folder: Path) -> bool:
     return os.path.isfile(folder / ".git") or os.path.lexists(folder / ".git/HEAD")
 
 
-def _run_git(repository: Path, arguments: list[str], names: Iterable[str] = ()) -> set[str] | None:
-    """Return the file names that git prints when it reads `names`, or None if git fails."""
+def _run_git(repository: Path, arguments: list[str], names: Iterable[str] = ()) -> list[str] | None:
+    """Return the fields that git prints when it reads `names`, or None if git fails."""
     try:
         done = subprocess.run(
             # A repository's configuration can name any program as its file monitor.
@@ -69,8 +100,10 @@ def _run_git(repository: Path, arguments: list[str], names: Iterable[str] = ()) 
         problem = str(error)
     else:
         if done.returncode == 0 or (done.returncode == 1 and not done.stderr):  # 1 means no match.
-            return {os.fsdecode(it).removeprefix("./") for it in done.stdout.split(b"\0") if it}
+            return [os.fsdecode(it).removeprefix("./") for it in done.stdout.split(b"\0")[:-1]]
         problem = done.stderr.decode(errors="replace").partition("\n")[0]
+        if b"safe.directory" in done.stderr:
+            problem += "; if you trust its owner, add the folder to git's setting safe.directory"
     _note_failure_once(repository, problem)
     return None
 

@@ -29,6 +29,7 @@ GENERATED_FOLDER_NAMES: Final = {"results", "__pycache__", *INSTALLED}
 # Python imports these modules by itself on every machine, or they are the running script.
 UNSENT_MODULES: Final = {"__main__", "__mp_main__", "sitecustomize", "usercustomize"}
 MOST_LISTED_NAMES: Final = 10
+FileState = tuple[int, int] | None
 
 
 def is_user_module(module: ModuleType | None) -> bool:
@@ -163,6 +164,15 @@ def is_generated(folder: Path) -> bool:
 def is_readable_file(path: Path) -> bool:
     """Return whether `path` is a regular file that this process may read."""
     return os.path.isfile(path) and os.access(path, os.R_OK)
+
+
+def read_file_state(path: Path) -> FileState:
+    """Return a file's size and time of modification, or None if the file no longer exists."""
+    try:
+        status = os.stat(path)
+    except OSError:
+        return None
+    return status.st_size, status.st_mtime_ns
 
 
 def list_file_names(names: Collection[str]) -> str:

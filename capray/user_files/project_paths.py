@@ -27,6 +27,12 @@ from capray.user_files.user_sources import MAIN_FILE
 CAPRAY = Path(__file__).resolve().parents[1]
 
 
+def is_inside_project(name: str) -> bool:
+    """Return whether `name` is a relative path that cannot lead out of its folder."""
+    path = Path(name)
+    return bool(path.parts) and not path.anchor and ".." not in path.parts
+
+
 class ProjectPaths:
     """The roots of the running program."""
 
@@ -36,6 +42,11 @@ class ProjectPaths:
         script = getattr(sys.modules["__main__"], "__file__", None)
         self.script = Path(script).resolve() if script else None
         of_script = [self.script.parent] if self.script else []
+        # Results are committed in the repository of one of these folders.
+        is_own_script = (
+            self.script and self.script.suffix == ".py" and self.script.stem != "__main__"
+        )
+        self.home_folders = [Path.cwd().resolve(), *(of_script if is_own_script else ())]
         installed = [Path(entry).resolve() for entry in sys.path if Path(entry).name in INSTALLED]
         own = [*of_modules, *of_script, Path.cwd().resolve(), *list_user_import_path()]
         self.roots = [it for it in dict.fromkeys(own + installed) if it != CAPRAY]
@@ -87,7 +98,7 @@ class ProjectPaths:
         roots = [*(it for it in self.roots if it in above_code), Path.cwd().resolve(), *self.roots]
         for entry in entries:
             name = Path(entry)
-            if name.anchor or not name.parts or ".." in name.parts:
+            if not is_inside_project(entry):
                 accepts = "the relative path of a file or folder in your project, without '..'"
                 raise invalid_value("files", entry, accepts)
             root = next((it for it in roots if os.path.exists(it / name)), Path.cwd())

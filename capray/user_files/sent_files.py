@@ -24,9 +24,11 @@ from typing import Any, Final, NamedTuple
 
 from capray.errors import print_note
 from capray.user_files.module_files import (
+    FileState,
     find_files_of_program,
     list_file_names,
     loaded_user_modules,
+    read_file_state,
 )
 
 MOST_SENT_BYTES: Final = 50_000_000
@@ -53,7 +55,7 @@ class _Upload:
 
     connection: tuple[str, str] | None = None
     files: dict[str, Path] = field(default_factory=dict)
-    states: dict[Path, tuple[int, int] | None] = field(default_factory=dict)
+    states: dict[Path, FileState] = field(default_factory=dict)
     obstacle: str = ""
 
 
@@ -88,7 +90,7 @@ def working_dir_with_user_files(fields_of_job: Mapping[str, Any]) -> Iterator[di
             if files:
                 _copy_files(files, Path(folder))
                 fields["working_dir"] = folder
-        states = {path: _read_state(path) for path in files.values()}
+        states = {path: read_file_state(path) for path in files.values()}
         yield fields
     _upload = _Upload(_identify_connection(), files, states, obstacle)
     if note:
@@ -132,15 +134,6 @@ def _copy_files(files: Mapping[str, Path], folder: Path) -> None:
         shutil.copyfile(path, folder / name)
 
 
-def _read_state(path: Path) -> tuple[int, int] | None:
-    """Return a file's size and time of modification, or None if the file no longer exists."""
-    try:
-        status = os.stat(path)
-    except OSError:
-        return None
-    return status.st_size, status.st_mtime_ns
-
-
 def _identify_connection() -> tuple[str, str] | None:
     """Return the ids of this process's Ray node and job, or None if it is not connected to Ray."""
     ray = sys.modules.get("ray")
@@ -159,7 +152,7 @@ def current_delivery() -> Delivery:
         obstacle = "your program has called ray.init() itself. Pass the address to capray instead."
         return Delivery(obstacle="" if _is_ray_on_one_machine() else obstacle)
     for path, state in _upload.states.items():
-        if path not in FILES_WRITTEN_BY_TRIALS and _read_state(path) != state:
+        if path not in FILES_WRITTEN_BY_TRIALS and read_file_state(path) != state:
             change = f"{path.name} has changed since capray connected to Ray."
             return Delivery(obstacle=f"{change} {RECONNECT_REMEDY}")
     modules = frozenset(name for name, it in loaded_user_modules().items() if _is_importable(it))

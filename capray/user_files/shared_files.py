@@ -2,8 +2,7 @@
 
 Results are committed and passed on, so they hold only what the user has already chosen to share:
 the modules that git does not ignore, the data files that git tracks, and the files that the sweep
-lists. Any other file does not even get a digest, from which a short secret could be recovered.
-Workers get more, because a trial fails without its files. docs/sweep-reference.md has the table.
+lists. An unlisted file is never stored if git withholds its bytes, for example behind a filter.
 """
 
 from __future__ import annotations
@@ -16,30 +15,37 @@ from typing import Any
 from capray.user_files import sent_files
 from capray.user_files.code_strings import find_names_of_dynamic_imports, parse_statements
 from capray.user_files.data_files import DataFiles, find_data_files
-from capray.user_files.git_status import select_ignored, select_tracked
+from capray.user_files.git_status import select_ignored, select_tracked, select_withheld
 from capray.user_files.module_files import find_modules_on_import_path, iter_imported_module_names
+from capray.user_files.private_inputs import PrivateInputs, digest_private_inputs
 from capray.user_files.project_paths import ProjectPaths
 from capray.user_files.user_sources import MOST_STORED_BYTES, Source, UncopiedFile, digest_data_file
 
 
 def choose_shared_files(
-    code: Mapping[str, str], entry_names: set[str], spec: Mapping[str, Any]
-) -> tuple[dict[str, Source], bool]:
+    code: Mapping[str, str], definitions: list[Any], spec: Mapping[str, Any]
+) -> tuple[dict[str, Source], PrivateInputs]:
     """Choose the files to store with the results of `spec`, and offer its files to a Ray cluster.
 
-    `code` has the text of the user's modules by file name, and `entry_names` names the classes and
+    `code` has the text of the user's modules by file name, and `definitions` has the classes and
     functions in them that capray calls.
 
-    Returns the `sources` of a new manifest, and whether the trials may depend on a file that gets
-    no digest. Raises InputError if the field `files` is invalid.
+    Returns the `sources` of a new manifest, and the further files on which the trials may depend.
+    Raises InputError if the field `files` is invalid.
     """
     project = ProjectPaths()
     further = _find_further_modules(code)
     texts: dict[str, str | bytes] = {name: path.read_bytes() for name, path in further.items()}
     texts.update(code)
     modules = further | {name: path for name in code if (path := project.locate_code(name))}
+    # The function around a local definition may run the sweep and name its output.
+    names = {it.__qualname__.rpartition("<locals>.")[2].partition(".")[0] for it in definitions}
     found = find_data_files(
-        parse_statements(texts.values()), entry_names, spec, list(modules.values()), project.roots
+        parse_statements(texts.values()),
+        {"STUDY", *names},
+        spec,
+        list(modules.values()),
+        project.roots,
     )
     own_modules = (path for name, path in modules.items() if name in code)
     listed = project.find_listed_files(spec.get("files", ()), own_modules)
@@ -48,21 +54,31 @@ def choose_shared_files(
     unlisted = found.read.difference(listed.values())
     data = project.name_files(unlisted, code)
     tracked = select_tracked(data.values())
-    ignored = select_ignored(modules.values()).difference(listed.values())
+    withheld = select_withheld([*data.values(), *modules.values()], project.home_folders)
+    unshared = (select_ignored(modules.values()) | withheld).difference(listed.values())
 
-    sources: dict[str, Source] = {name: _read_data(it, it in tracked) for name, it in data.items()}
+    sources: dict[str, Source] = {
+        name: _read_data(it, it in tracked and it not in withheld) for name, it in data.items()
+    }
     sources |= {str(path): UncopiedFile(path) for path in unlisted.difference(data.values())}
     sources |= {name: path.read_bytes() for name, path in listed.items()}
     sources |= texts
     sources |= {
-        name: UncopiedFile(it, code=code.get(name)) for name, it in modules.items() if it in ignored
+        name: UncopiedFile(it, code=code.get(name), is_withheld=it in withheld)
+        for name, it in (data | modules).items()
+        if it in unshared
     }
 
-    shared_data = {name: path for name, path in data.items() if path in tracked}
-    _offer_to_cluster(found, further | listed, shared_data, project, code)
-    inputs = found.read | found.written | found.named | found.guessed
-    without_digest = inputs.difference(tracked, listed.values(), modules.values()) | ignored
-    return dict(sorted(sources.items())), bool(without_digest) or found.has_unknown_files
+    tracked_data = {name: path for name, path in data.items() if path in tracked}
+    _offer_to_cluster(found, further | listed, tracked_data, project, code)
+    private = {
+        name: it for name, it in sources.items() if isinstance(it, UncopiedFile) and not it.digest
+    }
+    others = found.inputs.difference(unlisted, listed.values(), modules.values())
+    private |= {str(path): UncopiedFile(path) for path in others}
+    doubt = found.unknown_read and f"capray cannot find the file that `{found.unknown_read}` reads"
+    own = [it for it in definitions if it.__module__.partition(".")[0] != "capray"]
+    return dict(sorted(sources.items())), digest_private_inputs(private, own, doubt)
 
 
 def _find_further_modules(code: Mapping[str, str]) -> dict[str, Path]:
@@ -76,8 +92,8 @@ def _find_further_modules(code: Mapping[str, str]) -> dict[str, Path]:
     return {name: it for name, it in find_modules_on_import_path(names).items() if name not in code}
 
 
-def _read_data(path: Path, is_tracked: bool) -> Source:
-    if not is_tracked:
+def _read_data(path: Path, is_shared: bool) -> Source:
+    if not is_shared:
         return UncopiedFile(path)
     if path.stat().st_size > MOST_STORED_BYTES:
         return UncopiedFile(path, digest_data_file(path))

@@ -47,6 +47,7 @@ class UncopiedFile(NamedTuple):
     path: Path
     digest: str = ""  # This is empty if the user has not chosen to share the file.
     code: str | None = None  # The text of a module, or the statements taken from a script.
+    is_withheld: bool = False  # Even `git add` would not make capray store the file.
 
 
 Source = str | bytes | UncopiedFile  # A module is text, and a data file is bytes.

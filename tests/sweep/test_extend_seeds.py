@@ -47,7 +47,7 @@ def test_extending_a_finished_sweep_runs_only_the_new_seeds(tmp_path):
     assert counted(tmp_path / "grown", 1)[1] == 2
     assert counted(tmp_path / "grown", 3) == (whole, 4)
     assert Results(tmp_path / "grown").manifest()["spec"]["seeds"] == 3
-    with pytest.raises(InputError, match="spec.seeds is 3 in the stored results and 2"):
+    with pytest.raises(InputError, match="seeds is 3 in the stored results and 2"):
         counted(tmp_path / "grown", 2)
 
 

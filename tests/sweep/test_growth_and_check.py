@@ -68,8 +68,8 @@ def test_a_grown_sweep_runs_only_its_new_trials_and_equals_a_fresh_run(
     ("changes", "reason"),
     [
         ({"grids": [GRID | {"durations": ["2s", "3s"]}]}, "lacks the stored trials"),
-        ({"grids": [GRID | {"base": {"link": "wan-3dc"}}, GRID]}, "grids.base.link"),
-        ({"variants": [VARIANT | {"label": "b"}, VARIANT | {"shape": "none"}]}, "shape is"),
+        ({"grids": [GRID | {"base": {"link": "wan-3dc"}}, GRID]}, "link.* in the stored results"),
+        ({"variants": [VARIANT | {"label": "b"}, VARIANT | {"shape": "none"}]}, "faults is"),
     ],
 )
 def test_a_sweep_cannot_drop_or_change_a_trial_while_it_grows(stored, changes, reason):

@@ -9,9 +9,11 @@ from capray.errors import InputError
 from capray.scenario.toml_format import read_toml
 from capray.sweep import provenance
 from capray.sweep.grid import sweep_from_dict
-from capray.sweep.provenance import changed_sources, custom_policy_source_files
+from capray.sweep.provenance import custom_policy_source_files
 from capray.sweep.results import Results
 from capray.sweep.run import run_sweep
+from capray.sweep.validity.verification import cheapest_trial_per_configuration
+from capray.user_files.changed_files import changed_sources
 from capray.user_files.user_sources import code_digest
 
 POLICY = """
@@ -119,7 +121,7 @@ def test_comments_and_formatting_do_not_change_the_code_digest():
     assert code_digest(one) == code_digest("# why\n\ndef f( x ):\n  return x+1  # because\n")
     assert code_digest(one) != code_digest("def f(x):\n    return x + 2\n")
     assert code_digest("if a:\n    b\n    c\n") != code_digest("if a:\n    b\nc\n")
-    assert changed_sources({"a": "1", "b": "1"}, {"a": "1", "b": "2", "c": "1"}) == ["b", "c"]
+    assert changed_sources({"a": "1", "b": "1"}, {"a": "1", "b": "2", "c": "1"}) == ["b"]
     # an earlier version kept nothing of a script
     assert changed_sources({"a": "1"}, {"a": "2", "capray_main.py": "1", "c": "1"}) == ["a"]
 
@@ -228,7 +230,7 @@ def test_the_cheapest_trial_of_each_configuration_is_chosen_for_the_rerun():
         for label in ("local clients", "load balancer")
         for nodes in (5, 3)
     ]
-    chosen = provenance.cheapest_trial_per_configuration(rows)
+    chosen = cheapest_trial_per_configuration(rows)
     assert [row["key"] for row in chosen] == ["load balancer/3", "local clients/3"]
 
 

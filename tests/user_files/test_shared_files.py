@@ -1,6 +1,8 @@
 """Results hold only the files that the user shares, and never mix trials from different inputs."""
 
+import json
 import shutil
+import subprocess
 import sys
 from pathlib import Path
 
@@ -9,6 +11,7 @@ from support.git_project import list_files, track, write_files
 
 from capray import Grid, InputError, Results, Sweep, Variant, run_sweep
 from capray.sweep.extend_seeds import reuse_trials_of_fewer_seeds
+from capray.sweep.results import ResultsWriter
 from capray.sweep.run import build_sweep_manifest
 from capray.user_files import module_files, sent_files
 
@@ -201,9 +204,9 @@ def test_a_module_that_rebuilds_its_table_is_imported_only_once(any_project):
         ("slo", "'ols'[::-1]"),
     ],
 )
-def test_a_file_without_a_digest_is_checked_at_every_point(any_project, name, path):
+def test_a_change_to_an_unshared_file_is_noticed_in_any_trial(any_project, name, path):
     write_files(any_project, {name: "1"})
-    write_metric(f"int(Path({path}).read_text()) if record.nodes == 3 else 0")
+    write_metric(f"int(Path({path}).read_text()) if (record.nodes, record.seed) == (3, 1) else 0")
     sweep()
     assert sweep(2) == ({"mine.py"},) * 2
     write_files(any_project, {name: "2"})
@@ -298,3 +301,77 @@ def test_a_notebook_sends_a_module_that_its_function_will_import(project, monkey
     monkeypatch.setattr(module_files, "loaded_user_modules", dict)
     monkeypatch.setattr(module_files, "read_main_script", lambda: ["def f():\n    import later"])
     assert module_files.find_files_of_program() == {"later.py": project / "later.py"}
+
+
+def withhold(project, how):
+    """Track the folder `vault`, but so that git does not share the bytes of its files."""
+    if how == "submodule":
+        track(project / "vault", ".")
+    elif how == "filter":
+        write_files(project, {".gitattributes": "vault/** filter=crypt"})
+    else:
+        update = ["git", "update-index", f"--{how}", "vault/.limit", "vault/keys.py"]
+        subprocess.run(update, check=True)
+
+
+@pytest.mark.repeats
+@pytest.mark.parametrize("how", ["filter", "skip-worktree", "assume-unchanged", "submodule"])
+def test_a_file_whose_bytes_git_withholds_is_sent_but_not_stored(project, how, capsys):
+    private = {"vault/.limit": "1", "vault/keys.py": "KEY = 1"}
+    everything = {"mine.py", *private}
+    write_files(project, private)
+    write_metric("int(Path('vault/.limit').read_text())", "import vault.keys")
+    track(project, ".")
+    write_files(project, {"vault/.limit": "2"})  # An ordinary edit is stored before its commit.
+    assert sweep() == (everything,) * 2
+    withhold(project, how)
+    sweep(2)
+    assert "An earlier run stored vault/.limit, vault/keys.py" in capsys.readouterr().err
+    assert sweep(fresh=True) == ({"mine.py"},) * 2
+    note = capsys.readouterr().err
+    assert "seems to need vault/.limit, vault/keys.py" in note
+    assert "git add" not in note
+    assert send() == everything
+    assert sweep(files=list(private)) == (everything,) * 2
+
+
+def test_a_project_that_is_itself_a_submodule_stores_its_files(project):
+    write_metric("1")
+    track(project.parent)
+    track(project, ".")
+    assert sweep() == ({"mine.py"},) * 2
+
+
+def test_a_repository_of_another_owner_gets_advice_that_helps(project, monkeypatch, capsys):
+    write_metric("1")
+    track(project, ".")
+    monkeypatch.setenv("GIT_TEST_ASSUME_DIFFERENT_OWNER", "1")
+    monkeypatch.setenv("GIT_CONFIG_NOSYSTEM", "1")
+    monkeypatch.setenv("GIT_CONFIG_GLOBAL", str(project / "missing"))
+    monkeypatch.delenv("GIT_CONFIG_COUNT", raising=False)
+    sweep()
+    notes = capsys.readouterr().err
+    assert "safe.directory" in notes
+    assert "git add" not in notes
+
+
+def test_a_ray_job_is_advised_to_list_its_files(project, monkeypatch, capsys):
+    write_files(project, {"limit.csv": "1"})
+    write_metric(READS_LIMIT)
+    monkeypatch.setenv("RAY_JOB_CONFIG_JSON_ENV_VAR", "{}")
+    sweep()
+    notes = capsys.readouterr().err
+    assert "`files`" in notes
+    assert "git add" not in notes
+
+
+def test_a_stored_name_outside_the_results_is_no_earlier_copy(project):
+    write_metric("1")
+    sweep()
+    results = ResultsWriter("out")
+    manifest = results.manifest()
+    manifest["sources"]["../../mine.py"] = manifest["sources"]["mine.py"]
+    results.manifest_path.write_text(json.dumps(manifest))
+    assert results._find_earlier_copies({}).keys() == {"mine.py"}
+    with pytest.raises(InputError, match="../../mine.py has changed"):
+        sweep()

@@ -277,6 +277,7 @@ RENAMED: dict[str, dict[str, str]] = {
         "refuse_nowhere": "validate_axis",
     },
     "capray.sweep.comparable_spec": {
+        "with_more_seeds": "spec_with_larger_seed_count",
         "TOLD": "DISPLAY_FIELDS",
         "deciding": "without_display_fields",
         "first_difference": "describe_first_difference",
@@ -303,7 +304,6 @@ RENAMED: dict[str, dict[str, str]] = {
     "capray.sweep.extend_seeds": {
         "as_begun": "keep_stored_fixed_seed_count",
         "begin_with_fewer": "reuse_trials_of_fewer_seeds",
-        "with_more_seeds": "spec_with_larger_seed_count",
     },
     "capray.sweep.grid": {
         "OWN": "IGNORED_BASE_FIELDS",
@@ -335,11 +335,11 @@ RENAMED: dict[str, dict[str, str]] = {
     "capray.sweep.workload_and_fault_spec": {"faults_asked": "planned_fault_windows"},
     "capray.sweep.provenance": {
         "capray_digest": "capray_source_digest",
-        "first_change": "describe_first_row_difference",
         "made_of": "build_provenance",
-        "one_of_each": "cheapest_trial_per_configuration",
         "sources_of": "custom_policy_source_files",
     },
+    "capray.sweep.validity.row_comparison": {"first_change": "describe_first_row_difference"},
+    "capray.sweep.validity.verification": {"one_of_each": "cheapest_trial_per_configuration"},
     "capray.sweep.trial_replay": {"toml": "format_toml"},
     "capray.sweep.results": {
         "ANEW": "NEW_DIRECTORY_HINT",

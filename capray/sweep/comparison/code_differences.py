@@ -4,9 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from capray.measures.corrections import CORRECTIONS
+from capray.measures.corrections import corrections_since
 from capray.measures.measure import definition_of
-from capray.sweep.provenance import HAS_UNKNOWN_INPUTS, METRICS_REVISION
+from capray.scenario.fault_kinds import KINDS
+from capray.scenario.faults import Fault
+from capray.scenario.scenario import Scenario
+from capray.sweep.provenance import HAS_UNKNOWN_INPUTS, METRICS_REVISION, find_names_in_tables
 from capray.sweep.storage.manifest import SOURCES, Manifest
 from capray.theme import join_names
 from capray.user_files.user_sources import MAIN_FILE
@@ -63,7 +66,12 @@ def was_corrected_between(column: str, manifests: Sequence[Manifest]) -> bool:
     if definition is None or any(manifest["kind"] == "recorded" for manifest in manifests):
         return False
     older, newer = sorted(manifest.get(METRICS_REVISION, 0) for manifest in manifests)
+    # Resolving the scenarios could import the user's code, and the kinds of their faults are enough.
+    kinds = find_names_in_tables([manifest["spec"] for manifest in manifests], "faults", "kind")
+    scenarios = None
+    if kinds <= KINDS.keys():
+        scenarios = [Scenario(faults=tuple(Fault(kind=kind) for kind in {"partition", *kinds}))]
     return any(
-        older < correction.revision <= newer and definition.measure in correction.metrics
-        for correction in CORRECTIONS
+        correction.revision <= newer and definition.measure in correction.metrics
+        for correction in corrections_since(older, scenarios)
     )

@@ -1,5 +1,5 @@
 """The file formats of a results directory, on which `capray.sweep.results` builds.
 
 `trial_lines.py` reads and writes trials.jsonl, and `manifest.py` handles manifest.json. `rows.py`
-offers the stored rows as a sequence, and `resume_checks.py` decides whether a sweep may resume.
+offers the stored rows as a sequence.
 """

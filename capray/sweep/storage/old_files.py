@@ -19,7 +19,7 @@ GENERATED_FILES = (
     *("trials.jsonl", "failures.jsonl", "table.csv", "table.parquet", "report.html", "lesson.html"),
     *("ran_on.jsonl", "history.jsonl.gz", "histories/*", f"{SOURCES}/**/*.py"),
     *("figures/*.figure.json", "figures/*.png", "records/*.json.xz", "logs/node*.log"),
-    *("disturbed.jsonl", "trials.jsonl.gz"),
+    *("disturbed.jsonl", "trials.jsonl.gz", "script-answer.json"),
 )
 
 

@@ -10,7 +10,7 @@ from capray.engines.engine import EngineConfig
 from capray.errors import InputWarning
 from capray.sweep.grid import sweep_from_dict
 from capray.sweep.hidden_points import warn_about_hidden_points
-from capray.sweep.resolved_trials import describe_changed_trials
+from capray.sweep.validity.matching import describe_changed_trials
 
 ETCD = {"label": "a", "policy": "etcd"}
 GRID = {"nodes": [3], "durations": ["1s", "2s"]}

@@ -13,34 +13,35 @@ from contextlib import suppress
 from importlib.util import decode_source
 from pathlib import Path
 
-from capray.sweep.provenance import HAS_UNKNOWN_INPUTS, capray_source_digest, changed_sources
-from capray.sweep.storage.manifest import SOURCES, Manifest
+from capray.import_guard import SOURCES
 from capray.user_files.module_files import is_readable_file
-from capray.user_files.project_paths import ProjectPaths
+from capray.user_files.project_paths import ProjectPaths, is_inside_project
 from capray.user_files.user_sources import Source, UncopiedFile, code_digest, digest_sources
 
 
 def find_changed_files(
-    directory: Path, stored: Manifest, current: Mapping[str, Source]
+    directory: Path, digests: Mapping[str, str], current: Mapping[str, Source]
 ) -> list[str]:
-    """Return the names of the files that differ from those behind the results in `directory`.
+    """Return the names of the files that the results in `directory` record, and that differ now.
 
-    `stored` is the manifest of those results, and `current` holds the `sources` of a new manifest.
+    `digests` holds the `sources` of the stored manifest, and `current` those of a new manifest.
     """
-    digests = stored.get(SOURCES, {})
 
     def has_changed(name: str) -> bool:
-        if name not in digests:  # Git or an earlier release may have kept this module out.
-            return (
-                not stored.get(HAS_UNKNOWN_INPUTS)
-                and stored.get("capray") == capray_source_digest()
-            )
-        content = _read_current_content(name, current.get(name))
+        content = (
+            _read_current_content(name, current.get(name)) if is_inside_project(name) else None
+        )
         return content is None or not _is_equivalent(
             content, digests[name], directory / SOURCES / name
         )
 
     return list(filter(has_changed, changed_sources(digests, digest_sources(current))))
+
+
+def changed_sources(there: Mapping[str, str], now: Mapping[str, str]) -> list[str]:
+    """Return the names of the stored digests `there` for which `now` has another digest or none."""
+    # Version 0.6.0 also stored capray's files, if the user's module was in a clone of capray.
+    return sorted(it for it in there if not it.startswith("capray/") and there[it] != now.get(it))
 
 
 def _read_current_content(name: str, source: Source | None) -> str | bytes | None:

@@ -8,7 +8,7 @@ from support.command_line import run_cli
 
 import capray
 from capray.sweep import driver_check
-from capray.sweep.last_digits import differs_in_last_digits
+from capray.sweep.validity.row_comparison import differs_in_last_digits
 
 METRIC = """
 import os

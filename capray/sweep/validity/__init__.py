@@ -1,0 +1,7 @@
+"""Decide whether a stored trial is still valid.
+
+Start with `identity.py`, whose function `decide` says whether to reuse, verify or refuse a trial.
+`matching.py` asks it about the specifications and shared files of two sweeps. `verification.py` asks
+it about each stored row, reruns the doubtful ones, and remembers the outcome in `private_cache.py`.
+`row_comparison.py` compares a row with its rerun.
+"""

@@ -1,0 +1,99 @@
+"""Define what identifies a trial, and decide from that whether its stored row may be reused.
+
+A row is refused if the results would no longer describe it. It is verified, which means rerun and
+compared, if something may have changed it. This module reads no file and runs no trial.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from enum import Enum, auto
+from types import MappingProxyType
+from typing import Any, NamedTuple
+
+from capray.sweep.comparable_spec import nested_differences
+from capray.user_files.module_files import list_file_names
+from capray.user_files.user_sources import MAIN_FILE
+
+
+class UnknownInputs(NamedTuple):
+    """Stands for digests that capray does not have. `reason` is a clause that says why."""
+
+    reason: str
+
+
+Inputs = Mapping[str, str] | UnknownInputs
+
+
+class TrialIdentity(NamedTuple):
+    """Everything that decides a trial's row. A caller omits the fields that it does not compare.
+
+    Attributes:
+        scenario: The resolved scenario as plain data, or its hash.
+        seed: The trial's seed.
+        corrections: The corrections of models and metrics that apply to the trial.
+        shared_files: The digests of the user's files that the results record, by name.
+        inputs: The digests of all files on which the trial may depend, whether shared or not.
+        capray: The version and digest of capray's own code.
+    """
+
+    scenario: Mapping[str, Any] = {}
+    seed: int = 0
+    corrections: frozenset[str] = frozenset()
+    shared_files: Mapping[str, str] = {}
+    inputs: Inputs = MappingProxyType({})
+    capray: str = ""
+
+
+class Action(Enum):
+    """What a sweep does with a stored trial."""
+
+    REUSE = auto()
+    VERIFY = auto()
+    REFUSE = auto()
+
+
+class Decision(NamedTuple):
+    """An action and its reason, which is a clause. A trial is reused without a reason."""
+
+    action: Action
+    reason: str = ""
+
+
+def decide(stored: TrialIdentity, wanted: TrialIdentity, is_sample: bool = False) -> Decision:
+    """Decide whether the row of the trial `stored` can stand for the trial `wanted`.
+
+    `is_sample` marks one trial of each configuration. That trial is verified after any change to
+    capray, in case the change was not registered as a correction.
+    """
+    if (stored.scenario, stored.seed) != (wanted.scenario, wanted.seed):
+        return Decision(Action.REFUSE, _describe_other_trial(stored, wanted))
+    if change := _describe_changed_files(stored.shared_files, wanted.shared_files):
+        return Decision(Action.REFUSE, f"{change} since the stored trials were run")
+    if isinstance(wanted.inputs, UnknownInputs):
+        return Decision(Action.VERIFY, wanted.inputs.reason)
+    if isinstance(stored.inputs, UnknownInputs):
+        return Decision(Action.VERIFY, stored.inputs.reason)
+    if change := _describe_changed_files(stored.inputs, wanted.inputs):
+        return Decision(Action.VERIFY, change)
+    if stored.corrections != wanted.corrections:
+        return Decision(Action.VERIFY, "a correction of a model or a metric may apply")
+    if is_sample and stored.capray != wanted.capray:
+        reason = "capray has changed (one trial of each configuration)"
+        return Decision(Action.VERIFY, reason)
+    return Decision(Action.REUSE)
+
+
+def _describe_other_trial(stored: TrialIdentity, wanted: TrialIdentity) -> str:
+    old, new = ({"first_seed": it.seed, **it.scenario} for it in (stored, wanted))
+    for path, before, now, _ in nested_differences(old, new, ""):
+        return f"{path} is {before} in the stored results and {now} in this run"
+    return "the stored results have another scenario"
+
+
+def _describe_changed_files(stored: Mapping[str, str], wanted: Mapping[str, str]) -> str:
+    if stored == wanted:
+        return ""
+    changed = {name for name, _ in stored.items() ^ wanted.items()}
+    names = list_file_names(changed).replace(MAIN_FILE, "the code defined in this script")
+    return f"{names} {'has' if len(changed) == 1 else 'have'} changed"

@@ -1,0 +1,185 @@
+"""Match the trials of a stored sweep with those of a requested sweep, whatever their spelling.
+
+A default can be written out, a duration can have another unit, and lists can have another order,
+without any change to a trial. `--check` requires the same trials. A resumed sweep may also gain
+points and seeds. It may not lose any, because the directory would then hold trials that its
+manifest does not describe.
+"""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from capray.errors import InputError
+from capray.record.stored_records import is_real
+from capray.scenario.faults import FIELD_DURATIONS
+from capray.scenario.links import inline_sample_files
+from capray.sweep.comparable_spec import (
+    describe_first_difference,
+    spec_with_larger_seed_count,
+    without_display_fields,
+)
+from capray.sweep.grid import (
+    Point,
+    Sweep,
+    build_trial_scenario,
+    coordinates,
+    partition_duration_us,
+    points,
+    sweep_from_stored_spec,
+)
+from capray.sweep.provenance import MODELS_REVISION
+from capray.sweep.storage.manifest import SOURCES, Manifest, read_manifest
+from capray.sweep.storage.trials_file import stored_file
+from capray.sweep.user_measures import register_user_measures
+from capray.sweep.validity.identity import TrialIdentity, decide
+from capray.user_files.changed_files import find_changed_files
+
+
+def describe_why_sweep_cannot_resume(directory: Path, manifest: Manifest) -> str:
+    """Say why the sweep of `manifest` cannot resume in `directory`, or return "" if it can."""
+    stored = read_manifest(directory)
+    if difference := describe_spec_change(stored, manifest, may_grow=True):
+        return difference
+    if not stored_file(directory / "trials.jsonl").exists():
+        return ""
+    recorded = stored.get(SOURCES, {})
+    changed = find_changed_files(directory, recorded, manifest.get(SOURCES, {}))
+    intact = {name: digest for name, digest in recorded.items() if name not in changed}
+    _, reason = decide(TrialIdentity(shared_files=recorded), TrialIdentity(shared_files=intact))
+    return reason and (
+        f"{reason} (`capray report {directory}` renders their report without rerunning them)"
+    )
+
+
+def describe_spec_change(stored: Manifest, wanted: Manifest, may_grow: bool = False) -> str:
+    """Say how the specification in the manifest `wanted` differs from a stored one, or return "".
+
+    With `may_grow`, only a difference that changes or drops a stored trial counts.
+    """
+    for name in ("kind", "name"):
+        if stored.get(name) != wanted.get(name):
+            return describe_first_difference(stored.get(name), wanted.get(name), name)
+    if is_real(stored) != is_real(wanted):
+        kind = "ran on real servers" if is_real(stored) else "are simulated"
+        return f"the stored trials {kind}"
+    # Older manifests refer to sample files, whereas new manifests contain the samples.
+    old, new = json.loads(json.dumps([inline_sample_files(stored["spec"]), wanted["spec"]]))
+    for spec in (old, new):
+        spec.pop("files", None)  # The list changes no trial, and the files have their own digests.
+        if MODELS_REVISION not in stored:
+            # That release never extended a trial. Verifying its rows shows whether that matters.
+            spec.pop("until_settled", None)
+    grown = spec_with_larger_seed_count(old, new) if may_grow else old
+    difference = describe_first_difference(
+        without_display_fields(grown), without_display_fields(new), "spec"
+    )
+    if not (difference and may_grow and stored["kind"] == "sweep"):
+        return difference
+    try:
+        return describe_changed_trials(
+            sweep_from_stored_spec(old), sweep_from_stored_spec(new), may_grow=True
+        )
+    except InputError:  # The stored sweep cannot be expanded into its points here.
+        return difference
+
+
+def describe_changed_trials(stored: Sweep, wanted: Sweep, may_grow: bool = False) -> str:
+    """Say how the trials of `wanted` differ from those of `stored`, or return "" if they do not.
+
+    With `may_grow`, `wanted` may have further points and seeds. It must then also give the stored
+    rows their present keys and coordinates, which depend on the spelling.
+
+    Raises InputError if a scenario of `wanted` is invalid.
+    """
+    old_fields, new_fields = map(_fields_of_all_points, (stored, wanted))
+    if difference := describe_first_difference(old_fields, new_fields, "spec"):
+        return difference
+    policies = {variant.policy for variant in wanted.variants}
+    for point in points(stored) if may_grow else ():
+        if (policy := point.variant.policy) not in policies:  # Resolving it would import its code.
+            return f"this run lacks the stored trials of {name_grid_point(point)} (policy {policy})"
+    unmatched: dict[object, list[tuple[Point, TrialIdentity]]] = {}
+    for point in points(wanted):
+        entry = point, identify_first_trial(wanted, point, may_grow)
+        unmatched.setdefault(_place_of(point), []).append(entry)
+    try:
+        old = [(point, identify_first_trial(stored, point, may_grow)) for point in points(stored)]
+    except InputError as error:
+        return f"the stored sweep is no longer valid ({error})"
+    lost = []
+    for point, identity in old:
+        candidates = unmatched.get(_place_of(point), [])
+        partner = next((it for it in candidates if not decide(identity, it[1]).reason), None)
+        if partner is None:
+            lost.append((point, identity))
+            continue
+        candidates.remove(partner)
+        before = most_seeds_of(stored, point)
+        now = most_seeds_of(wanted, partner[0])
+        if now < before or (now > before and not may_grow):
+            return f"{describe_first_difference(before, now, 'seeds')} ({name_grid_point(point)})"
+    if lost:
+        point, identity = lost[0]
+        for _, other in unmatched.get(_place_of(point), ()):
+            return f"{decide(identity, other).reason} ({name_grid_point(point)})"
+        return f"this run lacks the stored trials of {name_grid_point(point)}"
+    added = [point for candidates in unmatched.values() for point, _ in candidates]
+    if added and not may_grow:
+        return f"the stored results lack the trials of {name_grid_point(added[0])}"
+    return ""
+
+
+def identify_first_trial(sweep: Sweep, point: Point, has_spelling: bool = False) -> TrialIdentity:
+    """Return the scenario and seed of a point's first trial, from which its other trials follow.
+
+    `has_spelling` adds the coordinates of the trial's row. Raises InputError for an invalid point.
+    """
+    seed = sweep.first_seed + point.variant.seed_offset
+    scenario = build_trial_scenario(sweep, point, seed)
+    resolved = _as_plain_data(scenario)
+    resolved["duration_us"] = resolved.pop("duration_us")  # A message names a changed fault first.
+    if has_spelling:
+        resolved["row"] = _as_plain_data(coordinates(sweep, point, scenario, seed))
+    return TrialIdentity(resolved, seed)
+
+
+def most_seeds_of(sweep: Sweep, point: Point) -> int:
+    """Return the number of seeds that a point gets at most."""
+    seeds = sweep.until.max_seeds if sweep.until else sweep.seeds
+    return min(seeds, point.max_seeds or seeds)
+
+
+def name_grid_point(point: Point) -> str:
+    """Name a point in a message, as in "'etcd' with 3 nodes and duration 10s"."""
+    return f"{point.variant.label!r} with {point.nodes} nodes and duration {point.duration}"
+
+
+def _fields_of_all_points(sweep: Sweep) -> dict[str, Any]:
+    """Return the fields that affect a sweep's rows, but are part of no scenario."""
+    return {
+        "study": sweep.study,
+        "measures": sorted(register_user_measures(sweep.measures)),
+        "until": msgspec.to_builtins(sweep.until),
+        # The rounds of a stopping rule depend on the initial number of seeds.
+        "seeds": sweep.seeds if sweep.until else None,
+    }
+
+
+def _place_of(point: Point) -> object:
+    is_sampled = point.duration in FIELD_DURATIONS
+    duration = point.duration if is_sampled else partition_duration_us(point, 0)
+    return point.line, point.nodes, duration, frozenset(point.over)
+
+
+def _as_plain_data(value: Any) -> Any:
+    """Convert structs with all their fields, whereas msgspec omits some values that are defaults."""
+    if isinstance(value, msgspec.Struct):
+        value = {"type": value.__struct_config__.tag, **msgspec.structs.asdict(value)}
+    if isinstance(value, dict):
+        return {str(name): _as_plain_data(item) for name, item in value.items()}
+    return list(map(_as_plain_data, value)) if isinstance(value, (list, tuple)) else value

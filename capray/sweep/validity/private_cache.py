@@ -1,0 +1,82 @@
+"""Remember, outside the results, the inputs and the version of capray for which rows are valid.
+
+Each results directory has one file. Its first line is an `Origin`, and each further line is a hash
+of that origin and one row. A damaged line therefore vouches for nothing. The origin has the digests
+of private files, so only the owner may read the cache. Errors are ignored, because a sweep without
+the cache only has to verify more trials.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import os
+import sys
+from collections.abc import Iterable, Mapping
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+FOLDER_VARIABLE = "CAPRAY_TRIAL_CACHE"
+UNUSABLE = (OSError, RuntimeError, ValueError, msgspec.DecodeError)  # A user may even lack a home.
+
+
+class Origin(msgspec.Struct, frozen=True):
+    """The code and inputs that gave some rows.
+
+    Attributes:
+        capray: The version and digest of capray's own code.
+        inputs: The digests of the user's files by name, or None if they are not all known.
+        spec: The fields of the specification that decide a row, but do not show in it.
+    """
+
+    capray: str
+    inputs: dict[str, str] | None
+    spec: str
+
+    def hash_row(self, row: Mapping[str, Any]) -> bytes:
+        """Return the line which says that `row` has this origin."""
+        content = msgspec.json.encode(self) + json.dumps(dict(row), sort_keys=True).encode()
+        return hashlib.blake2b(content, digest_size=16).hexdigest().encode()
+
+
+def read_valid_rows(directory: Path) -> tuple[Origin | None, set[bytes]]:
+    """Return the remembered origin of the results in `directory`, and the hashes of its rows."""
+    try:
+        first, *hashes = _find_file(directory).read_bytes().splitlines()
+        return msgspec.json.decode(first, type=Origin), set(hashes)
+    except UNUSABLE:
+        return None, set()
+
+
+def write_valid_rows(directory: Path, origin: Origin, hashes: Iterable[bytes]) -> None:
+    """Replace what the cache knows about `directory`, whose lock the caller must hold."""
+    _write_lines(directory, "wb", [msgspec.json.encode(origin), *hashes])
+
+
+def add_valid_row(directory: Path, row_hash: bytes) -> None:
+    """Add a row at once, so that a killed sweep need not verify it."""
+    _write_lines(directory, "ab", [row_hash])
+
+
+def _write_lines(directory: Path, mode: str, lines: list[bytes]) -> None:
+    with suppress(*UNUSABLE):
+        path = _find_file(directory)
+        path.parent.mkdir(0o700, parents=True, exist_ok=True)
+        if mode == "wb":
+            path.unlink(missing_ok=True)  # The old file may have wider permissions.
+        with open(path, mode, opener=lambda name, flags: os.open(name, flags, 0o600)) as file:
+            file.writelines(line + b"\n" for line in lines)
+
+
+def _find_file(directory: Path) -> Path:
+    name = hashlib.blake2b(os.fsencode(directory.resolve()), digest_size=16).hexdigest()
+    if folder := os.environ.get(FOLDER_VARIABLE):
+        return Path(folder, name)
+    # Windows ignores the modes of files, but keeps LOCALAPPDATA private.
+    caches = Path(
+        os.environ.get("LOCALAPPDATA" if sys.platform == "win32" else "XDG_CACHE_HOME", "")
+    )
+    return (caches if caches.is_absolute() else Path.home() / ".cache") / "capray" / "trials" / name

@@ -1,0 +1,96 @@
+"""Compare a result row with its rerun, for resuming, `--check` and the check on the driver.
+
+capray's metrics are exact on every platform, but a user's need not be. For example, `sum` rounds
+differently since Python 3.12, and logarithms depend on the CPU. Every check that reruns a trial
+therefore accepts such a difference with a note, provided that nothing else differs. Rounding the
+stored values instead would change digests, and two values can still lie on both sides of a boundary.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import Any, NamedTuple
+
+from capray.errors import warn_input
+from capray.measures.corrections import is_known_at_revision
+from capray.measures.measure import downgrade_row
+from capray.plain_data import Row
+from capray.sweep.user_measures import is_user_measure_column
+
+RELATIVE_TOLERANCE = 1e-9
+FAILURE = "a failure"  # The column `record` of a failed rerun begins with these words.
+
+
+class ColumnChange(NamedTuple):
+    """A column with its value in the first row and in the rerun. A missing value is None."""
+
+    column: str
+    there: Any
+    now: Any
+
+
+def compare_with_rerun(
+    there: Mapping[str, Any], now: Mapping[str, Any], revision: int | None = None
+) -> list[ColumnChange]:
+    """Return the columns that differ between a row and its rerun, apart from wall-clock times.
+
+    If the row was stored with the metrics of `revision`, the columns of newer metrics are ignored.
+    The hashes come last, because they explain the least.
+    """
+    if revision is not None:
+        added = {it for it in now.keys() - there.keys() if is_known_at_revision(it, revision)}
+        now = downgrade_row(there.keys() | added, now)
+    columns = sorted({*there, *now}, key=lambda name: (name in ("record", "scenario"), name))
+    pairs = (
+        ColumnChange(it, there.get(it), now.get(it)) for it in columns if not it.startswith("wall_")
+    )
+    # NaN is unequal to itself, but has the same text.
+    return [it for it in pairs if it.there != it.now and repr(it.there) != repr(it.now)]
+
+
+def describe_first_row_difference(
+    there: Mapping[str, Any], now: Row, has_user_metrics: bool = False
+) -> str:
+    """Say why a sweep cannot resume on a stored row whose rerun gave `now`, or return "".
+
+    A column that only one row has counts only for custom metrics, because releases add columns.
+    """
+    if str(now.get("record")).startswith(FAILURE):
+        return f"trial {there['key']} ends with {now['record']}"
+    changes = compare_with_rerun(there, now, 0)
+    counted = [it for it in changes if it.column in there and it.column in now]
+    if has_user_metrics:
+        counted += [it for it in changes if it not in counted and is_user_measure_column(it.column)]
+    for column, was, value in without_last_digits(counted) if has_user_metrics else counted:
+        return f"{column} of trial {there['key']} was {was!r} and is now {value!r}"
+    return ""
+
+
+def has_custom_metrics(spec: Mapping[str, Any]) -> bool:
+    """Return whether the user's code computes any column of the results with this specification."""
+    return bool(spec.get("measures")) or ":" in spec.get("study", "")
+
+
+def differs_in_last_digits(column: str, first: object, second: object) -> bool:
+    """Return whether two values of a custom metric differ, but by less than the tolerance."""
+    if not (isinstance(first, float) and isinstance(second, float)):
+        return False
+    limit = RELATIVE_TOLERANCE * max(abs(first), abs(second))
+    return 0 < abs(first - second) < limit and is_user_measure_column(column)
+
+
+def without_last_digits(changes: list[ColumnChange]) -> list[ColumnChange]:
+    """Return the changes beyond the tolerance. If there are only others, tell the user about them."""
+    beyond = [change for change in changes if not differs_in_last_digits(*change)]
+    if not beyond:
+        note_last_digits(change.column for change in changes)
+    return beyond
+
+
+def note_last_digits(columns: Iterable[str]) -> None:
+    """Tell the user that a check has tolerated differences in these columns, if there are any."""
+    if names := ", ".join(sorted(set(columns))):
+        warn_input(
+            f"a rerun changed {names} by less than a billionth, which capray accepts. The last "
+            "digits of a custom metric can depend on the version of Python and on the CPU"
+        )

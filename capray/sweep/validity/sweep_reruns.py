@@ -1,0 +1,80 @@
+"""Rerun the stored trials of a sweep on the engine that the user has chosen."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+
+from capray.engines.engine import Engine
+from capray.engines.job_ledger import require_each_job_once
+from capray.engines.trial_jobs import Job, Outcome, Then
+from capray.errors import TrialFailure, invalid_value
+from capray.plain_data import Row
+from capray.scenario.scenario import Scenario
+from capray.sweep.driver_check import DriverCheck
+from capray.sweep.grid import (
+    Point,
+    Sweep,
+    build_trial_scenario,
+    coordinates,
+    partition_duration_us,
+    points,
+    trial_key,
+)
+from capray.sweep.validity.row_comparison import FAILURE
+from capray.sweep.validity.verification import TrialRerunner
+
+
+class SweepRerunner(TrialRerunner):
+    """Knows the scenario of each row of a simulated sweep, and reruns rows on its engine."""
+
+    def __init__(
+        self,
+        rerun_here: Callable[[Row], Row],
+        sweep: Sweep,
+        build_row: Then,
+        engine: Engine,
+        progress: Callable[..., None] | None,
+    ) -> None:
+        super().__init__(rerun_here)
+        self.sweep = sweep
+        self.build_row = build_row
+        self.engine = engine
+        self.progress = progress
+        self.points = {_without_seed(trial_key(point, 0)): point for point in points(sweep)}
+        self.scenarios: dict[tuple[str, int], Scenario] = {}
+
+    def _point_of(self, row: Row) -> Point:
+        if (point := self.points.get(_without_seed(row["key"]))) is None:
+            raise invalid_value("key", row["key"], "a trial of this sweep in trials.jsonl")
+        return point
+
+    def scenario_of(self, row: Row) -> Scenario:
+        """Return the scenario of a stored row. Raises InputError if the sweep lacks that trial."""
+        point = self._point_of(row)
+        key = trial_key(point, 0), partition_duration_us(point, row["seed"])
+        if key not in self.scenarios:
+            self.scenarios[key] = build_trial_scenario(self.sweep, point, row["seed"])
+        return self.scenarios[key]
+
+    def rerun(self, rows: Sequence[Row]) -> Iterator[Row]:
+        """Yield a new row for each of `rows`, as the engine finishes their trials."""
+        jobs = [Job(number, self.scenario_of(row), row["seed"]) for number, row in enumerate(rows)]
+        places = [[self._point_of(row)] for row in rows]
+        results = self.engine.run_and_report_where_jobs_ran(jobs, self.build_row)
+        results = DriverCheck(self.sweep, self.build_row).confirm(
+            places, jobs, results, self.engine
+        )
+        for number, outcome, _ in require_each_job_once(jobs, (result for result, _ in results)):
+            _, scenario, seed = jobs[number]
+            yield row_of_rerun(coordinates(self.sweep, places[number][0], scenario, seed), outcome)
+
+
+def row_of_rerun(place: Row, outcome: Outcome) -> Row:
+    """Return the row of a rerun. If the trial has failed, the column `record` holds the reason."""
+    if isinstance(outcome, TrialFailure):
+        return {**place, "record": f"{FAILURE} ({outcome.reason})"}
+    return {**place, **outcome}
+
+
+def _without_seed(key: str) -> str:
+    return key.rpartition("|")[0]

@@ -1,0 +1,231 @@
+"""Verify the stored rows that may have changed, before a sweep adds to them or reports them.
+
+Two sources say how a row was made: the manifest, which knows only the shared files, and the private
+cache. A row is reused if `decide` accepts either account of it.
+"""
+
+from __future__ import annotations
+
+import json
+from collections import Counter
+from collections.abc import Callable, Container, Iterable, Iterator, Sequence
+from pathlib import Path
+
+from capray._compat import model_corrections
+from capray.errors import print_note
+from capray.measures.corrections import corrections_since
+from capray.plain_data import Row
+from capray.policies import POLICIES
+from capray.scenario.scenario import Scenario
+from capray.sweep.driver_check import has_user_code
+from capray.sweep.progress import ProgressLine, progress_or_default
+from capray.sweep.provenance import (
+    HAS_UNKNOWN_INPUTS,
+    METRICS_REVISION,
+    MODELS_REVISION,
+    PRIVATE_INPUTS,
+)
+from capray.sweep.storage.manifest import SOURCES, Manifest, source_digests
+from capray.sweep.storage.rows import LazyRows
+from capray.sweep.storage.trial_lines import read_rows_at_offsets
+from capray.sweep.validity.identity import (
+    Action,
+    Decision,
+    Inputs,
+    TrialIdentity,
+    UnknownInputs,
+    decide,
+)
+from capray.sweep.validity.private_cache import (
+    Origin,
+    add_valid_row,
+    read_valid_rows,
+    write_valid_rows,
+)
+from capray.sweep.validity.row_comparison import has_custom_metrics
+from capray.user_files.module_files import list_file_names
+from capray.user_files.private_inputs import PrivateInputs
+from capray.user_files.source_notes import are_results_temporary
+
+
+class TrialRerunner:
+    """Reruns stored trials with a function. A subclass can add their scenarios and an engine."""
+
+    progress: Callable[..., None] | None = None
+
+    def __init__(self, rerun_here: Callable[[Row], Row]) -> None:
+        self.rerun_here = rerun_here
+
+    def scenario_of(self, row: Row) -> Scenario | None:
+        """Return the scenario of a stored row. If it is unknown, every correction may apply."""
+        return None
+
+    def rerun(self, rows: Sequence[Row]) -> Iterator[Row]:
+        """Yield a new row for each of `rows`, in any order."""
+        return (self.rerun_here(dict(row)) for row in rows)
+
+
+class Verification:
+    """The check of a directory's rows, once `matching.py` has accepted the new manifest."""
+
+    def __init__(self, directory: Path, stored: Manifest, wanted: Manifest) -> None:
+        self.directory = directory
+        self.stored = stored
+        self.wanted = wanted
+        self.private = wanted.get(PRIVATE_INPUTS, PrivateInputs())
+        self.has_user_files = any(
+            SOURCES in it or HAS_UNKNOWN_INPUTS in it for it in (stored, wanted)
+        )
+        inputs = dict(sorted((source_digests(wanted) | self.private.digests).items()))
+        hidden_fields = [wanted["spec"].get(it) for it in ("study", "measures", "until_settled")]
+        self.origin = Origin(
+            _identify_capray(wanted),
+            None if self.private.doubt else inputs,
+            json.dumps(hidden_fields),
+        )
+        self.wanted_inputs = UnknownInputs(self.private.doubt) if self.private.doubt else inputs
+        private_names = list_file_names(self.private.digests) or "your unshared files"
+        self.unrecorded = UnknownInputs(f"this machine has no earlier digest of {private_names}")
+        self.stored_inputs = self._find_inputs_in_manifest(inputs)
+        self.remembers_new_rows = bool(self.private.digests) and not are_results_temporary()
+
+    def _find_inputs_in_manifest(self, inputs: dict[str, str]) -> Inputs:
+        """Return the inputs of the stored rows, as far as their manifest vouches for them."""
+        if self.stored.get(HAS_UNKNOWN_INPUTS):
+            return self.unrecorded
+        unchanged = set(self.stored.get(SOURCES, {}))  # They may have been reformatted since.
+        old, new = (it["spec"].get("variants", ()) for it in (self.stored, self.wanted))
+        if len(new) > len(old):  # A further configuration brings modules that no stored trial used.
+            unchanged.update(name for name in source_digests(self.wanted) if name.endswith(".py"))
+        return {name: digest for name, digest in inputs.items() if name in unchanged}
+
+    def verify(
+        self, index: dict[str, int], trials: TrialRerunner, require_same: Callable[[Row, Row], None]
+    ) -> None:
+        """Rerun the doubtful rows of `index`, and pass each with its rerun to `require_same`."""
+        if not self.has_user_files and self._decide(None, True).action is Action.REUSE:
+            return
+        rows = LazyRows(self.directory / "trials.jsonl", index)
+        sample = {row["key"]: row for row in cheapest_trial_per_configuration(rows.stream())}
+        reasons, valid = self._sort_rows(rows, sample.keys(), trials)
+        # This spot check can notice inputs that capray cannot see, such as environment variables.
+        for key in sorted(sample.keys() - reasons.keys()) if self.has_user_files else ():
+            require_same(sample[key], trials.rerun_here(dict(sample[key])))
+        for reason, count in Counter(reasons.values()).items():
+            print_note(f"Verifying {count:,} of {len(rows):,} stored trials, because {reason}.")
+        doubtful = LazyRows(rows.path, {key: index[key] for key in reasons})
+        try:
+            for old, new in _rerun_with_progress(doubtful, trials) if reasons else ():
+                require_same(old, new)
+                valid.append(self.origin.hash_row(old))
+        except KeyboardInterrupt:
+            self._remember(valid)
+            raise
+        if reasons or self.remembers_new_rows:
+            self._remember(valid)
+
+    def _sort_rows(
+        self, rows: LazyRows, sample: Container[str], trials: TrialRerunner
+    ) -> tuple[dict[str, str], list[bytes]]:
+        """Return the reason to verify each doubtful row by key, and the hashes of the other rows."""
+        cached, hashes = read_valid_rows(self.directory) if rows else (None, set())
+        reasons = {}
+        valid = []
+        for row in rows.stream():
+            trial = trials.scenario_of(row), row["key"] in sample
+            decision = self._decide(*trial)
+            has_entry = (
+                cached and cached.spec == self.origin.spec and cached.hash_row(row) in hashes
+            )
+            if has_entry and decision.action is not Action.REUSE:
+                decision = self._decide(*trial, cached)
+            if decision.action is Action.REUSE:
+                valid.append(self.origin.hash_row(row))
+            else:
+                reasons[row["key"]] = decision.reason
+        return reasons, valid
+
+    def _decide(
+        self, scenario: Scenario | None, is_sample: bool, cached: Origin | None = None
+    ) -> Decision:
+        """Decide on a trial, whose row has the origin `cached` or else that of the manifest."""
+        corrections = _find_corrections_between(self.stored, self.wanted, scenario)
+        wanted = TrialIdentity(
+            corrections=corrections, inputs=self.wanted_inputs, capray=self.origin.capray
+        )
+        stored = TrialIdentity(inputs=self.stored_inputs, capray=_identify_capray(self.stored))
+        if cached is not None:
+            stored = wanted if cached.capray == wanted.capray else stored
+            inputs = self.unrecorded if cached.inputs is None else cached.inputs
+            stored = stored._replace(inputs=inputs, capray=cached.capray)
+        if scenario and not (has_user_code(scenario) or has_custom_metrics(self.wanted["spec"])):
+            stored = stored._replace(inputs={})
+            wanted = wanted._replace(inputs={})
+        return decide(stored, wanted, is_sample)
+
+    def _remember(self, hashes: list[bytes]) -> None:
+        if self.private.are_unchanged():
+            write_valid_rows(self.directory, self.origin, hashes)
+
+    def remember_new_row(self, offset: int) -> None:
+        """Note that the row at this offset of trials.jsonl comes from the present private files."""
+        if self.remembers_new_rows and self.private.are_unchanged():
+            [row] = read_rows_at_offsets(self.directory / "trials.jsonl", [offset])
+            add_valid_row(self.directory, self.origin.hash_row(row))
+
+
+def _identify_capray(manifest: Manifest) -> str:
+    fields = "version", "capray", MODELS_REVISION, METRICS_REVISION
+    return " ".join(str(manifest.get(name)) for name in fields)
+
+
+def _find_corrections_between(
+    stored: Manifest, wanted: Manifest, scenario: Scenario | None
+) -> frozenset[str]:
+    """Return the rules that only one of two manifests has, and that may apply to `scenario`."""
+    models, newest_model = (it.get(MODELS_REVISION, 0) for it in (stored, wanted))
+    metrics, newest_metric = (it.get(METRICS_REVISION, 0) for it in (stored, wanted))
+    if models > newest_model or metrics > newest_metric:
+        return frozenset({"the unknown corrections of a later release"})
+    later = corrections_since(metrics, [scenario] if scenario else None)
+    rules = {it.rule for it in later if it.revision <= newest_metric}
+    for it in model_corrections.CORRECTIONS:
+        if models < it.revision <= newest_model and (not scenario or _may_apply(it, scenario)):
+            rules.add(it.rule)
+    return frozenset(rules)
+
+
+def _may_apply(correction: model_corrections.ModelCorrection, scenario: Scenario) -> bool:
+    is_custom = scenario.policy not in POLICIES  # Such a policy may build on any of the models.
+    return (is_custom or scenario.policy in correction.policies) and correction.applies(scenario)
+
+
+def _rerun_with_progress(rows: LazyRows, trials: TrialRerunner) -> Iterator[tuple[Row, Row]]:
+    """Yield each stored row with its rerun. A user's own progress function sees only new trials."""
+    stored = {row["key"]: row for row in rows.load()}
+    with progress_or_default(trials.progress) as line:
+        for done, row in enumerate(trials.rerun(list(stored.values())), 1):
+            yield stored[row["key"]], row
+            if isinstance(line, ProgressLine):
+                line.counts = f"{done}/{len(stored)} stored trials verified"
+                line.fraction_done = done / len(stored)
+                line.show_status(line.cluster_status)
+
+
+def cheapest_trial_per_configuration(rows: Iterable[Row]) -> list[Row]:
+    """Choose, for each configuration of a sweep, the stored trial that is cheapest to rerun.
+
+    The trial has the smallest cluster, and the shortest partition if any trial of that size has a
+    partition. One trial per policy would not be enough, because two configurations of one policy
+    can run different code, for example different client libraries.
+    """
+    chosen: dict[tuple[str, ...], Row] = {}
+    for row in rows:
+        group = tuple(str(row.get(column)) for column in ("policy", "label"))
+        chosen[group] = min(chosen.get(group, row), row, key=_rerun_cost)
+    return [chosen[group] for group in sorted(chosen)]
+
+
+def _rerun_cost(row: Row) -> tuple[int, bool, int, str]:
+    partition_us = row.get("duration_us") or 0
+    return row.get("nodes") or 0, partition_us == 0, partition_us, str(row["key"])
