@@ -6,21 +6,56 @@ capray cannot tell which anomalies a script's text mentions, so these sentences 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
+from capray.measures.definition import Anomaly
+from capray.measures.findings import findings_of
 from capray.plain_data import Row
-from capray.sweep.anomalous_trials import find_hidden_trials
 from capray.sweep.grid import points, sweep_from_manifest
 from capray.sweep.never_worked_text import describe_failed_sweep
 from capray.sweep.storage.manifest import Manifest
+from capray.theme import join_names
+
+MOST_NAMED = 3  # More configurations than this are counted, with one example.
 
 
 def describe_answer_caveats(rows: Sequence[Row], manifest: Manifest) -> str:
     """Describe the clusters that failed before any fault, and the anomalies of all trials."""
     rows = [row if "label" in row else row | {"label": str(row.get("policy"))} for row in rows]
     names = {row["label"]: row["label"] for row in rows} | _unambiguous_names(manifest)
-    anomalies = find_hidden_trials(rows, names, lambda row, anomaly: False).findings
-    return " ".join(filter(None, [str(describe_failed_sweep(rows, names)), *anomalies]))
+    failure = str(describe_failed_sweep(rows, names))
+    return " ".join(filter(None, [failure, *_describe_anomalies(rows, names)]))
+
+
+def _describe_anomalies(rows: Sequence[Row], names: Mapping[str, str]) -> Iterator[str]:
+    """Yield a sentence for each kind of anomaly that occurred, with the worst kind first."""
+    labels: dict[Anomaly, list[str]] = {}
+    undercounted: set[Anomaly] = set()
+    for row in rows:
+        findings = findings_of(row)
+        # A trial's further anomalies of reads are other views of its first one.
+        repeated = [kind for kind in findings.anomalies if kind.is_of_reads][1:]
+        for kind in findings.anomalies.keys() - repeated:
+            labels.setdefault(kind, []).append(row["label"])
+        undercounted.update(findings.unchecked, repeated)
+    configurations = len({row["label"] for row in rows})
+    for kind in (kind for kind in Anomaly if kind in labels):
+        bound = "at least " if kind in undercounted else ""
+        trials = f"{bound}{len(labels[kind]):,} of {len(rows):,} trials"
+        scope = trials if len(rows) > 1 else "the only trial"
+        place = _list_configurations(
+            [names[it] for it in dict.fromkeys(labels[kind])], configurations
+        )
+        yield f"In {scope}, the database {kind.value} ({place})."
+
+
+def _list_configurations(names: Sequence[str], total: int) -> str:
+    """Name some of `total` configurations. The quotes are needed because a name can be a phrase."""
+    if len(names) == total > 1:
+        return "every configuration"
+    if len(names) > MOST_NAMED:
+        return f'"{names[0]}" and {len(names) - 1:,} other configurations'
+    return join_names([f'"{name}"' for name in names])
 
 
 def _unambiguous_names(manifest: Manifest) -> dict[str, str]:
