@@ -10,14 +10,14 @@ By default, the script runs every setup with published values. `--fit` selects a
 gets more samples. The batches of samples run in Ray tasks, or without Ray with `--engine local`.
 
     python experiments/pbs_staleness.py --scale ci
-    python experiments/pbs_staleness.py --fit wan --n 3 --r 1 --w 1 --t 50 --t 113
+    python experiments/pbs_staleness.py --fit wan --nodes 3 --r 1 --w 1 --t 50 --t 113
 
 A result agrees with the paper (`within`) if its 99.9% confidence interval overlaps the accepted
 range. That range is 3% around a published p99.9 latency, and 0.5 percentage points around the
 probability of a fresh read at t = 0. At the published t, it is 0.9985 to 0.9992, because the paper
 reports where its estimate first crossed 0.999. With the 2 million samples of the full scale, the
 interval adds almost nothing. With the 3,000 samples of `--scale ci`, it adds up to 3 percentage
-points at t = 0, and a p99.9 latency must be off by a factor of about 2 to disagree.
+points at t = 0, and most p99.9 latencies stay undecided, because their intervals have no upper bound.
 """
 
 import sys
@@ -34,9 +34,11 @@ from capray.commands.support.experiment_script_cli import (
 )
 from capray.commands.support.options import command_line
 from capray.commands.support.sweep_options import name_for
-from capray.commands.sweep_progress_and_report import Progress
+from capray.commands.sweep_progress_and_report import Progress, print_plot_path
+from capray.commands.terminal.wrap_and_progress import print_wrapped
 from capray.studies.framework.measured_vs_published import print_answers
-from capray.studies.pbs.page import draw
+from capray.studies.framework.page import as_plain_text, write_main_figure
+from capray.studies.pbs.page import QUESTION, build_page, draw
 from capray.studies.pbs.study import (
     all_answers,
     engine_for_batches,
@@ -45,6 +47,12 @@ from capray.studies.pbs.study import (
     run_study,
     study_of,
 )
+from capray.sweep.results import Results
+
+FIXED = {
+    "policy": "the paper's model is one of partial quorums, which --r and --w select",
+    "durations": "there is no partition, and --t sets the time between a write and its read",
+}
 
 
 def script() -> None:
@@ -52,8 +60,8 @@ def script() -> None:
     options(asked)
     add_result_options(asked)
     asked.ignore(("until_interval", "max_seeds"), "--samples sets the precision of this study")
-    asked.ignore(["all_details"], "this study always prints all of its results")
     asked.ignore(["dashboard"], "this study starts no actors")
+    asked.add_axes(FIXED)
     given = asked.parse_args()
     given.engine = engine_for_batches(given.engine)
     config = engine_config_from_args(given)
@@ -73,10 +81,16 @@ def script() -> None:
         )
     finally:
         progress.close()
-    page = draw(directory)
-    print_answers(all_answers(study, rows, anchors), (), given.json)
-    last = f"{len(rows)} batches, digest {digest}\nReport: {page}"
+    page = build_page(Results(directory))
+    report = draw(directory, page)
+    plot = write_main_figure(directory, QUESTION, page)
+    if not given.json:
+        print_wrapped(as_plain_text(page.answer))
+        print()
+    print_answers(all_answers(study, rows, anchors), (), given.json, given.all_details, page.table)
+    last = f"{len(rows)} batches, digest {digest}\nReport: {report}"
     print(last, file=sys.stderr if given.json else sys.stdout)
+    print_plot_path(plot)
 
 
 if __name__ == "__main__":

@@ -32,14 +32,20 @@ from capray.replica import SECOND
 from capray.report.figures.static.canvas import PAGE, render_responsive
 from capray.report.figures.static.message_outcomes_by_config import MessageOutcomes, draw_messages
 from capray.scenario.scenario import Scenario
-from capray.studies.framework.measured_vs_published import Answer, answer_from, group_by
+from capray.studies.framework.measured_vs_published import (
+    Answer,
+    answer_from,
+    group_by,
+    tabulate_answers,
+)
 from capray.studies.framework.page import Page
 from capray.studies.framework.study import Study, all_answers_section
 from capray.sweep.grid import Grid, Sweep, Variant
-from capray.theme import LIGHT, percent
+from capray.theme import LIGHT, format_count, percent
 
 AT_S, ALONE_S, GONE_S = 10, 20, 80
 FATES = ("arrived", "lost", "no answer")
+FATE_TITLES = dict(zip(FATES, ("arrived", "lost", "not acknowledged")))
 TITLE = "When the last in-sync replica is unreachable, Kafka either waits for it or loses messages."
 
 
@@ -135,7 +141,13 @@ def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
     """Return the mean fraction of each message outcome for each configuration."""
     about = {variant.label: variant.about for variant in sweep.variants}
     return [
-        answer_from(fate, [row[fate] for row in trials], label, **about[label])
+        answer_from(
+            fate,
+            [row[fate] for row in trials],
+            label,
+            metric_title=f"fraction {FATE_TITLES[fate]}",
+            **about[label],
+        )
         for label, trials in group_by(rows, lambda row: str(row["label"])).items()
         for fate in FATES
     ]
@@ -157,34 +169,52 @@ def draw_outcomes_svg(
     return draw_messages(TITLE, groups, wide, colours, titled)
 
 
+def describe_choice(choice: TopicConfig, trials: Sequence[Row]) -> str:
+    """Return a sentence with the worst outcomes among the trials of one topic configuration."""
+    unanswered = max(row["no answer"] for row in trials)
+    loss = f"no acknowledged message was lost in {format_count(len(trials), 'trial')}"
+    if lost := max(row["lost"] for row in trials):
+        loss = f"up to <b>{percent(lost)}</b> were acknowledged and then lost"
+    return (
+        f"With {choice.exact}, up to <b>{percent(unanswered)}</b> of the messages were not "
+        f"acknowledged, and {loss}."
+    )
+
+
 def page(sweep: Sweep, rows: Sequence[Row], found: list[Answer]) -> Page:
     """Build the report, which compares waiting, unclean election and two in-sync replicas."""
-
-    def most(choice: TopicConfig, fate: str) -> str:
-        matching = [
-            answer
-            for answer in found
-            if (answer["choice"], answer.measure) == (choice.heading, fate)
-        ]
-        return f"<b>{percent(max([answer.simulated for answer in matching], default=None))}</b>"
-
-    finding = (
-        f"If Kafka waits for the last in-sync replica, up to {most(WAIT, 'no answer')} of "
-        "the messages are not acknowledged. With unclean leader election, up to "
-        f"{most(GO_ON, 'lost')} are acknowledged and then lost. With "
-        f"min.insync.replicas=2, {most(TWO, 'lost')} are lost and "
-        f"{most(TWO, 'no answer')} are not acknowledged."
+    headings = {variant.label: variant.about["choice"] for variant in sweep.variants}
+    trials = group_by(rows, lambda row: headings[row["label"]])
+    choices = [choice for choice in (WAIT, GO_ON, TWO) if choice.heading in trials]
+    return Page(
+        answer=" ".join(describe_choice(choice, trials[choice.heading]) for choice in choices),
+        table=tabulate_answers(
+            found,
+            FATE_TITLES,
+            corner=f"messages in {ALONE_S + GONE_S} s of faults (mean)",
+            format_cell=lambda answer: percent(answer.simulated),
+        ),
+        drawn=render_responsive(lambda wide: draw_outcomes_svg(rows, wide, PAGE, titled=False)),
+        parts=[all_answers_section(found)],
     )
-    figure = render_responsive(lambda wide: draw_outcomes_svg(rows, wide, PAGE, titled=False))
-    return Page(answer=finding, drawn=figure, parts=[all_answers_section(found)])
 
 
 STUDY = Study(
     question="What happens to Kafka's messages when the last in-sync replica is unreachable?",
     sweep=sweep_of,
+    fixed={
+        "durations": "two successive partitions are timed to leave one in-sync replica",
+        "nodes": "the faults isolate particular ones of three brokers beside three controllers",
+    },
     row_of=row_of,
     answers=answers,
     page=page,
     seeds={"ci": 2, "default": 8, "full": 40},
     columns=("acks", "choice", "measure", "simulated", "low", "high", "trials"),
 )
+
+
+if __name__ == "__main__":
+    from capray import run_sweep_script
+
+    run_sweep_script(STUDY, __doc__)

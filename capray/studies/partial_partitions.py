@@ -32,9 +32,16 @@ from capray.report.figures.interactive.style import INK
 from capray.scenario.partition_shapes import resolve
 from capray.scenario.scenario import Scenario
 from capray.studies.framework.drawing import ColouredCell, describe_trial_count, plot_cell_table
-from capray.studies.framework.measured_vs_published import Answer, group_by, render_html_table
+from capray.studies.framework.measured_vs_published import (
+    PUBLICATION,
+    Answer,
+    describe_agreement,
+    group_by,
+    render_html_table,
+)
 from capray.studies.framework.page import Page, Part
 from capray.studies.framework.study import Study, select_names
+from capray.studies.framework.table_rows import select_table_rows
 from capray.studies.partial_partition_rules import (
     BOTH,
     CHECK_QUORUM,
@@ -48,7 +55,7 @@ from capray.studies.partial_partition_rules import (
     ZAB,
 )
 from capray.sweep.grid import Grid, Sweep, Variant
-from capray.theme import LIGHT, LINES, bracket_qualifier
+from capray.theme import LIGHT, LINES, bracket_qualifier, format_count, join_names
 
 QUESTION = "Which databases stay available in a partial network partition?"
 CUT_US = 60_000_000  # The Omni-Paxos artifact uses partitions of 60, 120 and 240 s.
@@ -105,10 +112,8 @@ SHAPES = (
 SERVES = Outcome("serves", LINES["green"], "most nodes accept writes under a stable leader")
 SPLITS = Outcome("loses writes", LINES["pink"], "available, but acknowledged writes are lost")
 FEW = Outcome("serves few", LINES["olive"], "only a minority of the nodes accept writes")
-CHANGES = Outcome(
-    "changes leaders", LINES["orange"], "leaders depose each other until the partition heals"
-)
-STALLS = Outcome("stalls", LINES["red"], "no write succeeds until the partition heals")
+CHANGES = Outcome("changes leaders", LINES["orange"], "leaders keep deposing each other")
+STALLS = Outcome("stalls", LINES["red"], "no write succeeds at the end of the partition")
 OUTCOMES = (SERVES, SPLITS, FEW, CHANGES, STALLS)
 COLOURS = {outcome.name: outcome.colour for outcome in OUTCOMES}
 
@@ -119,32 +124,28 @@ LOAD = {"quiet_us": 2_000_000, "workload": {"rate": 4, "read_share": 0.0, "arriv
 
 
 def options(parser: ArgumentParser) -> None:
-    """Add the options that select the configurations and the partition topologies."""
-    for name, known in (("policy", POLICIES), ("shape", SHAPES)):
-        names = "; ".join(choice.name for choice in known)
-        parser.add_argument(
-            f"--{name}", nargs="+", help=f"Run only these. The default is all of them: {names}."
-        )
+    """Add the option that selects the partition topologies."""
+    names = "; ".join(shape.name for shape in SHAPES)
+    help_text = f"Run only these. The default is all of them: {names}."
+    parser.add_argument("--shape", nargs="+", help=help_text)
 
 
-def sweep_of(given: Namespace) -> Sweep:
+def sweep_of(given: Namespace, *, policy: Sequence[str] = ()) -> Sweep:
     """Build a sweep with one variant per configuration and topology.
 
     Raise InputError for an unknown name.
     """
-    policies = select_names("policy", given.policy, [policy.name for policy in POLICIES])
     names = select_names("shape", given.shape, [shape.name for shape in SHAPES])
     shapes = [shape for shape in SHAPES if shape.name in names]
     variants = [
         Variant(
-            label=policy.under(shape),
-            policy=policy.policy,
-            settings=policy.settings,
+            label=row.under(shape),
+            policy=row.policy,
+            settings=row.settings,
             shape=shape.name,
         )
         for shape in shapes
-        for policy in POLICIES
-        if policy.name in policies
+        for row in POLICIES
     ]
     grids = [
         Grid(
@@ -154,7 +155,7 @@ def sweep_of(given: Namespace) -> Sweep:
         )
         for shape in shapes
     ]
-    return Sweep(
+    sweep = Sweep(
         name="partial-partitions",
         variants=tuple(variants),
         grids=tuple(grids),
@@ -162,6 +163,7 @@ def sweep_of(given: Namespace) -> Sweep:
         after_us=10_000_000,
         base=LOAD,
     )
+    return select_table_rows(sweep, policy)
 
 
 def row_of(scenario: Scenario, record: Record) -> Row:
@@ -264,6 +266,7 @@ class OutcomeCell(NamedTuple):
             simulated=self.outcome,
             published=self.published,
             within=self.within,
+            expected_from=PUBLICATION if self.published else "",
             place=f"{self.shape}, {self.policy}: {served}; {silent}",
             about=self._asdict(),
         )
@@ -308,7 +311,8 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]) -> Page:
     """Build the report of the study of partial partitions."""
     table = build_outcome_cells(rows)
     return Page(
-        answer=summarize_outcomes(table),
+        answer=f"{summarize_outcomes(table)} {describe_agreement(answers)}",
+        table=tabulate_outcomes(table),
         figures={"table": table_figure(table)},
         narrow={"table": table_figure(table, PHONE)},
         parts=[Part("Protocol rules that decide each outcome", rules_table(table))],
@@ -320,27 +324,46 @@ def summarize_outcomes(table: Sequence[OutcomeCell]) -> str:
     """Return the main finding: which configurations always stay available or keep changing leaders."""
     shape_names = {shape.name: shape.source_name for shape in SHAPES}
     tried = list(dict.fromkeys(cell.policy for cell in table))
-    failing = {cell.policy for cell in table if cell.outcome != SERVES.name}
+    failing = {
+        cell.policy for cell in table if cell.outcome != SERVES.name or cell.alike < cell.trials
+    }
     names = [name for name in tried if name not in failing]
     if OMNI in names and PAPER in names:  # The protocol's name then covers both of its elections.
         names.remove(PAPER)
-    safe = "</b> and <b>".join(html.escape(bracket_qualifier(name)) for name in names)
-    whom = f"<b>{safe}</b>" if safe else "No configuration"
-    whom = f"Only {whom}" if safe and failing else whom
+    safe = join_names([f"<b>{html.escape(bracket_qualifier(name))}</b>" for name in names])
+    whom = f"Only {safe}" if safe and failing else safe or "No configuration"
+    shapes = format_count(len({cell.shape for cell in table}), "partial partition")
+    trials = format_count(min(cell.trials for cell in table), "trial")
     served = (
-        f"{whom} stayed available in every partial partition that was tried. Available means "
-        "that a majority of the nodes served requests, and that no write was lost."
+        f"{whom} stayed available in every trial, with {shapes} of {CUT_US // 1_000_000} s and "
+        f"{trials} of each. Available means that a majority of the nodes accepted writes in the "
+        "partition's last third under a stable leader, and that no write was lost."
     )
     changing = [
         (
             f"In the partial partition called “{shape_names[cell.shape]}”, "
             f"<b>{html.escape(cell.policy)}</b> changed "
-            f"leaders {cell.changes:.0f} times in {CUT_US // 1_000_000} s."
+            f"leaders {cell.changes:.0f} times{' on average' if cell.alike > 1 else ''}"
+            f"{_describe_share_of_trials(cell)}."
         )
         for cell in table
         if cell.outcome == CHANGES.name
     ]
     return " ".join([served, *changing])
+
+
+def _describe_share_of_trials(cell: OutcomeCell) -> str:
+    return "" if cell.alike == cell.trials else f" in {cell.alike} of {cell.trials} trials"
+
+
+def tabulate_outcomes(table: Sequence[OutcomeCell]) -> list[list[str]]:
+    """Tabulate the most common outcome of each configuration under each topology."""
+    shapes = [shape for shape in SHAPES if any(cell.shape == shape.name for cell in table)]
+    lines = [["configuration", *(shape.source_name for shape in shapes)]]
+    for name, cells in group_by(table, lambda cell: cell.policy).items():
+        texts = {cell.shape: cell.outcome + _describe_share_of_trials(cell) for cell in cells}
+        lines.append([name, *(texts.get(shape.name, "not run") for shape in shapes)])
+    return lines
 
 
 # ---- The figure ----------------------------------------------------------------------------------
@@ -365,12 +388,9 @@ def table_figure(table: Sequence[OutcomeCell], frame: TableLayout = DESK) -> go.
     """Draw the outcome of each configuration and topology, with a diagram above each column."""
     names = [policy.name for policy in POLICIES if any(c.policy == policy.name for c in table)]
     shapes = {shape.name: shape for shape in SHAPES if any(c.shape == shape.name for c in table)}
-    above = 96 if frame.left else 124
+    above = 112 if frame.left else 124
     below = LEGEND if frame.left else LEGEND + 50
-    heads = [
-        shape.source_name if frame.left else shape.source_name.replace(" ", "<br>")
-        for shape in shapes.values()
-    ]
+    heads = [shape.source_name.replace(" ", "<br>") for shape in shapes.values()]
     drawn = plot_cell_table(
         QUESTION,
         _key(table, frame),
@@ -484,9 +504,19 @@ STUDY = Study(
     question=QUESTION,
     sweep=sweep_of,
     options=options,
+    fixed={
+        "durations": "the outcomes and their explanations are defined for a partition of 60 s",
+        "nodes": "each topology has the size that its paper gives it",
+    },
     row_of=row_of,
     answers=lambda sweep, rows: [cell.answer() for cell in build_outcome_cells(rows)],
     page=page,
     seeds={"ci": 1, "default": 10, "full": 50},
     columns=COLUMNS,
 )
+
+
+if __name__ == "__main__":
+    from capray import run_sweep_script
+
+    run_sweep_script(STUDY, __doc__)

@@ -5,20 +5,28 @@ The study runs the built-in partition sweep's experiment with latency distributi
 al. (PBS, VLDB 2012) fitted to databases at LinkedIn and Yammer and to a wide-area network. The
 partitions last 43 s and 90 s, as in GitHub's incidents of 2018 and 2012. Further durations are
 sampled from a lognormal fit of the repair times of software-related partitions in the CENIC network
-(Turner et al. 2010, median 2.7 min).
+(Turner et al. 2010, median 2.7 min). `--durations` also accepts the distributions `cenic-software`
+and `incidents`.
 
     python experiments/production_latency.py --links ymmr wan --scale ci
 """
 
 from __future__ import annotations
 
+import sys
 from argparse import ArgumentParser, Namespace
+from collections.abc import Callable, Sequence
+from statistics import fmean
 from typing import Any
 
+from capray.plain_data import Row
 from capray.scenario.links import LINKS
+from capray.studies.framework.measured_vs_published import group_by
 from capray.studies.framework.study import Study
 from capray.studies.policy_presets import ONE, QUORUM
 from capray.sweep.grid import Grid, Sweep, Variant
+from capray.sweep.results import Results
+from capray.theme import bracket_qualifier, format_duration, percent, spell_out_policy
 
 STORES: tuple[tuple[str, str, dict[str, Any], str], ...] = (
     ("cassandra ONE", "cassandra", {**ONE, "replication_factor": "nodes"}, "majority"),
@@ -65,25 +73,23 @@ DURATIONS = {
     "full": ("0s", "43s", "90s", "cenic-software", "incidents"),
 }
 RATE = {"ci": 1.0, "default": 1.0, "full": 2.0}
+LEAST_REQUESTS = 30  # The answer gives no availability for fewer requests.
+SIDES = ("minority", "majority")
 
 
 def options(parser: ArgumentParser) -> None:
-    """Add the options for the links, the partition durations and the cluster size."""
-    add = parser.add_argument
+    """Add the option for the links."""
     help_text = "The link presets to use. The default depends on --scale."
-    add("--links", nargs="+", choices=sorted(LINKS), default=None, help=help_text)
-    help_text = (
-        "The partition durations with units, or the distribution cenic-software or incidents."
-    )
-    add("--durations", nargs="+", help=help_text)
-    add("--nodes", type=int, default=5, help="The number of nodes.")
+    parser.add_argument("--links", nargs="+", choices=sorted(LINKS), default=None, help=help_text)
 
 
-def sweep_of(given: Namespace) -> Sweep:
+def sweep_of(
+    given: Namespace, *, durations: Sequence[str] = (), nodes: Sequence[int] = (5,)
+) -> Sweep:
     """Build a sweep that runs the four configurations in `STORES` on each selected link preset."""
     grid = Grid(
-        nodes=(given.nodes,),
-        durations=tuple(given.durations or DURATIONS[given.scale]),
+        nodes=tuple(nodes),
+        durations=tuple(durations or DURATIONS[given.scale]),
         base={"workload": {"rate": RATE[given.scale], "keys": 5}},
     )
     return Sweep(
@@ -104,9 +110,89 @@ def sweep_of(given: Namespace) -> Sweep:
     )
 
 
+def _trials_by_configuration(results: Results) -> dict[str, list[Row]]:
+    """Group the trials by their label, and also by their size if there are several sizes."""
+    rows = list(results.ordered())
+    if len({row["nodes"] for row in rows}) == 1:
+        return group_by(rows, lambda row: row["label"])
+    return group_by(rows, lambda row: f"{row['label']}, {row['nodes']} nodes")
+
+
+def _healthy_latency_us(trials: Sequence[Row], kind: str) -> float | None:
+    """Return the mean of the median latencies without a partition, if every such trial has one."""
+    medians = [row[f"latency_p50_{kind}_us"] for row in trials if not row["duration_us"]]
+    return fmean(medians) if medians and None not in medians else None
+
+
+def _availability(trials: Sequence[Row], side: str) -> float | None:
+    """Return the fraction of a side's requests that succeeded during all partitions together."""
+    counts = [row.get(f"operations_during_{side}") or 0 for row in trials]
+    shares = [row.get(f"availability_during_{side}") or 0 for row in trials]
+    if sum(counts) < LEAST_REQUESTS:
+        return None
+    return float(sum(count * share for count, share in zip(counts, shares)) / sum(counts))
+
+
+def _describe_extremes(values: dict[str, float | None], show: Callable[[float], str]) -> str:
+    """Name the lowest and the highest value with their configurations, or "" if one is unknown."""
+    known = sorted((value, name) for name, value in values.items() if value is not None)
+    if len(known) < len(values):
+        return ""
+    if show(known[0][0]) == show(known[-1][0]):
+        return f"was {show(known[0][0])}"
+    low, high = (
+        f"{show(value)} with {bracket_qualifier(spell_out_policy(name))}"
+        for value, name in (known[0], known[-1])
+    )
+    return f"ranged from {low} to {high}"
+
+
+def answer(results: Results) -> str:
+    """Describe the latency without a partition, and each side's availability during partitions."""
+    trials = _trials_by_configuration(results)
+    sentences = []
+    latencies = {name: _healthy_latency_us(rows, "write") for name, rows in trials.items()}
+    if extremes := _describe_extremes(latencies, format_duration):
+        sentences.append(f"Without a partition, the median write latency {extremes}.")
+    if lengths := sorted({row["duration_us"] for rows in trials.values() for row in rows} - {0}):
+        span = " to ".join(dict.fromkeys(map(format_duration, (lengths[0], lengths[-1]))))
+        minority, majority = (
+            _describe_extremes(
+                {name: _availability(rows, side) for name, rows in trials.items()}, percent
+            )
+            or "is unknown, because that side sent too few requests"
+            for side in SIDES
+        )
+        sentences.append(f"In partitions of {span}, the minority's availability {minority}.")
+        sentences.append(f"The majority's availability {majority}.")
+    return " ".join(sentences)
+
+
+def table(results: Results) -> list[list[str]]:
+    """Tabulate each configuration's healthy latencies and its availability during partitions."""
+    heads = ["configuration, link", "median read (ms)", "median write (ms)"]
+    lines = [[*heads, *(f"{side} availability" for side in SIDES)]]
+    for name, rows in _trials_by_configuration(results).items():
+        latencies = (_healthy_latency_us(rows, kind) for kind in ("read", "write"))
+        shares = (_availability(rows, side) for side in SIDES)
+        cells = ["n/a" if us is None else f"{us / 1000:.1f}" for us in latencies]
+        cells += ["n/a" if share is None else percent(share) for share in shares]
+        lines.append([name, *cells])
+    return lines
+
+
 STUDY = Study(
     question="How do databases behave with production latencies and partition durations?",
     sweep=sweep_of,
     options=options,
+    answer=answer,
+    table=table,
     seeds={"ci": 3, "default": 8, "full": 40},
 )
+
+
+if __name__ == "__main__":
+    from capray import plot_curves, run_sweep_script
+
+    finished = run_sweep_script(STUDY, __doc__)
+    print("Plot:", plot_curves(finished, finished.path / "plot.html"), file=sys.stderr)

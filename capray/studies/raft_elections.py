@@ -33,7 +33,7 @@ With `--splits`, the study also measures the fraction of split votes with equal 
 latency, and compares it with the closed form in section 9.2 of Ongaro's thesis.
 
     python experiments/raft_elections.py --range 150-300 --trials 2000 --engine local --json
-    python experiments/raft_elections.py --range 150-300 --splits 0.05 0.3 --servers 7
+    python experiments/raft_elections.py --range 150-300 --splits 0.05 0.3 --nodes 7
 """
 
 from __future__ import annotations
@@ -59,15 +59,17 @@ from capray.report.figures.interactive.style import (
 from capray.scenario.scenario import Scenario
 from capray.studies.framework.drawing import make_scatter, plot_against_setting
 from capray.studies.framework.measured_vs_published import (
+    FORMULA,
+    PUBLICATION,
     Answer,
     describe_agreement,
     intervals_overlap,
+    tabulate_answers,
 )
 from capray.studies.framework.page import Page
 from capray.studies.framework.study import Study, all_answers_section
 from capray.sweep.adaptive_seeds import SeedStoppingRule
 from capray.sweep.grid import Grid, Sweep, Variant
-from capray.theme import join_names
 
 # Each range of timeouts runs this many elections first. If none of them ends, no more are run.
 PILOT = 30
@@ -92,7 +94,7 @@ def options(parser: ArgumentParser) -> None:
         "The number of servers. Half of the survivors have shorter logs. Published values "
         "exist only for the default of 5."
     )
-    add("--servers", type=int, default=PUBLISHED_SERVERS, help=help_text)
+    add("--nodes", "--servers", dest="servers", type=int, default=PUBLISHED_SERVERS, help=help_text)
     help_text = "The leader's heartbeat interval. The default is half of the smallest timeout."
     add("--heartbeat-ms", **ms, help=help_text)
     ends: dict[str, Any] = {"nargs": 2, "metavar": ("LOW", "HIGH"), "default": LATENCY_MS}
@@ -284,6 +286,7 @@ TOLERANCE = {"mean": 0.07, "p10": 0.15, "median": 0.07, "p90": 0.20, "p99": 0.15
 QUANTILES = {"p10": (10, 100), "median": (50, 100), "p90": (90, 100), "p99": (99, 100)}
 Z, SURE_Z = 1.959964, 3.290527  # Percentiles 97.5 and 99.95 of the standard normal distribution.
 SURE = (-SURE_Z, -Z, 0, Z, SURE_Z)  # The ends of both confidence intervals, and their centre.
+LEAST_ELECTIONS = 100  # Fewer elections have no p99, and their intervals overlap almost anything.
 SPLITS = (0.01, 0.1, 0.2)  # Ratios of the latency to the width of the timeout range.
 SPLIT_LATENCY_US = 10_000
 # A variant's note, which is stored in results.
@@ -345,8 +348,21 @@ def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
         if trials and "split" in variant.about:
             answers.append(answer_for_split_vote(float(variant.about["split"]), trials))
         elif trials:
-            answers += answers_for_range(variant.label, trials, variant.note != UNPUBLISHED)
-    return answers
+            answers += answers_for_range(variant.label, trials, has_published_setup(variant))
+    return [_require_enough_elections(answer) for answer in answers]
+
+
+def has_published_setup(variant: Variant) -> bool:
+    """Return whether figure 16 applies to a variant, which `--persist-ms` also rules out."""
+    reply = variant.base.get("link", {}).get("by_class", {}).get("ack", {})
+    return variant.note != UNPUBLISHED and reply.get("shape") != "uniform"
+
+
+def _require_enough_elections(answer: Answer) -> Answer:
+    if answer.published is None or answer["trials"] >= LEAST_ELECTIONS:
+        return answer
+    reason = f"fewer than {LEAST_ELECTIONS} elections are too few to tell"
+    return replace(answer, within=None, undecided_because=reason)
 
 
 def answers_for_range(name: str, rows: Sequence[Row], as_published: bool = True) -> list[Answer]:
@@ -388,6 +404,8 @@ def answers_for_range(name: str, rows: Sequence[Row], as_published: bool = True)
                 high=high,
                 published=published,
                 within=within,
+                expected_from="" if published is None else PUBLICATION,
+                title=f"{measure} (ms)",
                 place=f"{name} ms" + (f", {unfinished} of {n} unfinished" if unfinished else ""),
                 about={"range": name, "tolerance": off, "trials": n, "unfinished": unfinished},
             )
@@ -404,7 +422,9 @@ def answer_for_split_vote(share: float, rows: Sequence[Row]) -> Answer:
     error = sqrt(closed * (1 - closed) / n)
     return Answer(
         measure="split_vote",
+        title="fraction of split votes",
         published=closed,
+        expected_from=FORMULA,
         within=abs(counted - closed) <= SURE_Z * error,
         simulated=counted,
         low=max(0.0, counted - Z * error),
@@ -508,7 +528,7 @@ the fraction of elections that needed a second round with the closed form.</p>""
 def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
     """Build the report of the study of Raft elections."""
     known = frozenset(PUBLISHED) - {
-        entry.label for entry in sweep.variants if entry.note == UNPUBLISHED
+        entry.label for entry in sweep.variants if not has_published_setup(entry)
     }
     labels = sorted({str(row["label"]) for row in rows})
     shares = {
@@ -520,7 +540,13 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
     if shares:
         drawn["splits"] = split_figure(rows, shares)
     return Page(
-        answer=describe_medians(answers) + describe_agreement(entry.within for entry in answers),
+        answer=describe_medians(answers) + describe_agreement(answers),
+        table=tabulate_answers(
+            answers,
+            {measure: f"{measure} (ms)" for measure in TOLERANCE},
+            corner="election timeout",
+            format_cell=lambda it: "unfinished" if it.simulated is None else f"{it.simulated:.0f}",
+        ),
         figures=drawn,
         parts=[all_answers_section(answers)],
         reading=READING,
@@ -529,24 +555,25 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
 
 
 def describe_medians(answers: Sequence[Answer]) -> str:
-    """Return a sentence with the median election time of each timeout range.
-
-    A range is left out if its median election did not finish. Return "" if no range remains.
-    """
+    """Return sentences with the shortest and the longest median, and the unfinished elections."""
+    medians = [answer for answer in answers if answer.measure == "median"]
+    known = sorted((it for it in medians if it.simulated is not None), key=lambda it: it.simulated)
     phrases = [
         f"<b>{answer.simulated:.0f} ms</b> with timeouts of {html.escape(answer['range'])} ms"
-        for answer in answers
-        if answer.measure == "median" and answer.simulated is not None
+        for answer in known
     ]
-    medians = [
-        it.simulated for it in answers if it.measure == "median" and it.simulated is not None
-    ]
-    if len(phrases) < 2:
-        return f"The median time without a leader is {phrases[0]}. " if phrases else ""
-    return (
-        f"The median time without a leader is {min(medians):.0f} to {max(medians):.0f} ms, depending "
-        f"on the election timeouts. It is {join_names(phrases)}. "
-    )
+    text = ""
+    if known:
+        value = f"ranged from {phrases[0]} to {phrases[-1]}" if known[1:] else f"was {phrases[0]}"
+        elections = sum(answer["trials"] for answer in known)
+        text = f"The median time without a leader {value}, in {elections:,} elections. "
+    for answer in (it for it in medians if it["unfinished"]):
+        limit_s = min(LIMIT_US / 1e6, ROUNDS * float(answer["range"].partition("-")[2]) / 1000)
+        text += (
+            f"With timeouts of {html.escape(answer['range'])} ms, {answer['unfinished']} of "
+            f"{answer['trials']} elections had no winner within {limit_s:g} s. "
+        )
+    return text
 
 
 QUESTION = "How long is Raft without a leader after the leader crashes?"
@@ -554,9 +581,19 @@ STUDY = Study(
     question=QUESTION,
     sweep=sweep_of,
     options=options,
+    fixed={
+        "policy": "the study reproduces an experiment on Raft, whose timeouts --range selects",
+        "durations": "the leader crashes permanently, and there is no partition",
+    },
     row_of=row_of,
     answers=answers,
     page=page,
     seeds={"ci": 1000, "default": 4000, "full": 40_000},
     columns=COLUMNS,
 )
+
+
+if __name__ == "__main__":
+    from capray import run_sweep_script
+
+    run_sweep_script(STUDY, __doc__)

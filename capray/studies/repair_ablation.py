@@ -20,9 +20,11 @@ weekly.
 
 from __future__ import annotations
 
+import html
 from argparse import ArgumentParser, Namespace
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from itertools import product
+from math import ceil
 from typing import Any
 
 import plotly.graph_objects as go
@@ -44,17 +46,18 @@ from capray.studies.framework.drawing import (
     make_scatter,
     plot_cell_table,
 )
-from capray.studies.framework.measured_vs_published import FIRST, Answer, answer_from
+from capray.studies.framework.measured_vs_published import FIRST, Answer, answer_from, group_by
 from capray.studies.framework.page import Page
-from capray.studies.framework.study import Study, all_answers_section
+from capray.studies.framework.study import Study, all_answers_section, only_value
 from capray.sweep.grid import Grid, Sweep, Variant
-from capray.sweep.stats import MetricSummary
-from capray.theme import LINES
+from capray.theme import LINES, format_count, join_names
 
+NOTHING = "nothing"
 HINTS = "hints"
 READ_REPAIR = "read repair"
 ANTI_ENTROPY = "anti-entropy"
 PARTS = (HINTS, READ_REPAIR, ANTI_ENTROPY)
+REPLICAS = 3
 CUTS = {
     "ci": ("20s", "60s"),
     "default": ("2s", "10s", "20s", "60s", "120s"),
@@ -67,6 +70,7 @@ WINDOWS = {
 }
 TOGETHER, APART = LINES["green"], LINES["orange"]  # The colours of converged and diverged replicas.
 AFTER_US, QUIET_US = 20_000_000, 60_000_000
+WATCHED_S = (AFTER_US + QUIET_US) // 1_000_000  # The time from the heal to the final reads.
 MEASURES = (
     ("converged_share", 1.0),
     ("convergence_s", 1e-6),
@@ -74,16 +78,22 @@ MEASURES = (
     ("divergence_area", 1.0),
     ("stale_reads_final", 1.0),
 )
+TITLES = {
+    "converged_share": "fraction of trials that converged",
+    "convergence_s": "time to converge (s)",
+    "divergence_final": "fraction of replica pairs that differ",
+    "divergence_area": "divergence over time (s)",
+    "stale_reads_final": "stale final reads",
+}
 
 
 def options(parser: ArgumentParser) -> None:
-    """Add the options for the partition durations, the hint windows and the repair interval."""
-    for name, subject in (("cut", "partition duration"), ("window", "hint window")):
-        help_text = (
-            f"A {subject} to test. Repeat the option for several values. The default depends on "
-            "--scale."
-        )
-        parser.add_argument(f"--{name}", action="append", default=[], help=help_text)
+    """Add the options for the hint windows and the repair interval."""
+    help_text = (
+        "A hint window to test. Repeat the option for several values. The default depends on "
+        "--scale."
+    )
+    parser.add_argument("--window", action="append", default=[], help=help_text)
     parser.add_argument(
         "--repair-every",
         default="20s",
@@ -91,15 +101,20 @@ def options(parser: ArgumentParser) -> None:
     )
 
 
-def sweep_of(given: Namespace) -> Sweep:
+def sweep_of(
+    given: Namespace, *, durations: Sequence[str] = (), nodes: Sequence[int] = (5,)
+) -> Sweep:
     """Build a sweep of all combinations of the mechanisms, and of hints alone with each window.
 
-    Raise InputError for an invalid duration.
+    Raise InputError for an invalid duration or size.
     """
-    cuts = tuple(given.cut) or CUTS[given.scale]
+    size = only_value("nodes", nodes, "the figures compare the mechanisms in one cluster")
+    if size < REPLICAS:
+        raise invalid_value("nodes", size, f"at least {REPLICAS}, which is the replication factor")
+    cuts = tuple(durations) or CUTS[given.scale]
     windows = tuple(given.window) or WINDOWS[given.scale]
     every = given.repair_every
-    for field, lengths in (("cut", cuts), ("window", windows), ("repair_every", (every,))):
+    for field, lengths in (("durations", cuts), ("window", windows), ("repair_every", (every,))):
         for length in lengths:
             if not duration_us(length, field):
                 raise invalid_value(field, length, "a duration above 0")
@@ -110,7 +125,7 @@ def sweep_of(given: Namespace) -> Sweep:
     return Sweep(
         name="repair-ablation",
         variants=(
-            *(variant(" + ".join(parts) or "nothing", parts, every) for parts in combinations),
+            *(variant(" + ".join(parts) or NOTHING, parts, every) for parts in combinations),
             *(
                 replace(
                     variant(f"hint window {length}", (HINTS,), every, max_hint_window=length),
@@ -119,7 +134,7 @@ def sweep_of(given: Namespace) -> Sweep:
                 for length in windows
             ),
         ),
-        grids=(Grid(nodes=(5,), durations=cuts),),
+        grids=(Grid(nodes=(size,), durations=cuts),),
         after_us=AFTER_US,
         base={
             "quiet_us": QUIET_US,
@@ -133,7 +148,7 @@ def variant(label: str, parts: Sequence[str], repair_every: str, **more: Any) ->
     settings = {
         "write_consistency": "ONE",
         "read_consistency": "QUORUM",
-        "replication_factor": 3,
+        "replication_factor": REPLICAS,
         "hinted_handoff": HINTS in parts,
         "read_repair": "blocking" if READ_REPAIR in parts else "none",
         "anti_entropy_interval": repair_every if ANTI_ENTROPY in parts else "0s",
@@ -161,10 +176,18 @@ def _answer(measure: str, scale: float, trials: list[Row], of: Variant, cut: str
     values = [value_of(row, measure) for row in trials]
     about: dict[str, Any] = {"label": of.label, "cut": cut, "window": of.about.get("window")}
     place = f"{of.label}, partition {cut}"
-    answer = answer_from(measure, values, place, scale=scale, **about, trials=len(trials))
+    answer = answer_from(
+        measure,
+        values,
+        place,
+        scale=scale,
+        metric_title=TITLES[measure],
+        **about,
+        trials=len(trials),
+    )
     if measure == "convergence_s" and (never := values.count(None)):
-        counts = MetricSummary(None, None, None, len(trials) - never, never, 0)
-        return replace(answer, left_out=counts.note("convergence_us"))
+        note = f"{never} of {len(trials)} trials did not converge within {WATCHED_S} s"
+        return replace(answer, left_out=note)
     return answer
 
 
@@ -182,13 +205,10 @@ def value_of(row: Row, measure: str) -> Any:
 # ---- The report ----------------------------------------------------------------------------------
 PANELS = (
     ("convergence time of converged trials", "convergence_s", "time after healing (s)"),
-    ("trials that converged", "converged_share", "fraction of trials"),
-    ("replicas that never converge", "divergence_final", "fraction of (key, replica pair)"),
-    ("stale final reads", "stale_reads_final", "stale reads out of 300"),
+    (f"trials that converged within {WATCHED_S} s", "converged_share", "fraction of trials"),
+    ("replicas that differ at the end", "divergence_final", "fraction of (key, replica pair)"),
+    ("stale final reads", "stale_reads_final", "stale reads per trial"),
 )
-ANSWER = """
-After a network partition of {cut}, the replicas converged in every trial with <b>{enough}</b>.
-{others}"""
 READING = """
 <p>Both sides accept writes during a network partition, so each side misses the other side's
 writes. Cassandra has three mechanisms that repair this divergence, and the study turns each of
@@ -197,35 +217,70 @@ replica missed and delivers it later. With read repair, a read that finds differ
 the newest value back. With anti-entropy repair, replicas compare all their data.</p>
 <p>A hint is stored 2 s after the missed write, or immediately if the failure detector has marked
 the replica down. The hint window is counted from the time the replica was marked down, and from
-the creation of the oldest hint file. Replicas never converge if they still differ after the
-final reads.</p>"""
+the creation of the oldest hint file.</p>"""
+
+
+def _count_converged(trials: Sequence[Row]) -> int:
+    return sum(value_of(row, "converged_share") for row in trials)
+
+
+def summarize_mechanisms(cut: str, trials: Mapping[str, Sequence[Row]]) -> str:
+    """Return the main finding, from each configuration's trials with a partition of length `cut`."""
+    enough = {
+        label: set(label.split(" + ")) - {NOTHING}
+        for label, rows in trials.items()
+        if _count_converged(rows) == len(rows)
+    }
+    always = []
+    others = []
+    for label, rows in trials.items():
+        name = "no mechanism" if label == NOTHING else html.escape(label)
+        if label not in enough:
+            count = f"{_count_converged(rows)} of {format_count(len(rows), 'trial')}"
+            others.append(f"in {count} with {name}")
+        elif not any(parts < enough[label] for parts in enough.values()):
+            slowest_s = ceil(max(row["convergence_us"] for row in rows) / 1e6)
+            always.append(f"within {slowest_s} s with <b>{name}</b>")
+    outcome = (
+        f"the replicas converged in every trial {join_names(always)}"
+        if always
+        else "no configuration's replicas converged in every trial"
+    )
+    finding = f"After a network partition of {duration_us(cut) / 1e6:g} s, {outcome}."
+    if others:
+        finding += f" In the {WATCHED_S} s after the heal, they converged {join_names(others)}."
+    return finding
+
+
+def tabulate_mechanisms(cut: str, trials: Mapping[str, Sequence[Row]]) -> list[list[str]]:
+    """Tabulate how often and how fast each configuration converged after a partition of `cut`."""
+    lines = [[f"partition of {cut}", "converged trials", "slowest trial (s)"]]
+    for label, rows in trials.items():
+        times = [value_of(row, "convergence_s") for row in rows]
+        slowest = f"over {WATCHED_S}" if None in times else f"{max(times) / 1e6:.1f}"
+        lines.append([label, f"{_count_converged(rows)} of {len(rows)}", slowest])
+    return lines
 
 
 def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
     """Build the report, which shows the mechanisms and hint windows that suffice for convergence."""
-    cut = max(sweep.grids[0].durations, key=duration_us)
-    share = {
-        frozenset(answer["label"].split(" + ")): answer.simulated
-        for answer in answers
-        if answer.measure == "converged_share" and answer["cut"] == cut and not answer["window"]
-    }
-    enough = [parts for parts, value in share.items() if value == 1]
-    least = [parts for parts in enough if not any(other < parts for other in enough)]
-    never = [
-        " + ".join(parts) for parts, value in share.items() if not value and "nothing" not in parts
-    ]
+    cut = max((row["duration"] for row in rows), key=duration_us)
+    by_label = group_by((row for row in rows if row["duration"] == cut), lambda row: row["label"])
+    trials = {it.label: by_label[it.label] for it in sweep.variants if it.label in by_label}
+    windows = {answer["label"] for answer in answers if answer["window"]}
+    combinations = {label: own for label, own in trials.items() if label not in windows}
+    figures = {}
+    narrow = {}
+    if combinations:
+        figures["combinations"] = combinations_figure(answers, 2)
+        narrow["combinations"] = combinations_figure(answers, 1)
+    if windows:
+        figures["windows"] = windows_figure(answers)
     return Page(
-        answer=ANSWER.format(
-            cut=cut,
-            enough=" or ".join(" + ".join(sorted(parts)) for parts in least)
-            or "none of these mechanisms",
-            others=f"No trial converged with {' or '.join(never)} alone." if never else "",
-        ),
-        figures={
-            "combinations": combinations_figure(answers, 2),
-            "windows": windows_figure(answers),
-        },
-        narrow={"combinations": combinations_figure(answers, 1)},
+        answer=summarize_mechanisms(cut, combinations or trials),
+        table=tabulate_mechanisms(cut, trials),
+        figures=figures,
+        narrow=narrow,
         parts=[all_answers_section(answers)],
         reading=READING,
     )
@@ -288,7 +343,7 @@ def windows_figure(answers: Sequence[Answer]) -> go.Figure:
             cuts.index(answer["cut"]),
             windows.index(answer["window"]),
             APART if answer.simulated else TOGETHER,
-            f"{100 * answer.simulated:.1f}%",
+            "<0.1%" if 0 < answer.simulated < 0.001 else f"{100 * answer.simulated:.1f}%",
         )
         for answer in series
         if answer.simulated is not None
@@ -298,19 +353,26 @@ def windows_figure(answers: Sequence[Answer]) -> go.Figure:
         "Divergence with hinted handoff alone, by hint window",
         f"{trials}; percentage of (key, replica pair) that differ after the final reads",
         boxes,
-        {TOGETHER: "all replicas converge", APART: "some replicas never converge"},
-        {x: f"{cut} partition" for x, cut in enumerate(cuts)},
+        {TOGETHER: "all replicas agree at the end", APART: "some replicas differ at the end"},
+        {x: f"{cut}<br>partition" for x, cut in enumerate(cuts)},
         [f"window {window}" for window in windows],
-        210 + 46 * len(windows),
-    )
+        230 + 46 * len(windows),
+    ).update_layout(margin_t=110)
 
 
 STUDY = Study(
     question="Which mechanisms make Cassandra's replicas converge after a network partition?",
     sweep=sweep_of,
     options=options,
+    spellings={"--cut": "durations"},
     answers=answers,
     page=page,
     seeds={"ci": 6, "default": 5, "full": 30},
     columns=(*FIRST, "label", "cut", "trials"),
 )
+
+
+if __name__ == "__main__":
+    from capray import run_sweep_script
+
+    run_sweep_script(STUDY, __doc__)

@@ -33,6 +33,7 @@ from capray.studies.partial_partitions import (
     format_outcome_cell,
     outcome_of,
     row_of,
+    summarize_outcomes,
 )
 from capray.sweep.results import Results
 
@@ -106,7 +107,15 @@ def test_the_report_is_rendered_from_the_stored_trials(tmp_path: Path) -> None:
 
 
 def test_an_unknown_policy_or_shape_is_rejected() -> None:
-    with pytest.raises(InputError, match="policy: 'raft' is not accepted; it takes one of Omni-P"):
-        parse_request("partial_partitions", ["--policy", "raft"])
+    with pytest.raises(InputError, match="policy: 'riak' is not accepted; it takes one of Omni-P"):
+        parse_request("partial_partitions", ["--policy", "riak"])
     with pytest.raises(InputError, match="shape: 'star' is not accepted; it takes one of quorum"):
         parse_request("partial_partitions", ["--shape", "star"])
+
+
+def test_one_stalled_trial_ends_the_claim_that_omnipaxos_stays_available() -> None:
+    assert summarize_outcomes(stored()).startswith("Only <b>Omni-Paxos</b> stayed available")
+    rows = Results(STORED).rows()
+    stalled = [{**row, "outcome": STALLS.name} for row in rows if row["shape"] == "chain"]
+    finding = summarize_outcomes(build_outcome_cells([*rows, *rows, *stalled]))
+    assert finding.startswith("No configuration stayed available")

@@ -7,6 +7,7 @@ published value and its range.
 
 import math
 import os
+import re
 from itertools import combinations
 
 import msgspec
@@ -22,7 +23,7 @@ from capray.studies.pbs import study as script
 from capray.studies.pbs.batch import Batch, batch_row
 from capray.studies.pbs.cluster_setup import Setup, miss_probability, readers, scenario_of, writers
 from capray.studies.pbs.latency_histogram import bucket_bounds_us, latency_bucket, quantile
-from capray.studies.pbs.page import draw
+from capray.studies.pbs.page import describe_immediate_reads, draw
 from capray.studies.pbs.study import (
     Job,
     PooledBatches,
@@ -72,7 +73,10 @@ def test_the_cassandra_policy_reproduces_table_4_of_the_pbs_paper(fit, n, r, w, 
     assert lines[f"p_fresh_t@{at:g}"]["published"] == 0.999
     judged = [line for line in lines.values() if line["published"] is not None]
     assert len(judged) >= 3
-    assert [line for line in judged if not line["within"]] == []
+    assert [line for line in judged if line["within"] is False] == []
+    # With so few samples, the interval of a p99.9 latency has no upper bound.
+    undecided = {line["measure"] for line in judged if line["within"] is None}
+    assert undecided == {"read_p999_ms", "write_p999_ms"}
 
 
 @pytest.mark.parametrize("fit, n, p", BEGINNINGS if FULL else BEGINNINGS[:2])
@@ -85,6 +89,21 @@ def test_the_probability_of_a_fresh_read_at_commit_time_matches_the_paper(fit, n
 def test_strict_quorums_are_never_stale():
     row = batch_row(Setup(fit="lnkd-disk", r=2, w=2), 1_000, 0)
     assert row["p_fresh_0"] == 1 and row["unanswered"] == 0
+
+
+@pytest.mark.parametrize(
+    ("quorum", "share"), [(1, r"<b>4\d\.\d%</b> of the reads"), (2, "<b>400 of 400</b> reads")]
+)
+def test_the_finding_describes_the_quorums_that_ran(quorum, share):
+    pool = PooledBatches([batch_row(Setup(fit="lnkd-disk", r=quorum, w=quorum), 400, 0)])
+    finding = describe_immediate_reads(list(script.answers_of(pool, [])))
+    assert finding.startswith(f"With N=3, R={quorum}, W={quorum}")
+    assert re.search(share, finding)
+
+
+def test_only_the_papers_own_numbers_count_as_published():
+    for value in script.published_values():
+        assert (value.origin == "publication") == value.source.startswith(script.PAPER)
 
 
 def test_a_configuration_without_published_values_gets_no_verdict():

@@ -117,7 +117,8 @@ def test_the_figures_name_every_combination(lines):
 @pytest.mark.parametrize(
     "words, named",
     [
-        (["--cut", "0s"], "cut"),
+        (["--cut", "0s"], "durations"),
+        (["--nodes", "2"], "replication factor"),
         (["--window", "x"], "window"),
         (["--repair-every", "0s"], "repair_every"),
     ],
@@ -125,3 +126,19 @@ def test_the_figures_name_every_combination(lines):
 def test_invalid_durations_are_rejected(words, named):
     with pytest.raises(InputError, match=named):
         parse_request("repair_ablation", words)
+
+
+def finding_of(**times_us):
+    trials = {label: [{"convergence_us": us} for us in own] for label, own in times_us.items()}
+    return script.summarize_mechanisms("60s", trials)
+
+
+def test_the_finding_names_the_mechanisms_that_sufficed_and_the_time_that_it_waited():
+    finding = finding_of(nothing=[None, None], hints=[9_000_000, 20_100_000])
+    assert "in every trial within 21 s with <b>hints</b>" in finding
+    assert "In the 80 s after the heal, they converged in 0 of 2 trials" in finding
+
+
+def test_the_finding_credits_no_mechanism_that_failed_once_or_was_needless():
+    assert "no configuration's replicas converged" in finding_of(hints=[9_000_000, None])
+    assert "hints" not in finding_of(nothing=[1_000_000], hints=[1_000_000])

@@ -14,7 +14,7 @@ from capray.report.figures.static.message_outcomes_by_config import (
     draw_messages,
 )
 from capray.simulation.trial import simulate
-from capray.studies.kafka_unclean_election import FATES, draw_outcomes_svg
+from capray.studies.kafka_unclean_election import FATES, answers, draw_outcomes_svg, page
 from capray.sweep.grid import build_trial_scenario, points
 
 
@@ -50,3 +50,15 @@ def test_each_setting_has_a_hundred_dots(rows: dict[str, Any]) -> None:
         legend = 3
         assert len(re.findall(r"M[\d.]+ [\d.]+(?:h0|a)", svg)) == COUNT * len(rows) + legend
     assert "30% lost" in draw_messages("t", {"h": [MessageOutcomes("n", "x", 0.2, 0.3)]})
+
+
+@pytest.mark.extended
+def test_the_finding_gives_the_worst_trial_of_each_setting_that_ran(rows: dict[str, Any]) -> None:
+    _, sweep, _ = parse_request("kafka", [])
+    safe = rows["acks=all, min.insync.replicas=2"]
+    finding = page(sweep, [safe], answers(sweep, [safe])).answer
+    assert finding.startswith("With min.insync.replicas=2")
+    assert finding.endswith("no acknowledged message was lost in 1 trial.")
+    trials = [safe, {**safe, "lost": 0.1}]
+    finding = page(sweep, trials, answers(sweep, trials)).answer
+    assert "up to <b>10%</b> were acknowledged and then lost" in finding

@@ -111,7 +111,7 @@ def test_the_finding_names_the_fault_under_which_a_configuration_lost_writes():
 
 
 def test_an_unknown_policy_or_fault_is_rejected():
-    for words in (["--policy", "mysql"], ["--fault", "flood"]):
+    for words in (["--policy", "oracle"], ["--fault", "flood"]):
         with pytest.raises(InputError, match=f"{words[0][2:]}: '{words[1]}' is not accepted"):
             parse_request("ladder", words)
 
@@ -146,6 +146,21 @@ def test_a_single_violating_trial_lowers_the_reported_consistency_level():
     assert told["trials"] == 1 and 0.05 < told["share"][0] < 1 / 3 < told["share"][1] < 0.8
     assert cell.as_json()["unbroken_below"] == pytest.approx(0.632, abs=1e-3)
     assert "1 of 3" in cell_label(cell)
+
+
+def test_the_finding_calls_a_configuration_linearizable_only_if_every_trial_was():
+    def finding(*rows):
+        return ladder_study.summarize_ladder(build_ladder_cells(rows))
+
+    assert "stayed linearizable and lost no write: <b>etcd</b>" in finding(row(0), row(1))
+    for other in (row(1, linearizable="invalid"), row(1, linearizable="unknown"), row(1, lost=1)):
+        assert "no configuration was shown to stay linearizable" in finding(row(0), other)
+
+
+@pytest.mark.extended
+def test_a_policy_selects_its_configurations_unless_one_has_its_name():
+    assert len(sweep(["mysql"], ["none"], 1).variants) == 3
+    assert [variant.label for variant in sweep(["etcd"], ["none"], 1).variants] == ["etcd | none"]
 
 
 def test_a_level_with_an_unknown_verdict_is_never_reported_as_valid():

@@ -12,6 +12,7 @@ from support.extended import extended
 from capray.commands.experiment import parse_request
 from capray.simulation.trial import simulate
 from capray.studies.framework.measured_vs_published import Answer
+from capray.studies.framework.page import Page
 from capray.studies.replace_member import (
     ADD,
     CASES,
@@ -64,14 +65,37 @@ def test_adding_a_member_before_removing_is_rejected_or_causes_an_outage(
     assert line in DOCS.read_text(encoding="utf-8")
 
 
-def test_the_report_explains_the_quorum_loss_from_adding_a_member_first() -> None:
+@pytest.mark.extended
+def test_adding_a_cassandra_node_beside_a_dead_one_stops_writes_for_minutes() -> None:
+    found = table("cassandra")
+    assert found[ADD]["longest_pause_s"] > 270
+    assert found[REMOVE].simulated == "goes on"
+
+
+def page_with_outages(added_s: list[float], removed_s: list[float]) -> Page:
+    """Return the report of trials that had these write outages in each case."""
     _, sweep, _ = parse_request("members", ["--scale", "ci", "--store", "etcd, unchecked"])
     case = {"duration": "0s", "beside_refused": "", "spare_members": 0, "beside_end": 9}
     rows = [
-        {**case, "label": variant.label, "beside_pause_s": 20.0 if ADD in variant.label else 0.2}
+        {**case, "label": variant.label, "beside_pause_s": outage_s}
         for variant in sweep.variants
+        for outage_s in (added_s if ADD in variant.label else removed_s)
     ]
-    said = page(sweep, rows, answers(sweep, rows))
-    assert "<b>etcd without strict-reconfig-check</b> accepted no writes" in said.answer
+    return page(sweep, rows, answers(sweep, rows))
+
+
+def test_the_report_explains_the_quorum_loss_from_adding_a_member_first() -> None:
+    said = page_with_outages([0.2, 0.2, 20.0], [0.2])
+    assert said.answer.startswith("Remove the failed server first.")
+    assert "20 s in <b>etcd without strict-reconfig-check</b>" in said.answer
+    assert said.table[1] == ["etcd, unchecked", "20 s outage (1/3)", "available"]
     assert said.parts[0].text.count("3 of 4 voters are running, and the quorum is 3") == 0
     assert said.parts[0].text.count("2 of 4 voters are running, and the quorum is 3") == 1
+
+
+@pytest.mark.extended
+def test_the_advice_follows_the_outages_of_both_orders() -> None:
+    assert page_with_outages([0.2], [20.0]).answer.startswith("Add the new server first.")
+    both = page_with_outages([20.0], [20.0]).answer
+    assert both.startswith("These trials do not show that one order is safer.")
+    assert both.endswith("where both orders had an outage.")

@@ -9,6 +9,7 @@ from capray.errors import InputError
 from capray.record.record import Operation
 from capray.studies.framework.study import draw
 from capray.studies.pacelc import trials as pacelc
+from capray.studies.pacelc.study import summarize_pacelc
 from capray.sweep.run import run_sweep
 
 pytestmark = pytest.mark.extended
@@ -55,8 +56,21 @@ def test_configurations_below_the_lipton_sandberg_bound_are_not_linearizable(don
 
 
 def test_the_report_states_the_added_latency_and_the_configurations_that_never_wait(done):
-    assert "adds <b>20 to 60 ms</b>" in done[1]
-    assert "With <b>Cassandra ONE</b> and <b>CRDT</b>, no request waits" in done[1]
+    assert "<b>0 to 60 ms</b> to the median write" in done[1]
+    assert "With <b>Cassandra ONE</b> and <b>CRDT</b>, the median read and write wait" in done[1]
+
+
+def test_the_finding_names_no_cost_and_no_violation_that_the_trials_lack(done):
+    rows = [{**row, "linearizable": "valid"} for row in done[0] if row["policy"] == "crdt"]
+    finding = summarize_pacelc(pacelc.slopes(rows), pacelc.build_pacelc_points(rows))
+    assert "<b>0 ms</b> to the median write" in finding
+    assert "was violated" not in finding
+
+
+def test_slopes_come_from_a_formula_and_only_classes_from_a_publication(done):
+    compared = [answer for answer in pacelc.answers(done[0]) if answer.published is not None]
+    origins = {(answer.measure.partition("_")[0], answer.expected_from) for answer in compared}
+    assert origins == {("slope", "formula"), ("class", "publication")}
 
 
 def test_seeing_no_violation_does_not_contradict_a_published_pa_el_class(done):

@@ -302,3 +302,22 @@ def test_results_of_an_earlier_version_can_be_rendered_reproduced_and_resumed(
     assert len(rows) == 40 and "The median time" in draw(tmp_path).read_text()
     assert reproduce_directory(tmp_path, "local", None, False) == 0
     assert run_sweep(sweep, tmp_path, "local")[0] == digest
+
+
+def finding_of(times_us: list[int | None], *words: str) -> str:
+    _, sweep, _ = parse_request("raft_elections", ["--range", "150-300", *words])
+    rows = [{"label": "150-300", "leaderless_us": us} for us in times_us]
+    return study.page(sweep, rows, study.answers(sweep, rows)).answer
+
+
+def test_the_finding_compares_only_enough_elections_of_the_papers_configuration() -> None:
+    stored = Results(ROOT / "results" / "ci-raft-elections").rows()
+    times_us = [row["leaderless_us"] for row in study.rows_with_label(stored, "150-300")]
+    assert "matches 5 of 5 published values" in finding_of(times_us)
+    assert "differs from 5" in finding_of([5 * us for us in times_us])
+    assert "undecided for 5" in finding_of(times_us[:10])
+    assert "published" not in finding_of(times_us, "--persist-ms", "0")
+
+
+def test_the_finding_counts_the_unfinished_elections() -> None:
+    assert "2 of 3 elections had no winner within 60 s" in finding_of([150_000, None, None])

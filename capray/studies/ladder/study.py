@@ -42,6 +42,7 @@ from capray.studies.framework.drawing import make_scatter
 from capray.studies.framework.measured_vs_published import Answer, group_by, render_html_table
 from capray.studies.framework.page import Page, Part
 from capray.studies.framework.study import Study, select_names
+from capray.studies.framework.table_rows import select_table_rows
 from capray.studies.ladder.configurations import RUNGS
 from capray.studies.ladder.faults_and_explanations import (
     AT_US,
@@ -60,46 +61,41 @@ from capray.studies.ladder.verdict_table import (
     build_ladder_cells,
     rank,
     row_of,
+    strongest_level,
     violation_rate_bound,
+    worst_status_by_level,
 )
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.run import build_sweep_manifest
 from capray.sweep.storage.manifest import Manifest
 from capray.sweep.trial_replay import replay_command
-from capray.theme import bracket_qualifier, join_names, spell_out_policy
+from capray.theme import bracket_qualifier, format_count, join_names, spell_out_policy
 
 QUIET_US = 8_000_000  # This is longer than TCP's backoff after a partition of 8 s.
 MOST_NAMED_FAULTS = 3  # The main finding only counts the faults if there are more.
 
 
 def options(parser: ArgumentParser) -> None:
-    """Add the options that select the configurations and the faults."""
-    for name, known in (("policy", RUNGS), ("fault", FAULTS)):
-        names = "; ".join(choice.name for choice in known)
-        parser.add_argument(
-            f"--{name}",
-            nargs="+",
-            metavar="NAME",
-            help=(
-                "Run only these, instead of the selection that --scale makes. The choices "
-                f"are: {names}."
-            ),
-        )
+    """Add the option that selects the faults."""
+    names = "; ".join(fault.name for fault in FAULTS)
+    help_text = (
+        f"Run only these, instead of the selection that --scale makes. The choices are: {names}."
+    )
+    parser.add_argument("--fault", nargs="+", metavar="NAME", help=help_text)
 
 
-def sweep_of(given: Namespace) -> Sweep:
+def sweep_of(given: Namespace, *, policy: Sequence[str] = ()) -> Sweep:
     """Build a sweep with one variant per configuration and fault. Raise InputError for an unknown
     name.
     """
     small = given.scale == "ci"
-    rungs = select_names("policy", given.policy, [rung.name for rung in RUNGS])
     faults = select_names("fault", given.fault, [fault.name for fault in FAULTS])
-    return Sweep(
+    sweep = Sweep(
         name="ladder",
         variants=tuple(
             variant(rung, fault)
             for rung in RUNGS
-            if rung.name in (rungs if given.policy or not small else CI_RUNGS)
+            if policy or not small or rung.name in CI_RUNGS
             for fault in FAULTS
             if fault.name in (faults if given.fault or not small else CI_FAULTS)
         ),
@@ -108,6 +104,7 @@ def sweep_of(given: Namespace) -> Sweep:
         after_us=LOAD_US - AT_US,
         base={"link": LINK, "quiet_us": QUIET_US, "workload": WORKLOAD},
     )
+    return select_table_rows(sweep, policy)
 
 
 def variant(rung: LadderConfig, fault: FaultColumn) -> Variant:
@@ -181,7 +178,7 @@ CODES = {
 COLOURS = ("#2166ac", "#67a9cf", "#d1e5f0", "#f7f7e0", "#fee090", "#f4a582", "#b2182b")
 DARK = (0, 6)
 COLUMN, LINE, LEFT, TOP = 66, 15, 210, 220  # In pixels.
-WIDTH = 13 * COLUMN  # The minimum width, which the caption above the table needs.
+WIDTH = 7 * COLUMN  # The columns that fit into a small window. A wider table scrolls.
 LETTER = 11  # The pixels to allow per letter, so that a line of a cell can end with a mark.
 
 
@@ -190,6 +187,7 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]) -> Page:
     table = build_ladder_cells(rows)
     return Page(
         answer=summarize_ladder(table),
+        table=tabulate_levels(table),
         figures={"ladder": figure(table)},
         parts=[
             Part("Violated and undecided guarantees", render_deviations(table)),
@@ -261,7 +259,7 @@ def figure(table: Sequence[LadderCell]) -> go.Figure:
     drawn.update_xaxes(side="top", tickangle=-40, showgrid=False, range=[-0.5, len(faults) - 0.5])
     drawn.update_yaxes(autorange="reversed", showgrid=False, tickfont={"size": 11})
     margin = {"l": LEFT, "t": TOP, "b": 20, "r": 60}
-    return drawn.update_layout(width=LEFT + 60 + width, margin=margin)
+    return drawn.update_layout(width=LEFT + 60 + width if width > WIDTH else None, margin=margin)
 
 
 def legend(table: Sequence[LadderCell]) -> str:
@@ -339,7 +337,10 @@ with 95% confidence, which is about 3/n (the rule of three). Here that bound is 
 <p>A check that exhausts its budget of {budget} search configurations is unknown, and never
 counts as valid. {unknown} of {verdicts} checks are unknown, and their cells say <i>at least</i>
 (&ge;). In {untouched} of {trials} trials, a fault affected no message. The tables of results by
-configuration give each documented guarantee with its source.</p>"""
+configuration give each documented guarantee with its source.</p>
+<p>A trial counts as losing writes if either of the metrics <code>lost_writes</code> and
+<code>lost_writes_provable</code> is above 0. The second metric also counts a write that an earlier
+write overrode because of a wrong clock.</p>"""
 
 
 def render_reading_guide(rows: Sequence[Row], table: Sequence[LadderCell]) -> str:
@@ -361,12 +362,30 @@ def summarize_ladder(table: Sequence[LadderCell]) -> str:
     """Return the main finding: which configurations stayed linearizable and which lost writes."""
     names = dict.fromkeys(cell.rung.name for cell in table)
     weak = {cell.rung.name for cell in table if cell.level != CHAIN[0] or cell.loses}
-    linearizable = _list_in_bold([name for name in names if name not in weak] or ["none"])
-    return (
-        f"Under every fault, these configurations stayed linearizable and lost no write: "
-        f"{linearizable}. "
-        f"{_describe_losses(table)}<br><span class='faint caption'>{promises_kept(table)}</span>"
+    strong = [name for name in names if name not in weak]
+    faults = len({cell.fault.name for cell in table})
+    trials = min(len(cell.rows) for cell in table)
+    finding = (
+        f"these configurations stayed linearizable and lost no write: {_list_in_bold(strong)}"
+        if strong
+        else "no configuration was shown to stay linearizable without losing writes"
     )
+    return (
+        f"Under {faults} of the {len(FAULTS)} fault scenarios, {finding}. "
+        f"{_describe_losses(table)}<br><span class='faint caption'>{promises_kept(table)} "
+        f"Each scenario ran {format_count(trials, 'trial')}, and more trials can lower a level.</span>"
+    )
+
+
+def tabulate_levels(table: Sequence[LadderCell]) -> list[list[str]]:
+    """Tabulate each configuration's strongest level over all faults, and how often it lost writes."""
+    lines = [["configuration", "held in every trial", "lost writes in"]]
+    for name, cells in group_by(table, lambda cell: cell.rung.name).items():
+        rows = [row for cell in cells for row in cell.rows]
+        level = strongest_level(worst_status_by_level(rows)).partition(", ")[0]
+        losing = sum(cell.loses for cell in cells)
+        lines.append([name, level, f"{losing} of {format_count(len(rows), 'trial')}"])
+    return lines
 
 
 def _list_in_bold(names: Sequence[str]) -> str:
@@ -390,18 +409,21 @@ def _describe_losses(table: Sequence[LadderCell]) -> str:
         f"{_list_in_bold(names)} lost acknowledged writes under {html.escape(cause)}."
         for cause, names in names_by_cause.items()
     ]
-    return " ".join(sentences) or "No configuration lost an acknowledged write."
+    return " ".join(sentences) or "No trial lost an acknowledged write."
 
 
 def promises_kept(table: Sequence[LadderCell]) -> str:
     """Return sentences that count the guarantees that held, were violated or are undecided."""
+    table = [cell for cell in table if cell.has_guarantee]
+    if not table:
+        return "The documentation guarantees nothing under these faults."
     sharp = sum(cell.within is True and cell.sharp for cell in table)
     weaker = sum(cell.claim.level != "linearizable" for cell in table)
     return (
         f"<b>{sum(cell.within is True for cell in table)} of {len(table)} documented "
         "guarantees</b> held in every trial, "
-        f"{sum(cell.within is False for cell in table)} were violated, and "
-        f"{sum(cell.within is None for cell in table)} are undecided. In {sharp} of the "
+        f"with {sum(cell.within is False for cell in table)} violated and "
+        f"{sum(cell.within is None for cell in table)} undecided. In {sharp} of the "
         f"{weaker} cells with a guarantee weaker than linearizability, a trial violated a "
         "stronger level."
     )
@@ -551,9 +573,19 @@ STUDY = Study(
     question=QUESTION,
     sweep=sweep_of,
     options=options,
+    fixed={
+        "durations": "each fault has its own schedule, which --fault selects",
+        "nodes": "the faults and the documented guarantees are written for five nodes",
+    },
     row_of=row_of,
     answers=lambda sweep, rows: [cell.answer() for cell in build_ladder_cells(rows)],
     page=page,
     seeds={"ci": 2, "default": 6, "full": 40},
     on_actors="sample",
 )
+
+
+if __name__ == "__main__":
+    from capray import run_sweep_script
+
+    run_sweep_script(STUDY, __doc__)

@@ -26,7 +26,7 @@ from capray.measures.measure import measure
 from capray.plain_data import Row
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
-from capray.studies.framework.measured_vs_published import Answer, group_by
+from capray.studies.framework.measured_vs_published import PUBLICATION, Answer, group_by
 from capray.studies.ladder.configurations import RUNGS
 from capray.studies.ladder.faults_and_explanations import FAULTS
 from capray.sweep.stats import mean_of, round_significant, wilson_interval
@@ -39,6 +39,7 @@ KEPT = (  # The standard metrics that a ladder row keeps.
     *("fault_touched_nothing", "linearizable"),
 )
 NONE = "none"
+UNDECIDED = "a checker exhausted its budget or too few final reads succeeded"
 
 
 def row_of(scenario: Scenario, record: Record) -> Row:
@@ -182,6 +183,11 @@ class LadderCell(NamedTuple):
     within: bool | None
 
     @property
+    def has_guarantee(self) -> bool:
+        """Whether the documentation promises anything that a trial could violate."""
+        return self.claim.level != NONE or bool(self.claim.beside) or not self.claim.loses
+
+    @property
     def sharp(self) -> bool:
         """Whether some trial violated a level that is stronger than the guarantee."""
         above = CHAIN[:1] if self.claim.level == NONE else ABOVE.get(self.claim.level, CHAIN)
@@ -192,9 +198,7 @@ class LadderCell(NamedTuple):
         """A phrase that compares the cell's result with the documented guarantee."""
         level, beside = self.claim.level, self.claim.beside or NONE
         if self.within is None:
-            phrase = (
-                "undecided, because a checker exhausted its budget or too few final reads succeeded"
-            )
+            phrase = f"undecided, because {UNDECIDED}"
         elif not self.within:
             broken = "invalid" in (self.held.get(level), self.held.get(beside))
             phrase = "VIOLATED" if broken else "acknowledged writes LOST"
@@ -265,6 +269,8 @@ class LadderCell(NamedTuple):
             low=by_rank[-1]["level"],
             high=by_rank[0]["level"],
             within=self.within,
+            expected_from=PUBLICATION,
+            undecided_because=UNDECIDED if self.within is None else "",
             place=f"{self.rung.name}, {self.fault.name}",
             about={
                 "label": self.rung.name,

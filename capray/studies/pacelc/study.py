@@ -13,8 +13,8 @@ together take at least d (Lipton and Sandberg 1988).
 the availability and the fraction of stale reads during a network partition of 20 s. The partition
 puts the leader (or node 0) and one other node in the minority (Abadi 2012).
 
-In the JSON output, `published` is the slope that the protocol implies, or Abadi's PACELC class.
-`within` allows a slope to differ by 0.1 d.
+In the JSON output, `published` is the slope that the protocol implies, or Abadi's PACELC class, and
+`expected_from` tells them apart. `within` allows a slope to differ by 0.1 d.
 
     python experiments/pacelc.py --scale ci --engine local
     python experiments/pacelc.py --policy etcd "etcd lease reads" --delay 1ms 10ms 50ms --json
@@ -26,6 +26,7 @@ import html
 from argparse import ArgumentParser, Namespace
 from collections.abc import Sequence
 from itertools import product
+from textwrap import wrap
 from typing import Any
 
 import plotly.graph_objects as go
@@ -41,9 +42,15 @@ from capray.report.figures.interactive.style import (
     hollow_marker,
 )
 from capray.studies.framework.drawing import make_panels, make_scatter
-from capray.studies.framework.measured_vs_published import Answer, group_by, render_html_table
+from capray.studies.framework.measured_vs_published import (
+    Answer,
+    describe_agreement,
+    group_by,
+    render_html_table,
+)
 from capray.studies.framework.page import Page, Part
-from capray.studies.framework.study import Study, select_names
+from capray.studies.framework.study import Study
+from capray.studies.framework.table_rows import select_table_rows
 from capray.studies.pacelc.trials import (
     AT_US,
     CUT,
@@ -55,6 +62,7 @@ from capray.studies.pacelc.trials import (
     MEASURED,
     NODES,
     PATTERNS,
+    PLACES,
     ROLES,
     TOLERANCE,
     WORST_AVAILABLE,
@@ -68,7 +76,7 @@ from capray.studies.pacelc.trials import (
 )
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.stats import Summary, summarize
-from capray.theme import LINES, join_names, spell_out_policy
+from capray.theme import LINES, format_count, join_names, spell_out_policy
 
 DELAYS = {
     "ci": ("2ms", "10ms", "40ms"),
@@ -93,10 +101,7 @@ LONGEST_US = 50_000
 
 
 def options(parser: ArgumentParser) -> None:
-    """Add the options that select the configurations and the delays."""
-    names = "; ".join(pattern.name for pattern in PATTERNS)
-    help_text = f"Run only these configurations. The default is all of them: {names}."
-    parser.add_argument("--policy", nargs="+", metavar="NAME", help=help_text)
+    """Add the option that selects the delays."""
     help_text = (
         "Two or more one-way delays with units, for example 1ms 10ms. The default depends on "
         "--scale."
@@ -104,19 +109,18 @@ def options(parser: ArgumentParser) -> None:
     parser.add_argument("--delay", nargs="+", help=help_text)
 
 
-def sweep_of(given: Namespace) -> Sweep:
+def sweep_of(given: Namespace, *, policy: Sequence[str] = ()) -> Sweep:
     """Build the sweep of the PACELC study for the selected configurations.
 
     Each configuration runs without a partition at every constant delay. It also runs on links of
     about 10 ms, both with and without a network partition. Raise InputError for an unknown
     configuration or an invalid delay.
     """
-    names = select_names("policy", given.policy, [pattern.name for pattern in PATTERNS])
     delays = list(dict.fromkeys(given.delay or DELAYS[given.scale]))
     for delay in delays:
         if not 0 < duration_us(delay, "delay") <= LONGEST_US:
             raise invalid_value("delay", delay, "a duration above 0 and up to 50ms")
-    if len(delays) < 2:
+    if len(set(map(duration_us, delays))) < 2:
         raise invalid_value("delay", " ".join(delays), "at least two different delays")
     cut = {"kind": "partition", "shape": "leader-minority", "at_us": CUT_AT_US, "for_us": CUT_US}
     parts = {
@@ -137,16 +141,16 @@ def sweep_of(given: Namespace) -> Sweep:
             note=pattern.why,
         )
         for pattern in PATTERNS
-        if pattern.name in names
         for part, base in parts.items()
     ]
-    return Sweep(
+    sweep = Sweep(
         name="pacelc",
         variants=tuple(variants),
         grids=(Grid(nodes=(NODES,), durations=("0s",)),),
         at_us=AT_US,
         after_us=CUT_AT_US + CUT_US + 5_000_000 - AT_US,
     )
+    return select_table_rows(sweep, policy)
 
 
 # ---- figures -------------------------------------------------------------------------------------
@@ -176,7 +180,7 @@ def slope_figure(lines: Sequence[Slope]) -> go.Figure:
             (line, at) for line, at in zip(lines, y) if (line.kind, line.role) == (kind, role)
         ]
         marks = make_scatter(
-            f"{kind}s at {'the leader' if role == 'leader' else 'other nodes'}",
+            f"{kind}s at {PLACES[role]}",
             [line.found[:3] for line, _ in series],
             [at for _, at in series],
             look,
@@ -208,8 +212,8 @@ def delay_figure(rows: Sequence[Row], most: int = COLUMNS) -> go.Figure:
     shown = [pattern for pattern in PATTERNS if pattern_rows(rows, pattern)]
     across = min(most, max(1, len(shown)))
     down = -(-len(shown) // across) or 1
-    titles = [pattern.name.replace(", ", ",<br>") for pattern in shown]
-    room = {"horizontal_spacing": 0.1 / across, "vertical_spacing": 0.28 / (down + 1)}
+    titles = ["<br>".join(wrap(pattern.name, 16)) for pattern in shown]
+    room = {"horizontal_spacing": 0.1 / across, "vertical_spacing": 0.4 / (down + 1)}
     figure, at = make_panels(titles, across, shared_xaxes=True, shared_yaxes=True, **room)
     lines = slopes(rows)
     for line in lines:
@@ -310,16 +314,6 @@ def _seeds(lines: Sequence[Slope]) -> int:
 
 
 # ---- The report ----------------------------------------------------------------------------------
-WAITING = """
-With a one-way delay of 10 ms, waiting for other nodes adds <b>{longer} ms</b> to a write, even
-in a healthy network."""
-NOT_WAITING = (
-    "With {names}, no request waits for another node, but some trials were not linearizable. "
-)
-EXACTLY = """
-<br><span class='faint caption'>A request pays the network delay once for each consecutive
-message. {close} of {all} measured slopes are within {tolerance} delays of the slope that the
-protocol implies.</span>"""
 READING = """
 <p>In the sweep of delays, every link has the same constant one-way delay d, and disks take no
 time. A request's latency is therefore d times the number of consecutive messages that it needs.
@@ -333,7 +327,8 @@ vary. A leader lease makes reads at the leader instantaneous by relying on clock
 <b>A</b>vailability or <b>C</b>onsistency, and <b>E</b>lse it chooses <b>L</b>atency or
 <b>C</b>onsistency. This study assigns A if the least available node served at least {worst} of
 its requests during the partition. It assigns L if a trial without a partition was not
-linearizable.</p>"""
+linearizable. A measured PC only says that some node was unavailable, so check the stale reads
+and lost writes beside it.</p>"""
 
 
 BOUND = """
@@ -346,13 +341,16 @@ partition.</p>"""
 def page(sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]) -> Page:
     """Build the report of the PACELC study."""
     lines, plane = slopes(rows), build_pacelc_points(rows)
-    figures = {"slopes": slope_figure(lines), "delay": delay_figure(rows)}
-    narrow = {"delay": delay_figure(rows, 2)}
+    figures = {"slopes": slope_figure(lines), "delay": delay_figure(rows)} if lines else {}
+    narrow = {"delay": delay_figure(rows, 2)} if lines else {}
     if plane:
         figures["plane"] = plane_figure(plane)
         narrow["plane"] = plane_figure(plane, 1).update_layout(height=960, margin_b=60)
+    agreement = f"<span class='faint caption'>{describe_agreement(answers)}</span>"
     return Page(
-        answer=summarize_pacelc(lines, plane),
+        answer=f"{summarize_pacelc(lines, plane)}<br>{agreement}",
+        table=tabulate_latencies(plane, rows),
+        main_figure="delay" if lines else "",
         figures=figures,
         narrow=narrow,
         parts=[
@@ -364,22 +362,44 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]) -> Page:
 
 
 def summarize_pacelc(lines: Sequence[Slope], plane: Sequence[PacelcPoint]) -> str:
-    """Return the main finding: the latency that waiting adds, and the configurations that never
-    wait.
-    """
-    writes = [line.found.mean or 0 for line in lines if line.kind == "write"]
-    longer = sorted({round(10 * delays) for delays in writes if delays >= 1})
-    early = [spell_out_policy(it.pattern.name) for it in plane if it.below_bound and it.broken]
-    close = sum(line.within is True for line in lines)
-    finding = EXACTLY.format(close=close, all=len(lines), tolerance=TOLERANCE)
-    if early:
+    """Return the main finding: the latency that the network adds, and who avoids it at what cost."""
+    if not lines:
+        return "The trials cannot show how latency grows, because that needs two delays."
+    added = []
+    for kind, own in group_by(lines, lambda line: line.kind).items():
+        ms = [10 * (line.found.mean or 0) for line in own]
+        added.append(f"{_format_range_ms(ms)} to the median {kind}")
+    finding = f"Every 10 ms of one-way delay added {join_names(added)}."
+    if writes := [it.write_us.mean / 1000 for it in plane if not it.broken and it.write_us.mean]:
         finding = (
-            NOT_WAITING.format(names=join_names([f"<b>{name}</b>" for name in early])) + finding
+            f"On healthy links of about 11 ms, the median write took {_format_range_ms(writes)} in "
+            f"the {format_count(len(writes), 'configuration')} that showed no violation of "
+            f"linearizability. {finding}"
         )
-    if longer:
-        ends = dict.fromkeys((longer[0], longer[-1]))
-        finding = WAITING.format(longer=" to ".join(map(str, ends))) + " " + finding
+    if local := [it.pattern.name for it in plane if it.below_bound and it.broken]:
+        names = join_names([f"<b>{spell_out_policy(name)}</b>" for name in local])
+        finding += (
+            f" With {names}, the median read and write wait for no other node, but linearizability "
+            "was violated even without a partition."
+        )
     return finding
+
+
+def _format_range_ms(values_ms: Sequence[float]) -> str:
+    ends = dict.fromkeys((round(min(values_ms)), round(max(values_ms))))
+    return f"<b>{' to '.join(map(str, ends))} ms</b>"
+
+
+def tabulate_latencies(plane: Sequence[PacelcPoint], rows: Sequence[Row]) -> list[list[str]]:
+    """Tabulate each configuration's median latencies and violations in the healthy cluster."""
+    heads = ["medians on links of about 11 ms", "read (ms)", "write (ms)", "not linearizable in"]
+    lines = []
+    for place in plane:
+        medians = (place.read_us.mean, place.write_us.mean)
+        cells = ["n/a" if us is None else f"{us / 1000:.1f}" for us in medians]
+        trials = format_count(len(pattern_rows(rows, place.pattern, HEALTHY)), "trial")
+        lines.append([place.pattern.name, *cells, f"{place.broken} of {trials}"])
+    return [heads, *lines] if lines else []
 
 
 def slope_table(lines: Sequence[Slope]) -> str:
@@ -440,8 +460,18 @@ STUDY = Study(
     question=QUESTION,
     sweep=sweep_of,
     options=options,
+    fixed={
+        "durations": "the question is about a healthy network, whose latency --delay varies",
+        "nodes": "the expected numbers of messages are counted for five replicas",
+    },
     row_of=row_of,
     answers=lambda sweep, rows: answers(rows),
     page=page,
     seeds={"ci": 3, "default": 8, "full": 30},
 )
+
+
+if __name__ == "__main__":
+    from capray import run_sweep_script
+
+    run_sweep_script(STUDY, __doc__)

@@ -33,6 +33,8 @@ from capray.record.record import Operation, Record
 from capray.replica import SECOND
 from capray.scenario.scenario import Scenario
 from capray.studies.framework.measured_vs_published import (
+    FORMULA,
+    PUBLICATION,
     Answer,
     answer_from_summary,
     clamp_summary_interval,
@@ -47,6 +49,7 @@ CUT_AT_US = 8 * SECOND
 # A pause of 1 us, whose only purpose is to record which node is the leader.
 MARK = {"kind": "pause", "nodes": [], "at_us": AT_US, "for_us": 1}
 KINDS, ROLES = ("read", "write"), ("leader", "other")
+PLACES = {"leader": "the leader", "other": "other nodes"}
 # A configuration is PA if its least available node has this availability during the partition.
 WORST_AVAILABLE = 0.9
 TOLERANCE = 0.1  # The tolerance of a slope, in units of d.
@@ -389,7 +392,7 @@ def answers(rows: Sequence[Row]) -> list[Answer]:
     """Return how steeply each configuration's request latency grows with the network delay,
     together with its PACELC class and metrics.
 
-    The published values are the slopes that the protocols imply, and Abadi's classes.
+    The expected values are the slopes that the protocols imply, and Abadi's classes.
     """
     answers = [
         answer_from_summary(
@@ -398,6 +401,8 @@ def answers(rows: Sequence[Row]) -> list[Answer]:
             line.pattern.name,
             line.expected,
             line.within,
+            expected_from=FORMULA,
+            metric_title=f"delays per {line.kind} at {PLACES[line.role]}",
             label=line.pattern.name,
             trials=line.found.trials,
             base_us=line.base_us,
@@ -409,6 +414,10 @@ def answers(rows: Sequence[Row]) -> list[Answer]:
         name, trials = place.pattern.name, place.worst.trials
         about: dict[str, Any] = {"place": name, "about": {"label": name, "trials": trials}}
         comparison: dict[str, Any] = {"published": place.pattern.published, "within": place.within}
+        if place.pattern.published:
+            comparison["expected_from"] = PUBLICATION
+            if place.within is None:
+                comparison["undecided_because"] = "the trials showed no anomaly without a partition"
         answers += [
             Answer(measure="class", simulated=place.measured, **comparison, **about),
             Answer(measure="read_and_write", simulated=place.together, **about),

@@ -11,6 +11,7 @@ import html
 import math
 from collections.abc import Sequence
 from itertools import product
+from operator import itemgetter
 from pathlib import Path
 from typing import Any
 
@@ -30,11 +31,17 @@ from capray.report.figures.interactive.style import (
 )
 from capray.report.plot_series import SymlogScale
 from capray.studies.framework.drawing import make_panels, make_scatter
-from capray.studies.framework.measured_vs_published import Answer, describe_agreement
+from capray.studies.framework.measured_vs_published import (
+    PUBLICATION,
+    Answer,
+    describe_agreement,
+    group_by,
+)
 from capray.studies.framework.page import Page, write_study
 from capray.studies.framework.study import all_answers_section
 from capray.studies.pbs.cluster_setup import VERSIONS, miss_probability
 from capray.studies.pbs.study import (
+    LEAST_SAMPLES,
     PooledBatches,
     PublishedValue,
     SampledEstimate,
@@ -43,7 +50,6 @@ from capray.studies.pbs.study import (
     pool_batches,
 )
 from capray.sweep.results import Results
-from capray.theme import join_names
 
 QUESTION = "How soon after a write does a read with partial quorums return it?"
 READING = """
@@ -94,18 +100,20 @@ def plot_freshness_curves(
             named.add(pool.quorums)
         labels = {pool.label for pool in fit_pools}
         points = [
-            anchor for anchor in anchors if anchor.label in labels and "fresh" in anchor.measure
+            anchor
+            for anchor in anchors
+            if anchor.label in labels and "fresh" in anchor.measure and anchor.origin == PUBLICATION
         ]
         figure.add_trace(_published(points, scale, fit == fits[0]), **at)
         figure.update_xaxes(**_times(scale, fit_pools), **at)
-    figure.update_xaxes(title_text="time since the commit (roughly logarithmic)", title_standoff=6)
+    figure.update_xaxes(title_text="time since the commit (ms)", title_standoff=6)
     total = sum(pool.samples for pool in drawn)
     apply_common_layout(
         figure,
         "Probability of a fresh read against the time since the write committed",
         f"{total:,} keys were sampled. Bars are 95% confidence intervals, and open "
         "diamonds are published values.<br>An open triangle is the lower bound at a time "
-        "when no read was stale.",
+        "when no read was stale. The time axes are roughly logarithmic.",
         180 + 330 * lines,
     )
     figure.update_layout(margin_b=66 + legend_room([*look, "published"]))
@@ -184,7 +192,7 @@ def _times(scale: SymlogScale, pools: list[PooledBatches]) -> dict[str, Any]:
     last = max(t for pool in pools for t in pool.fresh)
     units = (unit * 10.0**power for power in range(8) for unit in (1, 3))
     ticks = [0.0, *(t for t in units if scale.unit <= t <= 1.2 * last)]
-    texts = [f"{t / 1000:g} ms" if t else "0" for t in ticks]
+    texts = [f"{t / 1000:g}" for t in ticks]
     reach = [-0.3, scale(last) + 0.3]
     return {"tickvals": [scale(t) for t in ticks], "ticktext": texts, "range": reach}
 
@@ -332,47 +340,89 @@ def _describe_fit(fit: str) -> str:
     return measured.get(fit, f"the latencies of {html.escape(fit)}")
 
 
+def _first_and_later_reads(answers: Sequence[Answer]) -> list[tuple[Answer, Answer]]:
+    """Return each setup's probability of a fresh read at the commit and at one later time.
+
+    That time is the last requested or published one, or else the last that was sampled.
+    """
+    fresh = (answer for answer in answers if answer.measure.startswith("p_fresh"))
+    return [
+        (own[0], max(own, key=lambda answer: (answer.measure == "p_fresh_t", answer["t_ms"])))
+        for own in group_by(fresh, itemgetter("fit", "n", "r", "w")).values()
+    ]
+
+
+def _format_share(answer: Answer) -> str:
+    """Format the fraction of fresh reads, as a count if none was stale or the reads are few."""
+    reads = answer["samples"]
+    if answer.simulated == 1 or reads < LEAST_SAMPLES:
+        return f"{round(answer.simulated * reads):,} of {reads:,}"
+    return ">99.9%" if answer.simulated >= 0.9995 else f"{answer.simulated:.1%}"
+
+
 def describe_immediate_reads(answers: Sequence[Answer]) -> str:
-    """Return a sentence on how often an immediate read is fresh with N=3 and R=W=1.
+    """Return sentences on how soon reads were fresh, for the quorums of the first setup.
 
-    Return "" if the answers include no such setup.
+    They describe the latency distributions with the most and the fewest fresh reads at the commit.
     """
-    fresh = {
-        answer["fit"]: answer.simulated
-        for answer in answers
-        if answer.measure == "p_fresh_0" and (answer["n"], answer["r"], answer["w"]) == (3, 1, 1)
-    }
-    shares = [f"<b>{share:.0%}</b> with {_describe_fit(fit)}" for fit, share in fresh.items()]
-    opening = "If requests wait for only one of three replicas, a read right after a write is fresh"
-    if len(shares) < 2:
-        return f"{opening} with a probability of {shares[0]}. " if shares else ""
-    least, most = min(fresh.values()), max(fresh.values())
-    return (
-        f"{opening} {least:.0%} to {most:.0%} of the time, depending on the latencies. "
-        f"Using the latency distributions of Bailis et al., the probability is {join_names(shares)}. "
-    )
+    pairs = _first_and_later_reads(answers)
+    if not pairs:
+        return ""
+    quorums = itemgetter("n", "r", "w")
+    alike = [pair for pair in pairs if quorums(pair[0]) == quorums(pairs[0][0])]
+    alike.sort(key=lambda pair: -pair[0].simulated)
+    text = ""
+    opening = "With N={}, R={}, W={} and".format(*quorums(pairs[0][0]))
+    for first, later in alike[:1] + alike[1:][-1:]:
+        then = f", and {_format_share(later)} after {later['t_ms']:g} ms" if later["t_ms"] else ""
+        share = _format_share(first)
+        reads = "of the reads" if share.endswith("%") else "reads"
+        text += (
+            f"{opening} {_describe_fit(first['fit'])}, <b>{share}</b> {reads} were fresh right "
+            f"after the write{then}. "
+        )
+        opening = "With"
+    return text
 
 
-def draw(directory: Path) -> Path:
-    """Write report.html into a PBS results directory and return its path.
+def tabulate_fresh_reads(answers: Sequence[Answer]) -> list[list[str]]:
+    """Tabulate the fresh reads of the setups that also read at a later time."""
+    heads = ["latencies and quorums", "fresh at once", "later read (ms)", "fresh by then"]
+    lines = [
+        [
+            "{fit} N={n} R={r} W={w}".format_map(first.about),
+            _format_share(first),
+            f"{later['t_ms']:g}",
+            _format_share(later),
+        ]
+        for first, later in _first_and_later_reads(answers)
+        if later["t_ms"]
+    ]
+    return [heads, *lines] if lines else []
 
-    Raise InputError if the directory has no finished batch.
-    """
-    results = Results(directory)
-    path = clear_links(results.path, "report.html")
+
+def build_page(results: Results) -> Page:
+    """Build the report of a PBS results directory. Raise InputError if no batch has finished."""
     pooled, anchors = load_pools_and_published(results)
-    answers, rows = (
-        [row_answer for pool in pooled for row_answer in answers_of(pool, anchors)],
-        results.rows(),
-    )
-    page = Page(
-        answer=describe_immediate_reads(answers)
-        + describe_agreement(answer.within for answer in answers),
+    answers = [answer for pool in pooled for answer in answers_of(pool, anchors)]
+    rows = results.rows()
+    return Page(
+        answer=describe_immediate_reads(answers) + describe_agreement(answers),
+        table=tabulate_fresh_reads(answers),
         figures=_figures(pooled, anchors),
         narrow={"curves": plot_freshness_curves(pooled, anchors, 1)},
         parts=[all_answers_section(answers)],
         reading=READING.format(batches=len(rows), messages=sum(row["messages"] for row in rows)),
         trials=False,
     )
-    write_study(path, results.manifest(), rows, QUESTION, page)
+
+
+def draw(directory: Path, page: Page | None = None) -> Path:
+    """Write report.html into a PBS results directory and return its path.
+
+    `page` is the report if it was already built. Raise InputError if the directory has no finished batch.
+    """
+    results = Results(directory)
+    path = clear_links(results.path, "report.html")
+    write_study(path, results.manifest(), results.rows(), QUESTION, page or build_page(results))
     return path

@@ -10,6 +10,8 @@ them with the published values.
 - `within` is true if the 99.9% confidence interval overlaps the accepted range. With few samples,
   only a significant difference counts as a disagreement, and with 2 million samples the interval
   adds almost nothing. The level is 99.9% because the study makes about 150 comparisons.
+- An overlap is undecided if the interval has no upper bound or rests on fewer than 100 samples,
+  because almost any value would then agree.
 """
 
 from __future__ import annotations
@@ -30,7 +32,13 @@ from msgspec.structs import replace
 from capray.engines.engine import ENGINES
 from capray.errors import duration_us, invalid_value, warn_input
 from capray.plain_data import Row
-from capray.studies.framework.measured_vs_published import Answer, group_by, intervals_overlap
+from capray.studies.framework.measured_vs_published import (
+    FORMULA,
+    PUBLICATION,
+    Answer,
+    group_by,
+    intervals_overlap,
+)
 from capray.studies.pbs.batch import batch_row
 from capray.studies.pbs.cluster_setup import (
     MOST_COORDINATORS,
@@ -49,6 +57,7 @@ KIND = "pbs"
 REPORTED = (("p50", 0.5), ("p99", 0.99), ("p999", 0.999))
 VERSIONS_BACK = (1, 2, 3, 5, 10)
 SURE_Z = 3.290526731491926  # The 99.95th percentile of the standard normal distribution.
+LEAST_SAMPLES = 100
 SURE_TAIL = 0.0005
 CLOSED_FORM = "closed form, Bailis et al., VLDB 2012, equation 2"
 
@@ -118,6 +127,13 @@ class PublishedValue(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw
     high: float
     source: str
     at: int | None = None
+
+    @property
+    def origin(self) -> str:
+        """Whether the paper prints this value, or the value was computed from the paper's model."""
+        return (
+            FORMULA if self.source == CLOSED_FORM or "Monte Carlo" in self.source else PUBLICATION
+        )
 
 
 # ---- Running -------------------------------------------------------------------------------------
@@ -336,15 +352,19 @@ def _answer(
     anchor: PublishedValue | None,
     **at: float,
 ) -> Answer:
+    within = None
+    if anchor is not None:
+        within = intervals_overlap(estimate.least, estimate.most, anchor.low, anchor.high)
+    is_undecided = within and (estimate.most == math.inf or estimate.samples < LEAST_SAMPLES)
     return Answer(
         measure=measure,
         published=anchor and anchor.value,
         simulated=estimate.value,
         low=estimate.low,
         high=estimate.high,
-        within=None
-        if anchor is None
-        else intervals_overlap(estimate.least, estimate.most, anchor.low, anchor.high),
+        within=None if is_undecided else within,
+        expected_from=anchor.origin if anchor else "",
+        undecided_because="there are too few samples" if is_undecided else "",
         place=pool.label + "".join(f", {name} {value:g}" for name, value in at.items()),
         about={
             "fit": pool.fit,
@@ -510,6 +530,7 @@ def options(parser: ArgumentParser) -> None:
     add("--fit", default=None, help=help_text)
     add(
         "--n",
+        "--nodes",
         type=int,
         default=None,
         help="The number of replicas. It requires --fit, and the default is 3.",
@@ -553,7 +574,9 @@ def study_of(given: Namespace, anchors: list[PublishedValue]) -> tuple[Study, bo
         scenario_of(alone)  # This raises InputError for an invalid setup.
     elif quorums:
         raise invalid_value(
-            "fit", given.fit, "the name of a latency fit, because --n, --r and --w require one"
+            "fit",
+            given.fit,
+            "the name of a latency fit, because --nodes (--n), --r and --w require one",
         )
     times = [text if not text.replace(".", "", 1).isdigit() else f"{text}ms" for text in given.t]
     read_times_us = [us for text in times if (us := duration_us(text, "t"))]

@@ -1,0 +1,27 @@
+"""The answer of the study with production latencies follows its trials."""
+
+import pytest
+
+from capray import Results, run_sweep
+from capray.commands.experiment import parse_request
+from capray.studies.production_latency import answer
+
+pytestmark = pytest.mark.extended
+
+
+def answer_for(directory, durations):
+    words = ["--links", "ymmr", "--policy", "rdbms", "--seeds", "1", "--durations", durations]
+    run_sweep(parse_request("production_latency", words)[1], directory, "local")
+    return answer(Results(directory))
+
+
+def test_the_answer_gives_the_latency_and_the_availability_of_each_side(tmp_path):
+    text = answer_for(tmp_path, "0s,43s")
+    assert text.startswith("Without a partition, the median write latency was")
+    assert "The majority's availability was 0%." in text
+
+
+def test_the_answer_gives_no_availability_for_a_handful_of_requests(tmp_path):
+    text = answer_for(tmp_path, "1s")
+    assert "too few requests" in text
+    assert "%" not in text
