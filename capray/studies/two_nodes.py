@@ -23,6 +23,7 @@ CHOICES: tuple[tuple[str, str, str, dict[str, Any]], ...] = _script.CHOICES
 NAMES_OF: dict[str, str] = _script.NAMES_OF
 CHOSEN = {"C": "consistency", "A": "availability"}
 
+answer = _script.answer
 values_held = _script.values_held
 
 
