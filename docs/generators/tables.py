@@ -81,7 +81,7 @@ def tabulate_replacement_orders() -> str:
     found = []
     for label, group in group_by(of_three, lambda one: one["store"]).items():
         by_order = {one["order"]: one for one in group}
-        if label.startswith(("etcd", "ZooKeeper")):
+        if label.startswith(("etcd", "ZooKeeper", "Cassandra")):
             added, removed = by_order[replace_member.ADD], by_order[replace_member.REMOVE]
             found.append(
                 (
