@@ -215,11 +215,13 @@ def describe_overlaps(overlaps: Sequence[Answer], lasts_s: float) -> str:
     if not broken:
         return f"In these trials of {locks}, two clients did not hold a lock at once. {watched}"
     faults = [
-        f"with {format_count(len(group), 'lock')} when {_PANEL_TITLES[event].replace(' is ', ' was ')}"
+        f"with {format_count(len(group), 'lock')} when "
+        + _PANEL_TITLES[event].replace(" is ", " was ")
         for event, group in group_by(broken, lambda answer: answer["event"]).items()
     ]
     return (
-        f"With <b>{len({answer['store'] for answer in broken})} of {locks}</b>, two clients held the lock at once, "
+        f"With <b>{len({answer['store'] for answer in broken})} of {locks}</b>, "
+        "two clients held the lock at once, "
         f"for up to <b>{format_rounded(max(answer['most'] for answer in broken))} s</b>. "
         f"That happened {join_names(faults)}. {watched}"
     )
@@ -253,18 +255,19 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
 
 
 def timelines(sweep: Sweep, rows: Sequence[Row], narrow: bool = False) -> go.Figure:
-    """Draw the lock holders over time for the first trial of each lock and fault."""
+    """Draw the lock holders over time, in each lock's and fault's trial with the most overlap."""
     names = list(dict.fromkeys(variant.about["store"] for variant in sweep.variants))
     titles = list(dict.fromkeys(variant.about["event"] for variant in sweep.variants))
     across = 1 if narrow else len(titles)
     figure, places = make_panels(
         [_PANEL_TITLES[event] for event in titles], across, shared_yaxes=True, vertical_spacing=0.08
     )
-    first = {row["label"]: row for row in reversed(rows)}
+    by_overlap = sorted(rows, key=lambda row: row["lock_two_holders_us"] or 0)
+    worst = {row["label"]: row for row in by_overlap}
     shown = {
-        (variant.about["store"], variant.about["event"]): first[variant.label]
+        (variant.about["store"], variant.about["event"]): worst[variant.label]
         for variant in sweep.variants
-        if variant.label in first
+        if variant.label in worst
     }
     for event, place in zip(titles, places):
         for store in names:
@@ -298,7 +301,7 @@ def timelines(sweep: Sweep, rows: Sequence[Row], narrow: bool = False) -> go.Fig
     apply_common_layout(
         figure,
         "When each client believes that it holds the lock",
-        "The figure shows the first trial of each lock and fault. The shaded period is the fault.",
+        "Each bar is the trial with the longest overlap. The shaded period is the fault.",
         1150 if narrow else 520,
     )
     return figure.update_yaxes(tickfont_size=10 if narrow else 12)

@@ -608,8 +608,10 @@ def describe_comparison(answers: Sequence[Answer]) -> str:
     if compared := [answer for answer in outages if answer.published is not None]:
         worst = max(compared, key=lambda answer: abs(answer.simulated - answer.published))
         sentences.append(
-            f'The median write outage on the majority side was furthest off for "{name_of(worst, False)}", with '
-            f"{format_rounded(worst.simulated)} s in the simulation and {format_rounded(worst.published)} s on real servers."
+            "The median write outage on the majority side was furthest "
+            f'off for "{name_of(worst, False)}", with '
+            f"{format_rounded(worst.simulated)} s in the simulation and "
+            f"{format_rounded(worst.published)} s on real servers."
         )
     elif outages:
         worst = max(outages, key=lambda answer: answer["most"])

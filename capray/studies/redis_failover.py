@@ -26,7 +26,7 @@ requests as a Poisson process, whereas the simulation spaces its writes evenly, 
 does not depend on random arrivals. A real loss can therefore differ by chance. To model Redis 2.6,
 which Jepsen tested, pass --failover-delay 5s --failover-jitter 10s.
 
-    python experiments/redis_failover.py --durations 30s --client-placement beside outside --min-replicas 0 2 --json
+    python experiments/redis_failover.py --durations 30s --client-placement beside --min-replicas 0 2 --json
 """
 
 from __future__ import annotations
@@ -391,7 +391,8 @@ def describe_losses(answers: Sequence[Answer]) -> str:
 def _describe_conditions(sweep: Sweep) -> str:
     split = build_split_brain_model(sweep, sweep.variants[0])
     return (
-        f"The primary's side had {split.minority} of {split.nodes} nodes, and each node's client sent "
+        f"The primary's side had {split.minority} of {split.nodes} nodes, "
+        "and each node's client sent "
         f"{split.rate:g} writes per second until {sweep.after_us / SECOND:g} s after the heal."
     )
 
@@ -404,7 +405,7 @@ def _format_expected_loss(answer: Answer) -> str:
 
 
 def tabulate_losses(losses: Sequence[Answer]) -> TextTable:
-    """Build the table of the simulated, predicted and real losses, from the longest partition down."""
+    """Tabulate the simulated, predicted and real losses, beginning with the longest partition."""
     headings = ("partition", "clients", "min replicas", "lost writes", "formula", "real Redis")
     places = {"beside": "beside their nodes", "outside": "reach every node"}
     rows = [
@@ -431,12 +432,19 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
     real_losses = [
         _as_real_comparison(answer) for answer in losses if answer["measured"] is not None
     ]
-    compared = [*answers, *real_losses]
+    details = [_describe_conditions(sweep), describe_trials(answers), describe_agreement(answers)]
+    if real_losses:
+        verdicts = [answer.within for answer in real_losses]
+        details.append(
+            "Of the real losses in the table, the simulation matches "
+            f"{verdicts.count(True)} and differs from "
+            f"{verdicts.count(False)}, with {verdicts.count(None)} undecided."
+        )
     return Page(
-        answer=f"{describe_losses(answers)}<br>{_describe_conditions(sweep)} {describe_trials(answers)} {describe_agreement(compared)}",
+        answer=f"{describe_losses(answers)}<br>{' '.join(details)}",
         table=tabulate_losses(losses),
         figures={"redis_failover": figure(by_line)},
-        parts=[all_answers_section(compared)],
+        parts=[all_answers_section([*answers, *real_losses])],
         reading=READING,
     )
 

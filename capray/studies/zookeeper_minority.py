@@ -328,14 +328,16 @@ def describe_detection(answers: Sequence[Answer], nodes: int) -> str:
     )
     found = group_by(by_point[point], lambda answer: answer.measure)
     times = [
-        f"<b>{format_range(answer, 's')}</b> with the leader in the {LEADER_SIDES[answer['variant']]}"
+        f"<b>{format_range(answer, 's')}</b> with the leader "
+        f"in the {LEADER_SIDES[answer['variant']]}"
         for answer in found["serves"]
         if answer["trials"]
     ]
     sentences = []
     if max(answer["most"] or 0 for answer in found["serves"]) > point.cut_s - SILENCE_S:
         sentences.append(
-            f"A partition of {point.cut_s:g} s is too short to tell how long ZooKeeper takes to detect it."
+            f"A partition of {point.cut_s:g} s is too short to "
+            "tell how long ZooKeeper takes to detect it."
         )
     served = f"kept serving reads for {', and for '.join(times)}" if times else "served no read"
     sentences.append(f"ZooKeeper's minority side {served}.")
@@ -346,11 +348,13 @@ def describe_detection(answers: Sequence[Answer], nodes: int) -> str:
         else "No read was stale."
     )
     sentences += [
-        f"With the leader in the minority, the time until the majority's first write was <b>{format_range(answer, 's')}</b>."
+        "With the leader in the minority, the time until the majority's "
+        f"first write was <b>{format_range(answer, 's')}</b>."
         for answer in found.get("leaderless", ())
     ]
     sentences.append(
-        f"These trials had {nodes} nodes, tickTime {point.tick_time}, syncLimit {point.sync_limit} and a partition of {point.cut_s:g} s."
+        f"These trials had {nodes} nodes, tickTime {point.tick_time}, "
+        f"syncLimit {point.sync_limit} and a partition of {point.cut_s:g} s."
     )
     return " ".join(sentences)
 

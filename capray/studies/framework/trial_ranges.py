@@ -89,7 +89,8 @@ class RangePlot(NamedTuple):
         """Draw the panels side by side, or below each other for a `narrow` window."""
         shown = [answer for answer in self.answers if answer.measure in self.headings]
         places = list(dict.fromkeys(answer.place for answer in shown))
-        names = [wrap(place, 22 if narrow else 42, break_long_words=narrow) for place in places]
+        letters = 24 if narrow or len(self.headings) > 3 else 40
+        names = [wrap(place, letters, break_long_words=narrow) for place in places]
         across = 1 if narrow else len(self.headings)
         panel_px = len(places) * (20 + 16 * max(map(len, names))) + 90
         height = 110 + panel_px * len(self.headings) // across
@@ -109,8 +110,8 @@ class RangePlot(NamedTuple):
                 trace.update(legendgroup=trace.name, showlegend=trace.name not in in_legend)
                 in_legend.add(trace.name)
                 figure.add_trace(trace, **panel)
-            title = {"text": "<br>".join(wrap(heading, 20)), "font": {"size": 12}}
-            figure.update_xaxes(title=title, rangemode="tozero", nticks=5, tickangle=0, **panel)
+            title = {"text": "<br>".join(wrap(heading, 17)), "font": {"size": 12}}
+            figure.update_xaxes(title=title, rangemode="tozero", nticks=4, tickangle=0, **panel)
         figure.update_yaxes(
             tickvals=list(range(len(places))),
             ticktext=list(map("<br>".join, names)),

@@ -64,6 +64,7 @@ NO_GAP_S = 0.5  # A shorter gap is no outage, because producers write only every
 PLACES = ("out", "min", "maj")
 QUICK = ("leader_10", "leader_30")
 FEATURED = "leader_30"  # The fault that the answer describes, if it was simulated.
+PLOTTED_FAULTS = 5  # With more faults, the first rows would be several screens above the axes.
 
 
 def options(parser: ArgumentParser) -> None:
@@ -281,13 +282,15 @@ def describe_outage_and_loss(marks: Sequence[Answer]) -> str:
     text = (
         f'Under the fault "{_name_fault(event)}", Kafka\'s write outage was '
         f"<b>{format_range(summarize_range('outage', ends), 's')}</b>. In the "
-        f"{EVENTS[event].run_s - AT_S} s from the start of that fault, Kafka lost {join_names(losses)}."
+        f"{EVENTS[event].run_s - AT_S} s from the start of that fault, "
+        f"Kafka lost {join_names(losses)}."
     )
     others = [mark for mark in marks if mark.measure == "lost" and mark["event"] != event]
     if losing := [mark for mark in others if mark["most"]]:
         worst = max(losing, key=lambda mark: mark["most"])
         text += (
-            f" It lost writes in {len(losing)} of {format_count(len(others), 'other scenario')}, up to "
+            f" It lost writes in {len(losing)} of "
+            f"{format_count(len(others), 'other scenario')}, up to "
             f"{format_rounded(worst['most'])} in one trial ({worst.place})."
         )
     return text
@@ -296,9 +299,17 @@ def describe_outage_and_loss(marks: Sequence[Answer]) -> str:
 def page(sweep: Sweep, rows: Sequence[Row], found: list[Answer]) -> Page:
     """Build the report, which shows the outages and losses beside those of the real cluster."""
     marks = _summarize_main_metrics(rows, found)
-    plot = RangePlot(marks, HEADINGS, "Kafka's write outage and lost writes", OUTAGE)
+    events = list(dict.fromkeys(mark["event"] for mark in marks))
+    caption = OUTAGE
+    if len(events) > PLOTTED_FAULTS:
+        caption += f" The figure shows {PLOTTED_FAULTS} of the {len(events)} faults in the report."
+    plotted = [mark for mark in marks if mark["event"] in events[:PLOTTED_FAULTS]]
+    plot = RangePlot(plotted, HEADINGS, "Kafka's write outage and lost writes", caption)
     return Page(
-        answer=f"{describe_outage_and_loss(marks)}<br>{OUTAGE} {describe_trials(marks)} {describe_real_agreement(found)}",
+        answer=(
+            f"{describe_outage_and_loss(marks)}<br>{OUTAGE} "
+            f"{describe_trials(marks)} {describe_real_agreement(found)}"
+        ),
         table=tabulate_answers(
             marks, HEADINGS, corner="fault and configuration", format_cell=format_range
         ),
@@ -330,7 +341,8 @@ STUDY = Study(
     on_actors="sample",
     fixed=dict.fromkeys(
         ("durations", "nodes"),
-        "each trial repeats a measurement of a real cluster (select faults with --only, or use `capray sweep --policy kafka`)",
+        "each trial repeats a measurement of a real cluster (select faults with --only, "
+        "or use `capray sweep --policy kafka`)",
     ),
 )
 

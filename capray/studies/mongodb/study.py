@@ -337,11 +337,15 @@ def describe_concerns(groups: Collection[Sequence[Row]]) -> str:
     verdicts = [{row["linearizable"] for row in trials} for trials in shown]
     violated = sum("invalid" in found for found in verdicts)
     finding = (
-        f"{violated} of {format_count(len(shown), 'configuration')} violated linearizability when the primary "
+        f"{violated} of {format_count(len(shown), 'configuration')} "
+        "violated linearizability when the primary "
         f"was on the minority side of {nodes} nodes for {seconds:g} s."
     )
     if seconds < SHORTEST_CONCLUSIVE_S:
-        return f"The partition is too short to tell, because it saw only a few requests. In these trials, {finding}"
+        return (
+            "The partition is too short to tell, because it saw only "
+            f"a few requests. In these trials, {finding}"
+        )
     depends = violated and {"valid"} in verdicts
     opening = (
         "<b>It depends on the write concern and the read concern:</b>"
@@ -353,8 +357,10 @@ def describe_concerns(groups: Collection[Sequence[Row]]) -> str:
         available = _format_mean_share(trials, "availability_during_minority_write")
         sentences.append(
             escape(
-                f'With "{trials[0]["label"]}", the minority side acknowledged {available} of its writes, '
-                f"{_format_losses(trials)} acknowledged writes were lost, and the history was linearizable in "
+                f'With "{trials[0]["label"]}", the minority side '
+                f"acknowledged {available} of its writes, "
+                f"{_format_losses(trials)} acknowledged writes were lost, "
+                "and the history was linearizable in "
                 f"{_count_linearizable(trials)}.",
                 quote=False,
             )
@@ -370,7 +376,8 @@ def describe_concerns(groups: Collection[Sequence[Row]]) -> str:
 def plot_concerns(groups: Mapping[str, Sequence[Row]]) -> RangePlot:
     """Return the plot of each combination's lost writes, stale reads and minority availability."""
     marks = []
-    for name, trials in groups.items():
+    for point, trials in groups.items():
+        name = f"{point} (linearizable in {_count_linearizable(trials)})"
         marks.append(summarize_range("lost_writes", [row["lost_writes"] for row in trials], name))
         for share in SHARES:
             mark = summarize_range(share, [row[share] and 100 * row[share] for row in trials], name)

@@ -86,7 +86,8 @@ NODES = 3
 PARTITION_S = 30
 WATCHED_S = 30  # Clients run at least this long after a partition begins, to see an outage end.
 CONDITIONS = (
-    "Without Group Replication, an operator promotes a replica once the primary has been unreachable "
+    "Without Group Replication, an operator promotes a "
+    "replica once the primary has been unreachable "
     "for {promote_after}. A write outage is a time in which no server acknowledged a write."
 ).format(**_FAILOVER)
 

@@ -292,14 +292,16 @@ def describe_failovers(marks: Mapping[tuple[str, str], Answer], cut: str) -> str
     """Give the write outage and the lost writes of up to three configurations."""
     systems = dict.fromkeys([*FEATURED, *(system for system, _ in marks)])
     costs = [
-        f'"{system}" had a write outage of <b>{_format_result(marks[system, "gap_majority"], "s")}</b> '
-        f"and lost <b>{format_range(marks[system, 'lost'])}</b> acknowledged writes."
+        f'"{system}" had a write outage of '
+        f"<b>{_format_result(marks[system, 'gap_majority'], 's')}</b> and lost "
+        f"<b>{format_range(marks[system, 'lost'])}</b> acknowledged writes."
         for system in systems
         if (system, "lost") in marks
     ]
     return (
         f"When the primary of {TOGETHER} hosts was partitioned for {duration_us(cut) / SECOND:g} s, "
-        f"{' '.join(costs[: len(FEATURED)])}<br>The outage is that of the majority side, and both metrics "
+        f"{' '.join(costs[: len(FEATURED)])}<br>The outage is "
+        "that of the majority side, and both metrics "
         f"count until {AFTER_S} s after the heal. {describe_trials(marks.values())}"
     )
 
@@ -380,7 +382,10 @@ STUDY = Study(
     page=page,
     spellings={"--cut": "durations"},
     fixed={
-        "nodes": "the compared configurations are defined for three hosts (use `capray sweep --policy patroni` for other sizes)"
+        "nodes": (
+            "the compared configurations are defined for three hosts (use "
+            "`capray sweep --policy patroni` for other sizes)"
+        )
     },
     seeds={"ci": 4, "default": 16, "full": 64},
     columns=(

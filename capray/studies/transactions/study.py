@@ -114,7 +114,8 @@ def describe_longest_block(answers: Sequence[Answer]) -> str:
     longest = max(waits, key=lambda answer: answer.published)
     return (
         f' In the scenario "{longest["setting"]}", the wait for an unresponsive client\'s row locks '
-        f"was {format_rounded(longest.published)} s on the real server, and {format_range(longest, 's')} in the simulation."
+        f"was {format_rounded(longest.published)} s on the real server, "
+        f"and {format_range(longest, 's')} in the simulation."
     )
 
 
