@@ -13,7 +13,9 @@ from capray.commands.experiment import parse_request
 from capray.errors import InputError
 from capray.replica import SECOND
 from capray.studies.framework.real_comparison import ENOUGH_TRIALS
+from capray.studies.mongodb.real_data import MEASURES as MONGODB_METRICS
 from capray.studies.mongodb.study import COMPARED_METRICS
+from capray.studies.mysql.real_data import METRICS as MYSQL_METRICS
 from capray.studies.mysql.study import MODE_COLUMNS
 from capray.studies.postgres_failover.real_data import MEASURES
 from capray.studies.real_server_validation import COLUMNS
@@ -60,7 +62,7 @@ def test_mysql_names_the_modes_that_lost_a_write_in_any_trial(lost, sentence):
         ("60s", "invalid", "valid", "It depends on the write concern and the read concern: 3 of 4"),
         ("60s", "valid", "valid", "In these trials, 0 of 4"),
         ("60s", "invalid", "unknown", "In these trials, 3 of 4"),
-        ("200ms", "invalid", "valid", "The partition is too short to tell"),
+        ("6s", "invalid", "valid", "The partition is too short to tell"),
     ],
 )
 def test_mongodb_depends_on_the_concerns_only_if_their_verdicts_differ(
@@ -94,6 +96,14 @@ def test_a_postgres_outage_that_outlasts_the_trial_is_a_lower_bound(outage_s, wo
     assert words in conclude("postgres_failover", ["--policy", "Patroni 3.0.2"], measure)[0]
 
 
+def test_kafka_reports_a_loss_under_a_fault_that_its_first_sentence_does_not_describe():
+    def measure(label, seed):
+        return {"gap_out": 1, "lost": 9 * seed * label.startswith("every broker alone, 60 s")}
+
+    text, _ = conclude("kafka_cuts", ["--scale", "default"], measure)
+    assert "up to 9 in one trial (every broker alone, 60 s" in text
+
+
 def test_a_real_patroni_run_does_not_judge_trials_with_another_outcome():
     words = ["--real", "alone", "--policy", "measured: primary cut off, takes the key back"]
     row = dict.fromkeys(MEASURES, 30) | {"returned": False}
@@ -108,6 +118,8 @@ def test_a_real_patroni_run_does_not_judge_trials_with_another_outcome():
     [
         ("real_servers", ["--system", "postgres"], COLUMNS.values()),
         ("transactions", [], ("others_go_on", "client_hears", "others_refused", "is_done")),
+        ("mysql", ["--only", "innodb", "replicas", "group"], MYSQL_METRICS),
+        ("mongodb", ["--only", "ours"], MONGODB_METRICS),
     ],
 )
 def test_a_wrong_model_differs_from_real_servers_once_it_has_enough_trials(

@@ -70,8 +70,8 @@ from capray.theme import format_count, percent
 AT_S, CUT_S, AFTER_S = 10, 60, 25
 NODES = 5
 QUESTION = "question"
-# A client sends 5 requests per second, so a shorter partition sees only a handful of them.
-SHORTEST_CONCLUSIVE_S = 5
+# An election begins after 10 s, so a shorter partition sees hardly any request after the failover.
+SHORTEST_CONCLUSIVE_S = 20
 
 
 class ConcernConfig(NamedTuple):
@@ -343,8 +343,8 @@ def describe_concerns(groups: Collection[Sequence[Row]]) -> str:
     )
     if seconds < SHORTEST_CONCLUSIVE_S:
         return (
-            "The partition is too short to tell, because it saw only "
-            f"a few requests. In these trials, {finding}"
+            "The partition is too short to tell, because a failover and enough requests after it "
+            f"take about {SHORTEST_CONCLUSIVE_S} s. In these trials, {finding}"
         )
     depends = violated and {"valid"} in verdicts
     opening = (
