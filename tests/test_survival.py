@@ -396,9 +396,9 @@ def test_dead_ray_head_is_reported_and_the_sweep_can_resume_locally(tmp_path: Pa
             for process in cluster.head_node.all_processes[kind]:
                 os.kill(process.process.pid, signal.SIGKILL)
         _, said = driver.communicate(timeout=300)
-    assert (
-        driver.returncode == 2 and "has died. The finished trials are kept" in said.splitlines()[-1]
-    ), said
+    assert driver.returncode == 2, said
+    stored = rows.read_bytes().count(b"\n")
+    assert f"has died. {stored} trials are stored" in said.splitlines()[-1]
     cluster.shutdown()
     done = subprocess.run(
         [*arguments, "--engine", "local", "--all"],

@@ -32,7 +32,7 @@ from capray.engines.trial_jobs import Job, Outcome
 from capray.errors import TrialFailure, TrialsFailed
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
-from capray.studies.partition_sweep import AT_ALL_SIZES, VARIANTS, build_partition_sweep
+from capray.studies.partition_sweep import GRIDS, VARIANTS, build_partition_sweep
 from capray.sweep.grid import Grid, Sweep, Variant, points
 from capray.sweep.run import Stage, build_default_row, run_sweep
 
@@ -193,7 +193,7 @@ def node_figures(nodes: tuple[int, ...] = NODES) -> Iterator[Figure]:
     trial_s, message_us = {}, {}
     for count in nodes:
         base = {"quiet_us": 2_000_000, "workload": {"rate": RATE / count, "keys": 5}}
-        grid = Grid(nodes=(count,), durations=("5s",), labels=AT_ALL_SIZES, base=base)
+        grid = Grid(nodes=(count,), durations=("5s",), labels=GRIDS["full"][-1].labels, base=base)
         variants = [replace(variant, base={}) for variant in VARIANTS]  # All get this workload.
         jobs = jobs_of(Sweep(name="nodes", variants=variants, grids=(grid,), seeds=1))
         began, messages = time.process_time(), 0

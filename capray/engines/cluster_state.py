@@ -9,16 +9,18 @@ from __future__ import annotations
 import time
 from collections.abc import Callable
 from functools import lru_cache
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar
 
 import ray
 
 from capray.engines.ray_cluster import cluster_can_grow
+from capray.engines.ray_connection import CONNECTION
 from capray.engines.ray_internals import DRAINED_WHILE_IDLE
 from capray.errors import InputError, print_note
 
 READ_EVERY_S = 1.0  # The driver asks Ray about the cluster at most this often.
 SILENT_WAIT_S = 3.0  # A shorter wait for resources is normal, and is not reported.
+Answer = TypeVar("Answer")
 
 
 class Machine(NamedTuple):
@@ -48,8 +50,15 @@ class ClusterState(NamedTuple):
 
 
 def read_cluster() -> ClusterState:
-    """Return the state of the Ray cluster, which is at most `READ_EVERY_S` old."""
-    return _ask_ray(time.monotonic() // READ_EVERY_S)
+    """Return the state of the Ray cluster, which is about `READ_EVERY_S` old at most."""
+    return _read(_ask_ray)
+
+
+def _read(question: Callable[[float], Answer]) -> Answer:
+    """Ask a question that is cached for each period, without waiting for a distant cluster."""
+    period = time.monotonic() // READ_EVERY_S
+    link = CONNECTION.link
+    return question(period) if link is None else link.recent_answer(question, period)
 
 
 @lru_cache(maxsize=1)
@@ -67,7 +76,7 @@ def _ask_ray(period: float) -> ClusterState:
 
 def read_reserved_cpus() -> dict[str, float]:
     """Return the CPUs that each placement group of any job holds, by the group's id."""
-    return _ask_for_groups(time.monotonic() // READ_EVERY_S)
+    return _read(_ask_for_groups)
 
 
 @lru_cache(maxsize=1)

@@ -9,7 +9,9 @@ from typing import Any, Protocol
 import ray
 from ray.exceptions import RuntimeEnvSetupError
 
+from capray.engines.call_results import fetch_together
 from capray.engines.cluster_state import READ_EVERY_S, MachineMonitor
+from capray.engines.ray_connection import CONNECTION
 from capray.engines.trial_jobs import JobResult
 from capray.errors import InputError
 
@@ -40,17 +42,29 @@ def drive_runs_and_yield_finished_jobs(
     `show_status` receives the state of the cluster, as a text for the progress line.
     """
     monitor = MachineMonitor(show_status)
-    while calls := {call: (run, call) for run in runs for call in run.submit_waiting_jobs()}:
-        active = {run for run, _ in calls.values()}
-        awaited = min(getattr(run, "awaited_resources", "") for run in active)
-        monitor.report(awaited, max(getattr(run, "activity", "") for run in active))
-        for answered in _wait_for_answers(list(calls)):
-            # With a ray:// address, `ray.wait` returns an equal reference and not the same object.
-            run, call = calls[answered]
-            with explain_runtime_env_failure():
-                yield from run.collect_finished_trials(call)
-        for run in runs:
-            yield from getattr(run, "recover_from_dead_machines", list)()
+    with _abandon_silent_link_on_interrupt():
+        while calls := {call: (run, call) for run in runs for call in run.submit_waiting_jobs()}:
+            active = {run for run, _ in calls.values()}
+            awaited = min(getattr(run, "awaited_resources", "") for run in active)
+            monitor.report(awaited, max(getattr(run, "activity", "") for run in active))
+            answered = _wait_for_answers(list(calls))
+            with fetch_together(answered), explain_runtime_env_failure():
+                # With ray://, `ray.wait` returns equal references and not the same objects.
+                for run, call in (calls[reference] for reference in answered):
+                    yield from run.collect_finished_trials(call)
+            for run in runs:
+                yield from getattr(run, "recover_from_dead_machines", list)()
+
+
+@contextmanager
+def _abandon_silent_link_on_interrupt() -> Iterator[None]:
+    """Keep the cleanup after an interrupt from waiting for a link that is down."""
+    try:
+        yield
+    except KeyboardInterrupt:
+        if CONNECTION.link is not None:
+            CONNECTION.link.abort_if_silent()
+        raise
 
 
 @contextmanager

@@ -18,8 +18,9 @@ import struct
 import sys
 import time
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from multiprocessing.connection import Connection
+from multiprocessing.process import BaseProcess
 from pickle import UnpicklingError
 from queue import Empty, SimpleQueue
 from tempfile import TemporaryFile
@@ -40,7 +41,7 @@ from capray.engines.trial_jobs import (
 from capray.simulation.arrival_recorder import Prediction
 from capray.this_machine import may_fork, usable_cpus
 
-CHILD_NICENESS = 10  # The children's niceness, which gives Ray's start priority.
+CHILD_NICENESS = 10  # The children's added niceness while Ray starts, which must not time out.
 # Ray starts after this many seconds even if some points have no result yet. The first seed of the
 # built-in sweep must fit well within this time, because Ray's start would delay its figure.
 LATEST_RAY_START_S = 60.0
@@ -78,8 +79,12 @@ def run_while_ray_starts(
     sort_families_for_first_figure(families)
     received: SimpleQueue[ChildMessage] = SimpleQueue()
     deadline = time.monotonic() + LATEST_RAY_START_S
-    with _fork_trial_worker_processes(cpus, families, then, store.wanted, received) as any_is_alive:
-        while first_seed_keys and time.monotonic() < deadline and any_is_alive():
+    with _fork_trial_worker_processes(cpus, families, then, store.wanted, received) as children:
+        while (
+            first_seed_keys
+            and time.monotonic() < deadline
+            and any(it.is_alive() for it in children)
+        ):
             try:
                 result, prediction = received.get(timeout=0.1)
             except Empty:
@@ -89,11 +94,22 @@ def run_while_ray_starts(
             unfinished -= 1
             yield result
         if unfinished:
+            _lower_priority(children)
             start()
     while not received.empty():
         result, prediction = received.get()
         store.add(result.key, prediction)
         yield result
+
+
+def _lower_priority(children: Sequence[BaseProcess]) -> None:
+    """Let `children` yield to Ray's start. Doing so earlier would starve them on a busy machine."""
+    if sys.platform == "win32":
+        raise NotImplementedError("Windows cannot fork")
+    for child in children:
+        if child.pid is not None and child.is_alive():
+            with suppress(OSError):  # The child may just have ended.
+                os.setpriority(os.PRIO_PROCESS, child.pid, os.nice(0) + CHILD_NICENESS)
 
 
 def sort_families_for_first_figure(families: list[list[Job]]) -> None:
@@ -120,11 +136,10 @@ def _fork_trial_worker_processes(
     then: Then,
     predicted_keys: set[int],
     received: SimpleQueue[ChildMessage],
-) -> Iterator[Callable[[], bool]]:
+) -> Iterator[Sequence[BaseProcess]]:
     """Let `count` children run `families` during the `with` block, and kill them afterwards.
 
-    The block gets a function that says whether a child is still alive. After the block, `received`
-    has every result that a child sent.
+    The block gets the children. After the block, `received` has every result that a child sent.
     """
     if sys.platform == "win32":
         raise NotImplementedError("Windows cannot fork")
@@ -151,7 +166,7 @@ def _fork_trial_worker_processes(
                 reader.start()
             for _, write_end in pipes:
                 write_end.close()
-            yield lambda: any(child.is_alive() for child in children)
+            yield children
         finally:
             for child in children:
                 if child.pid is not None:  # A child without a pid was never started.
@@ -180,7 +195,6 @@ def _run_trials_in_child_process(
     null_device = os.open(os.devnull, os.O_RDWR)
     for stream in (0, 1, 2):  # A policy's own output is hidden, as in a Ray task.
         os.dup2(null_device, stream)
-    os.nice(CHILD_NICENESS)
     reduce_gc_frequency()
     while number := os.read(numbers_file, FAMILY_NUMBER.size):
         family = families[FAMILY_NUMBER.unpack(number)[0]]

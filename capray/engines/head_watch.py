@@ -13,26 +13,34 @@ import sys
 import time
 from collections.abc import Callable
 
+from capray.engines.ray_address import split_address
+
 HEAD_TIMEOUT_S = 30.0  # Half of Ray's gcs_rpc_server_reconnect_timeout_s.
 CHECK_EVERY_S = 5.0
 
 
-def exit_if_head_node_goes_silent(gcs: str, is_connected_to: Callable[[str], bool]) -> None:
+def exit_if_head_node_goes_silent(
+    gcs: str,
+    is_connected_to: Callable[[str], bool],
+    report_silence: Callable[[float], None],
+    describe_stored_trials: Callable[[], str],
+) -> None:
     """Exit with code 2 if the control store at `gcs` (host:port) is silent for `HEAD_TIMEOUT_S`.
 
     The function returns once this process has disconnected from that cluster.
     """
-    host, _, port = gcs.rpartition(":")
     last_reached = time.monotonic()
     while is_connected_to(gcs):
         try:
-            socket.create_connection((host.strip("[]"), int(port)), timeout=CHECK_EVERY_S).close()
+            socket.create_connection(split_address(gcs), timeout=CHECK_EVERY_S).close()
             last_reached = time.monotonic()
         except OSError:
-            if time.monotonic() - last_reached > HEAD_TIMEOUT_S:
+            silence_s = time.monotonic() - last_reached
+            report_silence(silence_s)
+            if silence_s > HEAD_TIMEOUT_S:
                 print(
-                    f"\ncapray: engine: The Ray cluster's head node, {gcs}, has died. The finished "
-                    "trials are kept, and the same command resumes on any cluster or engine.",
+                    f"\ncapray: engine: The Ray cluster's head node, {gcs}, has died. "
+                    + describe_stored_trials(),
                     file=sys.stderr,
                     flush=True,
                 )

@@ -77,13 +77,18 @@ class ActorInteractiveTrial:
         from capray.engines.actors.network_actor import NetworkActor
         from capray.engines.actors.placement import actor_placement_options
         from capray.engines.ray_cluster import start_ray
+        from capray.engines.ray_connection import CONNECTION
         from capray.engines.tasks import find_verified_machine
+        from capray.engines.worker_code import verify_head_of_client
 
         start_ray(address)
+        verify_head_of_client()
         self.ray = ray
         options = actor_placement_options(find_verified_machine(scenario))
         self.network = ray.remote(NetworkActor).options(num_cpus=0, **options).remote()
         ray.get(self.network.open.remote(scenario, seed))
+        self.connection = CONNECTION
+        CONNECTION.interactive_trials.add(self)
 
     def __getattr__(self, name: str) -> Callable[..., Any]:
         method = getattr(self.network, name)
@@ -91,8 +96,9 @@ class ActorInteractiveTrial:
 
     def close(self) -> None:
         """Stop the network actor and its node actors."""
-        if self.ray.is_initialized():
+        if self in self.connection.interactive_trials and self.ray.is_initialized():
             self.ray.kill(self.network)
+        self.connection.interactive_trials.discard(self)
 
 
 class Cluster:

@@ -1,8 +1,7 @@
 """Start or join a Ray cluster.
 
 `start_ray` retries a local start that times out, and makes the workers import the same capray as
-the driver. Afterwards a thread watches the cluster's head node (`head_watch.py`), except with a
-`ray://` address.
+the driver. `ray_connection.py` decides whether an existing connection stays.
 """
 
 from __future__ import annotations
@@ -10,7 +9,6 @@ from __future__ import annotations
 import importlib
 import os
 import signal
-import socket
 import sys
 import threading
 import time
@@ -22,9 +20,10 @@ from typing import Any
 import ray
 from ray.job_config import JobConfig
 
-from capray.engines import pickle_by_value  # noqa: F401 (registers how a scenario is pickled)
-from capray.engines.head_watch import exit_if_head_node_goes_silent
-from capray.engines.ray_address import LOCAL_ADDRESS, resolve_address
+from capray.engines.client_link import GRACE_S, GRACE_VARIABLE
+from capray.engines.pickle_by_value import discard_outdated_pickles
+from capray.engines.ray_address import LOCAL_ADDRESS, check_reachable, resolve_address
+from capray.engines.ray_connection import CONNECTION
 from capray.engines.ray_internals import (
     NoRayNodeHere,
     create_token_silently,
@@ -51,11 +50,6 @@ FIRST_RETRY_PAUSE_S = 2.0  # The pause before the second attempt. Each later pau
 LONGEST_TMPDIR = 35
 PACKAGE_PARENT = str(Path(__file__).parents[2])  # The folder that contains this copy of capray.
 QUIET_OPTIONS = {"log_to_driver": False, "logging_level": "ERROR", "configure_logging": True}
-# The address of the control store (GCS) of the cluster that `start_ray` joined.
-_joined_address = ""
-_private_address = ""  # The same address, if `start_ray` has started that cluster itself.
-# This lock is held during Ray's shutdown, because a Ray call at that time would restart Ray.
-_shutdown_lock = threading.Lock()
 
 
 def start_ray(address: str | None = None, dashboard: bool = False) -> None:
@@ -63,12 +57,14 @@ def start_ray(address: str | None = None, dashboard: bool = False) -> None:
 
     The address `auto` finds a running cluster, and `local` starts a new Ray. None joins the cluster
     in the variable `RAY_ADDRESS`, and starts a new Ray if there is none or it is unreachable.
-    `dashboard` starts Ray's dashboard with a new Ray. The call does nothing if Ray is already
-    connected, and raises InputError if it cannot connect.
+    `dashboard` starts Ray's dashboard with a new Ray.
+
+    An existing connection stays if `address` is None or names its cluster. Otherwise it is replaced,
+    provided that capray has made it and no longer uses it. Raises InputError if the connection must
+    not be replaced, or if the cluster is unreachable.
     """
-    with _shutdown_lock:
-        if ray.is_initialized():
-            return
+    if CONNECTION.serves(address):
+        return
     target = resolve_address(address)
     if target == LOCAL_ADDRESS:
         _start_local_ray(dashboard)
@@ -104,7 +100,9 @@ def start_ray(address: str | None = None, dashboard: bool = False) -> None:
 
 
 def _join_cluster(address: str) -> None:
-    _check_reachable(address)
+    check_reachable(address)  # A mistyped address must not cost the present connection.
+    CONNECTION.shut_down()
+    os.environ.setdefault(GRACE_VARIABLE, str(GRACE_S))
     # A job that has uploaded a folder of its own has chosen uv as the source of its packages.
     uv_hook = nullcontext() if "working_dir" in runtime_env_of_job() else ignore_uv_run()
     with (
@@ -114,11 +112,14 @@ def _join_cluster(address: str) -> None:
         runtime_env_with_capray(address) as runtime_env,
     ):
         ray.init(address=address, runtime_env=runtime_env, **QUIET_OPTIONS)
-    if not address.startswith("ray://"):
-        _watch_head_node()
+    CONNECTION.adopt(address)
 
 
 def _start_local_ray(dashboard: bool) -> None:
+    CONNECTION.shut_down()
+    discard_outdated_pickles()  # They may refer to files that only an earlier cluster has received.
+    # With Ray's default niceness of 15, a worker gets 3% of a CPU that another program wants too.
+    os.environ.setdefault("RAY_worker_niceness", "0")
     os.environ.update({**FAST_START_VARIABLES, **os.environ})
     options = {"address": LOCAL_ADDRESS, "include_dashboard": dashboard, **QUIET_OPTIONS}
     # Ray's own count ignores the affinity, and rounds a quota of half a CPU down to 0.
@@ -143,9 +144,7 @@ def _start_local_ray(dashboard: bool) -> None:
         raise _build_ray_unavailable_error(None, _summarize_error(error)[:160]) from None
     if dashboard:
         _print_dashboard_address(context.dashboard_url)
-    _watch_head_node()
-    global _private_address
-    _private_address = _joined_address
+    CONNECTION.adopt(LOCAL_ADDRESS)
 
 
 def _keep_socket_paths_short() -> None:
@@ -170,17 +169,9 @@ def _hide_surrounding_job() -> Iterator[None]:
             os.environ[JOB_CONFIG_VARIABLE] = job
 
 
-def _watch_head_node() -> None:
-    global _joined_address
-    _joined_address = ray.get_runtime_context().gcs_address
-    threading.Thread(
-        target=exit_if_head_node_goes_silent, args=(_joined_address, _is_connected_to), daemon=True
-    ).start()
-
-
 def cluster_can_grow() -> bool:
     """Return whether machines may join the cluster, which they do not if capray has started it."""
-    return not (_private_address and _is_connected_to(_private_address))
+    return not CONNECTION.is_private
 
 
 class SameCaprayJobConfig(JobConfig):  # type: ignore[misc]
@@ -295,24 +286,7 @@ def disconnect_from_ray() -> None:
 
     Ray's shutdown takes over a second, so it runs in a thread, for which Python waits at exit.
     """
-    if _joined_address and _is_connected_to(_joined_address):
-        _shutdown_lock.acquire()
-        threading.Thread(target=_shut_down_ray_and_release_lock).start()
-
-
-def _shut_down_ray_and_release_lock() -> None:
-    try:
-        ray.shutdown()
-    finally:
-        _shutdown_lock.release()
-
-
-def _is_connected_to(gcs: str) -> bool:
-    """Return whether this process is still connected to the cluster whose control store is
-    `gcs`.
-    """
-    with _shutdown_lock:
-        return bool(ray.is_initialized() and ray.get_runtime_context().gcs_address == gcs)
+    CONNECTION.shut_down_in_background()
 
 
 def _summarize_error(error: Exception) -> str:
@@ -323,16 +297,3 @@ def _summarize_error(error: Exception) -> str:
     if len(lines) > 1 and lines[0].endswith(":"):
         return f"{lines[0]} {lines[-1]}"
     return lines[0] if lines else type(error).__name__
-
-
-def _check_reachable(address: str) -> None:
-    """Raise OSError or ValueError if nothing listens at `address`.
-
-    Ray itself would wait minutes. An address that is not `host:port`, such as `auto`, is not
-    checked.
-    """
-    if address.startswith(("http://", "https://")):
-        raise ValueError("this is the address of a dashboard, which accepts only ray job submit")
-    host, _, port = address.removeprefix("ray://").rpartition(":")
-    if address not in ("auto", "local") and host:
-        socket.create_connection((host.strip("[]"), int(port)), timeout=10).close()

@@ -6,11 +6,15 @@ newer Ray without them cannot break the import of capray.
 
 from __future__ import annotations
 
+import logging
 import os
 import signal
 import sys
+import threading
+import warnings
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass
 from pkgutil import resolve_name
 from typing import Any
 
@@ -24,6 +28,10 @@ CONSTANTS = "ray._private.ray_constants"
 SERVICES = "ray._private.services"
 KEY_VALUE_STORE = "ray.experimental.internal_kv"
 UV_RUN_VARIABLE = "RAY_ENABLE_UV_RUN_RUNTIME_ENV"
+CLIENT_PACKAGE = "ray.util.client"
+AUTO_INIT = "ray._private.auto_init_hook"
+OUTAGE_CODES = ("UNAVAILABLE", "CANCELLED")  # The statuses of a gRPC call on a broken link.
+RETRY_PAUSE_S = 0.5
 DRAINED_WHILE_IDLE = 4  # Ray's `DeathReason` for an idle machine that the autoscaler has removed.
 FIND_NODE_TIMEOUT_S = 5  # `ray start` returns only when its node is up, so this need not be long.
 
@@ -148,6 +156,100 @@ def require_ray_node_on_this_machine() -> Iterator[None]:
 
     with _replaced(SERVICES, "get_node_to_connect_for_driver", find_node_promptly):
         yield
+
+
+@dataclass(frozen=True)
+class RayClient:
+    """This process's end of a `ray://` connection, which Ray calls the client's `worker`."""
+
+    worker: Any
+
+    @property
+    def address(self) -> str:
+        """The head's host and port."""
+        return str(self.worker._conn_str)
+
+    @property
+    def grace_s(self) -> float:
+        """The time for which the head keeps the connection's work after the link has broken."""
+        return float(self.worker._reconnect_grace_period)
+
+    @property
+    def has_ended(self) -> bool:
+        """Whether the connection is beyond repair."""
+        return not self.worker.is_connected() or bool(self.worker.data_client._in_shutdown)
+
+    def ping(self, timeout_s: float) -> bool:
+        """Return whether the head answers in time."""
+        try:
+            return bool(self.worker.ping_server(timeout_s))
+        except Exception:  # noqa: BLE001 (Ray may be replacing the channel in another thread.)
+            return False
+
+    def abort(self) -> None:
+        """Make all blocked and later calls fail, whereas `ray.shutdown` would wait for the head."""
+        self.worker._in_shutdown = True
+        if (channel := self.worker.channel) is not None:
+            channel.close()
+
+    @staticmethod
+    def is_transport_error(error: BaseException) -> bool:
+        """Return whether `error` comes from gRPC, either directly or as Ray has wrapped it."""
+        cause = error.__context__ if type(error) is ConnectionError else error
+        return isinstance(cause, _find("grpc:RpcError"))
+
+    @contextmanager
+    def tolerate_outages(self, stop: threading.Event) -> Iterator[None]:
+        """Let the client wait quietly for a broken link during the block, until `stop` is set.
+
+        Ray retries most calls, but not questions such as `ray.nodes()`. And once its client has
+        given up, any further call would start a new Ray on this machine, with the usage reporter.
+        """
+        worker = self.worker
+        ask = worker.get_cluster_info
+
+        def ask_until_answered(kind: object, timeout: float | None = None) -> Any:
+            if timeout is not None or threading.current_thread() is worker.data_client.data_thread:
+                return ask(kind, timeout)  # These questions test the link.
+            while True:
+                try:
+                    return ask(kind)
+                except (_find("grpc:RpcError"), ValueError) as error:
+                    # A channel that Ray has closed in order to reconnect raises ValueError.
+                    is_outage = isinstance(error, ValueError) or error.code().name in OUTAGE_CODES
+                    if not is_outage or self.has_ended or stop.wait(RETRY_PAUSE_S):
+                        raise
+
+        logger = logging.getLogger(CLIENT_PACKAGE)
+        with ExitStack() as stack:
+            stack.enter_context(_replaced(AUTO_INIT, "enable_auto_connect", False))
+            stack.callback(logger.setLevel, logger.level)
+            stack.callback(delattr, worker, "get_cluster_info")
+            worker.get_cluster_info = ask_until_answered
+            logger.setLevel(logging.CRITICAL)
+            warnings.filterwarnings("ignore", "Ray Client connection timed out")
+            yield
+            if self.has_ended:  # This thread logs an error as it ends.
+                worker.data_client.data_thread.join(RETRY_PAUSE_S)
+
+
+def current_client() -> RayClient | None:
+    """Return the client of a `ray://` connection, even of a lost one, or None if there is none."""
+    api = getattr(sys.modules.get(CLIENT_PACKAGE), "ray", None)
+    worker = None if api is None else api.get_context().client_worker
+    return None if worker is None else RayClient(worker)
+
+
+def has_started_head() -> bool:
+    """Return whether `ray.init` in this process has started the Ray to which it is connected."""
+    node = _find("ray._private.worker:_global_node")
+    return node is not None and bool(node.is_head())
+
+
+def read_machines_cluster() -> str | None:
+    """Return the address of the cluster to which `ray start` has added this machine, if any."""
+    read_address = _find("ray._private.utils:read_ray_address")
+    return read_address() if read_address else None
 
 
 def is_ray_worker() -> bool:

@@ -7,12 +7,13 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Generator, Iterable, Iterator, Sized
+from typing import Any, Self
 from weakref import WeakSet
 
 from capray.engines.cross_check import PredictionStore
 from capray.engines.ray_address import LOCAL_ADDRESS, resolve_address
 from capray.engines.trial_jobs import LOCAL, Job, JobResult, Site, Then, run_local
-from capray.errors import print_note, warn_input
+from capray.errors import InputError, TrialsFailed, print_note, warn_input
 
 
 def _is_connected_to_ray() -> bool:
@@ -22,7 +23,7 @@ def _is_connected_to_ray() -> bool:
 
 
 class RaySession:
-    """An engine's connection to Ray."""
+    """An engine's use of the connection to Ray, which lasts from `connect` until `__exit__`."""
 
     def __init__(
         self, address: str | None, dashboard: bool, show_status: Callable[[str], None] | None
@@ -35,12 +36,32 @@ class RaySession:
         self.runs: WeakSet[Generator[JobResult, None, None]] = WeakSet()
         self.stored_rows: Sized | None = None  # The trials that the caller has stored so far.
         self.used_cluster = ""  # The address, once trials have gone to a running cluster.
+        self.is_connected = False
+        self._cluster_address = ""
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, _: object, error: BaseException | None, __: object) -> None:
+        """Release the connection. Raises InputError if the link or the head has caused `error`."""
+        if not self.is_connected:
+            return
+        from capray.engines.ray_connection import CONNECTION
+
+        self.is_connected = False
+        is_explained = isinstance(error, InputError | TrialsFailed)
+        CONNECTION.remove_session(self, None if is_explained else error)
+        if isinstance(error, ImportError):  # The head may have failed to unpickle a task's result.
+            from capray.engines.worker_code import verify_head_of_client
+
+            verify_head_of_client()
 
     def follow_run(
         self, run: Generator[JobResult, None, None], sites: dict[int, Site]
     ) -> Iterator[tuple[JobResult, Site]]:
         """Yield the results of `run` as `pair_with_sites` does, until `stop_runs` ends the run."""
         self.runs.add(run)
+        self.used_cluster = self._cluster_address
         return pair_with_sites(run, sites)
 
     def stop_runs(self) -> None:
@@ -53,19 +74,35 @@ class RaySession:
 
     def join_running_cluster(self) -> None:
         """Connect now if there is an address, so that a wrong one fails before a file is written."""
-        if _is_connected_to_ray():
-            if self.dashboard and self.address in (None, LOCAL_ADDRESS):
-                warn_input(
-                    "--dashboard has no effect, because this program has already started Ray."
-                )
-        elif resolve_address(self.address) != LOCAL_ADDRESS:
+        was_connected = _is_connected_to_ray()
+        if was_connected and self.dashboard and self.address in (None, LOCAL_ADDRESS):
+            warn_input("--dashboard has no effect, because this program has already started Ray.")
+        if was_connected or resolve_address(self.address) != LOCAL_ADDRESS:
             self.connect()
 
     def connect(self) -> None:
-        """Start or join Ray, unless it is connected. Raises InputError if that is impossible."""
+        """Start or join Ray as `start_ray` does. Raises InputError if that is impossible."""
         from capray.engines.ray_cluster import start_ray
+        from capray.engines.ray_connection import CONNECTION
 
+        # A lost link must end the session, whose actors would not exist on a new connection.
+        if self.is_connected and (CONNECTION.link or _is_connected_to_ray()):
+            return
         start_ray(self.address, self.dashboard)
+        CONNECTION.add_session(self)
+        self.is_connected = True
+        self._cluster_address = CONNECTION.cluster_address()
+
+    def map_in_tasks(
+        self, function: Callable[..., Any], arguments: Iterable[tuple[Any, ...]]
+    ) -> Iterator[Any]:
+        """Connect, and yield the results of `tasks.map_in_tasks`."""
+        from capray.engines.tasks import map_in_tasks
+
+        self.connect()
+        for result in map_in_tasks(function, arguments):
+            self.used_cluster = self._cluster_address
+            yield result
 
     def try_to_connect(self) -> bool:
         """Connect like `connect`, but print a note and return False if Ray's start times out."""

@@ -19,7 +19,11 @@ import ray
 from ray import cloudpickle
 
 from capray.engines import worker_bootstrap
+from capray.engines.actors.placement import actor_placement_options, current_ray_node_id
+from capray.engines.call_results import get_result
 from capray.engines.pickle_by_value import discard_outdated_pickles
+from capray.engines.ray_address import CLIENT_SCHEME
+from capray.engines.ray_internals import current_client
 from capray.engines.ray_job import runtime_env_of_job
 from capray.engines.worker_bootstrap import (
     call_if_code_matches,
@@ -52,7 +56,7 @@ def runtime_env_with_capray(address: str) -> Iterator[dict[str, Any]]:
         unsent = shutil.ignore_patterns(*UNSENT_FILES)
         shutil.copytree(Path(__file__).parents[1], sources, ignore=unsent)
         fields: dict[str, Any] = {"py_modules": [str(sources)], **user_fields}
-        if not address.startswith("ray://"):  # Ray's client cannot send a function as a hook.
+        if not address.startswith(CLIENT_SCHEME):  # Ray's client cannot send a function as a hook.
             fields["worker_process_setup_hook"] = import_drivers_capray
         # Ray refuses a field that the job has set too. The workers then get the job's own modules.
         yield {name: value for name, value in fields.items() if name not in of_job}
@@ -73,7 +77,7 @@ def get_verified_result(call: Any) -> Any:
 
     Raises InputError if the worker has other code than this process, or lacks a package.
     """
-    problem, result = ray.get(call)
+    problem, result = get_result(call)
     if problem:
         raise InputError(problem)
     return result
@@ -86,6 +90,22 @@ def verify_machine(needed: object, **options: Any) -> Any:
     fails to import.
     """
     return start_verified_task(_identify_machine, needed, **options)
+
+
+def verify_head_of_client() -> None:
+    """Raise InputError if the head of a `ray://` connection cannot run the driver's capray.
+
+    Ray unpickles a client's actor classes and results on the head, even if the head has no CPUs.
+    """
+    if current_client() is None:
+        return
+    options = actor_placement_options(current_ray_node_id())
+    problem, _ = ray.get(verify_machine(None, num_cpus=0, **options))
+    if problem:
+        raise InputError(
+            f"{problem} That machine is the head, which needs the same packages as the workers if "
+            "you connect through ray://."
+        ) from None
 
 
 def _identify_machine(needed: object) -> str:

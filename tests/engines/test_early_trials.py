@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from capray.engines.early_trials import run_while_ray_starts
+from capray.engines.early_trials import CHILD_NICENESS, run_while_ray_starts
 from capray.engines.trial_jobs import Job, run_local
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario, from_dict
@@ -43,6 +43,18 @@ def test_trials_run_during_ray_startup_match_local_results() -> None:
 def test_dead_child_process_loses_only_its_own_remaining_trials() -> None:
     ended = {key for key, *_ in run_while_ray_starts(jobs(), dies_at_four, lambda: time.sleep(1))}
     assert 4 not in ended and 0 in ended
+
+
+def test_the_children_have_a_low_priority_only_while_ray_starts() -> None:
+    while_starting = set()
+
+    def start() -> None:
+        for child in multiprocessing.active_children():
+            while_starting.add(os.getpriority(os.PRIO_PROCESS, child.pid))
+
+    first, *_ = run_while_ray_starts(jobs(1000), lambda *_: os.nice(0), start)
+    assert first.outcome == os.nice(0)
+    assert min(19, os.nice(0) + CHILD_NICENESS) in while_starting
 
 
 def test_no_child_process_survives_a_failed_ray_startup() -> None:

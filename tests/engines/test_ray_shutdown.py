@@ -12,7 +12,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from capray.engines import ray_cluster
+from capray.engines import ray_cluster, ray_connection
 from capray.errors import InputError
 
 ray = pytest.importorskip("ray")
@@ -26,12 +26,13 @@ class FakeRay:
         self.cluster = ""
         self.started = 0
         self.may_end = threading.Event()
-        context = lambda: SimpleNamespace(gcs_address=self.cluster)
+        context = lambda: SimpleNamespace(gcs_address=self.cluster, get_job_id=lambda: "01")
         monkeypatch.setattr(ray, "is_initialized", lambda: bool(self.cluster))
         monkeypatch.setattr(ray, "get_runtime_context", context)
         monkeypatch.setattr(ray, "init", self.init)
         monkeypatch.setattr(ray, "shutdown", self.shutdown)
-        monkeypatch.setattr(ray_cluster, "exit_if_head_node_goes_silent", lambda *_: None)
+        monkeypatch.setattr(ray_connection, "exit_if_head_node_goes_silent", lambda *_: None)
+        monkeypatch.setattr(ray_cluster, "CONNECTION", ray_connection.RayConnection())
 
     def init(self, **options: object) -> None:
         self.options = options
@@ -77,7 +78,7 @@ def test_ray_cluster_started_by_the_users_program_is_not_shut_down(
     fake.init()  # the program's own
     ray_cluster.start_ray()
     ray_cluster.disconnect_from_ray()
-    with ray_cluster._shutdown_lock:
+    with ray_cluster.CONNECTION.shutdown_lock:
         assert fake.cluster == "127.0.0.1:2"
 
 

@@ -13,19 +13,19 @@ from capray.engines.ray_internals import CONSTANTS, SERVICES, UV_RUN_VARIABLE
 from capray.engines.ray_job import JOB_CONFIG_VARIABLE
 from capray.errors import InputError
 
+NICENESS = "RAY_worker_niceness"
 JOB_WITH_FILES = json.dumps({"runtime_env": {"working_dir": "gcs://files.zip"}})
 
 
 @pytest.fixture
 def start(monkeypatch):
     """Return a function that starts a mock Ray, and returns the options and settings that it saw."""
-    variables = (UV_RUN_VARIABLE, JOB_CONFIG_VARIABLE, "RAY_TMPDIR")
+    variables = (UV_RUN_VARIABLE, JOB_CONFIG_VARIABLE, "RAY_TMPDIR", NICENESS)
     monkeypatch.setattr(os, "environ", {k: v for k, v in os.environ.items() if k not in variables})
     monkeypatch.setattr(resolve_name(CONSTANTS), UV_RUN_VARIABLE, True)
     monkeypatch.setattr(ray, "is_initialized", lambda: False)
-    monkeypatch.setattr(ray_cluster, "_watch_head_node", lambda: None)
-    monkeypatch.setattr(ray_cluster, "_private_address", "")
-    monkeypatch.setattr(ray_cluster, "_check_reachable", lambda _: None)
+    monkeypatch.setattr(ray_cluster.CONNECTION, "adopt", lambda _: None)
+    monkeypatch.setattr(ray_cluster, "check_reachable", lambda _: None)
     monkeypatch.setattr(ray_cluster, "runtime_env_with_capray", lambda _: nullcontext({}))
 
     def start(address, during_init=lambda: None, **variables):
@@ -64,6 +64,13 @@ def test_the_hook_for_uv_is_on_only_if_the_user_or_a_job_has_chosen_it(
     start, address, variables, is_on
 ):
     assert start(address, **variables)["uv_hook"] is is_on
+
+
+@pytest.mark.parametrize(("variables", "niceness"), [({}, "0"), ({NICENESS: "7"}, "7")])
+def test_local_workers_get_the_normal_priority_unless_the_user_has_set_one(
+    start, variables, niceness
+):
+    assert start("local", **variables)[NICENESS] == niceness
 
 
 def test_a_private_ray_inside_a_job_does_not_inherit_the_jobs_files(start):

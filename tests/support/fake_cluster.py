@@ -405,6 +405,7 @@ class FakeCluster:
     def _runtime_context(self):
         return SimpleNamespace(
             get_node_id=lambda: self._task.machines[0].name if self._task else "head",
+            gcs_address="head:6379",
             get_job_id=lambda: "the only job",
             get_worker_id=lambda: str(id(self._task)),
         )

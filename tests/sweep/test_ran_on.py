@@ -63,6 +63,7 @@ def fake_ray(
 
     monkeypatch.setattr(ray_session, "_is_connected_to_ray", lambda: True)
     monkeypatch.setattr(ray_session.RaySession, "try_to_connect", lambda _: True)
+    monkeypatch.setattr(ray_session.RaySession, "join_running_cluster", lambda _: None)
     monkeypatch.setattr(MixedEngine, "_run_on_ray", run_on_ray)
     monkeypatch.setattr(
         "capray.engines.tasks.run_tasks",

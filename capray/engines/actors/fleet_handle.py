@@ -22,12 +22,15 @@ from ray.util import placement_group, placement_group_table, remove_placement_gr
 from capray.engines.actors.network_actor import NetworkActor
 from capray.engines.actors.placement import actor_placement_options
 from capray.engines.actors.reservation import Reservation
+from capray.engines.call_results import get_result
+from capray.engines.ray_internals import current_client
 from capray.engines.trial_jobs import Job, JobTuple, Then, estimate_trial_cost
 from capray.engines.worker_bootstrap import loaded_source_digest
 from capray.engines.worker_code import get_verified_result, verify_machine
 from capray.simulation.arrival_recorder import Prediction
 
 PENDING_CALLS = 2  # With this many calls pending, a fleet does not have to wait for the driver.
+DISTANT_PENDING_CALLS = 8  # Through ray://, the driver needs several round trips to react.
 
 
 class FleetState(Enum):
@@ -65,6 +68,7 @@ class FleetHandle:
         self.reservation = reservation
         self.cpus = reservation.cpus if reservation else 0
         self.restarts = 0
+        self.is_distant = current_client() is not None
         self._begin_start()
 
     @property
@@ -76,6 +80,11 @@ class FleetHandle:
     def takes_jobs(self) -> bool:
         """Whether the fleet has a network actor, so that jobs can be assigned to it."""
         return self.state in (FleetState.READY, FleetState.STARTING_NODES)
+
+    @property
+    def awaited_calls(self) -> list[Any]:
+        """The oldest pending call, or all of them if fetching them together saves round trips."""
+        return list(self.calls) if self.is_distant and self.takes_jobs else list(self.calls)[:1]
 
     def _begin_start(self) -> None:
         self.unfinished: dict[int, Job] = {}
@@ -109,7 +118,7 @@ class FleetHandle:
         """
         call = self.calls.popleft()
         if self.is_pending:
-            ray.get(call)
+            get_result(call)
             self.state = FleetState.VERIFYING
             self.machines = set(placement_group_table(self.group)["bundles_to_node_id"].values())
             for bundle in range(self.group.bundle_count):
@@ -120,7 +129,7 @@ class FleetHandle:
             if not self.calls:
                 self._become_ready()
         else:
-            self.started_node_actors = ray.get(call)
+            self.started_node_actors = get_result(call)
             self._wait_for_node_actors()
 
     def _become_ready(self) -> None:
@@ -180,9 +189,8 @@ class FleetHandle:
             hosts = max(job.scenario.hosts for job in self.unsent)
             self.wanted_node_actors = ceil(hosts / self.nodes_per_actor)
             self._wait_for_node_actors()
-        while (
-            self.state is FleetState.READY and self.unfinished and len(self.calls) < PENDING_CALLS
-        ):
+        most_calls = DISTANT_PENDING_CALLS if self.is_distant else PENDING_CALLS
+        while self.state is FleetState.READY and self.unfinished and len(self.calls) < most_calls:
             known = self.predictions
             predictions = {job.key: known[job.key] for job in self.unsent if job.key in known}
             self.calls.append(

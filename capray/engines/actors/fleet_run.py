@@ -17,13 +17,13 @@ from pickle import PicklingError
 from typing import Any, NamedTuple, Protocol
 
 import msgspec
-import ray
 from ray import cloudpickle
 from ray.exceptions import RayError, RayTaskError, RuntimeEnvSetupError
 
 from capray.engines.actors.fleet_handle import FleetHandle, FleetState
 from capray.engines.actors.links import MachineUnreachable
 from capray.engines.actors.network_actor import SUSPECT_AFTER_DEATHS, TrialResult
+from capray.engines.call_results import get_result
 from capray.engines.cluster_state import read_cluster
 from capray.engines.pickle_by_value import wrap_user_function_for_pickling
 from capray.engines.tasks import MACHINE_DEATHS, MOST_MACHINE_DEATHS, TaskRun, first_line_of_error
@@ -163,8 +163,8 @@ class FleetRun:
         self._assign_waiting_jobs()
         for fleet in self.fleets:
             fleet.submit_waiting_jobs(self.in_flight_per_fleet, self.then_on_actors)
-        oldest_calls = [fleet.calls[0] for fleet in self.fleets if fleet.calls]
-        return oldest_calls + self.suspect_tasks.submit_waiting_jobs()
+        calls = [call for fleet in self.fleets for call in fleet.awaited_calls]
+        return calls + self.suspect_tasks.submit_waiting_jobs()
 
     def _resize_pool(self) -> None:
         if (pool := self.pool) is None:
@@ -205,12 +205,12 @@ class FleetRun:
             return
         fleet = next((it for it in self.fleets if it.calls and it.calls[0] == call), None)
         if fleet is None:
-            return  # The fleet was closed after the call had completed.
+            return  # The fleet has been closed, or an older call must be collected first.
         try:
             if fleet.state is not FleetState.READY:
                 fleet.continue_start(self.needed_code)
                 return
-            results = ray.get(fleet.calls.popleft())
+            results = get_result(fleet.calls.popleft())
         except RayTaskError as error:
             if isinstance(error.cause, MachineUnreachable):
                 self._recover_from_lost_link(fleet, error.cause)
