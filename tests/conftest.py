@@ -62,6 +62,8 @@ if not os.environ.get("CAPRAY_FULL"):
     providers.is_local_module_file = lambda path: False
 
 os.environ.pop("RAY_ADDRESS", None)  # No test may join a cluster of the user.
+# Ray then uses the loopback address, instead of finding its own by connecting to a public one.
+os.environ["RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER"] = "0"
 os.environ["TERM"] = "xterm"  # The tests' own terminals obey escape codes.
 
 UNTIMED = settings(deadline=None, suppress_health_check=[HealthCheck.too_slow])
@@ -179,8 +181,6 @@ def use_temporary_trial_cache(tmp_path_factory: pytest.TempPathFactory) -> None:
 @pytest.fixture(scope="session")
 def shared_ray() -> None:
     """Start one local Ray cluster for all tests, because a start takes longer than most tests."""
-    # With their default low priority, Ray's workers took six times as long beside other tests.
-    os.environ.setdefault("RAY_worker_niceness", "0")
     from capray.engines.ray_cluster import start_ray
 
     start_ray()

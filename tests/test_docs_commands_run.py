@@ -28,6 +28,7 @@ from support.doc_commands import (
     prepare_folder_like_a_clone,
     record_calls,
 )
+from support.ray_isolation import offline_ray_variables
 from support.sample_database import install_sample
 
 from capray.browser.course.exercise import fill_in_answer
@@ -74,9 +75,8 @@ class Reader:
         self.environment = {
             **os.environ,
             "PATH": f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}",
-            "PYTHONPATH": os.pathsep.join([str(ROOT), str(folder / "site")]),
+            **offline_ray_variables(str(ROOT), str(folder / "site")),
             "BROWSER": "true",
-            "RAY_USAGE_STATS_ENABLED": "0",
             "RAY_worker_niceness": "0",  # Other tests would otherwise starve Ray's workers.
         }
 
@@ -119,8 +119,6 @@ class Reader:
         """Keep Ray's token and its record of the running cluster away from the user's."""
         short_path = self.cleanup.enter_context(tempfile.TemporaryDirectory())  # For Unix sockets.
         self.environment |= {"HOME": str(self.folder), "RAY_TMPDIR": short_path}
-        # Without this file, Ray's API server would ask cloud metadata services where it runs.
-        (self.folder / "ray_bootstrap_config.yaml").write_text("{}")
 
     def start_ray_head(self) -> str:
         """Start a Ray cluster with a token, unless it is running, and return its address."""

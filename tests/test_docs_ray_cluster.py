@@ -1,9 +1,13 @@
 """Carry out the manual's steps for starting a Ray cluster, on three mock machines with SSH servers.
 
+The machines have no route out, and their Ray has its outside requests disabled. They install the
+version of Ray in `constraints.txt`, and its import fails if it lacks one of the known functions.
+
 CAPRAY_FULL=1 python -m pytest tests/test_docs_ray_cluster.py
 """
 
 import os
+import shlex
 import shutil
 import subprocess
 import sys
@@ -12,6 +16,7 @@ from pathlib import Path
 
 import pytest
 from generators.doc_pages import ROOT, code_blocks
+from support.ray_isolation import offline_ray_variables
 
 from capray import Results
 
@@ -52,8 +57,10 @@ def create_homes(folder: Path, wheels: Path) -> None:
     shutil.copy(keys / "capray_cluster.pub", keys / "authorized_keys")
     settings = (
         f"export PATH={sys.base_prefix}/bin:{Path(shutil.which('rsync')).parent}:$PATH\n"
-        f"export PIP_NO_INDEX=1 PIP_FIND_LINKS={wheels} PIP_COMPILE=0 RAY_USAGE_STATS_ENABLED=0\n"
+        f"export PIP_NO_INDEX=1 PIP_FIND_LINKS={wheels} PIP_COMPILE=0\n"
     )
+    for name, value in offline_ray_variables().items():
+        settings += f"export {name}={shlex.quote(value)}\n"
     for name in (".profile", ".bashrc"):
         (folder / "0" / name).write_text(settings)
     for machine in "123":
@@ -73,7 +80,7 @@ def test_a_sweep_runs_on_the_cluster_that_the_manual_starts(tmp_path):
     subprocess.run(
         [ROOT / "tests/support/mock_ssh_machines.sh", tmp_path, "bash", "-ec", steps],
         cwd=clone,
-        env={"PATH": path, "RAY_USAGE_STATS_ENABLED": "0"},
+        env={"PATH": path, **offline_ray_variables()},
         stdin=subprocess.DEVNULL,
         check=True,
     )

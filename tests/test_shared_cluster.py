@@ -87,9 +87,6 @@ def standing_lab(tmp_path_factory):
     folder = tmp_path_factory.mktemp("lab")
     (folder / "script.py").write_text(SCRIPT)
     with pytest.MonkeyPatch.context() as patch:
-        # With these settings, the machines have the loopback address.
-        patch.setenv("RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER", "0")
-        patch.setattr("ray._private.ray_constants.ENABLE_RAY_CLUSTER", False)
         patch.setenv("RAY_worker_niceness", "0")
         patch.setenv("RAY_health_check_period_ms", "500")  # Ray then notices a death sooner.
         lab = SweepLab(folder)

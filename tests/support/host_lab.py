@@ -5,9 +5,8 @@ processes, /tmp, /dev/shm and HOME. The workers have no capray, and cannot see t
 The hosts share a bridge in a further namespace. No namespace has a default route or a link to the
 machine's network, and all of them end with their processes.
 
-Ray must not look beyond the hosts. The head therefore starts without its API server, whose usage
-reporter contacts cloud metadata services, and a worker node has no such process. Every node is
-given its address, and `VARIABLES` keeps Ray from finding one by connecting to a public address.
+Ray must not even try to look beyond the hosts, so every process gets the variables of
+`ray_isolation.py`. A head starts its API server only if it must accept jobs.
 """
 
 import json
@@ -28,6 +27,7 @@ import psutil
 import pytest
 
 import capray
+from support.ray_isolation import HOOK_FOLDER, offline_ray_variables
 
 PATIENCE_S = 600
 PATH = "/usr/sbin:/usr/bin:/sbin:/bin"
@@ -35,38 +35,42 @@ PROGRAMS = ("unshare", "nsenter", "ip", "nft")
 NAMESPACES = ("--net", "--uts", "--ipc", "--mount", "--pid")
 VARIABLES = {
     "PATH": PATH,
+    "GRPC_ENABLE_FORK_SUPPORT": "0",  # With it, the server of a ray:// client can die as it starts.
     "HOME": "/tmp/home",
     "PYTHONUNBUFFERED": "1",
     "RAY_AUTH_MODE": "token",
     "RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER": "0",
-    "RAY_USAGE_STATS_ENABLED": "0",
+    "RAY_CLIENT_SERVER_CHECK_CHANNEL_TIMEOUT_S": str(PATIENCE_S),
+    "RAY_DASHBOARD_STARTUP_TIMEOUT_S": str(PATIENCE_S),
+    "RAY_DASHBOARD_SUBPROCESS_MODULE_WAIT_READY_TIMEOUT": str(PATIENCE_S),
     "RAY_worker_niceness": "0",
+    "RAY_worker_register_timeout_seconds": str(PATIENCE_S),
 }
 HEAD_ADDRESS = "10.77.0.1:6379"
 # A raylet gives its agents only 15 s to report their ports, which a busy machine misses. The lab
-# therefore chooses three ports, and reports the fourth as unused (-1) before the raylet starts.
+# therefore chooses three ports, and reports the fourth (-1 if unused) before the raylet starts.
 AGENT_PORTS = {
     "metrics_agent_port": 7001,
     "metrics_export_port": 7002,
     "runtime_env_agent_port": 7003,
 }
 RAY_NODE = """
-import contextlib, json, signal, sys, ray
+import json, signal, sys, ray
 options = json.loads(sys.argv[1])
-is_head = "gcs_address" not in options
-guard = contextlib.nullcontext()
-if is_head:
-    from capray.engines.ray_internals import omit_unused_ray_processes
-    guard = omit_unused_ray_processes()
+if not options["include_dashboard"]:
+    sys.modules["opencensus"] = None  # Ray then starts a light agent, as without its extra `default`.
 
 class Node(ray._private.node.Node):
-    def start_raylet(self, *arguments, **options):
-        port = "dashboard_agent_listen_port"
-        ray._raylet.persist_port(self.get_session_dir_path(), self._node_id, port, -1)
-        super().start_raylet(*arguments, **options)
+    def start_api_server(self, **arguments):
+        if options["include_dashboard"]:
+            super().start_api_server(**arguments)
 
-with guard:
-    node = Node(ray._private.parameter.RayParams(**options), head=is_head)
+    def start_raylet(self, *arguments, **keywords):
+        port = "dashboard_agent_listen_port"
+        ray._raylet.persist_port(self.get_session_dir_path(), self._node_id, port, options.get(port, -1))
+        super().start_raylet(*arguments, **keywords)
+
+node = Node(ray._private.parameter.RayParams(**options), head="gcs_address" not in options)
 ray._private.utils.write_ray_address(node.gcs_address)
 print("The node is ready.")
 signal.pause()
@@ -92,8 +96,13 @@ def require_separate_hosts():
         obstacle = "the right to create namespaces, which root has"
     else:
         return
+    skip_unless_in_ci(f"The tests on separate hosts need {obstacle}.")
+
+
+def skip_unless_in_ci(reason):
+    """Skip the calling test, or fail it if CI=true."""
     stop = pytest.fail if os.environ.get("CI") == "true" else pytest.skip
-    stop(f"The tests on separate hosts need {obstacle}.")
+    stop(reason)
 
 
 def create_environment_without_capray(folder: Path) -> Path:
@@ -133,6 +142,10 @@ class Program:
     def wait_for_output(self, text):
         self.wait_until(lambda: text in self.output)
 
+    def send_signal(self, number):
+        """Send a signal to the program itself, which is a child of nsenter."""
+        psutil.Process(self.process.pid).children()[0].send_signal(number)
+
     def finish(self, exit_code=0):
         """Wait for the program to end with `exit_code`, and return its output."""
         self.wait_until(lambda: self.process.poll() is not None)
@@ -168,12 +181,14 @@ class Host:
     def mount_own_folders(self, visible):
         """Give the host its own /tmp, and hide the lab's folder, except for the folders `visible`."""
         (self.tmp / "etc-hosts").write_text(f"127.0.0.1 localhost\n{self.address} {self.name}\n")
+        (self.tmp / "etc-resolv").write_text("nameserver 127.0.0.1\n")
         lab = shlex.quote(str(self.tmp.parent))
         shown = list(enumerate(shlex.quote(str(path)) for path in visible))
         self.run_shell(
             "mount -t tmpfs none /dev/shm; mount -t tmpfs none /mnt",
             *(f"mkdir /mnt/{i}; mount --bind {path} /mnt/{i}" for i, path in shown),
             f"mount --bind {shlex.quote(str(self.tmp))} /tmp; mount --bind /tmp/etc-hosts /etc/hosts",
+            "[ ! -e /etc/resolv.conf ] || mount --bind /tmp/etc-resolv /etc/resolv.conf",
             f"[ ! -d {lab} ] || mount -t tmpfs none {lab}",
             *(f"mkdir -p {path}; mount --move /mnt/{i} {path}" for i, path in shown),
         )
@@ -188,17 +203,28 @@ class Host:
             (self.home / name).parent.mkdir(parents=True, exist_ok=True)
             (self.home / name).write_text(text)
 
+    def read_manifest(self, results):
+        """Return the manifest of a results directory, whose path is relative to the host's HOME."""
+        return capray.Results(self.home / results).manifest()
+
+    def count_rows(self, results):
+        path = capray.Results(self.home / results).trials_path
+        return path.read_bytes().count(b"\n") if path.exists() else 0
+
     def start(self, *arguments, **variables) -> Program:
         """Start Python in the host's HOME."""
         command = [*self.enter, "env", "-C", VARIABLES["HOME"], self.python, *arguments]
         log = self.tmp / f"{len(self.programs)}.log"
-        self.programs.append(Program(command, VARIABLES | variables, log))
+        path = {"PATH": f"{self.python.parent}:{PATH}"}  # A job finds `python` there.
+        variables = VARIABLES | path | variables | offline_ray_variables()
+        self.programs.append(Program(command, variables, log))
         return self.programs[-1]
 
     def start_ray(self, cpus, **options) -> Program:
         options |= {"node_ip_address": self.address, "num_cpus": cpus, "num_gpus": 0}
         options |= {"memory": 4_000_000_000, "object_store_memory": 100_000_000}
-        options |= {"include_dashboard": False, "no_monitor": True, "include_log_monitor": False}
+        options.setdefault("include_dashboard", False)
+        options |= {"no_monitor": True, "include_log_monitor": False}
         return self.start("-c", RAY_NODE, json.dumps(options | AGENT_PORTS))
 
     def processes(self):
@@ -210,6 +236,11 @@ class Host:
                 if os.readlink(f"/proc/{process.pid}/ns/pid") == namespace:
                     found.append(process)
         return found
+
+    def count_outside_attempts(self):
+        """Return the number of connections and packets for which this host had no route."""
+        names, values = (it.split() for it in self.run_shell("head -2 /proc/net/snmp").splitlines())
+        return int(values[names.index("OutNoRoutes")])
 
     def freeze(self):
         """Stop every process with SIGSTOP, so that the host's connections stay open but silent."""
@@ -233,7 +264,6 @@ class HostLab:
         self.cpus = cpus
         self.hosts = []
         self.token = secrets.token_hex(16)
-        self.worker_environment = folder / "environment"
 
     def __enter__(self):
         self.switch = subprocess.Popen(
@@ -244,6 +274,7 @@ class HostLab:
         )
         self.switch.stdout.readline()
         try:
+            self._run_ip_on_switch("link add lan up type bridge")
             self._start_cluster()
         except BaseException:
             self.__exit__()
@@ -256,10 +287,9 @@ class HostLab:
         self.switch.communicate()
 
     def _start_cluster(self):
-        self._run_ip_on_switch("link add lan up type bridge")
         self.head = self.add_host("head")
         head = self.head.start_ray(0, gcs_server_port=6379)
-        python = create_environment_without_capray(self.worker_environment)
+        python = create_environment_without_capray(self.folder / "environment")
         self.workers = [self.add_host(name, python) for name in ("worker1", "worker2")]
         head.wait_for_output("The node is ready.")
         for node in [it.start_ray(self.cpus, gcs_address=HEAD_ADDRESS) for it in self.workers]:
@@ -278,8 +308,8 @@ class HostLab:
         (host.home / ".ray").chmod(0o700)
         (host.home / ".ray/auth_token").chmod(0o600)
         package = Path(capray.__file__).parent
-        own_code = self.worker_environment if worker_python else package
-        host.mount_own_folders([sys.base_prefix, sys.prefix, own_code])
+        own_code = worker_python.parents[1] if worker_python else package
+        host.mount_own_folders([sys.base_prefix, sys.prefix, own_code, HOOK_FOLDER])
         link = f"link add {name} up master lan type veth peer name eth0 netns {host.pid}"
         self._run_ip_on_switch(link)
         host.run_shell(
@@ -288,12 +318,13 @@ class HostLab:
         )
         return host
 
-    def cut_link(self, one: Host, other: Host):
-        """Silently drop the packets between two hosts."""
+    def cut_link(self, one: Host, other: Host, verdict="drop"):
+        """Silently drop the packets between two hosts, or give them another verdict of nftables."""
         for receiver, sender in ((one, other), (other, one)):
             receiver.run_shell(
                 "nft 'add table ip lab; add chain ip lab in { type filter hook input priority 0; }'",
-                f"nft add rule ip lab in ip saddr {sender.address} drop",
+                *["nft add rule ip lab in tcp flags rst accept"] * ("reset" in verdict),
+                f"nft add rule ip lab in ip saddr {sender.address} {verdict}",
             )
 
     def bytes_sent_by_workers(self):
