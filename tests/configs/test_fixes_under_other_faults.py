@@ -44,7 +44,7 @@ FAULTS = {
 }
 NO_RECOVERY = "NO_RECOVERY"
 # The words with which a fix's prices must announce each kind of new harm.
-PRICES = {}
+PRICES = {"WRONG_READS": "stale reads"}
 
 
 def config_of(cluster):
@@ -64,6 +64,8 @@ def harms(cluster, fault):
     scenario = config.scenario(faults=[FAULTS[fault] | {"at": "20s"}], workload=workload)
     row = capray.measure(capray.simulate(scenario, seed=0))
     found = {"WRONG_READS" if it.is_of_reads else it.name for it in findings_of(row).anomalies}
+    if "LOST_WRITES" in found:  # Whether a read happens to show the loss is a matter of chance.
+        found.add("WRONG_READS")
     is_stuck = row.get("unsettled") or row.get("gap_write_censored")
     return found | {NO_RECOVERY} if is_stuck else found
 

@@ -8,6 +8,15 @@ from capray.policies.cassandra.integration.real_server import JVM_OPTIONS, NODE_
 from support.running_servers.base import DATA, Round, RunningCluster, replace_lines
 
 JMX_PORT = 7199
+JMX_OPTIONS = [
+    f"--add-opens={package}=ALL-UNNAMED"
+    for package in (
+        "java.rmi/sun.rmi.registry",
+        "java.rmi/sun.rmi.server",
+        "java.management/com.sun.jmx.remote.security",
+        "java.management.rmi/com.sun.jmx.remote.internal.rmi",
+    )
+]
 NETWORK = "'class': 'NetworkTopologyStrategy'"
 CREATE = f"CREATE KEYSPACE shop WITH replication = {{{NETWORK}, 'datacenter1': 1}};"
 USELESS_ALTER = f"ALTER KEYSPACE shop WITH replication = {{{NETWORK}, 'replication_factor': 2}};"
@@ -63,9 +72,8 @@ class RunningCassandra(RunningCluster):
                 "dc=dc1\nrack=rack1"  # as Cassandra ships it
             )
             [(java, *arguments)] = driver.commands()
-            self.launch(
-                files, [[java, f"-Dcassandra.jmx.local.port={JMX_PORT + node}", *arguments]]
-            )
+            port = f"-Dcassandra.jmx.local.port={JMX_PORT + node}"  # nodetool needs JMX.
+            self.launch(files, [[java, port, *JMX_OPTIONS, *arguments]])
         for node in range(self.nodes):
             self.wait_for(
                 lambda node=node: bool(self.query("SELECT tokens FROM system.peers_v2", node)[0])

@@ -36,7 +36,7 @@ FILES: Files = {
         "commitlog_sync_period": _cassandra_duration("commitlog_sync_period"),
     },
     "cqlsh": {
-        "replication_factor": "-- in ALTER KEYSPACE, for each data centre:\n"
+        "replication_factor": "-- in ALTER KEYSPACE (with NetworkTopologyStrategy, name each data centre instead):\n"
         "'replication_factor': {}",
         "gc_grace": "ALTER TABLE t WITH gc_grace_seconds = {s};",
         "read_repair": "ALTER TABLE t WITH read_repair = '{}';",
