@@ -1,0 +1,246 @@
+"""`run_sweep_script` with a user's own script: its options, its answer and the ways to start it."""
+
+import html
+import json
+import random
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from msgspec.structs import replace
+
+import capray
+from capray.commands.maintenance.experiments_index import TO_COPY
+from capray.commands.support import experiment_script_cli
+from capray.commands.support.script_runner import parse_study_options
+from capray.errors import InputError, InputWarning
+from capray.studies.framework import scripts
+from capray.sweep.study_registry import STUDIES, import_study_module
+
+GRID = capray.Grid(nodes=[3], durations=["2s"])
+SWEEP = capray.Sweep(
+    name="mine",
+    variants=[
+        capray.Variant(label="crdt", policy="crdt", about={"cap": "AP"}),
+        capray.Variant(label="abd", policy="abd"),
+        capray.Variant(label="abd,crdt", policy="abd", name="ABD on {nodes}", shape="0,1|2"),
+    ],
+    grids=[GRID],
+    seeds=1,
+    at="1s",
+    after="1s",
+    base={"workload": {"rate": 10, "keys": 1}},
+)
+
+
+def receiving(_, *, nodes=(3,), durations=("2s",)):
+    return replace(SWEEP, grids=[capray.Grid(nodes=[size], durations=durations) for size in nodes])
+
+
+def parse(*words, sweep=receiving, **fields):
+    return parse_study_options(capray.Study("?", sweep, **fields), "", "", words)
+
+
+def directory_of(*words, **fields):
+    return experiment_script_cli.apply_script_options(*parse(*words, **fields))[1]
+
+
+@pytest.fixture(autouse=True)
+def in_empty_folder(monkeypatch, tmp_path):
+    monkeypatch.chdir(tmp_path)
+
+
+@pytest.mark.parametrize(
+    ("words", "labels"),
+    [
+        (["abd"], ["abd", "abd,crdt"]),
+        (["abd,crdt"], ["abd,crdt"]),
+        (["crdt,abd"], ["crdt", "abd", "abd,crdt"]),
+        (["ap, abd"], ["crdt", "abd", "abd,crdt"]),
+        (["AP", "ABD on 3"], ["crdt", "abd,crdt"]),
+    ],
+)
+def test_policy_selects_configurations_and_never_splits_a_label(words, labels):
+    sweep, _ = parse("--policy", *words)
+    assert [variant.label for variant in sweep.variants] == labels
+
+
+def test_commas_spaces_and_repeated_options_give_the_same_values():
+    rng = random.Random(0)
+    for _ in range(20):
+        values = [f"{rng.randint(1, 5)}s" for _ in range(4)]
+        separators = ["", *rng.choices([",", " ", ", ", " --durations ", " --cut "], k=3)]
+        typed = "".join(separator + value for separator, value in zip(separators, values))
+        sweep, _ = parse("--durations", *typed.split(), spellings={"--cut": "durations"})
+        assert sweep.grids[0].durations == tuple(dict.fromkeys(values))
+
+
+def test_a_script_without_the_parameters_has_its_only_grid_replaced():
+    with pytest.warns(InputWarning, match="--nodes replaced .* nothing else changed"):
+        sweep, _ = parse("--nodes", "5,7", "--policy", "ap", sweep=lambda _, nodes=3: SWEEP)
+    assert sweep.grids == (replace(GRID, nodes=(5, 7)),)
+
+
+@pytest.mark.parametrize(
+    ("typed", "changes", "message"),
+    [
+        ("--nodes 5", {"grids": [GRID, GRID]}, "nodes: '5' .* several grids"),
+        ("--durations 5s", {"base": {"requests": [{"at": "1s"}]}}, "timed requests"),
+        ("--nodes 3,2", {}, "'abd,crdt', 2 nodes"),
+        ("--nodes many", {}, "whole numbers"),
+        ("--durations 1..30", {}, "--durations 1s,30s"),
+        ("--policy cp", {}, "crdt, abd, ap, or a label"),
+        ("--policy=", {}, "policy: '' is not accepted"),
+    ],
+)
+def test_an_option_that_cannot_apply_is_refused(typed, changes, message):
+    with pytest.raises(InputError, match=message):
+        parse(*typed.split(), sweep=lambda _: replace(SWEEP, **changes))
+
+
+def test_a_mistyped_declaration_is_refused():
+    with pytest.raises(InputError, match="fixed: 'node' .* Did you mean nodes"):
+        parse(fixed={"node": "the question is about three nodes"})
+
+
+def test_own_options_and_released_abbreviations_keep_their_meaning():
+    def options(parser):
+        parser.add_argument("--nodes", type=int)
+        parser.add_argument("--policy-file")
+
+    sweep, given = parse("--nodes", "9", "--policy", "x", "--d", options=options)
+    assert sweep.grids == SWEEP.grids
+    assert (given.nodes, given.policy_file, given.dashboard) == (9, "x", True)
+    assert parse("--p=spread")[1].placement == "spread"
+
+
+@pytest.mark.parametrize(("typed", "name"), [("--seed", "seeds"), ("--node", "nodes_per_actor")])
+def test_a_misleading_abbreviation_gets_a_note(typed, name):
+    with pytest.warns(InputWarning, match=f"{typed} was read as --{name.replace('_', '-')}"):
+        _, given = parse(typed, "4")
+    assert getattr(given, name) == 4
+
+
+def test_nodes_is_no_abbreviation_in_a_parser_without_axes():
+    with pytest.raises(InputError, match="no option --nodes"):
+        experiment_script_cli.parser("").parse_args(["--nodes", "4"])
+
+
+def test_stock_values_share_the_stock_directory_unless_a_release_gave_them_another():
+    assert directory_of("--durations", "3s") != Path("results/mine")
+    assert directory_of("--durations", "2s") == Path("results/mine")
+    separate = directory_of("--seeds", "1")
+    separate.mkdir(parents=True)
+    assert directory_of("--durations", "2s") == separate
+
+
+def run_script(monkeypatch, *words, **functions):
+    monkeypatch.setattr(sys, "argv", ["mine.py", "--engine", "local", *words])
+    return capray.run_sweep_script(receiving, "", **functions)
+
+
+def test_further_seeds_extend_the_directory_of_a_plain_script(monkeypatch):
+    monkeypatch.setattr(experiment_script_cli, "sweep_and_report", lambda *_, **__: None)
+    stock, more, changed, changed_more = (
+        run_script(monkeypatch, *typed.split()).path
+        for typed in ("", "--seeds 2", "--durations 3s", "--durations 3s --seeds 2")
+    )
+    assert stock == more == Path("results/mine")
+    assert stock != changed == changed_more
+
+
+@pytest.mark.extended
+def test_an_answer_comes_first_and_hides_no_anomaly(monkeypatch, capsys):
+    functions = {
+        "answer": lambda results: f"All <b>{len(results.frame())}</b> trials were fine. Really.",
+        "table": lambda _: [["<Number>"], *([f"row {number}"] for number in range(50))],
+    }
+    results = run_script(monkeypatch, **functions)
+    answer, anomalies, table, _ = capsys.readouterr().out.split("\n\n", 3)
+    assert answer == "All <b>3</b> trials were fine. Really."
+    sentence = 'In 1 of 3 trials, the database was not linearizable ("crdt").'
+    assert sentence in " ".join(anomalies.split())
+    assert "row 49" not in table
+    for page in (results.path / "report.html").read_text(), capray.draw(results).read_text():
+        top = page.partition("<section id=answer>")[0]
+        assert "All &lt;b&gt;3&lt;/b&gt; trials were fine.</h1>" in top
+        assert html.escape(sentence) in top
+        assert "&lt;Number&gt;" in top
+
+    run_script(monkeypatch, "--all", **functions)
+    assert "Availability" in capsys.readouterr().out.partition("row 49")[2]
+    run_script(monkeypatch, "--json", **functions)
+    *_, last = map(json.loads, capsys.readouterr().out.splitlines())
+    assert last["trials"] == 3
+
+    capray.run_sweep(replace(SWEEP, seeds=2), results.path, engine="local")
+    assert "were fine" not in capray.draw(results.path).read_text()
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("name", ["answer", "table"])
+def test_a_wrong_return_value_is_reported_and_keeps_the_trials(name, monkeypatch, capsys):
+    with pytest.raises(SystemExit, match="2"):
+        run_script(monkeypatch, **{name: lambda results: results.frame()})
+    assert f"mine.py: `{name}` " in capsys.readouterr().err
+    assert capray.Results("results/mine").manifest()["trials"] == 3
+
+
+@pytest.mark.parametrize(
+    ("source", "expected"),
+    [
+        ("STUDY = capray.Study()  # not run_sweep_script", False),
+        ("STUDY = capray.Study()\nif __name__ == '__main__': print(1)", False),
+        ("from other import STUDY\nif __name__ == '__main__': print(1)", False),
+        ("STUDY = capray.Study()\ncapray.run_sweep_script(STUDY, '')", True),
+        ("from capray import run_sweep_script as run\nrun(build, '')", True),
+        ("def broken(", False),
+    ],
+)
+def test_a_file_is_a_script_if_it_runs_its_own_sweep(source, expected):
+    Path("mine.py").write_text(source)
+    assert scripts.is_script(Path("mine.py")) == expected
+
+
+@pytest.mark.extended
+def test_every_built_in_script_and_study_runs_as_a_script_when_copied():
+    studies = [Path(import_study_module(it).__file__) for it in STUDIES if it not in TO_COPY]
+    assert [it for it in (*scripts.scripts().values(), *studies) if not scripts.is_script(it)] == []
+
+
+def python(*words):
+    ended = subprocess.run([sys.executable, *words], capture_output=True, text=True, check=False)
+    assert ended.returncode == 0, ended.stderr
+    return ended.stdout
+
+
+@pytest.mark.extended
+def test_both_commands_run_a_copied_study_once_and_share_its_results():
+    source = (scripts.PACKAGE / "studies/kafka_unclean_election.py").read_text()
+    Path("mine.py").write_text(source.replace("\nSTUDY = ", "\nprint('Loaded.')\nSTUDY = "))
+    options = ("mine.py", "--scale=ci", "--seeds=1", "--engine=local", "--out=out")
+    output = python(*options)
+    assert output.count("Loaded.") == 1
+    assert Path("out/sources/mine.py").exists()
+    Path("out/plot.html").unlink()
+    assert python("-m", "capray", "experiment", *options) == output
+    assert Path("out/plot.html").exists()
+    python("-m", "capray", "reproduce", "out")
+
+
+@pytest.mark.extended
+def test_the_main_sweep_survives_the_deletion_of_a_scale_and_of_its_notes():
+    lines = scripts.scripts()["partition_sweep"].read_text().splitlines()
+    kept = [line for line in lines if not line.startswith('    "full": full_grids')]
+    assert len(kept) == len(lines) - 1
+    Path("partition_sweep.py").write_text("\n".join(kept))
+    program = (
+        "from capray.studies.framework import scripts; scripts.PLACES = [scripts.Path()]\n"
+        "from capray.commands.cli import main; main()"
+    )
+    options = "--policy CA,cp,Ap --nodes 3 --durations 1s,2s --seeds 1 --engine local --out out"
+    python("-c", program, "sweep", *options.split())
+    labels = {"rdbms, server in minority", "zookeeper, leader in minority", "cassandra ONE, RF n"}
+    assert set(capray.Results("out").frame()["label"]) == labels
+    assert Path("out/plot.html").exists()
