@@ -177,8 +177,8 @@ CODES = {
 # colour blindness, and each cell also names its level.
 COLOURS = ("#2166ac", "#67a9cf", "#d1e5f0", "#f7f7e0", "#fee090", "#f4a582", "#b2182b")
 DARK = (0, 6)
-COLUMN, LINE, LEFT, TOP = 66, 15, 210, 220  # In pixels.
-WIDTH = 7 * COLUMN  # The columns that fit into a small window. A wider table scrolls.
+COLUMN, LINE, LEFT, TOP = 66, 15, 210, 236  # In pixels.
+WIDTH = 7 * COLUMN  # The minimum width, which fits into a small window. A wider table scrolls.
 LETTER = 11  # The pixels to allow per letter, so that a line of a cell can end with a mark.
 
 
@@ -234,7 +234,7 @@ def figure(table: Sequence[LadderCell]) -> go.Figure:
             if is_mostly_unavailable(cell)
             else cell_label(cell, letters)
         )
-        font = {"size": 9, "color": "white" if rank(cell.level) in DARK else INK}
+        font = {"color": "white" if rank(cell.level) in DARK else INK}
         place = {"x": cell.fault.name, "y": cell.rung.name}
         drawn.add_annotation(**place, text=text, showarrow=False, font=font)
     broken = [cell for cell in table if cell.within is False]
@@ -256,24 +256,24 @@ def figure(table: Sequence[LadderCell]) -> go.Figure:
         height,
         False,
     )
+    drawn.update_annotations(font_size=11)
     drawn.update_xaxes(side="top", tickangle=-40, showgrid=False, range=[-0.5, len(faults) - 0.5])
     drawn.update_yaxes(autorange="reversed", showgrid=False, tickfont={"size": 11})
     margin = {"l": LEFT, "t": TOP, "b": 20, "r": 60}
-    return drawn.update_layout(width=LEFT + 60 + width if width > WIDTH else None, margin=margin)
+    return drawn.update_layout(width=LEFT + 60 + width, margin=margin)
 
 
 def legend(table: Sequence[LadderCell]) -> str:
     """Return the caption that explains the abbreviations and marks in the cells."""
     trials = sorted({len(cell.rows) for cell in table})
     return (
-        f"{' to '.join(map(str, dict.fromkeys((trials[0], trials[-1]))))} trials per "
-        "cell. LIN linearizable, SEQ sequential, CM causal memory, CC causal "
-        "consistency, REG no stale reads, EC eventual;<br>PRAM pipelined RAM, RYW read "
-        "your writes, MR monotonic reads, MW monotonic writes, WFR writes follow "
-        "reads.<br>! means that acknowledged writes were lost or reordered. ≥ means that "
-        "a stronger level is undecided.<br><i>k of n</i> trials were not linearizable. "
-        "<i>Italics</i> mean an availability of at most 50%. A frame marks a violated "
-        "guarantee."
+        f"{' to '.join(map(str, dict.fromkeys((trials[0], trials[-1]))))} trials per cell. "
+        "LIN linearizable, SEQ sequential, CM causal memory, CC causal consistency,<br>"
+        "REG no stale reads, EC eventual, PRAM pipelined RAM, RYW read your writes, "
+        "MR monotonic reads,<br>MW monotonic writes, WFR writes follow reads. "
+        "! marks lost or reordered acknowledged writes.<br>≥ means that a stronger level is "
+        "undecided. <i>k of n</i> trials were not linearizable.<br>"
+        "<i>Italics</i> mean an availability of at most 50%. A frame marks a violated guarantee."
     )
 
 
@@ -371,7 +371,7 @@ def summarize_ladder(table: Sequence[LadderCell]) -> str:
         else "no configuration was shown to stay linearizable without losing writes"
     )
     return (
-        f"Under {faults} of the {len(FAULTS)} fault scenarios, {finding}. "
+        f"In every fault scenario that ran ({faults} of {len(FAULTS)}), {finding}. "
         f"{_describe_losses(table)}<br><span class='faint caption'>{promises_kept(table)} "
         f"Each scenario ran {format_count(trials, 'trial')}, and more trials can lower a level.</span>"
     )

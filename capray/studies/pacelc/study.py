@@ -212,9 +212,9 @@ def delay_figure(rows: Sequence[Row], most: int = COLUMNS) -> go.Figure:
     shown = [pattern for pattern in PATTERNS if pattern_rows(rows, pattern)]
     across = min(most, max(1, len(shown)))
     down = -(-len(shown) // across) or 1
-    titles = ["<br>".join(wrap(pattern.name, 16)) for pattern in shown]
+    titles = ["<br>".join(wrap(pattern.name, 14)) for pattern in shown]
     room = {"horizontal_spacing": 0.1 / across, "vertical_spacing": 0.4 / (down + 1)}
-    figure, at = make_panels(titles, across, shared_xaxes=True, shared_yaxes=True, **room)
+    figure, at = make_panels(titles, across, shared_xaxes=True, shared_yaxes="all", **room)
     lines = slopes(rows)
     for line in lines:
         if line.found.mean is not None:
@@ -231,6 +231,7 @@ def delay_figure(rows: Sequence[Row], most: int = COLUMNS) -> go.Figure:
     for column in range(1, across + 1):  # Label the x axis of the lowest panel in each column.
         lowest = (len(shown) - column) // across + 1
         figure.update_xaxes(title_text="delay (ms)", showticklabels=True, row=lowest, col=column)
+    figure.update_yaxes(title_text="latency (ms)", col=1)
     return figure.update_layout(margin_b=90)
 
 
@@ -243,18 +244,19 @@ def _delays(rows: Sequence[Row], line: Slope, legend: bool) -> tuple[go.Scatter,
     medians = [summarize([row[column] for row in by_delay[delay]]).mean for delay in delays]
     name = f"{line.kind}s, {'leader' if line.role == 'leader' else 'others'}"
     look, ends = LOOKS[line.kind, line.role], [0.0, delays[-1] / 1000]
+    is_read = line.kind == "read"  # Reads are drawn larger, because writes often cover them.
     points = make_scatter(
         name,
         [delay / 1000 for delay in delays],
         [None if median is None else median / 1000 for median in medians],
         look,
-        6,
+        10 if is_read else 5,
         legend=False,
         hovertemplate=f"d %{{x}} ms: %{{y:.2f}} ms<extra>{name}</extra>",
     )
     fitted = [(line.base_us or 0) / 1000 + (line.found.mean or 0) * x for x in ends]
     return points, make_scatter(
-        name, ends, fitted, look, 0, legend=legend, line=1.4, hoverinfo="skip"
+        name, ends, fitted, look, 0, legend=legend, line=3.5 if is_read else 1.4, hoverinfo="skip"
     )
 
 

@@ -32,6 +32,7 @@ from msgspec.structs import replace
 from capray.engines.engine import ENGINES
 from capray.errors import duration_us, invalid_value, warn_input
 from capray.plain_data import Row
+from capray.scenario.scenario import Scenario
 from capray.studies.framework.measured_vs_published import (
     FORMULA,
     PUBLICATION,
@@ -52,6 +53,7 @@ from capray.sweep.provenance import build_provenance
 from capray.sweep.results import Manifest, ResultsWriter, new_manifest, sort_rows_by_key
 from capray.sweep.run import Progress
 from capray.sweep.stats import Z, binomial_tail_quantiles, round_significant, wilson_interval
+from capray.sweep.validity.verification import TrialRerunner
 
 KIND = "pbs"
 REPORTED = (("p50", 0.5), ("p99", 0.99), ("p999", 0.999))
@@ -163,6 +165,25 @@ def run_jobs(jobs: Iterable[Job], engine: str, address: str | None = None) -> It
     yield from map_in_tasks(batch_row, jobs)
 
 
+class _BatchRerunner(TrialRerunner):
+    """Verifies stored batches on the chosen engine."""
+
+    def __init__(
+        self, jobs: dict[str, Job], engine: str, address: str | None, progress: Progress | None
+    ) -> None:
+        super().__init__(lambda row: batch_row(*jobs[row["key"]]))
+        self.jobs = jobs
+        self.engine = engine
+        self.address = address
+        self.progress = progress
+
+    def scenario_of(self, row: Row) -> Scenario:
+        return scenario_of(self.jobs[row["key"]].setup)
+
+    def rerun(self, rows: Sequence[Row]) -> Iterator[Row]:
+        return run_jobs([self.jobs[row["key"]] for row in rows], self.engine, self.address)
+
+
 def run_study(
     study: Study,
     anchors: list[PublishedValue],
@@ -185,11 +206,15 @@ def run_study(
         KIND, study.name, engine, command, spec, **published, **build_provenance(())
     )
     results, jobs = ResultsWriter(directory), {key_of(job): job for job in study.jobs()}
+    rerunner = _BatchRerunner(jobs, engine, address, progress)
     progress = progress or (lambda *_: None)
-    with results.writing(manifest, lambda row: batch_row(*jobs[row["key"]]), fresh) as rows:
+    with results.writing(manifest, rerunner, fresh) as rows:
         done, messages = {row["key"] for row in rows}, 0
         progress(len(rows), len(jobs), messages, None)
         left = [job for key, job in jobs.items() if key not in done]
+        is_current = not left and results.manifest().get("published") == published["published"]
+        if is_current and (digest := results.digest_if_complete(manifest, len(rows))):
+            return digest, sort_rows_by_key(rows)
         for row in run_jobs(left, engine, address):
             results.append(row)
             rows.append(row)
@@ -490,7 +515,9 @@ def add_read_times(
 
 
 def setups(
-    alone: Setup | None, anchors: list[PublishedValue], requested_times: Sequence[int] = ()
+    alone: Setup | list[Setup] | None,
+    anchors: list[PublishedValue],
+    requested_times: Sequence[int] = (),
 ) -> list[Setup]:
     """Return the PBS configurations to run: only `alone` if it is given, or else all that have
     published values.
@@ -500,7 +527,7 @@ def setups(
     """
     table = [Setup(fit=fit, r=r, w=w) for fit, (r, w) in product(FITS, TABLE_4)]
     table += [Setup(fit=fit, n=n) for fit, n, *_ in CURVES]
-    table = [alone] if alone else list(dict.fromkeys(table))
+    table = [alone] if isinstance(alone, Setup) else alone or list(dict.fromkeys(table))
     setups = [
         add_read_times(setup, anchors, requested_times) for setup in table if setup.fit != VERSIONS
     ]
@@ -533,25 +560,20 @@ def options(parser: ArgumentParser) -> None:
         "--nodes",
         type=int,
         default=None,
-        help="The number of replicas. It requires --fit, and the default is 3.",
+        help="The number of replicas, which is 3 by default. Without --fit, this option, --r and --w "
+        "apply to each of the paper's four production latencies.",
     )
     add(
         "--r",
         type=int,
         default=None,
-        help=(
-            "The number of replicas that must respond to a read. It requires --fit, and the "
-            "default is 1."
-        ),
+        help=("The number of replicas that must respond to a read. The default is 1."),
     )
     add(
         "--w",
         type=int,
         default=None,
-        help=(
-            "The number of replicas that must acknowledge a write. It requires --fit, and the "
-            "default is 1."
-        ),
+        help=("The number of replicas that must acknowledge a write. The default is 1."),
     )
     help_text = (
         "Read at this time after the commit, in ms or with a unit. Repeat the option for "
@@ -567,31 +589,26 @@ def study_of(given: Namespace, anchors: list[PublishedValue]) -> tuple[Study, bo
 
     Raise InputError for invalid options.
     """
-    scale, alone = given.scale, None
+    scale = given.scale
     quorums = {name: getattr(given, name) for name in "nrw" if getattr(given, name) is not None}
-    if given.fit:
-        alone = Setup(fit=given.fit.lower(), **quorums)
-        scenario_of(alone)  # This raises InputError for an invalid setup.
-    elif quorums:
-        raise invalid_value(
-            "fit",
-            given.fit,
-            "the name of a latency fit, because --nodes (--n), --r and --w require one",
-        )
+    fits = [given.fit.lower()] if given.fit else FITS
+    chosen = [Setup(fit=fit, **quorums) for fit in fits] if given.fit or quorums else []
+    for setup in chosen:
+        scenario_of(setup)  # This raises InputError for an invalid setup.
     times = [text if not text.replace(".", "", 1).isdigit() else f"{text}ms" for text in given.t]
     read_times_us = [us for text in times if (us := duration_us(text, "t"))]
     samples = (
-        (SAMPLES_ALONE if alone else SAMPLES)[scale] if given.samples is None else given.samples
+        (SAMPLES_ALONE if given.fit else SAMPLES)[scale] if given.samples is None else given.samples
     )
     batches = given.seeds
     if batches is None:
         batches = max(1, min(samples, max(2, -(-samples // BATCH))))
     study = Study(
         name={"ci": "ci-pbs-staleness", "full": "pbs-staleness-full"}.get(scale, "pbs-staleness"),
-        setups=tuple(setups(alone, anchors, read_times_us)),
+        setups=tuple(setups(chosen, anchors, read_times_us)),
         samples=samples,
         version_samples=max(min(VERSION_SAMPLES[scale], max(1, samples)), batches),
         batches=batches,
     )
     study.validate()
-    return study, not (alone or given.samples is not None or given.seeds is not None or given.t)
+    return study, not (chosen or given.samples is not None or given.seeds is not None or given.t)
