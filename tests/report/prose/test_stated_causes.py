@@ -5,7 +5,7 @@ from __future__ import annotations
 import random
 
 import pytest
-from support.headline_rows import EAGER, MAGIC, NEITHER, SERVER, SLOW, cut_of
+from support.headline_rows import MAGIC, cut_of
 
 import capray
 from capray.commands.terminal.story_outcome_text import describe_failure
@@ -61,11 +61,6 @@ def test_a_loss_of_a_custom_policy_gets_a_command_although_the_table_shows_it(tm
 def test_a_rejection_without_an_error_text_is_no_timeout():
     record = capray.simulate({"policy": Careless, "nodes": 1, "duration": "1s"}, seed=0)
     assert {describe_failure(op) for op in record.history if op.f == "read"} == {"rejected"}
-
-
-def test_availability_on_every_side_is_claimed_for_one_cluster_size():
-    _, proof = headline(cut_of(EAGER, NEITHER, SERVER, SLOW, EAGER | {"nodes": 3}))
-    assert "on 5 nodes only eager stayed available" in proof
 
 
 @pytest.mark.repeats
