@@ -285,22 +285,19 @@ def build_curves(
     columns = [[build_panel(axis, metric, statistic) for axis in axes] for metric in metrics]
     columns = columns or _build_default_columns(axes, statistic)
     columns = [in_fitting_unit(own) for own in columns if any(map(_has_trials, own))]
-    has_loss_values = any(own[0].metric.is_loss for own in columns)
     notes = describe_omitted_points(omitted, shown)
     if not metrics:
         absent = (own[0].metric.column for own in columns if _shows_no_anomaly(own))
         notes += [describe_absent_anomaly(drawn, column) for column in absent]
         columns = [own for own in columns if not _shows_no_anomaly(own)]
-    asks_for_loss = not metrics or any(metric.is_loss for metric in metrics)
-    if asks_for_loss and not has_loss_values:
-        notes += describe_unknown_loss(drawn)
     if not metrics and _mixes_even_and_uneven_splits(axes):
         notes.append("Availability covers all clients, because an even split has no minority.")
     notes += _describe_waiting_for_heal(chain(*columns))
     plotted = [own[0].metric.column for own in columns]
     caption = describe_curves(axes, manifest, plotted, has_medians(chain(*columns)), omitted)
     caption = caption.extended(notes)
-    if asks_for_loss:
+    if not metrics or any(metric.is_loss for metric in metrics):
+        caption = caption.extended(describe_unknown_loss(drawn))
         is_in_panel = any(own[0].metric.is_loss for own in columns)
         caption = caption.extended(describe_overwriting(lines, drawn), is_folded=is_in_panel)
     if overlay is None:

@@ -164,7 +164,8 @@ def describe_missing_values(
 
 def describe_unknown_loss(rows: Sequence[Row]) -> list[str]:
     """Say if no trial has a count of lost writes, because a missing panel would suggest no loss."""
-    if any(row.get("lost_writes") is not None for row in rows):
+    columns = ("lost_writes", "lost_writes_during", "lost_write_time_us")
+    if any(row.get(column) is not None for row in rows for column in columns):
         return []
     return ["Whether writes were lost is unknown, because no plotted trial has a count of them."]
 
