@@ -15,7 +15,7 @@ from capray._compat import model_corrections
 from capray.errors import print_note
 from capray.measures.corrections import corrections_since
 from capray.plain_data import Row
-from capray.policies import POLICIES
+from capray.policies import POLICIES, load
 from capray.scenario.scenario import Scenario
 from capray.sweep.driver_check import has_user_code
 from capray.sweep.progress import ProgressLine, progress_or_default
@@ -196,8 +196,15 @@ def _find_corrections_between(
 
 
 def _may_apply(correction: model_corrections.ModelCorrection, scenario: Scenario) -> bool:
-    is_custom = scenario.policy not in POLICIES  # Such a policy may build on any of the models.
-    return (is_custom or scenario.policy in correction.policies) and correction.applies(scenario)
+    """Return whether a correction concerns a scenario. A custom policy inherits those of its base."""
+    if scenario.policy in POLICIES:
+        has_model = scenario.policy in correction.policies
+    else:
+        is_general = set(correction.policies) == set(POLICIES)
+        has_model = is_general or issubclass(
+            scenario.policy_class, tuple(map(load, correction.policies))
+        )
+    return has_model and correction.applies(scenario)
 
 
 def _rerun_with_progress(rows: LazyRows, trials: TrialRerunner) -> Iterator[tuple[Row, Row]]:

@@ -16,6 +16,7 @@ from capray import Grid, InputError, Sweep, Variant, run_sweep
 from capray._compat import model_corrections
 from capray.commands.reproduce import check_stored_sweep
 from capray.engines.engine import Engine, EngineConfig
+from capray.policies import load
 from capray.sweep import provenance, run
 from capray.sweep.progress import ProgressLine
 from capray.user_files.user_sources import digest_data_file
@@ -68,6 +69,7 @@ def start(sweep, directory="out", engine="local", **options):
     for name in ("mine", "offsets"):
         sys.modules.pop(name, None)
     invalidate_caches()
+    load.cache_clear()
     return run_sweep(sweep, directory, engine=engine, **options)
 
 
@@ -125,6 +127,18 @@ def test_an_upgrade_verifies_the_corrected_trials_and_a_sample_once(
     trials.write_text(trials.read_text().replace('"record": "', '"record": "other'))
     with pytest.raises(InputError, match="record of trial"):
         start(BUILT_IN)
+
+
+@pytest.mark.repeats
+@pytest.mark.parametrize(("corrected", "trials"), [("abd", 2), ("etcd", 1)])
+def test_a_subclass_inherits_the_corrections_of_its_model(
+    count_trials, monkeypatch, corrected, trials
+):
+    Path("mine.py").write_text("from capray.policies.abd.replica import Abd\nclass Mine(Abd): pass")
+    sweep = replace(BUILT_IN, variants=[Variant(label="mine", policy="mine:Mine")])
+    start(sweep)
+    upgrade(monkeypatch, "second", corrected)
+    assert count_trials(sweep) == trials
 
 
 def test_the_results_of_a_later_release_are_all_verified(count_trials, monkeypatch):
