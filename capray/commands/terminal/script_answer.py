@@ -24,7 +24,6 @@ def print_own_table(table: Sequence[Sequence[str]], show_all: bool) -> None:
     """Print a script's table, which is cut to one screen without `show_all`."""
     if table:
         print_answers([], (), False, show_all, table)
-        print()
 
 
 def print_study_answer(results: StudyResults, as_json: bool, show_all: bool) -> None:
@@ -42,4 +41,3 @@ def print_study_answer(results: StudyResults, as_json: bool, show_all: bool) -> 
             text += f"\n{agreement}"
         print_own_answer(text, rows, manifest)
         print_answers(answers, study.columns, False, show_all, page.table)
-        print()

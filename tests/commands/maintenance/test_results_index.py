@@ -47,7 +47,7 @@ def test_new_result_is_indexed_with_its_scripts_question_and_a_plot(tmp_path: Pa
     (tmp_path / "experiments").mkdir()
     script = '''"""Does ABD\nsurvive?\n\nMore text."""
 METRICS = ["messages_per_op"]
-def answer(trials): return f"It did in {len(trials)} trials."
+def answer(results): return f"It did in {len(results.frame())} trials."
 '''
     (tmp_path / "experiments" / "tiny.py").write_text(script)
     folder = tmp_path / "results"
