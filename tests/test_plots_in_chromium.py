@@ -16,8 +16,11 @@ from support.text_collisions import find_text_faults, open_figures
 import capray
 from capray.commands.maintenance.results_index import _tracked_manifests
 from capray.rendering.curves_file import CurvesFigure
+from capray.report.figures.files import PictureFormat, lay_out_picture
+from capray.report.figures.paper_fit import adapt_for_paper
 from capray.report.pages.html import embed_plot, figure_page_text
 from capray.studies.framework.scripts import scripts
+from capray.studies.framework.study import figures
 
 pytestmark = [
     pytest.mark.extended,
@@ -35,7 +38,7 @@ TO_COPY = {
     "timeout_vs_failover": "",
     "two_nodes": "ci-two-nodes",
 }
-NEEDS_REAL_SERVERS = {"differential"}
+UNCHECKED = {"differential", "transactions"}  # One needs real servers, and the other has a table.
 MANIFESTS = sorted(_tracked_manifests(RESULTS) or RESULTS.glob("*/manifest.json"))
 
 
@@ -80,9 +83,7 @@ def test_the_checker_finds_overlapping_and_cut_off_texts_but_accepts_slanted_one
 
 
 @pytest.mark.timeout(900)
-@pytest.mark.parametrize(
-    "name", sorted(scripts().keys() - NEEDS_REAL_SERVERS if IS_FULL else TO_COPY)
-)
+@pytest.mark.parametrize("name", sorted(scripts().keys() - UNCHECKED if IS_FULL else TO_COPY))
 def test_a_scripts_plot_is_legible(name, browser, tmp_path, monkeypatch):
     out = tmp_path / "out"
     if not IS_FULL and TO_COPY[name]:
@@ -129,6 +130,15 @@ def test_a_phone_shows_the_drawing(figure, browser, tmp_path):
     assert find_text_faults(browser, figure.save(tmp_path / "plot.html"), [390]) == []
     assert browser.js("return document.querySelector('.phone svg').checkVisibility()")
     assert browser.js("return document.documentElement.scrollWidth") == 390
+
+
+def test_a_long_legend_fits_into_a_papers_column_and_leaves_room_for_the_plot(browser, tmp_path):
+    figure = figures(capray.Results(RESULTS / "ci-redis-failover"))["redis_failover"]
+    picture = lay_out_picture(adapt_for_paper(figure, 252), PictureFormat(252))
+    page = tmp_path / "column.html"
+    page.write_text(figure_page_text("", embed_plot("column", picture)), encoding="utf-8")
+    assert find_text_faults(browser, page, [830]) == []
+    assert 230 < browser.js("return document.querySelector('.nsewdrag').getBBox().width") < 336
 
 
 def test_a_comparison_of_two_sweeps_is_legible(browser, tmp_path, monkeypatch, capsys):

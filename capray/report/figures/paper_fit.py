@@ -23,6 +23,7 @@ TALLEST_PT = 650  # The height of the text on a page.
 COLUMN_PT = 240  # The least width for a Plotly figure with a single panel.
 REPORT_PT = 570  # The least width at which a report shows any Plotly figure.
 WIDER_PT = (380, 504, REPORT_PT, 720)  # The widths to suggest. Two columns are 504 pt wide.
+LEGEND_LETTERS = 30  # The characters that fit into a line of the legend in one column.
 
 
 def draw_curves_for_paper(curves: Curves, width: int, colours: Mapping[str, str] = LIGHT) -> str:
@@ -41,15 +42,27 @@ def adapt_for_paper(figure: Any, width_pt: float) -> Any:
     if isinstance(figure, str) or not 0 < width_pt < REPORT_PT or not _is_adaptable(figure):
         return figure
     plain, _, _ = split_off_title(figure)
-    return go.Figure(plain | (adapt_for_phone(plain) or {}))
+    return go.Figure(plain | (adapt_for_phone(plain, LEGEND_LETTERS) or {}))
 
 
 def _is_adaptable(figure: go.Figure) -> bool:
     """Return whether a figure has one panel, and no labels that were placed for a wider one."""
     layout = figure.layout
-    ticks = sum(len(str(text)) for text in layout.xaxis.to_plotly_json().get("ticktext", ()))
-    has_labels = bool(layout.annotations) or ticks > 36
+    is_crowded = sum(_label_lengths(figure, "x")) > 36
+    has_row_names = max(_label_lengths(figure, "y"), default=0) > 8
+    has_labels = bool(layout.annotations) or is_crowded or has_row_names
     return not (has_labels or "xaxis2" in layout or layout.width)
+
+
+def _label_lengths(figure: go.Figure, axis: str) -> list[int]:
+    """Return the characters of each fixed tick or category on the axis `x` or `y`."""
+    texts = figure.layout[f"{axis}axis"].ticktext
+    if texts is None:
+        columns = (trace[axis] for trace in figure.data if axis in trace)
+        texts = {
+            it for own in columns if isinstance(own, tuple) for it in own if isinstance(it, str)
+        }
+    return [len(str(text)) for text in texts]
 
 
 def fits_on_page(figure: Any, width_pt: float) -> bool:

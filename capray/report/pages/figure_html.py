@@ -38,17 +38,18 @@ def figure_as_html(name: str, figure: Any, narrow: Any = None) -> tuple[str, str
     return title, f"{drawn}<p class=caption>{html.escape(subtitle)}</p>"
 
 
-def adapt_for_phone(made: Mapping[str, Any]) -> dict[str, Any] | None:
+def adapt_for_phone(made: Mapping[str, Any], name_length: int = 40) -> dict[str, Any] | None:
     """Return the parts of a plotly figure that change on a phone, or None if it cannot be adapted.
 
     Long texts are wrapped, and the legend becomes a vertical list below the plot. A figure with
-    several panels or a fixed width is not adapted, and scrolls instead.
+    several panels or a fixed width is not adapted, and scrolls instead. A line of the legend has at
+    most `name_length` characters.
     """
     layout = made["layout"]
     if "xaxis2" in layout or layout.get("width"):
         return None
     data = [
-        {**trace, "name": _in_lines(trace["name"], 38)} if trace.get("name") else trace
+        {**trace, "name": _in_lines(trace["name"], name_length)} if trace.get("name") else trace
         for trace in made["data"]
     ]
     x, y, margin = layout.get("xaxis", {}), layout.get("yaxis", {}), layout["margin"]
@@ -61,7 +62,7 @@ def adapt_for_phone(made: Mapping[str, Any]) -> dict[str, Any] | None:
         high, left = min(high, 300), 8
     # The name of a node's side moves below the node's name.
     ticks = [str(text).replace(" <span", "<br><span") for text in y.get("ticktext") or ()]
-    place = {"x": 0, "xanchor": "left", "xref": "container", "y": 0, "yanchor": "bottom"}
+    place = {"x": 0, "xanchor": "left", "xref": "paper", "y": 0, "yanchor": "bottom"}
     place["tracegroupgap"] = 0  # `room` has no space for gaps between the legend's groups.
     changed = {
         "xaxis": {**x, "title": {"text": "<br>".join(below)}},
