@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 from support.remote_lab import CLIENT_ADDRESS, PROJECT, Notebook, RemoteLab, require_remote_lab
 
-from capray.engines.client_link import GRACE_S
+from capray.engines.client_link import GRACE_S, GRACE_VARIABLE
 
 pytestmark = [
     pytest.mark.ray,
@@ -132,6 +132,17 @@ def test_the_same_cell_resumes_after_a_lost_link(lab, notebook, engine, kind):
     wait_and_print_time(notebook, f" {stored + 1}/{SEEDS} trials", time.monotonic())
     assert f" 0/{SEEDS} trials" not in notebook.wait_for()
     assert lab.laptop.read_manifest(out)["digest"] == lab.local_digest(SEEDS)
+
+
+def test_a_script_exits_with_one_line_while_the_link_is_still_down(lab):
+    options = "--engine", "tasks", "--seeds", "200", "--out", "script", "--address", CLIENT_ADDRESS
+    script = lab.laptop.start("experiment.py", *options, **{GRACE_VARIABLE: "15"})
+    script.wait_until(lambda: lab.laptop.count_rows("script") > 1)
+    with lab.broken_link("dropped"):
+        script.wait_until(lambda: script.process.poll() is not None, GRACE_S)
+    *_, status, error = script.finish(exit_code=2).splitlines()
+    assert WAITING in status
+    assert f"was lost. {lab.laptop.count_rows('script')} trials are stored" in error
 
 
 def test_an_interrupt_does_not_wait_for_the_link(lab, notebook):

@@ -14,7 +14,7 @@ from weakref import WeakSet
 
 import ray
 
-from capray.engines.client_link import ClientLink
+from capray.engines.client_link import PING_TIMEOUT_S, ClientLink
 from capray.engines.cluster_identity import connected_address, names_connected_cluster
 from capray.engines.head_watch import exit_if_head_node_goes_silent
 from capray.engines.ray_address import LOCAL_ADDRESS, resolve_address
@@ -124,6 +124,8 @@ class RayConnection:
     def shut_down(self) -> None:
         """End the connection if capray has made it."""
         if self.is_own:
+            if (client := current_client()) and not client.ping(PING_TIMEOUT_S):
+                client.abort()
             self.shutdown_lock.acquire()
             self._shut_down_and_release_lock()
 

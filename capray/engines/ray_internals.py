@@ -220,13 +220,13 @@ class RayClient:
                     if not is_outage or self.has_ended or stop.wait(RETRY_PAUSE_S):
                         raise
 
-        logger = logging.getLogger(CLIENT_PACKAGE)
         with ExitStack() as stack:
             stack.enter_context(_replaced(AUTO_INIT, "enable_auto_connect", False))
-            stack.callback(logger.setLevel, logger.level)
             stack.callback(delattr, worker, "get_cluster_info")
             worker.get_cluster_info = ask_until_answered
-            logger.setLevel(logging.CRITICAL)
+            for logger in map(logging.getLogger, (CLIENT_PACKAGE, f"{CLIENT_PACKAGE}.logsclient")):
+                stack.callback(logger.setLevel, logger.level)
+                logger.setLevel(logging.CRITICAL)
             warnings.filterwarnings("ignore", "Ray Client connection timed out")
             yield
             if self.has_ended:  # This thread logs an error as it ends.

@@ -100,7 +100,7 @@ class RaySession:
         from capray.engines.tasks import map_in_tasks
 
         self.connect()
-        for result in map_in_tasks(function, arguments):
+        for result in map_in_tasks(function, arguments, self.show_status):
             self.used_cluster = self._cluster_address
             yield result
 

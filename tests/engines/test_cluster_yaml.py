@@ -27,6 +27,6 @@ def test_ray_up_accepts_the_cluster_configuration_and_starts_all_its_machines():
 
 def test_the_manuals_job_installs_every_dependency_except_ray():
     blocks = code_blocks(ROOT / "docs/ray-cluster.md")
-    [runtime_env] = (yaml.safe_load(block.text) for block in blocks if "numpy" in block.text)
+    [runtime_env] = (yaml.safe_load(block.text) for block in blocks if "working_dir:" in block.text)
     required = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["dependencies"]
     assert runtime_env["pip"] == [it for it in required if not it.startswith("ray>")]

@@ -3,6 +3,7 @@
 Only the laptop has capray and the user's files. The head has no CPUs.
 """
 
+import json
 import shutil
 from contextlib import contextmanager
 from importlib.util import find_spec
@@ -213,12 +214,14 @@ class RemoteLab(HostLab):
 
     def submit_job(self, name, *options):
         """Submit the project's script as the job `name`, and return the program that follows it."""
-        project = self.laptop.home / "project"
-        if not project.exists():  # The cluster has no package index, so the project brings capray.
-            unsent = shutil.ignore_patterns(*UNSENT_FILES)
-            shutil.copytree(capray.__path__[0], project / "capray", ignore=unsent)
+        package = self.laptop.home / "clone/capray"
+        if not package.exists():
+            unsent = shutil.ignore_patterns(*UNSENT_FILES, "experiments")
+            shutil.copytree(capray.__path__[0], package, ignore=unsent)
             self.laptop.write_files({f"project/{file}": text for file, text in PROJECT.items()})
-        job = "--submission-id", name, "--working-dir", "project", "--", "python", "experiment.py"
+        # Unlike the manual's job, this one has no `pip`, because the hosts reach no package index.
+        fields = json.dumps({"working_dir": "project", "py_modules": ["clone/capray"]})
+        job = "--submission-id", name, "--runtime-env-json", fields, "--", "python", "experiment.py"
         return self.start_job_command("submit", *job, *options)
 
     def start_job_command(self, verb, *arguments):

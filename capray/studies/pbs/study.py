@@ -30,6 +30,7 @@ import msgspec
 from msgspec.structs import replace
 
 from capray.engines.engine import ENGINES
+from capray.engines.ray_session import RaySession
 from capray.errors import duration_us, invalid_value, warn_input
 from capray.plain_data import Row
 from capray.scenario.scenario import Scenario
@@ -49,6 +50,7 @@ from capray.studies.pbs.cluster_setup import (
     scenario_of,
 )
 from capray.studies.pbs.latency_histogram import quantile
+from capray.sweep.cluster_notes import report_cluster_use
 from capray.sweep.provenance import build_provenance
 from capray.sweep.results import Manifest, ResultsWriter, new_manifest, sort_rows_by_key
 from capray.sweep.run import Progress
@@ -147,22 +149,25 @@ def engine_for_batches(requested: str) -> str:
     return "tasks"
 
 
-def run_jobs(jobs: Iterable[Job], engine: str, address: str | None = None) -> Iterator[Row]:
+def run_jobs(
+    jobs: Iterable[Job],
+    engine: str,
+    address: str | None = None,
+    *,
+    session: RaySession | None = None,
+) -> Iterator[Row]:
     """Run the batches and yield each row as its batch finishes.
 
     A batch always runs in one process, so every engine except `local` distributes batches as Ray
-    tasks. Raise InputError for an unknown engine.
+    tasks, through `session` if there is one. Raise InputError for an unknown engine.
     """
     if engine not in ENGINES:
         raise invalid_value("engine", engine, "one of " + ", ".join(ENGINES))
     if engine == "local":
         yield from (batch_row(*job) for job in jobs)
         return
-    from capray.engines.ray_cluster import start_ray
-    from capray.engines.tasks import map_in_tasks
-
-    start_ray(address)
-    yield from map_in_tasks(batch_row, jobs)
+    with session or RaySession(address, False, None) as opened:
+        yield from opened.map_in_tasks(batch_row, jobs)
 
 
 class _BatchRerunner(TrialRerunner):
@@ -208,14 +213,18 @@ def run_study(
     results, jobs = ResultsWriter(directory), {key_of(job): job for job in study.jobs()}
     rerunner = _BatchRerunner(jobs, engine, address, progress)
     progress = progress or (lambda *_: None)
-    with results.writing(manifest, rerunner, fresh) as rows:
+    session = RaySession(address, False, getattr(progress, "show_status", None))
+    with (
+        results.writing(manifest, rerunner, fresh) as rows,
+        report_cluster_use(session, results.path, rows),
+    ):
         done, messages = {row["key"] for row in rows}, 0
         progress(len(rows), len(jobs), messages, None)
         left = [job for key, job in jobs.items() if key not in done]
         is_current = not left and results.manifest().get("published") == published["published"]
         if is_current and (digest := results.digest_if_complete(manifest, len(rows))):
             return digest, sort_rows_by_key(rows)
-        for row in run_jobs(left, engine, address):
+        for row in run_jobs(left, engine, session=session):
             results.append(row)
             rows.append(row)
             messages += row["messages"]
