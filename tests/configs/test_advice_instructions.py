@@ -11,7 +11,7 @@ from capray.configs.advice import advice_of
 from capray.configs.advice.checked_lines import checked_lines
 from capray.configs.advice.instructions import explain_change
 from capray.configs.cluster import ClusterConfig, Place
-from capray.policies.cassandra.integration.config_keyspaces import parse_keyspaces
+from capray.policies.cassandra.integration.config_cql import parse_keyspaces
 from capray.policies.mysql.settings import MySqlSettings
 
 NETWORK = {"class": "NetworkTopologyStrategy"}

@@ -26,12 +26,12 @@ from capray.configs.parsing.yaml_files import as_mapping
 from capray.configs.reading.servers import list_servers
 from capray.configs.topology import drop_entries
 from capray.configs.values import parse_boolean
-from capray.policies.cassandra.integration.config_hints import DISABLED, SIZE_LIMIT, THROTTLE
-from capray.policies.cassandra.integration.config_keyspaces import (
+from capray.policies.cassandra.integration.config_cql import (
     KEYSPACE,
     UNKNOWN_FACTORS,
     parse_keyspaces,
 )
+from capray.policies.cassandra.integration.config_hints import DISABLED, SIZE_LIMIT, THROTTLE
 from capray.policies.cassandra.integration.config_placement import apply_placement, shipped_tokens
 from capray.policies.cassandra.integration.config_rack_files import (
     GOSSIPING_SNITCH,
