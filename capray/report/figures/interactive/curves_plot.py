@@ -115,10 +115,15 @@ def plot_curves_figure(curves: Curves, narrow: bool = False) -> dict[str, Any]:
         inner_width = 0.8 * (right - left) * (width - LEFT)
         separate_notes(traces, panel, ticks, inner_width, stretch * plot_height)
         data += traces
-    first_traces = {trace["legendgroup"]: trace for trace in reversed(data)}
-    for trace in data:
-        trace["showlegend"] = trace is first_traces[trace["legendgroup"]]
+    _list_each_line_once(data)
     return {"data": data, "layout": layout}
+
+
+def _list_each_line_once(traces: Sequence[dict[str, Any]]) -> None:
+    """Show only the first trace of each line in the legend."""
+    first_traces = {trace["legendgroup"]: trace for trace in reversed(traces)}
+    for trace in traces:
+        trace["showlegend"] = trace is first_traces[trace["legendgroup"]]
 
 
 def _panel_title(curves: Curves, panel: Panel, width: float, size: int) -> str:
