@@ -16,7 +16,7 @@ from msgspec.structs import replace
 
 import capray
 from capray.rendering.results_directory import store_custom_figures
-from capray.report.applicability import has_few_requests
+from capray.report.applicability import has_few_requests, stale_reads_apply
 from capray.report.figures.interactive.style import apply_common_layout, assign_line_styles
 from capray.report.pages.plot_page import write_plot_page
 from capray.report.prose.mean_text import format_mean_count
@@ -119,11 +119,12 @@ def tabulate(trials: pl.DataFrame, title: str) -> list[list[str]]:
 
 
 def compute_means(trials: pl.DataFrame, column: str) -> dict[tuple[str, str], float]:
-    """Return a metric's mean by database and change, wherever every trial has a value."""
+    """Return a metric's mean by database and change, if it applies and every trial has a value."""
     return {
         tuple(label.split(": ")): own[column].mean()
         for [label], own in trials.group_by("label", maintain_order=True)
         if column in own.columns and not own[column].has_nulls()
+        if not column.startswith("stale") or stale_reads_apply(own.to_dicts())
     }
 
 
@@ -190,13 +191,15 @@ def plot_changes(results: capray.Results) -> go.Figure:
                 legend=panel is panels[0],
                 text=[f"{it['label'][0]}: {capray.format_mean(it, column)}" for it in groups],
                 hover="%{text}",
+                cliponaxis=False,
             )
             figure.add_trace(trace, **panel)
         figure.update_xaxes(title_text=unit, rangemode="tozero", **panel)
     caption = (
         f"Means and ranges of {format_count(trials['seed'].n_unique(), 'simulated trial')} on "
         f"{trials['nodes'][0]} nodes, with a partition of {trials['duration'][0]}. A marker is missing "
-        f"if its trials did not run or lack the metric. {describe_unsettled_trials(trials.to_dicts(), with_example=False)}"
+        f"if its trials did not run or lack the metric. Writes that last-write-wins discarded do not "
+        f"count as lost. {describe_unsettled_trials(trials.to_dicts(), with_example=False)}"
     )
     apply_common_layout(figure, "The main experiment with one change at a time", caption, height)
     rows = range(len(names))

@@ -474,7 +474,6 @@ def _summarize_configuration(
     verdicts = list_linearizability_verdicts(rows)
     before = _mean(rows, "availability_before")
     old_before = _mean(rows, "stale_share_ordered_before", "stale_share_before") or 0.0
-    lost = _lost_of_acknowledged(rows)
     whole = 1.0 if before is None else before
     lost_writes = _mean(rows, "lost_writes", "lost_writes_during") or 0.0
     anomalies = count_anomalies(rows)
@@ -497,7 +496,7 @@ def _summarize_configuration(
         answered=_mean(rows, "availability_during") or 0.0,
         before=OutcomeShares(whole, whole * old_before),
         old=old,
-        lost=lost,
+        lost=_lost_of_acknowledged(rows),
         truth=not anomalies if is_decided else None,
         broke=str(rows[0].get(BROKE, "")),
         lost_writes=lost_writes,

@@ -8,9 +8,11 @@ from typing import TYPE_CHECKING
 
 from capray.errors import invalid_value
 from capray.measures.conditions import is_lower_bound, never_ended
+from capray.measures.definition import Anomaly
 from capray.measures.directions import find_definition
-from capray.measures.findings import unit_of
+from capray.measures.findings import anomaly_kind_of, unit_of
 from capray.plain_data import Row
+from capray.report.applicability import stale_reads_apply
 from capray.report.plot_series import measure_value
 from capray.report.prose.unsettled_trials import can_grow
 from capray.theme import format_duration, percent
@@ -55,7 +57,8 @@ def format_mean(trials: polars.DataFrame, metric: str) -> str:
 def format_mean_of_rows(rows: Sequence[Row], column: str) -> str:
     """Format the mean of a result column, as `format_mean` describes."""
     values = [value for row in rows if (value := measure_value(row, column)) is not None]
-    if not values:
+    is_about_staleness = anomaly_kind_of(column) is Anomaly.STALE_READS
+    if not values or (is_about_staleness and not (any(values) or stale_reads_apply(rows))):
         is_endless = rows and all(never_ended(row, column) for row in rows)
         return "beyond the trial" if is_endless else NO_VALUE
     mean = fmean(values)

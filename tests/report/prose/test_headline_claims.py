@@ -92,6 +92,7 @@ def test_a_complete_split_is_not_partial_if_a_side_had_no_request():
             "0 or more",
         ),
         ({"gap_write_us": [S], "gap_write_censored": True}, "write_outage", "beyond the trial"),
+        ({"stale_share_ordered": [0], "reader_lag_us": S}, "stale_read_fraction", "n/a"),
         ({"availability": [1]}, "availability_during_minority", "n/a"),
     ],
 )
