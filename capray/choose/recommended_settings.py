@@ -100,9 +100,9 @@ class ConfigSnippet(NamedTuple):
         notes = {"To apply the change": self.steps, "Price of the change": self.prices}
         return {heading: sentences for heading, sentences in notes.items() if sentences}
 
-    def notes_as_json(self) -> dict[str, tuple[str, ...]]:
+    def notes_as_json(self) -> dict[str, list[str]]:
         """Return the fields that `--json` prints beside the lines."""
-        return {"prices": self.prices, "steps": self.steps, "untried": self.untried}
+        return {"prices": [*self.prices], "steps": [*self.steps], "untried": [*self.untried]}
 
 
 class Recommendation(NamedTuple):

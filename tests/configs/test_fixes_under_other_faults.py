@@ -44,7 +44,7 @@ FAULTS = {
 }
 NO_RECOVERY = "NO_RECOVERY"
 # The words with which a fix's prices must announce each kind of new harm.
-PRICES = {"WRONG_READS": "stale reads"}
+PRICES = {"WRONG_READS": "stale reads", NO_RECOVERY: "does not recover by itself"}
 
 
 def config_of(cluster):
