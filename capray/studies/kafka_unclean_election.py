@@ -44,7 +44,10 @@ from capray.sweep.grid import Grid, Sweep, Variant
 from capray.theme import LIGHT, format_count, percent
 
 AT_S, ALONE_S, GONE_S = 10, 20, 80
-FATES = ("arrived", "lost", "no answer")
+ARRIVED = "arrived"
+LOST = "lost"
+NO_ANSWER = "no answer"
+FATES = (ARRIVED, LOST, NO_ANSWER)
 FATE_TITLES = dict(zip(FATES, ("arrived", "lost", "not acknowledged")))
 TITLE = "When the last in-sync replica is unreachable, Kafka either waits for it or loses messages."
 
@@ -120,8 +123,8 @@ def sweep_of(given: Namespace) -> Sweep:
 def _fate(append: Operation, is_lost: bool) -> str:
     """Return the entry of `FATES` for the message that `append` sent."""
     if is_lost:
-        return "lost"
-    return "arrived" if is_ok(append) else "no answer"
+        return LOST
+    return ARRIVED if is_ok(append) else NO_ANSWER
 
 
 def row_of(scenario: Scenario, record: Record) -> Row:
@@ -171,9 +174,9 @@ def draw_outcomes_svg(
 
 def describe_choice(choice: TopicConfig, trials: Sequence[Row]) -> str:
     """Return a sentence with the worst outcomes among the trials of one topic configuration."""
-    unanswered = max(row["no answer"] for row in trials)
+    unanswered = max(row[NO_ANSWER] for row in trials)
     loss = f"no acknowledged message was lost in {format_count(len(trials), 'trial')}"
-    if lost := max(row["lost"] for row in trials):
+    if lost := max(row[LOST] for row in trials):
         loss = f"up to <b>{percent(lost)}</b> were acknowledged and then lost"
     return (
         f"With {choice.exact}, up to <b>{percent(unanswered)}</b> of the messages were not "
