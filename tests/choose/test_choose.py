@@ -18,6 +18,7 @@ from capray.choose.question import enumerate_candidates, parse_settings_to_vary
 from capray.choose.recommended_settings import Findings, Recommendation, build_recommendation
 from capray.choose.trials import CandidateTrials
 from capray.commands.choose import print_answer, question_of
+from capray.configs.tuning import with_pasteable_lines
 from capray.engines.engine import Engine, EngineConfig
 
 PAGE = ROOT / "docs" / "operators.md"
@@ -36,7 +37,7 @@ def paused():
 
 @pytest.fixture(scope="module")
 def answer(paused) -> Recommendation:
-    return build_recommendation(*paused)
+    return with_pasteable_lines(build_recommendation(*paused), paused[0].question)
 
 
 @pytest.mark.extended
