@@ -716,6 +716,7 @@ def figure(answers: Sequence[Answer], across: int) -> go.Figure:
     cuts = join_names(list(dict.fromkeys(answer["cut"] for answer in answers)), "or")
     caption = f"A cluster of 5 nodes is partitioned for {cuts}. {describe_trials(answers)}"
     apply_common_layout(drawn, "Real and simulated servers in a network partition", caption, height)
+    drawn.update_layout(margin_t=140)  # The legend needs five lines above the titles of the panels.
     return drawn.update_xaxes(linecolor=FAINT)
 
 

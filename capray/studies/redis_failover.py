@@ -434,6 +434,9 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
     ]
     details = [_describe_conditions(sweep), describe_trials(answers), describe_agreement(answers)]
     if real_losses:
+        details.insert(
+            -1, "The failover times are compared with real servers, and the losses with a formula."
+        )
         verdicts = [answer.within for answer in real_losses]
         details.append(
             "Of the real losses in the table, the simulation matches "
