@@ -32,7 +32,7 @@ import json, os, subprocess, sys, time, ray
 from ray.autoscaler._private.fake_multi_node.node_provider import FAKE_HEAD_NODE_ID
 
 store = {"object_store_memory": 100_000_000}
-flags = "use_node_id_as_ip disable_node_updaters disable_launch_config_check"
+flags = "use_node_id_as_ip disable_node_updaters disable_launch_config_check launch_multiple"
 config = {
     "cluster_name": "lab",
     "max_workers": 2,
@@ -45,6 +45,7 @@ config = {
     },
     "auth": {},
     "file_mounts": {},
+    "cluster_synced_files": [],
 }
 config["provider"] |= dict.fromkeys(flags.split(), True)
 for step in "initialization setup head_setup worker_setup head_start_ray worker_start_ray".split():
@@ -185,6 +186,9 @@ def test_an_autoscaler_removes_idle_workers_during_and_after_a_sweep(lab):
     shutil.copytree(provider, host.tmp / "provider")
     (host.tmp / "provider/example.yaml").write_text("{}")
     host.run_shell(f"mount --bind /tmp/provider {shlex.quote(str(provider))}")
+    # Without opencensus, Ray starts light agents, which are in time even on a busy machine.
+    host.write_files({"absent": "raise ModuleNotFoundError"})
+    host.run_shell(f"mount --bind /tmp/home/absent {shlex.quote(find_spec('opencensus').origin)}")
     autoscaler = host.start("-c", AUTOSCALER)
 
     def wait_for_workers(count):
