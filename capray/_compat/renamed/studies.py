@@ -282,7 +282,6 @@ RENAMED: dict[str, dict[str, str]] = {
         "times": "rows_with_label",
     },
     "capray.studies.real_server_validation": {
-        "Kind": "MarkerKind",
         "as_published": "comparable_measurements",
         "as_set_up": "recorded_configuration",
         "further_runs": "repeat_run_columns",
@@ -294,6 +293,7 @@ RENAMED: dict[str, dict[str, str]] = {
         "system": "resolve_system",
     },
     "capray.studies.real_servers_data": {"measured_again": "repeat_measurement"},
+    "capray.studies.real_servers_figure": {"Kind": "MarkerKind"},
     "capray.studies.redis_failover": {
         "Split": "SplitBrainModel",
         "of_cut": "answers_for_duration",

@@ -108,6 +108,7 @@ def describe_longest_block(answers: Sequence[Answer]) -> str:
         answer
         for answer in answers
         if answer.measure == "others_go_on" and isinstance(answer.published, float)
+        if answer.published >= 1  # A shorter time is mostly the delay of the measurement itself.
     ]
     if not waits:
         return ""
