@@ -506,7 +506,8 @@ def _read(results: ResultsSource) -> tuple[list[Row], Manifest]:
     if directory := _directory_of(results):
         results = results if isinstance(results, Results) else Results(directory)
     manifest: Manifest = results.manifest() if isinstance(results, Results) else NO_MANIFEST
-    rows: list[Any] = list(results.ordered() if isinstance(results, Results) else results)
+    unchecked: Any = results.ordered() if isinstance(results, Results) else results
+    rows = list(unchecked)
     if not rows or not all(isinstance(row, dict) for row in rows):
         source = str(results.path) if isinstance(results, Results) else type(results).__name__
         raise invalid_value("results", source, "a directory or rows with at least one trial")
