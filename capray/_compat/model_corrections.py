@@ -45,6 +45,12 @@ def _may_restart(scenario: Scenario) -> bool:
     return any(kind.guarantee_group == "crash" or kind.changes_members for kind in kinds)
 
 
+def _restarts_with(setting: str, value: object) -> Callable[[Scenario], bool]:
+    return lambda scenario: (
+        _may_restart(scenario) and getattr(scenario.policy_settings, setting, None) == value
+    )
+
+
 def _fills_disk(scenario: Scenario) -> bool:
     return any(fault.kind == "disk-full" for fault in scenario.faults)
 
@@ -217,21 +223,19 @@ CORRECTIONS = (
         6,
         ("postgres",),
         "A restarted standby now takes no part in a failover until its primary has responded.",
-        lambda scenario: (
-            _may_restart(scenario) and scenario.policy_settings.promotion == "automatic"
-        ),
+        _restarts_with("promotion", "automatic"),
     ),
     ModelCorrection(
         6,
         ("patroni",),
         "A restarted member now accepts no primary in failsafe mode until it has reached etcd.",
-        lambda scenario: _may_restart(scenario) and scenario.policy_settings.failsafe_mode,
+        _restarts_with("failsafe_mode", True),
     ),
     ModelCorrection(
         6,
         ("mysql",),
         "A restarted Orchestrator now waits for three polls before it promotes a replica.",
-        lambda scenario: _may_restart(scenario) and scenario.policy_settings.failover_asks_replicas,
+        _restarts_with("failover_asks_replicas", True),
     ),
 )
 REVISION = max(correction.revision for correction in CORRECTIONS)
