@@ -26,8 +26,8 @@ from capray.report.prose.headline import format_partition_duration
 from capray.report.summary_by_database import DatabaseSummary, PartitionSummary
 from capray.theme import LIGHT, format_count
 
-WIDTH, HEIGHT = 246.0, 172.0
-LEFT, RIGHT, TOP, HIGH = 48.0, 234.0, 44.0, 96.0  # the plot area of a panel, in pixels
+WIDTH, HEIGHT = 246.0, 178.0
+LEFT, RIGHT, TOP, HIGH = 48.0, 234.0, 50.0, 96.0  # the plot area of a panel, in pixels
 ACROSS = 3  # panels per row in an exported figure
 SHARE_TICKS = [Tick(share, f"{share:.0%}") for share in (0.0, 0.5, 1.0)]
 DASHED = 'stroke-dasharray="4 3"'
