@@ -16,7 +16,14 @@ from pathlib import Path
 from capray.import_guard import SOURCES
 from capray.user_files.module_files import is_readable_file
 from capray.user_files.project_paths import ProjectPaths, is_inside_project
-from capray.user_files.user_sources import Source, UncopiedFile, code_digest, digest_sources
+from capray.user_files.user_sources import (
+    DATA_PREFIX,
+    MAIN_FILE,
+    Source,
+    UncopiedFile,
+    code_digest,
+    digest_sources,
+)
 
 
 def find_changed_files(
@@ -35,13 +42,22 @@ def find_changed_files(
             content, digests[name], directory / SOURCES / name
         )
 
-    return list(filter(has_changed, changed_sources(digests, digest_sources(current))))
+    candidates = changed_sources(digests, digest_sources(current))
+    return [name for name in candidates if name in digests and has_changed(name)]
 
 
 def changed_sources(there: Mapping[str, str], now: Mapping[str, str]) -> list[str]:
-    """Return the names of the stored digests `there` for which `now` has another digest or none."""
+    """Return the files whose stored digests `there` differ from `now`, and any further modules.
+
+    Further modules do not count for the results of versions that did not store the main script.
+    """
+    names = set(there)
+    if MAIN_FILE in there or MAIN_FILE not in now:
+        names.update(name for name, digest in now.items() if not digest.startswith(DATA_PREFIX))
     # Version 0.6.0 also stored capray's files, if the user's module was in a clone of capray.
-    return sorted(it for it in there if not it.startswith("capray/") and there[it] != now.get(it))
+    return sorted(
+        it for it in names if not it.startswith("capray/") and there.get(it) != now.get(it)
+    )
 
 
 def _read_current_content(name: str, source: Source | None) -> str | bytes | None:

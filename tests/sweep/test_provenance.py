@@ -121,7 +121,7 @@ def test_comments_and_formatting_do_not_change_the_code_digest():
     assert code_digest(one) == code_digest("# why\n\ndef f( x ):\n  return x+1  # because\n")
     assert code_digest(one) != code_digest("def f(x):\n    return x + 2\n")
     assert code_digest("if a:\n    b\n    c\n") != code_digest("if a:\n    b\nc\n")
-    assert changed_sources({"a": "1", "b": "1"}, {"a": "1", "b": "2", "c": "1"}) == ["b"]
+    assert changed_sources({"a": "1", "b": "1"}, {"a": "1", "b": "2", "c": "1"}) == ["b", "c"]
     # an earlier version kept nothing of a script
     assert changed_sources({"a": "1"}, {"a": "2", "capray_main.py": "1", "c": "1"}) == ["a"]
 

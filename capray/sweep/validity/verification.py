@@ -16,6 +16,7 @@ from capray.errors import print_note
 from capray.measures.corrections import corrections_since
 from capray.plain_data import Row
 from capray.policies import POLICIES, load
+from capray.scenario.links import inline_sample_files
 from capray.scenario.scenario import Scenario
 from capray.sweep.driver_check import has_user_code
 from capray.sweep.progress import ProgressLine, progress_or_default
@@ -78,6 +79,10 @@ class Verification:
         )
         inputs = dict(sorted((source_digests(wanted) | self.private.digests).items()))
         hidden_fields = [wanted["spec"].get(it) for it in ("study", "measures", "until_settled")]
+        # An old manifest only names its latency tables, so a verification holds for their content.
+        with_tables = inline_sample_files(stored["spec"])
+        if with_tables != stored["spec"]:
+            hidden_fields.append(with_tables)
         self.origin = Origin(
             _identify_capray(wanted),
             None if self.private.doubt else inputs,
