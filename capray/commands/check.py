@@ -61,7 +61,7 @@ from capray.checkers.suggest_history_fixes import (
 from capray.checkers.transactions import LEVELS, isolation
 from capray.checkers.transactions.level_names import translate_level_name
 from capray.checkers.transactions.micro_ops import BadStep
-from capray.checkers.verdict import Evidence, Verdict
+from capray.checkers.verdict import GARBAGE_READ, Evidence, Verdict
 from capray.commands.support.split_history import SplitHistoryDetector
 from capray.commands.terminal.check_output import as_json, format_proof, print_answer
 from capray.errors import InputError, invalid_value
@@ -405,6 +405,11 @@ def _judge_transactions(file: str, history: HistoryFile, request: CheckOptions) 
         notes.append(
             "These values were read but never written by another transaction, so they are taken as "
             f"initial values: {held}. Use --initial to override them."
+        )
+    if evidence and evidence.anomaly == GARBAGE_READ and not (guess or is_given):
+        notes.append(
+            f"In this format, every key starts as {json_module.dumps(initial)}. If your test loads "
+            "other values first, pass them with --initial."
         )
     levels = {level_verdict.consistency: level_verdict.status for level_verdict in analysis.levels}
     return CheckReport(

@@ -95,11 +95,15 @@ CASES = [
 
 def said(tmp_path: Path, ops: list[Operation] | str, **options: Any) -> tuple[int, str]:
     if isinstance(ops, str):
-        (tmp_path / "h.edn").write_text(ops)
+        path = tmp_path / "h.edn"
+        path.write_text(ops)
     else:
-        write_history(tmp_path / "h.edn", ops)
+        path = (
+            tmp_path / "h.jsonl"
+        )  # Unlike Jepsen's format, this one leaves the initial value open.
+        write_history(path, ops)
     out = io.StringIO()
-    return check([tmp_path / "h.edn"], out=out, err=out, **options), out.getvalue()
+    return check([path], out=out, err=out, **options), out.getvalue()
 
 
 @pytest.mark.parametrize(("name", "strongest", "lines"), CASES)
@@ -224,6 +228,13 @@ def test_check_command_accepts_each_isolation_level_by_name(tmp_path: Path) -> N
     assert "garbage read" in said(tmp_path, ON_CALL, initial='{"ann": 1, "bob": 2}')[1]
 
 
+def test_preloaded_values_in_jepsens_format_get_a_hint(tmp_path: Path) -> None:
+    write_history(tmp_path / "on-call.edn", ON_CALL)
+    text = (tmp_path / "on-call.edn").read_text()
+    assert "every key starts as null" in said(tmp_path, text)[1]
+    assert "write skew" in said(tmp_path, text, initial="1")[1]
+
+
 def test_session_order_is_independent_of_serializability(tmp_path: Path) -> None:
     level = "strong-session-snapshot-isolation"
     assert said(tmp_path, ON_CALL, consistency=level)[0] == 0
@@ -268,8 +279,8 @@ def test_write_skew_is_detected_in_history_files_that_omit_optional_fields(
 @pytest.mark.parametrize(
     ("lines", "options", "says"),
     [
-        (["a x 1", "then: a x 1"], {}, "h.edn:3: 1 is appended to x a second time"),
-        (["a x 1, w x 2"], {}, "h.edn:1: step: ['w', 'x', 2] is not accepted"),
+        (["a x 1", "then: a x 1"], {}, "h.jsonl:2: 1 is appended to x a second time"),
+        (["a x 1, w x 2"], {}, "h.jsonl:1: step: ['w', 'x', 2] is not accepted"),
         (["r x 1, incr x 2"], {}, "it takes [r key value], [w key value] or"),
         (["w x 1"], {"consistency": "causal"}, "read-uncommitted or ladder for transactions"),
         (["w x 1"], {"consistency": "repeatable-read"}, "snapshot-isolation (PostgreSQL's"),
