@@ -8,6 +8,7 @@ from __future__ import annotations
 from importlib import import_module
 
 from capray._compat.renamed.arguments import RENAMED_ARGUMENTS, accept_old_arguments
+from capray._compat.renamed.study_options import OLD_STUDY_OPTIONS, restore_study_options
 
 TYPE_CHECKING = False  # `import capray` is faster if it does not load the typing module.
 if TYPE_CHECKING:
@@ -106,10 +107,18 @@ def restore_started_fleets(module: ModuleType) -> None:
     module.Fleets.fleets = property(fleets)
 
 
+def restore_study(module: ModuleType) -> None:
+    """Give a study its old options, and also the old names of its parameters if it has any."""
+    restore_study_options(module)
+    if module.__name__ in RENAMED_ARGUMENTS:
+        accept_old_arguments(module)
+
+
 PATCHES = {
     "capray.engines.actors.fleets": restore_started_fleets,
     "capray.sweep.results": restore_writer_methods,
     **dict.fromkeys(RENAMED_ARGUMENTS, accept_old_arguments),
+    **dict.fromkeys(OLD_STUDY_OPTIONS, restore_study),
     "capray.theme": restore_display_name_tables,
     "capray.report.pages.first_screen": restore_duration_section,
     "capray.measures.definition": accept_both_definition_orders,

@@ -316,8 +316,50 @@ VALUES: dict[str, dict[str, object]] = {
     "capray.studies.elections_page": {
         "TITLES": {"elections": "Time without a leader", "splits": "Split votes"}
     },
+    "capray.studies.framework.measured_vs_published": {"MANY": 100},
+    "capray.studies.pacelc.study": {
+        "EXACTLY": (
+            "\n<br><span class='faint caption'>A request pays the network delay once for "
+            "each consecutive\nmessage. {close} of {all} measured slopes are within "
+            "{tolerance} delays of the slope that the\nprotocol implies.</span>"
+        ),
+        "NOT_WAITING": (
+            "With {names}, no request waits for another node, but some trials were not "
+            "linearizable. "
+        ),
+        "WAITING": (
+            "\nWith a one-way delay of 10 ms, waiting for other nodes adds <b>{longer} "
+            "ms</b> to a write, even\nin a healthy network."
+        ),
+    },
+    "capray.studies.postgres_failover.study": {
+        "SAID": {
+            "Patroni": (
+                "With <b>Patroni</b>, the write outage lasts <b>{silent:.0f} s</b>, and "
+                "<b>{lost:.0f}</b> acknowledged writes are lost"
+            ),
+            "repmgr": (
+                "With <b>repmgr</b>, the outage lasts <b>{silent:.0f} s</b>, and "
+                "<b>{lost:.0f}</b> writes are lost"
+            ),
+            "Patroni, synchronous_mode": "With Patroni's synchronous_mode, <b>{lost:.0f}</b> writes are lost",
+        }
+    },
     "capray.studies.pbs.study": {"RECALLED": "checked against the paper"},
-    "capray.studies.replace_member": {"FIRST": 30, "SECOND_STEP": 70, "BETWEEN": " | "},
+    "capray.studies.replace_member": {
+        "ANSWER": (
+            "Remove the failed server first. If you add the new server first, it counts "
+            "towards the quorum before it is running. In that case, {stopping} accepted no "
+            "writes until the new server started."
+        ),
+        "SAFE": (
+            "None of these configurations had a write outage while the failed server was replaced."
+        ),
+        "SURVIVED": 160,
+        "FIRST": 30,
+        "SECOND_STEP": 70,
+        "BETWEEN": " | ",
+    },
     "capray.studies.pacelc": _PACELC,
     "capray.studies.pacelc.page": {
         "HEADS": {"delay": "Latency against delay", "plane": "The PACELC plane"}
@@ -355,6 +397,13 @@ VALUES: dict[str, dict[str, object]] = {
         },
     },
     "capray.studies.zookeeper_minority": {
+        "ANSWER": (
+            "\nZooKeeper needs <b>{limit:g} seconds</b> with {whose} settings. Until then, "
+            "the partitioned\nservers keep serving reads, which are up to <b>{stale}</b> "
+            "stale. If the leader is in the\nminority, the majority accepts no writes for "
+            "<b>{leaderless}</b>."
+        ),
+        "SAID": {"stale": "follower_cut", "leaderless": "leader_cut"},
         "PUBLISHED": {
             ("follower_cut", True): {"serves": 9.972, "stale": 9.901, "returns": 0.504},
             ("leader_cut", True): {
@@ -365,14 +414,20 @@ VALUES: dict[str, dict[str, object]] = {
             },
             ("follower_cut", False): {"serves": 10.0},
             ("leader_cut", False): {"serves": 10.5},
-        }
+        },
     },
     "capray.commands.terminal.story_summary": {
         "UNANSWERED": {"refused": "is rejected", "no answer": "gets no successful response"},
         "OUTCOME_TERMS": {"refused": "rejected", "and lost": "later lost", "out of date": "stale"},
     },
     "capray.measures.story_expectations": {"UNKNOWN": "unknown, because "},
-    "capray.studies.repair_ablation": {"WINDOW": "hint window "},
+    "capray.studies.repair_ablation": {
+        "ANSWER": (
+            "\nAfter a network partition of {cut}, the replicas converged in every trial "
+            "with <b>{enough}</b>.\n{others}"
+        ),
+        "WINDOW": "hint window ",
+    },
     "capray.sweep": {
         "MEASURED_BY": {"ladder": "capray.studies.ladder", "pacelc": "capray.studies.pacelc"}
     },
