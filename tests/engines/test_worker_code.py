@@ -16,6 +16,7 @@ from ray import cloudpickle
 
 from capray.engines import worker_bootstrap as bootstrap
 from capray.engines import worker_code
+from capray.engines.ray_job import JOB_CONFIG_VARIABLE
 
 
 @pytest.fixture(autouse=True)
@@ -69,7 +70,7 @@ def test_a_missing_package_of_the_users_code_is_named():
 @pytest.mark.extended
 def test_the_sent_sources_have_the_drivers_digest_and_spare_the_fields_of_a_job(monkeypatch):
     job = {"runtime_env": {"worker_process_setup_hook": "mine.hook"}}
-    monkeypatch.setenv(worker_code.JOB_CONFIG_VARIABLE, json.dumps(job))
+    monkeypatch.setenv(JOB_CONFIG_VARIABLE, json.dumps(job))
     monkeypatch.setattr("capray.user_files.sent_files.find_files_of_program", dict)
     monkeypatch.setattr("capray.user_files.sent_files.FILES_READ_BY_TRIALS", {})
     monkeypatch.setattr("capray.user_files.sent_files.FILES_MATCHED_BY_STRINGS", {})
