@@ -14,6 +14,7 @@ import sysconfig
 import tokenize
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import suppress
+from functools import cache
 from pathlib import Path
 from types import ModuleType
 from typing import Final
@@ -39,9 +40,23 @@ def is_user_module(module: ModuleType | None) -> bool:
     file = getattr(module, "__file__", None)
     if not isinstance(file, str) or module.__name__.partition(".")[0] == "capray":
         return False
-    return _is_user_path(Path(file).resolve())
+    return _is_user_path(_resolve_module_file(file))
 
 
+def _resolve_module_file(file: str) -> Path:
+    """Return the real path of a loaded module's file.
+
+    The result is remembered, because every sweep asks about each of thousands of loaded modules.
+    """
+    return _resolve_absolute_path(file) if os.path.isabs(file) else Path(file).resolve()
+
+
+@cache
+def _resolve_absolute_path(file: str) -> Path:
+    return Path(file).resolve()
+
+
+@cache
 def _is_user_path(path: Path) -> bool:
     return not INSTALLED.intersection(path.parts) and not path.is_relative_to(PYTHON)
 
@@ -60,7 +75,7 @@ def import_root(module: ModuleType) -> Path:
     depth = module.__name__.count(".")
     if module.__spec__ is not None and hasattr(module, "__path__"):
         depth += 1  # The file of a package is inside the folder that has its name.
-    parents = Path(str(module.__file__)).resolve().parents
+    parents = _resolve_module_file(str(module.__file__)).parents
     return parents[min(depth, len(parents) - 1)]
 
 
