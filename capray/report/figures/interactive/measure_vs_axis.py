@@ -44,6 +44,7 @@ from capray.report.plot_series import names_by_label, result_by_label
 Plain = dict[str, Any]
 HIGH, TOP = 380, 56  # pixels: the height of the plot, and the space above it for the menu
 NARROWEST = 300  # pixels: the width of the plot on a phone, at which the ticks must still fit
+LEGEND_WIDTH = 640  # pixels: the width of the plot in a small window, where the legend is tallest
 
 
 class Axis(NamedTuple):
@@ -122,7 +123,7 @@ def _styled_lines(rows: Sequence[Row]) -> list[CurveLine]:
 def _plot_with_menu(
     axis: CurveAxis, lines: Sequence[CurveLine], measures: Sequence[MeasureColumn]
 ) -> Plain | None:
-    room = legend_room([line.name for line in lines])
+    room = legend_room([line.name for line in lines], LEGEND_WIDTH)
     layout = page_layout("", TOP + HIGH + 60 + room)
     data: list[Plain] = []
     choices = []
