@@ -28,7 +28,11 @@ from support.doc_commands import (
     prepare_folder_like_a_clone,
     record_calls,
 )
-from support.ray_isolation import offline_ray_variables
+from support.ray_isolation import (
+    is_in_private_network,
+    offline_ray_variables,
+    rerun_in_private_network,
+)
 from support.sample_database import install_sample
 
 from capray.browser.course.exercise import fill_in_answer
@@ -44,6 +48,7 @@ pytestmark = [
 NOT_RUN_HERE = (
     r"pip install (?!\./tests)|uv add|python3 -m venv|python -m pytest|ray (up|job|rsync-down)"
 )
+PAGES_WITH_A_RAY_HEAD = (ROOT / "README.md", ROOT / "docs/ray-cluster.md")
 SMALL_SWEEP = "capray sweep --policy etcd --durations 2s --nodes 3"
 SHORTENED = {
     r"^capray sweep( --scale \w+)?(?=$| --(seeds|until|engine|address))": SMALL_SWEEP,
@@ -117,6 +122,7 @@ class Reader:
 
     def use_own_ray_files(self) -> None:
         """Keep Ray's token and its record of the running cluster away from the user's."""
+        assert is_in_private_network(), "add this page to PAGES_WITH_A_RAY_HEAD"
         short_path = self.cleanup.enter_context(tempfile.TemporaryDirectory())  # For Unix sockets.
         self.environment |= {"HOME": str(self.folder), "RAY_TMPDIR": short_path}
 
@@ -171,6 +177,7 @@ def carry_out(line: str, python_path: str, reader: Reader) -> None:
     if line.startswith("pip install"):
         install_sample(reader.folder)
     elif line.startswith("ray start"):
+        assert is_in_private_network(), "add this page to PAGES_WITH_A_RAY_HEAD"
         reader.start(f"{line} --block", "Ray runtime started")
     elif line.startswith("capray play"):
         url = reader.start(line, r"http://(127\.0\.0\.1|localhost):\S+")[0]
@@ -187,7 +194,10 @@ def carry_out(line: str, python_path: str, reader: Reader) -> None:
 
 
 @pytest.mark.parametrize("page", PAGES_WITH_COMMANDS, ids=lambda page: page.name)
-def test_documented_commands_run_to_completion(page, tmp_path):
+def test_documented_commands_run_to_completion(page, tmp_path, request):
+    if page in PAGES_WITH_A_RAY_HEAD and not is_in_private_network():
+        rerun_in_private_network(request.node)
+        return
     prepare_folder_like_a_clone(page, tmp_path)
     with ExitStack() as cleanup:
         reader = Reader(tmp_path, cleanup)

@@ -1,7 +1,8 @@
 """Keep the Ray processes of a test from trying an outside address.
 
 A head's API server asks the metadata services of three cloud providers where it runs, even if usage
-reporting is disabled. A test that starts such a head gives all its processes these variables.
+reporting is disabled. A test that starts such a head gives all its processes these variables, and
+runs in a network without a route out.
 """
 
 import os
@@ -13,6 +14,7 @@ from pathlib import Path
 import pytest
 
 HOOK_FOLDER = Path(__file__).with_name("offline_ray")
+PRIVATE_NETWORK = "CAPRAY_TEST_HAS_PRIVATE_NETWORK"
 PROBE = "import sitecustomize; list(map(__import__, sitecustomize.REPLACEMENTS))"
 
 
@@ -37,3 +39,16 @@ def offline_ray_variables(*module_path: str) -> dict[str, str]:
             f"({probe.stderr.splitlines()[-1]}). Find them in its source, and adapt {HOOK_FOLDER}."
         )
     return variables
+
+
+def is_in_private_network() -> bool:
+    """Return whether `rerun_in_private_network` has started this process."""
+    return PRIVATE_NETWORK in os.environ
+
+
+def rerun_in_private_network(test: pytest.Item) -> None:
+    """Run `test` in a new network namespace with only a loopback interface, and fail if it fails."""
+    namespaces = "unshare", "--user", "--map-root-user", "--net"
+    script = f'PATH=$PATH:/usr/sbin ip link set lo up && exec env {PRIVATE_NETWORK}=1 "$@"'
+    command = sys.executable, "-m", "pytest", "-n0", f"{test.path}::{test.name}"
+    subprocess.run([*namespaces, "sh", "-c", script, "sh", *command], check=True)
