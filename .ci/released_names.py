@@ -21,6 +21,7 @@ Exit status: 1 if a name marked ** is gone or changed, 2 for a wrong argument, o
 """
 
 import argparse
+import gc
 import importlib
 import inspect
 import json
@@ -109,6 +110,7 @@ def look_up(paths: list[str]) -> dict[str, dict[str, Any]]:
 
 
 def child() -> None:
+    gc.disable()  # Importing a package creates many objects and almost no garbage.
     request = json.load(sys.stdin)
     root = Path(request["root"])
     sys.path.insert(0, str(root))
@@ -173,7 +175,8 @@ def documented(root: Path) -> tuple[set[str], set[str]]:
 def compare(checkout: Path, release: str) -> dict[str, Any]:
     with tempfile.TemporaryDirectory() as folder:
         root = Path(folder).resolve()
-        archive = subprocess.check_output(["git", "-C", checkout, "archive", release])
+        unused = ":!results", ":!tests"
+        archive = subprocess.check_output(["git", "-C", checkout, "archive", release, *unused])
         subprocess.run(["tar", "-x", "-C", root], input=archive, check=True)
         described = ask_child(root)
         spelled_out, words = documented(root)

@@ -41,7 +41,9 @@ SWEEP = "capray/__main__.py sweep --policy etcd --durations 1s --nodes 3 --seeds
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("command", [SWEEP, extended("experiments/cap_tradeoff.py --scale ci")])
+@pytest.mark.parametrize(
+    "command", [SWEEP, extended("experiments/cap_tradeoff.py --scale ci --seeds 1 --nodes 3")]
+)
 def test_a_sweep_loads_no_add_on_but_the_lesson(tmp_path, command):
     script, *words = command.split()
     arguments = [ROOT / script, *words, "--engine", "local", "--out", "out"]

@@ -148,6 +148,7 @@ def test_share_link_restores_a_partition_made_on_the_page(visitor, place):
     assert visitor.browser.errors() == []
 
 
+@pytest.mark.sampled
 def test_shared_counterexample_link_runs_its_code_only_after_a_click(visitor, place):
     visitor.open(f"{place}/own.html")
     visitor.press("break", f"print('it runs')\n{SAMPLE}")  # before the engine is there
@@ -179,8 +180,10 @@ def test_partitioning_and_choosing_an_incident_work_on_a_phone_screen(visitor, s
     assert visitor.wait(f"{PLAYER}?.page?.shown.title") == story
 
 
+@pytest.mark.sampled
+@pytest.mark.parametrize("third", range(3))
 def test_browser_engine_matches_cpython_on_all_incidents_policies_and_a_search(
-    visitor, host, monkeypatch
+    third, visitor, host, monkeypatch
 ):
     monkeypatch.setattr(watchdog, "without_threads", None)
     monkeypatch.setattr(LOOPS, "alive", None)
@@ -190,7 +193,7 @@ def test_browser_engine_matches_cpython_on_all_incidents_policies_and_a_search(
     clicks = {"steps": ["1s cut A|B,C", "2s write x = 1 at A", "3s read x at B"]}
     asked += [("/stage", {"policy": [name]}, clicks) for name in POLICIES]
     asked += [("/break", {"code": SAMPLE}, {"faults": ["cut"], "seconds": 200})]
-    for path, cast, question in asked:
+    for path, cast, question in asked[third::3]:
         status, _, films = here.ask(path, json.dumps(cast), json.dumps(question))
         theirs = visitor.browser.js(f"""
             return globalThis.touch.player.ask(...{json.dumps([path, cast, question])})
@@ -224,6 +227,7 @@ def test_exercise_page_checks_an_answer_and_builds_a_submission_link(visitor, si
     assert read_submission(visitor.link("code")) == (right, "majority")
 
 
+@pytest.mark.sampled
 def test_drafts_survive_other_exercises_and_other_peoples_links(visitor, place):
     def code():
         return visitor.wait("document.getElementById('text').value")

@@ -44,12 +44,14 @@ def test_shim_defines_every_numpy_name_that_the_browser_code_uses():
     assert not asked
 
 
+ALL = ["lesson", *incidents(), "every policy", "a search", "many replicas"]
+GROUPS = [ALL[start::3] for start in range(3)] if os.environ.get("CAPRAY_FULL") else [FEW]
+
+
+@pytest.mark.sampled
 @pytest.mark.extended
-def test_replays_metrics_and_counterexamples_are_identical_with_the_shim():
-    is_full = os.environ.get("CAPRAY_FULL")
-    names = (
-        ["lesson", *incidents(), "every policy", "a search", "many replicas"] if is_full else FEW
-    )
+@pytest.mark.parametrize("names", GROUPS)
+def test_replays_metrics_and_counterexamples_are_identical_with_the_shim(names):
     script = Path(__file__).with_name("numpy_shim_run.py")
     runs = [
         subprocess.Popen([sys.executable, script, way, *names], stdout=subprocess.PIPE)
