@@ -3,7 +3,7 @@
 Ray's client blocks without a word while its link is down, which can last minutes if the packets are
 only dropped. A thread therefore pings the head, reports a silence, and finally makes the blocked
 calls fail. Every question to Ray also costs a round trip on this link, so another thread asks the
-questions whose answers may be slightly out of date.
+questions whose answers may be slightly stale.
 """
 
 from __future__ import annotations

@@ -21,7 +21,7 @@ def print_own_answer(text: str, rows: Sequence[Row], manifest: Manifest) -> None
 
 
 def print_own_table(table: Sequence[Sequence[str]], show_all: bool) -> None:
-    """Print a script's table, which is cut to one screen without `show_all`."""
+    """Print a script's table, which is shortened to one screen without `show_all`."""
     if table:
         print_answers([], (), False, show_all, table)
 
