@@ -9,7 +9,7 @@ cases but the first of those that are marked `repeats`. They run in CI, with CAP
 whenever the command selects tests by path, marker or keyword.
 
 If CAPRAY_SAMPLE is a number, a test that is marked `sampled` runs only every third of its cases, and
-three consecutive numbers cover them all. `.ci/run` without arguments uses that to end within an hour.
+three consecutive numbers cover them all. `.ci/run` without arguments uses that to save time.
 
 Property tests draw the same examples in every run and have no deadline. With CAPRAY_FULL=1, they
 draw many more examples at random.

@@ -7,6 +7,7 @@ import shutil
 import sys
 
 import pytest
+from generators import chromium
 from generators.chromium import CHROMIUM, open_browser
 from generators.doc_pages import ROOT
 from support.command_line import run_cli
@@ -151,6 +152,7 @@ def test_a_comparison_of_two_sweeps_is_legible(browser, tmp_path, monkeypatch, c
 @pytest.mark.skipif(not IS_FULL, reason="the long form needs CAPRAY_FULL=1")
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("name", [manifest.parent.name for manifest in MANIFESTS])
-def test_the_report_of_a_stored_result_is_legible(name, browser, tmp_path):
+def test_the_report_of_a_stored_result_is_legible(name, browser, tmp_path, monkeypatch):
+    monkeypatch.setattr(chromium, "PATIENCE_S", 600)  # One call draws all figures of a report.
     page = capray.write_report(shutil.copytree(RESULTS / name, tmp_path / name))
     assert find_text_faults(browser, page) == []
