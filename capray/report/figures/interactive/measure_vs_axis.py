@@ -124,7 +124,8 @@ def _plot_with_menu(
     axis: CurveAxis, lines: Sequence[CurveLine], measures: Sequence[MeasureColumn]
 ) -> Plain | None:
     room = legend_room([line.name for line in lines], LEGEND_WIDTH)
-    layout = page_layout("", TOP + HIGH + 60 + room)
+    # Plotly makes a legend scroll if it takes more than half of the figure's height.
+    layout = page_layout("", max(TOP + HIGH + 60, room) + room)
     data: list[Plain] = []
     choices = []
     for title, column, how in measures:
