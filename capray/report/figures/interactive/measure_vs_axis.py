@@ -34,7 +34,7 @@ from capray.report.figures.interactive.style import (
     add_choice_menu,
     assign_line_styles,
     escape_for_plotly,
-    legend_room,
+    grouped_legend_room,
     page_layout,
 )
 from capray.report.figures.static.curves_svg import shared_value_ticks
@@ -123,9 +123,10 @@ def _styled_lines(rows: Sequence[Row]) -> list[CurveLine]:
 def _plot_with_menu(
     axis: CurveAxis, lines: Sequence[CurveLine], measures: Sequence[MeasureColumn]
 ) -> Plain | None:
-    room = legend_room([line.name for line in lines], LEGEND_WIDTH)
+    room = grouped_legend_room([line.name for line in lines], LEGEND_WIDTH)
     # Plotly makes a legend scroll if it takes more than half of the figure's height.
     layout = page_layout("", max(TOP + HIGH + 60, room) + room)
+    layout["legend"]["tracegroupgap"] = 0
     data: list[Plain] = []
     choices = []
     for title, column, how in measures:

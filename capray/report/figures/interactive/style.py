@@ -190,6 +190,20 @@ def legend_room(names: Sequence[str], width: int = 1000) -> int:
     return 24 + 20 * -(-len(names) // per_row)
 
 
+def grouped_legend_room(names: Sequence[str], width: int) -> int:
+    """Estimate the height in pixels of a horizontal legend in which each name has its own group.
+
+    Plotly wraps such entries like words, instead of arranging them in columns of equal width.
+    """
+    rows, free = 0, 0
+    for name in names:
+        entry = len(name) * 7 + 40
+        if entry > free:
+            rows, free = rows + 1, width
+        free -= entry
+    return 24 + 20 * rows
+
+
 def value_ticks(scale: SymlogScale, top: float, unit: str) -> dict[str, Any]:
     """Return the ticks and the range of a symmetric log axis from 0 to at least `top`.
 
