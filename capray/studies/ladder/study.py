@@ -228,15 +228,10 @@ def figure(table: Sequence[LadderCell]) -> go.Figure:
             hovertemplate="%{customdata}<extra></extra>",
         )
     )
-    for cell in (cell for row in grid for cell in row if cell is not None):
-        text = (
-            f"<i>{cell_label(cell, letters)}</i>"
-            if is_mostly_unavailable(cell)
-            else cell_label(cell, letters)
-        )
-        font = {"color": "white" if rank(cell.level) in DARK else INK}
-        place = {"x": cell.fault.name, "y": cell.rung.name}
-        drawn.add_annotation(**place, text=text, showarrow=False, font=font)
+    # `add_annotation` would take quadratic time, because each call validates all earlier labels.
+    drawn.layout.annotations = [
+        _annotate_cell(cell, letters) for row in grid for cell in row if cell is not None
+    ]
     broken = [cell for cell in table if cell.within is False]
     frames = make_scatter(
         "guarantee violated",
@@ -261,6 +256,18 @@ def figure(table: Sequence[LadderCell]) -> go.Figure:
     drawn.update_yaxes(autorange="reversed", showgrid=False, tickfont={"size": 11})
     margin = {"l": LEFT, "t": TOP, "b": 20, "r": 60}
     return drawn.update_layout(width=LEFT + 60 + width, margin=margin)
+
+
+def _annotate_cell(cell: LadderCell, letters: int) -> dict[str, object]:
+    """Return a cell's label as a Plotly annotation, with up to `letters` characters in a line."""
+    label = cell_label(cell, letters)
+    return {
+        "x": cell.fault.name,
+        "y": cell.rung.name,
+        "text": f"<i>{label}</i>" if is_mostly_unavailable(cell) else label,
+        "showarrow": False,
+        "font": {"color": "white" if rank(cell.level) in DARK else INK},
+    }
 
 
 def legend(table: Sequence[LadderCell]) -> str:
