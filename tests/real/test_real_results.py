@@ -138,7 +138,8 @@ def test_a_real_sweep_resumes_and_its_directory_works_with_every_command(servers
     assert "trials ran on real servers" in capray_command(f"{simulated} {real}")[2]
     spec = sweep_from_manifest(Results(real).manifest())
     capray.run_sweep(msgspec.structs.replace(spec, seeds=2), "simulated", engine="local")
-    assert capray_command(f"compare {real} simulated --figure both.svg")[0] in (0, 1)
+    code, _, err = capray_command(f"compare {real} simulated --figure both.svg")
+    assert code in (0, 1) and "Plot: both.svg" in err.splitlines()
     assert "The lines are simulated" in (svg := Path("both.svg").read_text())
     assert "The lines join means of 2 seeds" in svg and "Trial on real servers" in svg
     assert Path("both.csv").read_text().count('single, real",single,availability_during') == 2
