@@ -312,7 +312,7 @@ def summarize_partition(
     `rows` are all trials of the sweep. With `manifest`, the summary has commands that replay trials.
     """
     point_rows = rows_of_point(rows, nodes, length)
-    names = names_by_label(rows) | names_by_label(point_rows)
+    names = names_by_label(rows)  # A sentence about all cluster sizes says RF=n, and not RF=3.
     hidden = find_hidden_trials(rows, names, _shown_in_table(rows, point_rows), manifest)
     lasted = max(float(row["duration_us"]) for row in point_rows)
     partitioned = [row for row in rows if row["nodes"] == nodes and row["duration_us"]]

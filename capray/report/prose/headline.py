@@ -233,7 +233,7 @@ def _contrast_groups(groups: Sequence[Sequence[DatabaseSummary]]) -> list[str]:
     for members in groups:
         subject = str(len(members))
         if total <= MOST_NAMED:
-            subject = join_names([configuration.name for configuration in members])
+            subject = join_names([bracket_qualifier(member.name) for member in members])
         elif not clauses:
             subject += f" of {total} configurations"
         elif members[0].group == TWO:  # Those that lost writes may have served stale reads too.
@@ -255,13 +255,10 @@ def _contrast_members(configurations: Sequence[DatabaseSummary]) -> list[str]:
     is_consistent = worst.truth is not False
     if not is_consistent and len(set(map(_what_it_gave_up, configurations))) > 1:
         if len(configurations) <= MOST_NAMED:
-            return [
-                f"{configuration.name} {_what_it_gave_up(configuration)}"
-                for configuration in configurations
-            ]
+            return list(map(_name_with_result, configurations))
         return [
-            f"{subject} {_shared(configurations)}: at worst, {worst.name} {_what_it_gave_up(worst)}",
-            f"at best, {best.name} {_what_it_gave_up(best)}",
+            f"{subject} {_shared(configurations)}: at worst, {_name_with_result(worst)}",
+            f"at best, {_name_with_result(best)}",
         ]
     shared = f"{subject} {_verdict(configurations) if is_consistent else _what_it_gave_up(worst)}"
     worst, best = (
@@ -272,8 +269,15 @@ def _contrast_members(configurations: Sequence[DatabaseSummary]) -> list[str]:
         return [shared]
     if percent(worst.answered) == percent(best.answered):
         return [shared, f"{percent(best.answered)} of their requests succeeded"]
-    lowest, highest = (f"{percent(each.answered)} for {each.name}" for each in (worst, best))
+    lowest, highest = (
+        f"{percent(each.answered)} for {bracket_qualifier(each.name)}" for each in (worst, best)
+    )
     return [f"{shared}, but their availability ranged from {lowest} to {highest}"]
+
+
+def _name_with_result(configuration: DatabaseSummary) -> str:
+    """Return a clause such as `Cassandra ONE (RF=3) served 45% stale reads`."""
+    return f"{bracket_qualifier(configuration.name)} {_what_it_gave_up(configuration)}"
 
 
 def _shared(members: Sequence[DatabaseSummary]) -> str:

@@ -446,6 +446,21 @@ def test_swept_values_keep_their_order_in_the_table_and_are_all_named() -> None:
     assert re.findall(r"redis \d+s", headline(summary)[0]) == list(losses)
 
 
+@pytest.mark.parametrize("losses", [(0, 5), (5, 9), (5, 6, 7, 8), (0, 0)])
+def test_a_comma_in_a_name_does_not_split_the_headline(losses) -> None:
+    rows = [row(f"store, RF={n}", n / 9, 0, lost_writes=lost) for n, lost in enumerate(losses, 1)]
+    sentence = headline(cut_of(*rows))[0]
+    assert "store (RF=1)" in sentence and "store," not in sentence
+
+
+def test_a_count_over_all_cluster_sizes_does_not_use_the_name_for_one_size() -> None:
+    rows = [SLOW | {"nodes": nodes, "name": f"store, RF={nodes}"} for nodes in (5, 9)]
+    rows[1]["lost_writes"] = 4
+    summary = summarize_partition(rows, 5, SLOW["duration"], 1_000_000)
+    assert [configuration.name for configuration in summary.stores] == ["store, RF=5"]
+    assert "store (RF=n) lost acknowledged writes" in headline(summary)[1]
+
+
 def test_a_summary_counts_the_unsettled_trials_of_the_whole_sweep() -> None:
     unsettled = {"nodes": 9, "unsettled": "node 0 was still starting", "unsettled_loss": True}
     summary, _ = summarize_default_and_sizes([SLOW, SERVER, SLOW | unsettled], {})
