@@ -33,7 +33,7 @@ import tempfile
 from collections import Counter
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 PACKAGE = "capray"
 POSITIONAL = ("POSITIONAL_ONLY", "POSITIONAL_OR_KEYWORD")
@@ -172,7 +172,18 @@ def documented(root: Path) -> tuple[set[str], set[str]]:
     return paths, set(re.findall(r"\w+(?:\.\w+)?", code)) | set(re.findall(r"\w+", code))
 
 
-def compare(checkout: Path, release: str) -> dict[str, Any]:
+class Release(NamedTuple):
+    """The public names of a released commit, as `module:name` paths."""
+
+    commit: str
+    names: dict[str, Any]
+    offered: set[str]  # The names that an `__all__` or the documentation lists.
+    words: set[str]  # The words that the documentation shows as code.
+    skipped: list[str]  # The modules that could not be imported.
+
+
+def read_release(checkout: Path, release: str) -> Release:
+    """Unpack a release from the checkout's history, and return its public names."""
     with tempfile.TemporaryDirectory() as folder:
         root = Path(folder).resolve()
         unused = ":!results", ":!tests"
@@ -187,9 +198,15 @@ def compare(checkout: Path, release: str) -> dict[str, Any]:
         if entry["defined_here"] or entry["exported"] or path in spelled_out
     }
     offered = {p for p, entry in names.items() if entry["exported"] or p in spelled_out}
+    return Release(release, names, offered, words, described["skipped"])
+
+
+def compare(release: Release, today: dict[str, Any]) -> dict[str, Any]:
+    """Report the release's names that are gone or changed in `today`, a result of `look_up`."""
+    commit, names, offered, words, skipped = release
     offered_names = {path.split(":")[1] for path in offered}
     bearers = Counter(p.split(":")[1] for p, entry in names.items() if entry["defined_here"])
-    today, broken = ask_child(checkout, paths=list(names)), []
+    broken = []
     for path, entry in names.items():
         name = path.split(":")[1]
         owner, _, method = name.partition(".")
@@ -209,7 +226,7 @@ def compare(checkout: Path, release: str) -> dict[str, Any]:
         broken.append({**row, "method": bool(method)})
     total = sum("." not in path.split(":")[1] for path in names)
     counts = {"total": total, "offered": len(offered)}
-    return {"release": release, **counts, "skipped": described["skipped"], "broken": broken}
+    return {"release": commit, **counts, "skipped": skipped, "broken": broken}
 
 
 def show(result: dict[str, Any], only_marked: bool, with_methods: bool) -> None:
@@ -236,9 +253,12 @@ def main() -> int:
     parser.add_argument("--json", action="store_true", help="print everything as JSON")
     args = parser.parse_args()
     try:
-        results = [compare(args.checkout, release) for release in args.releases]
+        releases = [read_release(args.checkout, commit) for commit in args.releases]
+        paths = dict.fromkeys(path for release in releases for path in release.names)
+        today = ask_child(args.checkout, paths=list(paths))
     except subprocess.CalledProcessError as error:
         parser.error(f"{Path(error.cmd[0]).name} failed with exit status {error.returncode}")
+    results = [compare(release, today) for release in releases]
     if args.json:
         print(json.dumps(results, indent=1))
     else:

@@ -2,6 +2,7 @@
 is installed. A long check."""
 
 import os
+import shutil
 import subprocess
 import sys
 import tomllib
@@ -34,8 +35,11 @@ def test_documented_python_examples_pass_mypy_strict(tmp_path):
         f"[mypy]\nstrict = true\n[mypy-{','.join(UNTYPED)}]\nignore_missing_imports = true\n"
         "follow_imports = skip\n"
     )
+    folders = sorted(path for path in tmp_path.iterdir() if path.is_dir())
+    for cache in ROOT.glob(".mypy_cache/3.*"):  # mypy then need not check capray itself again.
+        shutil.copytree(cache, tmp_path / "cache" / cache.name)
     failed = []
-    for folder in sorted(path for path in tmp_path.iterdir() if path.is_dir()):
+    for folder in folders:
         done = subprocess.run(
             [sys.executable, "-m", "mypy", "--config-file", "../mypy.ini", "."],
             cwd=folder,
@@ -44,5 +48,6 @@ def test_documented_python_examples_pass_mypy_strict(tmp_path):
             capture_output=True,
             text=True,
         )
-        failed += [f"{folder.name}/{line}" for line in done.stdout.splitlines() if "error:" in line]
+        if done.returncode:
+            failed.append(f"{folder.name}:\n{done.stdout}{done.stderr}")
     assert not failed, "\n".join(failed)
