@@ -237,6 +237,12 @@ CORRECTIONS = (
         "A restarted Orchestrator now waits for three polls before it promotes a replica.",
         _restarts_with("failover_asks_replicas", True),
     ),
+    ModelCorrection(
+        7,
+        ("kafka",),
+        "A broker's role now follows only the first topic partition.",
+        lambda scenario: scenario.workload.keys > 1 or bool(scenario.requests),
+    ),
 )
 REVISION = max(correction.revision for correction in CORRECTIONS)
 

@@ -28,6 +28,8 @@ from capray.commands.terminal.rerun_differences import print_differences
 from capray.engines.engine import EngineConfig
 from capray.errors import InputError, invalid_value
 from capray.measures.corrections import describe_corrections
+from capray.measures.measure import definition_of
+from capray.measures.service import leaders
 from capray.plain_data import Row
 from capray.record.stored_records import is_real
 from capray.sweep.extend_seeds import keep_stored_fixed_seed_count
@@ -231,14 +233,18 @@ def _find_corrections(
     """Describe the corrections since the results were stored that can explain their differences."""
     # A corrected model changes the record of a trial, whereas a corrected metric does not.
     keys = {difference["key"] for difference in differences if difference["column"] == "record"}
+    # A record's digest omits the nodes' roles, so only the metrics of leadership show their changes.
+    resimulated = keys | {
+        it["key"] for it in differences if definition_of(it["column"]) in leaders.DEFINITIONS
+    }
     changed = []
     remeasured = None
     if manifest["kind"] in ("sweep", "run"):
-        changed = [scenario_of_row(manifest, row) for row in stored if row["key"] in keys]
+        changed = [scenario_of_row(manifest, row) for row in stored if row["key"] in resimulated]
         others = {difference["key"] for difference in differences} - keys
         remeasured = [scenario_of_row(manifest, row) for row in stored if row["key"] in others]
     corrections = describe_model_corrections(manifest.get(MODELS_REVISION, 0), changed)
-    if changed and may_be_longer:
+    if keys and changed and may_be_longer:
         corrections.append(SETTLING_CORRECTION)
     columns = (difference["column"] for difference in differences if difference["key"] not in keys)
     return corrections + describe_corrections(

@@ -154,6 +154,21 @@ def test_reproduce_names_later_corrections_of_the_policy_that_differs(tmp_path, 
     assert corrected_policies() == {"redis"}
 
 
+@pytest.mark.parametrize(
+    ("column", "policies"),
+    [("leader_changes", ["kafka"]), ("no_leader_during_us", ["kafka"]), ("messages", [])],
+)
+def test_reproduce_names_a_correction_that_changed_only_roles(column, policies, tmp_path, capsys):
+    sweep = sweep_with(variants=[{"label": "a", "policy": "kafka"}])
+    results = capray.run_sweep(sweep, tmp_path, "local")
+    lines = [json.dumps({**row, column: 99}) + "\n" for row in results.rows()]
+    results.trials_path.write_text("".join(lines))
+    edit_manifest(results, models_revision=6)
+    assert reproduce_directory(tmp_path, "local", None, True) == 1
+    corrections = json.loads(capsys.readouterr().out)["corrections"]
+    assert [line.partition(":")[0] for line in corrections] == policies
+
+
 @pytest.mark.parametrize("length", [{}, {"after": "20s"}, {"after_us": 20_000_000}])
 def test_only_a_sweep_without_a_length_runs_until_it_has_settled(length):
     sweep = sweep_from_dict({"variants": [VARIANT], "grids": [GRID], **length}, "mine")

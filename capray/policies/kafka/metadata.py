@@ -22,6 +22,11 @@ def initial_partition_names(workload_keys: int) -> list[str]:
     return [f"k{number}" for number in range(min(workload_keys, MOST_INITIAL_PARTITIONS))]
 
 
+def partition_number(name: str) -> int:
+    """Return the number at the end of a topic partition's name, or 0 if the name has no number."""
+    return int(name[len(name.rstrip("0123456789")) :] or 0)
+
+
 class Broker(msgspec.Struct, frozen=True, array_like=True, tag=True):
     """The metadata record of a broker's registration.
 

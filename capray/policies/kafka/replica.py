@@ -26,6 +26,7 @@ Simplifications:
 - Transactions, consumer groups and compression are not modelled.
 - The topic partitions of the workload's first 100 keys exist when a trial starts, and the clients
   know their leaders. Any other topic partition is created when a client first uses it.
+- A broker's role, and thus the metric `leader_changes`, refers only to the first topic partition.
 - Records are never deleted by retention or compaction.
 - A produce request or a consumer's fetch names a single topic partition.
 - Requests on one connection do not wait for each other at the broker.
@@ -73,6 +74,7 @@ from capray.policies.kafka.metadata import (
     Partition,
     Record,
     initial_partition_names,
+    partition_number,
 )
 from capray.policies.kafka.metadata import Broker as Registration
 from capray.policies.kafka.partition import PartitionReplica
@@ -283,10 +285,10 @@ class Kafka(Replica):
     def announce(self, partition: Partition) -> None:
         """Record this node's role (leader, follower or lagging) in a topic partition.
 
-        A node has only one role in the trial's record, so only topic partitions whose original
-        preferred leader is the first broker count.
+        A node has only one role in the trial's record, so only the first topic partition counts.
+        The other topic partitions of the same leader can fail over to different brokers.
         """
-        if self._replicas_of(partition.name)[0] == self.first:
+        if partition_number(partition.name) == 0:
             in_sync = FOLLOWER if self.node in partition.isr else LAGGING
             self._announce(LEADER if partition.leader == self.node else in_sync)
 

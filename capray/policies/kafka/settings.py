@@ -13,6 +13,7 @@ from msgspec import Meta
 from msgspec.structs import replace
 
 from capray.errors import invalid_value
+from capray.policies.kafka.metadata import partition_number
 from capray.policies.kafka.replica_placement import place_round, place_round_without_racks
 from capray.replica import Settings
 from capray.replica.sites import Layout, site_count, site_of, site_order
@@ -220,8 +221,7 @@ class KafkaSettings(ClientSettings, frozen=True):
         The number at the end of `name` selects the brokers. Brokers without a rack form one rack.
         """
         servers = self.servers(nodes)
-        digits = name[len(name.rstrip("0123456789")) :]
-        shuffles, first = divmod(int(digits or 0), len(servers))
+        shuffles, first = divmod(partition_number(name), len(servers))
         factor = self.default_replication_factor
         if self.broker_rack == NO_RACK:
             return place_round_without_racks(servers, factor, shuffles)[first]
