@@ -11,7 +11,7 @@ from generators.marked_parts import BETWEEN, MARKS, generate_part
 from generators.pictures import COPIED, draw_pictures
 from generators.reference_pages import reference_pages
 
-from capray.measures.measure import CONDITION_COLUMNS, definition_of
+from capray.measures.measure import CONDITION_COLUMNS, WINDOW_COUNTS, definition_of
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
 from capray.sweep.run import build_default_row
@@ -69,6 +69,6 @@ def test_every_result_column_is_defined_on_the_metrics_page() -> None:
     text = (DOCS / "measures.md").read_text()
     for column in CONDITION_COLUMNS:  # These are no metrics, so another page defines them.
         assert f"| `{column}`" in (DOCS / "sweep-reference.md").read_text()
-    for column in row.keys() - {"record", *CONDITION_COLUMNS}:
+    for column in row.keys() - {"record", WINDOW_COUNTS, *CONDITION_COLUMNS}:
         found = definition_of(column)
         assert found is not None and f"| `{metric_names(found.measure)[0]}`" in text, column

@@ -370,13 +370,14 @@ def point_of(group: list[Row]) -> dict[str, Any]:
     interval and number of trials. A mean that leaves out trials also has the counts `censored` and
     `omitted`.
     """
-    from capray.measures.measure import CONDITION_COLUMNS
+    from capray.measures.measure import CONDITION_COLUMNS, WINDOW_COUNTS
     from capray.sweep.stats import summarize_metric
 
     first = group[0]
     point: dict[str, Any] = {name: first[name] for name in PLACE}
+    not_metrics = (*COORDINATES, *CONDITION_COLUMNS, WINDOW_COUNTS)
     # Some columns, such as those of an unsettled trial, are missing from the other rows.
     for name in dict.fromkeys(name for row in group for name in row):
-        if name not in (*COORDINATES, *CONDITION_COLUMNS) and not name.startswith("wall_"):
+        if name not in not_metrics and not name.startswith("wall_"):
             point[name] = summarize_metric(group, name).as_json()
     return point

@@ -120,7 +120,7 @@ class CurvesFigure:
             InputError: An attribute is invalid, or the file cannot be written.
         """
         path = Path(path)
-        if _require_format(path, self.width, self.font, self.height) == "html":
+        if require_figure_format(path, self.width, self.font, self.height) == "html":
             self._save_page(path)
         elif problem := write_pictures({path: self._draw()}, PictureFormat(self.width, self.font)):
             raise InputError(f"path: {problem}")
@@ -299,9 +299,9 @@ def plot_curves(
     require_picture_options((), width)
     _require_height(height)
     if path is not None:
-        _require_format(Path(path), width, font, height)
-    metrics = _as_list(metrics)
-    labels = _as_list(labels)
+        require_figure_format(Path(path), width, font, height)
+    metrics = as_list(metrics)
+    labels = as_list(labels)
     if isinstance(results, Iterator):
         results = list(results)
     curves = load_curves(
@@ -380,7 +380,7 @@ def load_stored_plot(directory: Path) -> StoredPlot | None:
     return StoredPlot(figure._changed(), arguments)
 
 
-def _as_list(names: Iterable[str] | None) -> list[str]:
+def as_list(names: Iterable[str] | None) -> list[str]:
     return [names] if isinstance(names, str) else [] if names is None else list(names)
 
 
@@ -396,7 +396,7 @@ def _require_height(height: float) -> None:
         raise invalid_value("height", height, "up to 5000 points (72 points are an inch)")
 
 
-def _require_format(path: Path, width: float, font: str, height: float) -> str:
+def require_figure_format(path: Path, width: float, font: str, height: float) -> str:
     """Return the format of a figure's file, or raise InputError if it cannot be written so."""
     kind = resolve_file_format(path, "path", drawn_here=True)
     require_writable(path=path)
@@ -485,7 +485,7 @@ def _list_results(results: Any) -> list[tuple[str, ResultsSource]]:
         if not all(names) or len(set(names)) < len(names):
             raise invalid_value("results", list(results), "a different name for each result")
         return list(zip(names, results.values()))
-    if not isinstance(results, list | tuple) or _is_from_run_sweep(results):
+    if not isinstance(results, list | tuple) or is_from_run_sweep(results):
         return []
     return [] if any(isinstance(it, dict) for it in results) else [("", it) for it in results]
 
@@ -538,7 +538,7 @@ def _find_horizontal_metric(x: str, rows: Sequence[Row]) -> Metric | None:
         ) from None
 
 
-def _is_from_run_sweep(results: object) -> bool:
+def is_from_run_sweep(results: object) -> bool:
     """Return whether `results` is the digest and the rows that `run_sweep` returns."""
     match results:
         case tuple([str(), LazyRows()]):
@@ -550,7 +550,7 @@ def _directory_of(results: Any) -> Path | None:
     """Return the directory of the results, or None for rows without a directory."""
     if isinstance(results, Results):
         return results.path
-    if _is_from_run_sweep(results) or isinstance(results, str | Path | LazyRows):
+    if is_from_run_sweep(results) or isinstance(results, str | Path | LazyRows):
         return results_directory(results, "results")
     return None
 

@@ -1,8 +1,7 @@
-"""Count a trial's successful requests and stale reads in windows of time, for `plot_over_time`.
+"""Count a record's successful requests and stale reads in windows of time, for `plot_over_time`.
 
-The rules are those of the metrics. A request belongs to the window in which it was scheduled, and to
-its client's side of the latest partition, or of the first partition if none has begun. Final reads
-are left out. Unlike the metrics, the windows include the requests that fail while the cluster boots.
+The rules are those of `sweep/window_counts.py`. However, these windows have any length, begin with the
+trial, and include the requests that fail while the cluster boots.
 """
 
 from __future__ import annotations
@@ -11,13 +10,9 @@ from collections import Counter
 from dataclasses import dataclass, field
 
 from capray.measures.consistency.list_anomalous_operations import stale_read_ages
-from capray.measures.inputs.phases import sides_of
 from capray.measures.inputs.trial_data import TrialData, trial_data_of
-from capray.record.record import FaultWindow, Record
-
-MINORITY, MAJORITY = "minority side", "majority side"
-ALL_CLIENTS, OUTSIDE = "all clients", "clients outside the partition"
-MOST_SIDES = 4  # A partition with more groups and no majority is counted as a whole.
+from capray.record.record import Record
+from capray.sweep.window_counts import side_of, staleness_of
 
 
 @dataclass
@@ -65,34 +60,14 @@ class WindowCounts:
                 continue
             due = int(ops.due[position])
             window = due // self.window_us
-            side = _side_of(
-                int(ops.origin[position]), seen.calendar.partition_at(due), record.nodes
-            )
+            side = side_of(int(ops.origin[position]), seen.calendar.partition_at(due), record.nodes)
             self.availability.setdefault(side, Fractions()).count(window, bool(ops.ok[position]))
             if stale is not None and ops.is_read[position] and ops.acknowledged[position]:
                 self.stale_reads.count(window, position in stale)
 
     def _find_stale_reads(self, seen: TrialData) -> set[int] | None:
         """Return the positions of a trial's stale reads, or None if they cannot be determined."""
-        if seen.logs is None and seen.keys is None:
-            if seen.stale is None:
-                self.trials_with_unknown_staleness += 1
-                return None
-            self.trials_with_lower_bound += 1
-        return set(stale_read_ages(seen))
-
-
-def _side_of(node: int, partition: FaultWindow | None, nodes: int) -> str:
-    """Name the side of the client beside `node`. The node is negative for a client on no side."""
-    if partition is None:
-        return ALL_CLIENTS
-    if node < 0:
-        return OUTSIDE
-    majority = sides_of(partition.groups, nodes).get("majority")
-    if len(partition.groups) <= MOST_SIDES and (partition.group_names or not majority):
-        for number, group in enumerate(partition.groups, 1):
-            if node in group:
-                return partition.name_of(group) or f"side {number}"
-    if majority:
-        return MAJORITY if node in majority else MINORITY
-    return ALL_CLIENTS
+        staleness = staleness_of(seen)
+        self.trials_with_unknown_staleness += staleness == "unknown"
+        self.trials_with_lower_bound += staleness == "lower bound"
+        return None if staleness == "unknown" else set(stale_read_ages(seen))

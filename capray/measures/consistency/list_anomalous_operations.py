@@ -19,7 +19,6 @@ from capray.measures.consistency.commuting import (
 )
 from capray.measures.consistency.inconsistency import linearizability_status
 from capray.measures.consistency.stale_by_write_order import stale_ages
-from capray.measures.consistency.staleness import stale_reads
 from capray.measures.inputs.phases import FaultTimeline
 from capray.measures.inputs.transaction_ledger import (
     is_transaction_attempt,
@@ -65,10 +64,12 @@ def stale_read_ages(seen: TrialData) -> dict[int, int]:
     The database's write order is used if replica versions are known, and otherwise the history
     alone.
     """
+    if seen.measured_stale_ages is not None:
+        return dict(seen.measured_stale_ages)
     if seen.logs is not None:
         return stale_polls(seen)
     if seen.keys is None:
-        return {read.position: read.age_us for read in stale_reads(seen.history) or []}
+        return {read.position: read.age_us for read in seen.stale or []}
     if has_commuting_updates(seen.keys):
         return {read.position: read.age_us for read in stale_reads_of_record(seen.record)}
     return stale_ages(seen)

@@ -11,6 +11,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain, groupby
 from typing import Any
 
+from capray.measures.measure import WINDOW_COUNTS
 from capray.plain_data import Row
 from capray.report.pages.html import collapsible_section, embed_json
 from capray.report.pages.labels_and_captions import CAPTIONS, DEFINITIONS, SUMMARY, definition_of
@@ -143,12 +144,13 @@ def packed_columns(rows: Sequence[Row], **replaced: list[Any]) -> tuple[dict[str
     first = dict.fromkeys(
         (*COORDINATES, "policy", "duration_us", "replay", "trials", OMITTED, *FIRST)
     )
+    unlisted = ("key", "wall_rounds", WINDOW_COUNTS)
     packed: dict[str, Any] = {}
     seen: dict[str, str] = {}
     spent = left = 0
     for name in [
         *(name for name in first if name in names),
-        *(name for name in names if name not in first and name not in ("key", "wall_rounds")),
+        *(name for name in names if name not in first and name not in unlisted),
     ]:
         column = replaced.get(name) or [row.get(name) for row in rows]
         if column.count(None) == len(column):

@@ -98,7 +98,12 @@ class CompactRow(RemembersFindings, Mapping[str, Any]):
         row._added = added
         return row
 
-    def _load_all_columns(self) -> None:
+    def peek(self, name: str) -> Any:
+        """Return the value of a column without keeping any further column in memory."""
+        is_in_file = self._layout.positions[name] == ELSEWHERE and name not in self._added
+        return self._read_line()[name] if is_in_file else self[name]
+
+    def _read_line(self) -> Row:
         """Read the row's line again. Raises InputError if the line is no longer in the file."""
         assert self._line is not None
         path, offset = self._line
@@ -107,7 +112,10 @@ class CompactRow(RemembersFindings, Mapping[str, Any]):
             [stored] = stream_rows(path, [offset], keys=[key])
         except OSError:
             raise changed_file_error(path) from None
-        stored |= self._added
+        return stored
+
+    def _load_all_columns(self) -> None:
+        stored = self._read_line() | self._added
         self._values = tuple(stored[name] for name in self._layout.names)
         self._layout = _shared_layout(self._layout.names, None)
 

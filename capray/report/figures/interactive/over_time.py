@@ -7,14 +7,14 @@ named trials are overlaid, and the stale reads get the last panel.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from textwrap import wrap
 from typing import Any, NamedTuple
 
 import plotly.graph_objects as go
 
 from capray.errors import duration_us, invalid_value, show_us, warn_unitless_duration
-from capray.measures.inputs.phases import Span, intended_start_us
+from capray.measures.inputs.phases import intended_start_us
 from capray.record.record import Record
 from capray.replica import SECOND
 from capray.report.configuration_styles import assign_configuration_styles, make_distinguishable
@@ -33,7 +33,8 @@ from capray.report.figures.interactive.style import (
     make_fault_band,
     scatter,
 )
-from capray.report.time_windows import MAJORITY, MINORITY, Fractions, WindowCounts
+from capray.report.time_windows import Fractions, WindowCounts
+from capray.sweep.window_counts import active_spans, rank_side
 from capray.theme import LIGHT, format_count, format_duration, join_names
 
 MOST_WINDOWS = 10_000
@@ -150,7 +151,7 @@ def _list_panels(counts: Mapping[str, WindowCounts]) -> list[TimePanel]:
                 if side in own.availability
             },
         )
-        for side in sorted(sides, key=lambda side: (side != MINORITY, side != MAJORITY, side))
+        for side in sorted(sides, key=rank_side)
     ]
     stale = {name: own.stale_reads for name, own in counts.items() if own.stale_reads_apply}
     highest = max(
@@ -239,19 +240,9 @@ def _line_trace(
 
 def _shade_faults(records: Sequence[Record], end_us: int) -> list[dict[str, Any]]:
     """Return a band for each period with a fault, which is paler if only some trials had it."""
-    spans = Counter(span for record in records for span in _active_spans(record, end_us))
+    spans = Counter(span for record in records for span in active_spans(record, end_us))
     return [
         make_fault_band(since / SECOND, until / SECOND)
         | {"fillcolor": LIGHT["cut"], "opacity": FAULT_OPACITY * count / len(records)}
         for (since, until), count in sorted(spans.items())
     ]
-
-
-def _active_spans(record: Record, end_us: int) -> Iterator[Span]:
-    """Yield the periods of each fault, without those in which a flapping partition was healed."""
-    for number, fault in enumerate(record.faults):
-        healed = [edge for of, *span in record.whole if of == number for edge in span]
-        edges = [fault.at, *healed, end_us if fault.until is None else fault.until]
-        for since, until in zip(edges[::2], edges[1::2]):
-            if since < min(until, end_us):
-                yield since, min(until, end_us)

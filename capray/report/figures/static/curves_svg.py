@@ -80,13 +80,13 @@ def _lay_out(curves: Curves, width: float, colours: Mapping[str, str], titled: b
     figure = CurveSheet(width, dict(colours))
     figure.y = MARGIN / 2
     if titled and curves.title:
-        _write_paragraph(figure, curves.title, 18 if width > NARROW else 15, "ink", 700)
+        write_paragraph(figure, curves.title, 18 if width > NARROW else 15, "ink", 700)
     if isinstance(curves, MetricPaths):
         draw_metric_paths(figure, curves)
     else:
         lay_out_panels(figure, curves)
     if titled and curves.caption:
-        _write_paragraph(figure, curves.caption, 12, "faint")
+        write_paragraph(figure, curves.caption, 12, "faint")
     figure.y += MARGIN / 2
     return figure
 
@@ -126,7 +126,7 @@ def _draw_overlay(figure: CurveSheet, curves: Curves) -> None:
         axis = rows[0][0].axis
         if axis.configuration:
             heading = ", ".join([curves.name_of(axis.configuration), *axis.fixed])
-            _write_paragraph(figure, heading, 13, "ink", 700)
+            write_paragraph(figure, heading, 13, "ink", 700)
         _draw_panels(figure, curves, rows[0], scales)
 
 
@@ -194,7 +194,7 @@ def shared_value_ticks(panels: Sequence[Panel], lines: Sequence[CurveLine]) -> l
     return value_ticks_for(panels[0].metric, estimates)
 
 
-def _write_paragraph(
+def write_paragraph(
     figure: CurveSheet, text: str, size: float, colour: str, weight: int = 400
 ) -> None:
     letter = size * (LETTER + 0.03 if weight > 400 else 0.55)
