@@ -18,6 +18,7 @@ from capray.errors import UNITS_US, duration_us
 from capray.measures.definition import Anomaly
 from capray.measures.findings import findings_of
 from capray.policies.profiles import registered_profile
+from capray.report.prose.unsettled_trials import can_grow
 from capray.theme import format_count, join_names, policy_name
 
 CUT_WISH = "No configuration stayed both linearizable and available on both sides."
@@ -222,14 +223,16 @@ class RecommendationText:
                 yield f"{name} had not recovered at the end of {trials}, because {unsettled[0]}."
             if lossy := [count for count in losses if count]:
                 trials = f"{len(lossy)} of {format_count(len(losses), 'trial')}"
-                yield f"{name} lost acknowledged writes in {trials} (up to {max(lossy):,} in one)."
+                more = " or more" if can_grow(list(rows), "lost_writes") else ""
+                yield f"{name} lost acknowledged writes in {trials} (up to {max(lossy):,}{more} in one)."
             elif None in losses:
                 yield f"{name} may lose writes, which capray cannot count for this workload."
             elif any(Anomaly.LOST_WRITES in findings_of(row).unchecked for row in rows):
                 yield f"{name} may lose writes, which not every trial could rule out."
             if not lossy and (discarded := max(row.get("discarded_writes") or 0 for row in rows)):
                 most = format_count(discarded, "acknowledged write")
-                yield f"{name} let last-write-wins discard up to {most} in a trial."
+                more = " or more" if can_grow(list(rows), "discarded_writes") else ""
+                yield f"{name} let last-write-wins discard up to {most}{more} in a trial."
             yield from self._describe_other_anomalies(name, candidate)
         if all(any(findings.losses(it)) for it in range(len(self.settings))):
             yield "Every configuration that was tried lost some writes."

@@ -6,20 +6,12 @@ from collections.abc import Iterable, Sequence
 
 from capray.plain_data import Row
 from capray.report.curve_axes import CurveAxis, line_label
-from capray.report.plot_series import MEMBERS
-
-SIDES = ("minority", "majority")
+from capray.report.partition_sides import SIDES, measured_sides
 
 
 def lacks_majority(row: Row) -> bool:
     """Return whether a trial was measured in groups of nodes of which none is a majority."""
-    return row.get("availability_during_majority") is None and _count_groups(row) > 0
-
-
-def _count_groups(row: Row) -> int:
-    """Count the groups with a column of their own, which they get only if none is a majority."""
-    columns = (name for name in row if name.startswith("availability_during_n"))
-    return sum(bool(MEMBERS.fullmatch(name)) and row[name] is not None for name in columns)
+    return measured_sides(row) not in ((), SIDES)
 
 
 def mixes_even_and_uneven_splits(axes: Sequence[CurveAxis]) -> bool:
@@ -33,7 +25,7 @@ def mixes_even_and_uneven_splits(axes: Sequence[CurveAxis]) -> bool:
 
 def explain_missing_sides(rows: Iterable[Row]) -> str:
     """Return a clause that says why some of these trials have no values for the two sides."""
-    if max(map(_count_groups, rows)) > 2:
+    if any(len(measured_sides(row)) > 2 for row in rows):
         return "some partitions have no majority side"
     return "an even split has no minority"
 

@@ -12,7 +12,7 @@ from itertools import groupby
 from statistics import fmean
 from typing import NamedTuple
 
-from capray.measures.conditions import is_lower_bound, never_ended
+from capray.measures.conditions import never_ended
 from capray.measures.findings import has_reads_and_writes
 from capray.plain_data import Row
 from capray.report.applicability import (
@@ -22,17 +22,17 @@ from capray.report.applicability import (
     overwrites_conflicting_writes,
     stale_reads_apply,
 )
+from capray.report.partition_sides import AVAILABILITY_OF, SIDES, measured_sides
 from capray.report.plot_series import measure_value, names_by_label
 from capray.report.prose.conditions import convergence_window_us, split_of
 from capray.report.prose.mean_text import NO_VALUE, format_mean_count
 from capray.report.prose.spread import format_range, format_share_range
 from capray.report.prose.unsettled_trials import can_grow, mark_growth
-from capray.report.summary_by_database import MEMBERS, STALE_COLUMNS, list_linearizability_verdicts
+from capray.report.summary_by_database import STALE_COLUMNS, list_linearizability_verdicts
 from capray.theme import format_duration, percent
 
 Trials = Sequence[Row]  # The result rows of one point.
 OMISSION_MARK = "*"
-SIDES = ("availability_during_minority", "availability_during_majority")
 
 
 class PointCell(NamedTuple):
@@ -43,6 +43,7 @@ class PointCell(NamedTuple):
     spread: str = ""  # The range of the single trials, if they differ.
     scope: str = ""  # The trials for which `text` holds, if it does not hold for all.
     omitted: int = 0  # The number of trials that a mean leaves out, because they have no value.
+    is_lower_bound: bool = False
 
 
 class PointColumn(NamedTuple):
@@ -141,27 +142,23 @@ def _mean_cell(values: Sequence[float | None], show: Callable[[float], str]) -> 
     )
 
 
-def side_columns(trials: Trials) -> list[tuple[str, ...]]:
-    """Return each trial's two columns of availability, or nothing if the point lacks two sides.
+def shown_sides(trials: Trials) -> list[tuple[str, ...]]:
+    """Return each trial's two sides, or nothing if the point gets only an overall availability.
 
-    The columns of an even split are named after their nodes, which can differ between trials. The
+    The halves of an even split are named after their nodes, which can differ between trials. The
     half with node 0 comes first.
     """
     if has_remote_clients(trials[0]) or any(len(split_of(row)) > 2 for row in trials):
         return []
-    equal_sides = [
-        tuple(sorted(name for name in row if MEMBERS.match(name) and row[name] is not None))
-        for row in trials
-    ]
-    if any(equal_sides):
-        return equal_sides if all(len(names) == 2 for names in equal_sides) else []
-    has_sides = any(row.get(name) is not None for row in trials for name in SIDES)
-    return [SIDES] * len(trials) if has_sides else []
+    sides = list(map(measured_sides, trials))
+    if set(sides) - {()} == {SIDES}:
+        return [SIDES] * len(trials)
+    return sides if all(len(own) == 2 and own != SIDES for own in sides) else []
 
 
 def _availability_columns(points: Sequence[Trials]) -> list[PointColumn]:
     """Return a column for each side of the partition, or one column if no point has two sides."""
-    sides = list(map(side_columns, points))
+    sides = list(map(shown_sides, points))
     pairs = list(map(_availability_cells, points, sides))
     first, second = zip(*pairs)
     if not any(sides):
@@ -178,7 +175,7 @@ def _availability_cells(trials: Trials, sides: Sequence[tuple[str, ...]]) -> lis
         values = [measure_value(row, "availability_during") for row in trials]
         return [PointCell("overall"), _mean_cell(values, percent)]
     return [
-        _mean_cell([row.get(name) for row, name in zip(trials, names)], percent)
+        _mean_cell([row.get(AVAILABILITY_OF + name) for row, name in zip(trials, names)], percent)
         for names in zip(*sides)
     ]
 
@@ -188,7 +185,8 @@ def stale_reads_cell(trials: Trials) -> PointCell:
     values = list(map(_stale_fraction, trials))
     if not (any(values) or stale_reads_apply(trials)):
         return PointCell(NO_VALUE)
-    return _mean_cell(values, percent)._replace(is_bad=any(values))
+    cell = _mark_bound(_mean_cell(values, percent), trials, STALE_COLUMNS[0])
+    return cell._replace(is_bad=any(values))
 
 
 def _stale_fraction(row: Row) -> float | None:
@@ -207,10 +205,12 @@ def _loss_cell(trials: Trials, column: str, show: Callable[[float], str]) -> Poi
         row.get(column) if is_loss_measurable(row) and row.get("operations_write") != 0 else None
         for row in trials
     ]
-    cell = _mean_cell(values, show)
-    is_open = can_grow(trials, column) or any(is_lower_bound(row, column) for row in trials)
-    text = mark_growth(cell.text, is_open and cell.text != NO_VALUE)
-    return cell._replace(text=text, is_bad=any(values))
+    return _mark_bound(_mean_cell(values, show), trials, column)._replace(is_bad=any(values))
+
+
+def _mark_bound(cell: PointCell, trials: Trials, column: str) -> PointCell:
+    is_bound = cell.text != NO_VALUE and can_grow(trials, column)
+    return cell._replace(text=mark_growth(cell.text, is_bound), is_lower_bound=is_bound)
 
 
 def _overwritten_cell(trials: Trials) -> PointCell:

@@ -9,7 +9,6 @@ order is unknown, because it cannot prove the reads of a side stale while that s
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -27,6 +26,7 @@ from capray.report.applicability import (
 )
 from capray.report.cap_points import shows_violation
 from capray.report.declared_facts import count_log_leaders, find_cap_classes, is_nine_database_sweep
+from capray.report.partition_sides import SIDES, measured_sides
 from capray.report.plot_series import (
     BROKE,
     WORKLOAD,
@@ -55,7 +55,6 @@ from capray.sweep.anomalous_trials import (
 )
 from capray.sweep.never_worked_text import NeverWorked, describe_failed_sweep, failed_kinds
 from capray.sweep.partition_side_sizes import puts_leader_in_minority
-from capray.sweep.storage.compact_rows import column_names
 
 if TYPE_CHECKING:
     from capray.sweep.storage.manifest import Manifest
@@ -63,7 +62,6 @@ if TYPE_CHECKING:
 
 ALL = 0.95  # A side counts as available if at least this fraction of its requests succeeded.
 SEEN = 0.01  # A smaller fraction of stale reads, or difference between two, is negligible.
-MEMBERS = re.compile(r"availability_during_((?:n\d+)+)$")  # a side that is named by its nodes
 STALE_COLUMNS = ("stale_share_ordered_during", "stale_share_during")
 GROUPS = LOST, TWO, ONE, BOTH = (  # What a configuration gave up at one point of a sweep.
     "Lost acknowledged writes",
@@ -482,7 +480,7 @@ def _summarize_configuration(
     lost_writes = _mean(rows, "lost_writes", "lost_writes_during") or 0.0
     anomalies = count_anomalies(rows)
     is_decided = bool(anomalies) or set(verdicts) == {"valid"}
-    sides = tuple(_side(rows, side, machines, old) for side, machines in _sides(rows))
+    sides = tuple(_side(rows, side, machines, old) for side, machines in _count_nodes_by_side(rows))
     stale_shares = _values(rows, *STALE_COLUMNS)
     lost_counts = _values(rows, "lost_writes", "lost_writes_during")
     lost_times_us = _values(rows, "lost_write_time_us")
@@ -616,7 +614,7 @@ def _mean(rows: Sequence[Row], *columns: str) -> float | None:
     return next((mean for mean in means if mean is not None), None)
 
 
-def _sides(rows: Sequence[Row]) -> list[tuple[str, int]]:
+def _count_nodes_by_side(rows: Sequence[Row]) -> list[tuple[str, int]]:
     """Return the column suffix and the node count of each side of the partition, smallest first.
 
     The whole cluster is the only side if there was no partition, if the clients were remote, or if
@@ -631,12 +629,8 @@ def _sides(rows: Sequence[Row]) -> list[tuple[str, int]]:
         return [("minority", few), ("majority", nodes - few)]
     if not sizes:
         return [("", nodes)]
-    members = {match[1] for name in column_names(rows) if (match := MEMBERS.match(name))}
-    named = [
-        (side, side.count("n"))
-        for side in members
-        if _mean(rows, f"availability_during_{side}") is not None
-    ]
+    groups = {side for row in rows for side in measured_sides(row)}.difference(SIDES)
+    named = [(side, side.count("n")) for side in groups]
     return sorted(named, key=lambda side: (side[1], side[0])) if len(named) > 1 else [("", nodes)]
 
 

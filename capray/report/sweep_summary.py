@@ -16,16 +16,16 @@ from capray.measures.findings import findings_of, has_reads_and_writes
 from capray.plain_data import Row
 from capray.report.applicability import LEAST_REQUESTS, explain_unknown_loss, has_few_requests
 from capray.report.declared_facts import find_cap_classes
+from capray.report.partition_sides import SIDES
 from capray.report.plot_series import deadline_of, names_by_label, pick_size_and_duration
 from capray.report.point_table import (
     OMISSION_MARK,
-    SIDES,
     PointTable,
     Trials,
     build_point_table,
     group_by_point,
     lost_writes_cell,
-    side_columns,
+    shown_sides,
     stale_reads_cell,
 )
 from capray.report.point_thinning import choose_shown_points
@@ -40,7 +40,6 @@ from capray.report.prose.sweep_setup import (
 from capray.report.prose.sweep_verdict import describe_sweep_verdict, is_fully_checked
 from capray.report.prose.unsettled_trials import (
     GROWTH_NOTE,
-    can_grow,
     describe_unsettled_trials,
     may_hide_first_loss,
     summarize_unsettled_trials,
@@ -223,11 +222,11 @@ def _explain_cells(table: PointTable) -> Iterator[str]:
     """Yield the meaning of those marks and columns of the table that are not obvious."""
     cells = [cell for column in table.results for cell in column.cells]
     rows = [row for trials in table.points for row in trials]
-    if any(names != SIDES for trials in table.points for names in side_columns(trials)):
+    if any(names != SIDES for trials in table.points for names in shown_sides(trials)):
         yield "In an even split, the first availability is that of the half with node 0."
     if any(row.get("discarded_writes") for row in rows):
         yield "Overwritten writes are those that last-write-wins discarded."
-    if can_grow(rows, "lost_writes") or can_grow(rows, "discarded_writes"):
+    if any(cell.is_lower_bound for cell in cells):
         yield GROWTH_NOTE
     if omitted := {cell.omitted for cell in cells} - {0}:
         count = ("up to " if len(omitted) > 1 else "") + format_count(max(omitted), "trial")

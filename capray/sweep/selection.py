@@ -6,7 +6,7 @@ it is the example of such a class with `about={"cap": "CP"}`, because no single 
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 
 from msgspec.structs import replace
 
@@ -47,21 +47,30 @@ def sizes_of(sweep: Sweep) -> list[int]:
     return sorted({size for grid in sweep.grids for size in grid.nodes})
 
 
-def select_configurations(sweep: Sweep, words: Iterable[str]) -> Sweep:
+def select_configurations(
+    sweep: Sweep, words: Iterable[str], on_request: Mapping[str, Sequence[Variant]] = {}
+) -> Sweep:
     """Return the sweep with only the configurations that `words` name, if there are any words.
 
+    `on_request` has groups of further configurations, which the name of their group selects too.
     Raises InputError if a word names no configuration that has trials.
     """
+    groups = {name.lower(): group for name, group in on_request.items()}
+    further = {
+        it.label: it for group in groups.values() for it in group if it not in sweep.variants
+    }
+    variants = [*sweep.variants, *further.values()]
     with_trials = [
         variant
-        for variant in sweep.variants
+        for variant in variants
         if any(not grid.labels or variant.label in grid.labels for grid in sweep.grids)
     ]
     labels: set[str] = set()
     for word in words:
         matches = matching_variants(with_trials, word, sizes_of(sweep))
+        matches += [it for it in groups.get(word.lower(), ()) if it in with_trials]
         if not matches:
-            raise _unknown_configuration(with_trials, word)
+            raise _unknown_configuration(with_trials, word, groups)
         labels.update(variant.label for variant in matches)
     if not labels:
         return sweep
@@ -70,13 +79,15 @@ def select_configurations(sweep: Sweep, words: Iterable[str]) -> Sweep:
         for grid in sweep.grids
         if (kept := tuple(label for label in grid.labels if label in labels)) or not grid.labels
     ]
-    return replace(sweep, variants=[it for it in sweep.variants if it.label in labels], grids=grids)
+    return replace(sweep, variants=[it for it in variants if it.label in labels], grids=grids)
 
 
-def _unknown_configuration(variants: Sequence[Variant], word: str) -> InputError:
+def _unknown_configuration(
+    variants: Sequence[Variant], word: str, groups: Iterable[str]
+) -> InputError:
     labels = [variant.label for variant in variants]
     classes = [name for name in CAP_CLASSES if name in map(cap_class_of, variants)]
-    names = [*dict.fromkeys(variant.policy for variant in variants), *classes]
+    names = [*dict.fromkeys([*(variant.policy for variant in variants), *groups]), *classes]
     accepts = f"a policy of this sweep: {', '.join(names)}, or a label such as {labels[0]!r}"
     nearest = nearest_names(word, dict.fromkeys([*names, *labels]), 1)
     return invalid_value("policy", word, accepts + ask_if_meant(nearest))

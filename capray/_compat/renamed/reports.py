@@ -195,7 +195,7 @@ RENAMED: dict[str, dict[str, str]] = {
     },
     "capray.report.prose.headline": {
         "in_words": "spell_out_duration",
-        "what_broke": "describe_conditions",
+        "what_broke": "describe_summarized_faults",
     },
     "capray.report.prose.isolation_violation": {"tell_transactions": "narrate_isolation_violation"},
     "capray.report.prose.log_violation": {"tell_log": "narrate_log_violation"},

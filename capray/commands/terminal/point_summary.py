@@ -21,10 +21,13 @@ from capray.sweep.storage.manifest import Manifest
 from capray.theme import TERMINAL
 
 
-def print_sweep_summary(rows: Sequence[Row], manifest: Manifest, show_all: bool) -> None:
+def print_sweep_summary(
+    rows: Sequence[Row], manifest: Manifest, show_all: bool, has_opening: bool = True
+) -> None:
     """Print a sweep's summary. `show_all` adds every point, and the ranges over the seeds.
 
     The nine-database sweep has a grouped table of one point, which its other points then follow.
+    Without `has_opening`, the summary begins with its table, because a script has given the answer.
     """
     is_grouped = is_nine_database_sweep(manifest)
     if is_grouped:
@@ -32,10 +35,11 @@ def print_sweep_summary(rows: Sequence[Row], manifest: Manifest, show_all: bool)
         if not show_all:
             return
     summary = summarize_sweep(prepare_summary_rows(rows, manifest), manifest, show_all)
-    if is_grouped:
+    if is_grouped or not has_opening:
         summary = summary._replace(opening=())
     console = Console(file=sys.stdout, highlight=False, soft_wrap=True, markup=False)
-    for line in format_sweep_summary(summary, columns(), show_all):
+    lines = list(format_sweep_summary(summary, columns(), show_all))
+    for line in lines if has_opening else lines[1:]:  # An answer already ends with an empty line.
         console.print(line)
 
 

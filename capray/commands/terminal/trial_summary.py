@@ -36,6 +36,7 @@ from capray.rendering.placements import describe_placements, describe_sampling
 from capray.report.prose.trial import summarize_trial
 from capray.report.prose.trial_faults import FaultDetails
 from capray.report.prose.trial_headline import describe_trial_outcome, list_verdicts
+from capray.report.prose.unsettled_trials import can_grow
 from capray.scenario.scenario import Scenario
 from capray.theme import can_encode, database_name, policy_name, terminal_symbol
 from capray.vocabulary import METRICS
@@ -242,7 +243,8 @@ def format_whole_trial_rows(measurement: Measurement) -> Iterator[tuple[str, str
                 )
                 yield label, censoring.outcome + bound
             elif "*" not in name and measurement.get(name) is not None:
-                yield label, format_measure_value(name, measurement[name])
+                bound = "at least " if can_grow([measurement], name) else ""
+                yield label, bound + format_measure_value(name, measurement[name])
 
 
 def _lines(

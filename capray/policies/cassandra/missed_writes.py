@@ -71,8 +71,40 @@ def _may_hold_hints(record: Record) -> bool:
     )
 
 
+def _was_repaired(settings: CassandraSettings, record: Record, first_missed_at: int) -> bool:
+    """Return whether scheduled repairs have run after the faults, and the replicas have caught up.
+
+    Catching up alone shows nothing, because later writes can cover the missed ones. A record does not
+    list the repairs, so either their interval must have passed or an old write must have arrived.
+    """
+    if not settings.anti_entropy_interval_us:
+        return False
+    healed_at = max(record.end if it.until is None else it.until for it in record.faults)
+    has_run = record.end - healed_at >= settings.anti_entropy_interval_us
+    written_at: dict[tuple[str, tuple[int, ...]], int] = {}
+    newest: dict[tuple[str, int], tuple[int, ...]] = {}
+    for version in record.versions or ():
+        if version.key and version.kind == "apply":
+            newest[version.key, version.node] = version.order
+            first_at = written_at.setdefault((version.key, version.order), version.at)
+            has_run |= first_missed_at <= first_at < healed_at <= version.at
+    return has_run and all(
+        newest.get((key, node), ()) >= order
+        for (key, order), at in written_at.items()
+        if at < healed_at
+        for node in record.placement[key]
+    )
+
+
+def needs_repair(settings: CassandraSettings, record: Record) -> bool:
+    """Return whether replicas missed writes that neither hints nor a scheduled repair delivered."""
+    if not describe_needed_repair(settings, record):
+        return False
+    return not _was_repaired(settings, record, find_missed_writes(record)[0].at)
+
+
 def describe_needed_repair(settings: CassandraSettings, record: Record) -> str:
-    """Return a note on why replicas lack acknowledged writes, or "" if hints can deliver them."""
+    """Return a note on why replicas lack acknowledged writes, or "" if nothing is left to do."""
     missed = find_missed_writes(record) if record.faults else []
     if not missed:
         return ""
@@ -89,6 +121,9 @@ def describe_needed_repair(settings: CassandraSettings, record: Record) -> str:
         return ""
     else:
         cause = "Hints were lost when their coordinator went down"
+    if _was_repaired(settings, record, missed[0].at):
+        repaired = f"{cause}, but a scheduled repair made the replicas converge."
+        return repaired + ZOMBIE_WARNING if is_past_gc_grace else ""
     writes = f"{len(missed):,} acknowledged {'write' if len(missed) == 1 else 'writes'}"
     remedy = (
         "the next scheduled repair" if settings.anti_entropy_interval_us else "`nodetool repair`"

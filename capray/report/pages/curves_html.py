@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from html import escape
 
-from capray.report.curves import CurveLine, Curves
+from capray.report.curves import Curves
 from capray.report.figures.interactive.plotly_sheet import plot_curves_as_drawn
 from capray.report.figures.static.canvas import PAGE, render_responsive
-from capray.report.figures.static.curves_svg import NARROW, draw_curves_svg, draw_line_sample
+from capray.report.figures.static.curves_svg import NARROW, draw_curves_svg
 from capray.report.pages.html import embed_plot, figure_page_text, folded_notes
 from capray.theme import make_units_nonbreaking
 
@@ -46,8 +46,3 @@ def curves_as_page(curves: Curves) -> str:
     plot = embed_plot("curves", plot_curves_as_drawn(curves._replace(title="")))
     forms = f"<div class=interactive>{plot}</div><div class=still>{_draw(curves, OWN_PAGE)}</div>"
     return figure_page_text(curves.title, _with_caption(forms, curves.caption))
-
-
-def line_sample_svg(line: CurveLine) -> str:
-    """Return the picture of a line's style for a legend."""
-    return f"<svg width=28 height=16 aria-hidden=true>{draw_line_sample(line.style, 0, 8)}</svg>"

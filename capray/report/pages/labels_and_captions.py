@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 from capray.measures.definition import Definition
 from capray.measures.measure import DEFINITIONS, definition_of
 from capray.report.plot_series import BROKE, LINE_NAME, OF_RESULT, TOTAL_WORKLOAD, WORKLOAD, ZONES
+from capray.report.voters import VOTERS
 from capray.sweep.stats import is_censored
 from capray.sweep.storage.compact_rows import column_names
 from capray.sweep.user_measures import is_user_measure_column
@@ -70,7 +71,7 @@ def select_measure_columns(rows: Sequence[Mapping[str, Any]]) -> list[MeasureCol
             "us" if name.endswith("_us") else "count",
         )
         for name in columns
-        if name not in (OF_RESULT, BROKE, LINE_NAME, WORKLOAD, TOTAL_WORKLOAD, ZONES)
+        if name not in (OF_RESULT, BROKE, LINE_NAME, WORKLOAD, TOTAL_WORKLOAD, ZONES, VOTERS)
         and is_user_measure_column(name)
     ]
     lines = [*SUMMARY, *custom]

@@ -20,7 +20,7 @@ from capray.report.pages.labels_and_captions import (
     select_measure_columns,
 )
 from capray.report.plot_series import best_estimate, count_missing
-from capray.report.prose.headline import describe_conditions, format_mean_count
+from capray.report.prose.headline import describe_summarized_faults, format_mean_count
 from capray.report.prose.headline_cells import NOT_MEASURED, format_lost_writes, format_stale_reads
 from capray.report.prose.unsettled_trials import GROWTH_NOTE, can_grow, mark_growth
 from capray.report.summary_by_database import (
@@ -52,7 +52,7 @@ def render_summary_table(rows: Sequence[Row], cut: PartitionSummary) -> str:
     others = [column for column in columns if column not in main_columns]
     more = OTHERS.format(count=len(others), table=_table(rows, cut, others, truth=False))
     return WHOLE.format(
-        said=escape(describe_conditions(cut)),
+        said=escape(describe_summarized_faults(cut)),
         growth=f" {GROWTH_NOTE}" if any(can_grow(rows, it.column) for it in columns) else "",
         seen=_table(rows, cut, main_columns, truth=True),
         others=more if others else "",

@@ -15,6 +15,7 @@ from capray.plain_data import Row
 from capray.policies.profiles import registered_profile
 from capray.report.metric_titles import join_titles, title_of
 from capray.report.plot_series import ZONES, names_by_label
+from capray.report.voters import describe_voters
 from capray.sweep.partition_side_sizes import describe_zones, puts_leader_in_minority
 from capray.sweep.trial_conditions import (
     Split,
@@ -42,7 +43,7 @@ class Conditions(NamedTuple):
         partition: What the partition isolated, how it split the nodes, and whether it flapped.
         period: Which part of a trial the metrics cover.
         convergence: How many trials did not converge, and for how long they were observed.
-        notes: The notes that the policies declare for these trials.
+        notes: The numbers of voters and the notes that the policies declare for these trials.
         splits: A phrase for the heading of each label, such as `split 1|4`. There are none unless
             the configurations were split differently at one cluster size.
     """
@@ -78,7 +79,7 @@ def describe_conditions(
         " ".join(filter(None, partition)),
         _describe_period(rows, columns),
         _describe_convergence(rows),
-        _describe_notes(rows),
+        (*describe_voters(rows), *_describe_notes(rows)),
         {label: f"split {text}" for label, text in differing.items()},
     )
 

@@ -41,7 +41,7 @@ def headline(cut: PartitionSummary, sizes: Sequence[PartitionSummary] = ()) -> t
     """
     lines = (
         *cut.never_worked,
-        cut.verdict or f"These are the results with {describe_conditions(cut)}.",
+        cut.verdict or f"These are the results with {describe_summarized_faults(cut)}.",
         *describe_examples_at_point(cut),
         _describe_too_few_requests(cut),
         *cut.hidden.findings,
@@ -70,7 +70,7 @@ def describe_partition_length(length: str) -> str:
     return f"network partitions ({duration})"
 
 
-def describe_conditions(cut: PartitionSummary) -> str:
+def describe_summarized_faults(cut: PartitionSummary) -> str:
     """Return the faults as a phrase that follows "with": `2 of 5 nodes partitioned for 60 s`."""
     if not cut.length:
         return cut.broke or f"{format_count(cut.nodes, 'node')} and no faults"

@@ -7,7 +7,7 @@ from statistics import fmean
 from typing import TYPE_CHECKING
 
 from capray.errors import invalid_value
-from capray.measures.conditions import is_lower_bound, never_ended
+from capray.measures.conditions import never_ended
 from capray.measures.definition import Anomaly
 from capray.measures.directions import find_definition
 from capray.measures.findings import anomaly_kind_of, unit_of
@@ -66,7 +66,7 @@ def format_mean_of_rows(rows: Sequence[Row], column: str) -> str:
         text = format_duration(mean) if mean else "0 s"
     else:
         text = percent(mean) if unit_of(column) == "share" else format_mean_count(mean)
-    if can_grow(rows, column) or any(is_lower_bound(row, column) for row in rows):
+    if can_grow(rows, column):
         text += " or more"
     return text if len(values) == len(rows) else f"{text} in {len(values)} of {len(rows)} trials"
 

@@ -1,6 +1,6 @@
 """Say what it means for a sweep's results that trials ended before their cluster had settled.
 
-A summary marks each number that could still grow, and explains the mark in one sentence. It warns
+A summary marks each number that is a lower bound, and explains the mark in one sentence. It warns
 at length only if a configuration that never lost a write could still have lost one. The count of
 all unsettled trials belongs to the details, because most of them affect no number of a summary.
 """
@@ -9,25 +9,52 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from capray.measures.conditions import UNAVAILABLE, why_unsettled
+from capray.measures.conditions import (
+    LOWER_BOUND,
+    UNAVAILABLE,
+    UNCHECKED,
+    is_lower_bound,
+    never_ended,
+    why_unsettled,
+)
 from capray.plain_data import Row
-from capray.report.plot_series import names_by_label
+from capray.report.plot_series import history_only_column, names_by_label
 from capray.sweep.anomalous_trials import has_lost_writes
 from capray.theme import bracket_qualifier, format_count, join_names
 
 UNSETTLED_COLUMNS = (
     *("unsettled", "unsettled_loss", "unsettled_outage", "unsettled_remedy"),
-    *("leader_changes", "divergence_final", UNAVAILABLE),  # `why_unsettled` reads these too.
+    *("leader_changes", "divergence_final", UNAVAILABLE, UNCHECKED, LOWER_BOUND),  # for `can_grow`
 )
 GROWTH_MARK = "+"
-GROWTH_NOTE = f"A value with {GROWTH_MARK} could still grow, because its cluster had not settled."
+GROWTH_NOTE = (
+    f"A value with {GROWTH_MARK} is a lower bound, because a trial had not settled or could not be "
+    "fully checked."
+)
 LONGER_TRIALS = "raise the sweep's `after`"
 MOST_NAMED = 3  # More configurations than this are only counted.
 
 
 def can_grow(rows: Sequence[Row], column: str) -> bool:
-    """Return whether the metric `column` could still have grown in any unsettled trial."""
-    return any(row.get("unsettled") and why_unsettled(row, column) for row in rows)
+    """Return whether a value of the metric `column` over these trials is only a lower bound.
+
+    Tables, figures and sentences all mark their values by this rule. A configuration that has no
+    value in any trial has nothing to mark.
+    """
+    fallback = history_only_column(column)
+    with_value = {
+        row.get("label") for row in rows if (row.get(column), row.get(fallback)) != (None, None)
+    }
+    return any(row.get("label") in with_value and _may_be_higher(row, column) for row in rows)
+
+
+def _may_be_higher(row: Row, column: str) -> bool:
+    if why_unsettled(row, column) or is_lower_bound(row, column):
+        return True
+    if row.get(column) is not None:
+        return never_ended(row, column)
+    # Without the order of writes, summaries show the stale reads that the history alone proves.
+    return row.get(history_only_column(column)) is not None and row.get("linearizable") != "valid"
 
 
 def mark_growth(text: str, is_growing: bool) -> str:

@@ -31,7 +31,7 @@ from capray.studies.framework.measured_vs_published import (
     render_html_table,
 )
 from capray.studies.framework.page import Page, Part, write_study
-from capray.sweep.grid import Sweep, sweep_from_manifest
+from capray.sweep.grid import Sweep, Variant, sweep_from_manifest
 from capray.sweep.results import Results
 from capray.sweep.run import build_default_row
 from capray.sweep.storage.manifest import Manifest
@@ -94,6 +94,8 @@ class Study(NamedTuple):
         answer: The function `answer` of `run_sweep_script`, for a study with the standard report.
         table: The function `table` of `run_sweep_script`, for a study with the standard report.
         after: A function that is called with the parsed options after the answer is printed.
+        on_request: Groups of further configurations, which run only if `--policy` names their group
+            or selects them in the usual way. The function `sweep` must then not take `policy`.
 
     >>> study = Study(question="Which side stays available?", sweep=lambda _: Sweep(name="mine"))
     >>> study.seeds["ci"]
@@ -119,6 +121,7 @@ class Study(NamedTuple):
     answer: Callable[[Results], str] | None = None
     table: Callable[[Results], Sequence[Sequence[str]]] | None = None
     after: Callable[[Namespace], None] | None = None
+    on_request: Mapping[str, Sequence[Variant]] = {}
 
     @property
     def is_any_sweep(self) -> bool:

@@ -1,0 +1,25 @@
+"""Find the sides of a partition for which a trial's row has metrics.
+
+A side is named as in those columns. If one group has most of the nodes, the sides are `minority` and
+`majority`. Otherwise each group is named after its nodes, as in `n0n1`.
+"""
+
+from __future__ import annotations
+
+from capray.plain_data import Row
+from capray.report.plot_series import MEMBERS
+
+SIDES = ("minority", "majority")
+AVAILABILITY_OF = "availability_during_"  # A side's name completes this column.
+
+
+def measured_sides(row: Row) -> tuple[str, ...]:
+    """Return the sides of a trial, beginning with the minority or with the group of node 0.
+
+    >>> measured_sides({"availability_during_n2n3": 0.0, "availability_during_n0n1": 1.0})
+    ('n0n1', 'n2n3')
+    """
+    if any(row.get(AVAILABILITY_OF + side) is not None for side in SIDES):
+        return SIDES
+    columns = (it for it in row if it.startswith(AVAILABILITY_OF) and MEMBERS.fullmatch(it))
+    return tuple(sorted(it.removeprefix(AVAILABILITY_OF) for it in columns if row[it] is not None))

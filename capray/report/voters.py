@@ -1,0 +1,78 @@
+"""Find the points of a sweep at which only some nodes vote, and say how many do.
+
+The side that has most of the voters decides the outcome of a partition, whatever the sizes of the
+sides. A database's profile declares its voters, and the sweep's specification has their settings.
+"""
+
+from __future__ import annotations
+
+import warnings
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
+
+from capray.errors import InputError, InputWarning
+from capray.plain_data import Row
+from capray.policies.profiles import registered_profile
+from capray.report.plot_series import names_by_label
+from capray.sweep.grid import Point, Sweep, build_trial_scenario, points, sweep_from_manifest
+from capray.sweep.storage.manifest import Manifest
+from capray.theme import bracket_qualifier, format_count, join_names
+
+VOTERS = "voting nodes"  # The column with a row's `Voters`, unless all its nodes vote.
+
+
+class Voters(NamedTuple):
+    """The number of nodes that vote, and what the database calls them."""
+
+    number: int
+    role: str
+
+
+def count_voters(manifest: Manifest) -> dict[tuple[str, int, str], Voters]:
+    """Map the label, size and duration of each point to its voters, unless all its nodes vote."""
+    if manifest.get("kind") != "sweep":
+        return {}
+    sweep = sweep_from_manifest(manifest)
+    return {
+        (point.variant.label, point.nodes, point.duration): voters
+        for point in points(sweep)
+        if (voters := _voters_at(sweep, point))
+    }
+
+
+def _voters_at(sweep: Sweep, point: Point) -> Voters | None:
+    profile = registered_profile(point.variant.policy)
+    if not profile.voting_role:
+        return None
+    try:
+        with warnings.catch_warnings():  # The sweep printed the scenario's notes when it ran.
+            warnings.simplefilter("ignore", InputWarning)
+            settings = build_trial_scenario(sweep, point, sweep.first_seed).policy_settings
+    except InputError:  # Another version of capray stored settings that are unknown here.
+        return None
+    for placement in profile.placements(settings, point.nodes):
+        if placement.role == profile.voting_role and len(placement.nodes) < point.nodes:
+            return Voters(len(placement.nodes), placement.role)
+    return None
+
+
+def describe_voters(rows: Sequence[Row]) -> Iterator[str]:
+    """Yield a sentence for each database and number of voters.
+
+    The sentence names single configurations only if the database's other configurations differ.
+    """
+    groups: dict[tuple[str, Voters], list[Row]] = {}
+    for row in rows:
+        if VOTERS in row:
+            groups.setdefault((row["policy"], row[VOTERS]), []).append(row)
+    for (policy, voters), own in groups.items():
+        sizes = sorted({row["nodes"] for row in own})
+        names = list(dict.fromkeys(names_by_label(own).values()))
+        if len(own) == sum(row["policy"] == policy and row["nodes"] in sizes for row in rows):
+            names = [registered_profile(policy).title]
+        subject = join_names([it if "(" in it else bracket_qualifier(it) for it in names])
+        role = "" if voters.role == "voters" else f" (the {voters.role})"
+        yield (
+            f"On {join_names(list(map(str, sizes)))} nodes, {subject} "
+            f"{'has' if len(names) == 1 else 'have'} only {format_count(voters.number, 'voter')}{role}."
+        )
