@@ -309,7 +309,8 @@ class Growth(NamedTuple):
 
     def format_ends(self) -> list[str]:
         """Return the majority's successful writes at both sizes, as in `77% on 3 nodes`."""
-        return [format_successful_writes(end) for end in (self.smallest, self.largest)]
+        ends = self.smallest, self.largest
+        return [f"{format_successful_writes(end)} on {end['nodes'][0]} nodes" for end in ends]
 
 
 def format_successful_writes(trials: pl.DataFrame) -> str:
@@ -318,7 +319,7 @@ def format_successful_writes(trials: pl.DataFrame) -> str:
     for [is_even], own in trials.sort("is_even").group_by("is_even", maintain_order=True):
         share = capray.format_mean(own, "availability_during" if is_even else MAJORITY)
         texts.append(f"{share} in an even split" if is_even else share)
-    return f"{' or '.join(texts)} on {trials['nodes'][0]} nodes"
+    return " or ".join(texts) or "not run"
 
 
 def list_growths(results: capray.Results) -> list[Growth]:
@@ -373,11 +374,18 @@ def answer(results: capray.Results) -> str:
 
 
 def table(results: capray.Results) -> list[list[str]]:
-    """Return the majority side's successful writes in the smallest and the largest clusters."""
+    """Return the majority side's successful writes for every line and cluster size."""
     if results.manifest()["engine"] == "real":
         return []
-    headings = ["Successful writes in the majority", "Isolated", "Smallest", "Largest"]
-    return [headings, *([it.name, it.line, *it.format_ends()] for it in list_growths(results))]
+    writes = with_writes_by_side(results.frame())
+    sizes = writes["nodes"].unique().sort()
+    rows = [["Successful writes in the majority", "Isolated", *(f"{it} nodes" for it in sizes)]]
+    for name in list_names(writes):
+        for line in STYLES:
+            if not (own := writes.filter(name=name, line=line)).is_empty():
+                cells = (format_successful_writes(own.filter(nodes=it)) for it in sizes)
+                rows.append([bracket_qualifier(name), line, *cells])
+    return rows
 
 
 # ---- The figure ----------------------------------------------------------------------------------

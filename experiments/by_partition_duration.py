@@ -24,7 +24,6 @@ METRICS = [
     "stale_read_fraction_during",
     "lost_write_time",
 ]
-HEADINGS = ["Minority served", "Majority served", "Stale reads", "RPO"]  # One for each metric.
 
 
 def database(label: str, policy: str, **settings: str) -> capray.Variant:
@@ -91,22 +90,7 @@ def answer(results: capray.Results) -> str:
     return "\n".join([*lines, f"The clients continued for {after_s:g} s after the heal."])
 
 
-def table(results: capray.Results) -> list[list[str]]:
-    """Return the means of the shortest and the longest partition."""
-    duration = pl.col("duration_us")
-    ends = results.frame().filter((duration == duration.min()) | (duration == duration.max()))
-    columns = dict(zip(HEADINGS, METRICS))
-    if ends.filter(duration > 0)["availability_during_majority"].has_nulls():
-        columns = {"All served": "availability_during", **columns}  # An even split has no majority.
-    if ends["availability_during_majority"].is_null().all() and "All served" in columns:
-        del columns["Minority served"], columns["Majority served"]
-    rows = [["Configuration", "Nodes", "Partition", *columns]]
-    for point, own in ends.group_by("label", "nodes", "duration", maintain_order=True):
-        rows.append([*map(str, point), *(capray.format_mean(own, it) for it in columns.values())])
-    return rows
-
-
 if __name__ == "__main__":
-    results = capray.run_sweep_script(build_sweep, __doc__, answer=answer, table=table)
+    results = capray.run_sweep_script(build_sweep, __doc__, answer=answer)
     plot = capray.plot_curves(results, results.path / "plot.html", metrics=METRICS)
     print("Plot:", plot, file=sys.stderr)  # With --json, standard output has only JSON.

@@ -2,11 +2,10 @@
 
     python experiments/cap_tradeoff.py
 
-Each cluster spans three zones, and a network partition isolates the leader's zone. The script plots
-the availability of each side, the stale reads, the lost writes (RPO) and the time until the replicas
-converge against the duration of the partition, with a line for each cluster size. If no trial lost a
-write, it plots the overwritten writes instead of the RPO. `--scale full` adds clusters of 99 nodes
-and more seeds.
+Each cluster spans three zones, and a network partition isolates the leader's zone. plot.html shows
+each side's availability, the stale reads, the lost and overwritten writes and the time to converge at
+every point. over-time.html shows what happened during the longest partition and after it.
+`--scale full` adds clusters of 99 nodes and more seeds, and `--policy postgres` runs PostgreSQL.
 
 Options such as `--policy cp,ap --nodes 6,51 --durations 5s,30s` run other points. To adapt a copy,
 edit the constants at its top. `capray policies` lists the databases.
@@ -17,6 +16,7 @@ from argparse import Namespace
 
 import capray
 
+PARTITION = "leader-zone"  # This topology isolates the one of three zones that has the leader.
 # Nodes 0, 1 and 2 are in different zones, and node 0 is MySQL's first primary.
 MYSQL = {"replication": "semisync", "client_hosts": [0, 1, 2]}
 FAILOVER = {"promote_after": "15s", "failover_tool_node": 1, "errant_transactions": "discard"}
@@ -24,15 +24,7 @@ FAILOVER = {"promote_after": "15s", "failover_tool_node": 1, "errant_transaction
 # of their peers, as in a cluster that has been running.
 RING = {"strategy": "network_topology", "num_tokens": 16, "past_reads": 1000}
 QUORUM = {"read_consistency": "QUORUM", "write_consistency": "QUORUM"}
-CONFIGURATIONS = {
-    "MySQL without failover (CA)": ("mysql", MYSQL),
-    "MySQL with failover": ("mysql", MYSQL | FAILOVER),
-    "ZooKeeper (CP)": ("zookeeper", {"voters": 3}),
-    "Cassandra ONE RF=3 (AP)": ("cassandra", RING),
-    "Cassandra QUORUM RF=3": ("cassandra", RING | QUORUM),
-}
-CAPTION = "ZooKeeper has three voters at every size, and its other nodes are observers."
-NO_LOSS = "The RPO was 0 in every trial, so the figure shows the overwritten writes instead."
+PATRONI = {"use_pg_rewind": True}  # Without it, a former primary that has diverged cannot rejoin.
 DURATIONS = ["5s", "10s", "20s", "40s", "60s"]
 SIZES = {"ci": [3, 9], "default": [3, 9, 30], "full": [3, 9, 30, 99]}
 SEEDS = {"ci": 1, "default": 3, "full": 8}
@@ -43,16 +35,29 @@ METRICS = [
     "availability_during_majority",
     "stale_read_fraction_during",
     "lost_write_time",
+    "discarded_writes",
     "convergence",
 ]
 
 
-def configuration(label: str, policy: str, settings: dict) -> capray.Variant:
-    """Return a configuration. A label that ends in (CA), (CP) or (AP) declares it as that example."""
-    about = {"cap": label[-3:-1]} if label.endswith(("(CA)", "(CP)", "(AP)")) else {}
+def database(label: str, policy: str, settings: dict, **about: str) -> capray.Variant:
+    """Return a configuration. With `cap="CP"`, it is the example that `--policy cp` selects."""
     return capray.Variant(
-        label=label, policy=policy, settings=settings, shape="leader-zone", about=about
+        label=label, policy=policy, settings=settings, shape=PARTITION, about=about
     )
+
+
+CONFIGURATIONS = [
+    database("MySQL without failover (CA)", "mysql", MYSQL, cap="CA"),
+    database("MySQL with failover", "mysql", MYSQL | FAILOVER),
+    database("ZooKeeper (CP)", "zookeeper", {"voters": 3}, cap="CP"),
+    database("Cassandra ONE RF=3 (AP)", "cassandra", RING, cap="AP"),
+    database("Cassandra QUORUM RF=3", "cassandra", RING | QUORUM),
+]
+POSTGRES = [
+    database("PostgreSQL, Patroni async", "patroni", PATRONI),
+    database("PostgreSQL, Patroni sync", "patroni", PATRONI | {"synchronous_mode": True}),
+]
 
 
 def build_sweep(options: Namespace, *, nodes=(), durations=()) -> capray.Sweep:
@@ -64,26 +69,22 @@ def build_sweep(options: Namespace, *, nodes=(), durations=()) -> capray.Sweep:
     durations = durations or (["5s", "20s"] if options.scale == "ci" else DURATIONS)
     return capray.Sweep(
         name="cap-tradeoff",
-        variants=[configuration(label, *model) for label, model in CONFIGURATIONS.items()],
+        variants=CONFIGURATIONS,
         grids=[capray.Grid(nodes=nodes or SIZES[options.scale], durations=durations)],
         # A final read of every key on every node would cost more than the rest of the trial.
         base={"zones": 3, "workload": WORKLOAD, "final_reads": False},
     )
 
 
-STUDY = capray.Study(question="What does each database give up?", sweep=build_sweep, seeds=SEEDS)
+STUDY = capray.Study(
+    question="What does each database give up?",
+    sweep=build_sweep,
+    seeds=SEEDS,
+    on_request={"postgres": POSTGRES},
+)
 
 if __name__ == "__main__":
     results = capray.run_sweep_script(STUDY, __doc__)  # This also writes report.html.
-    trials, metrics, notes = results.frame(), METRICS, []
-    if capray.format_mean(trials, "lost_write_time") == "0 s":  # An uncertain 0 has another text.
-        metrics = [it.replace("lost_write_time", "discarded_writes") for it in METRICS]
-        notes.append(NO_LOSS)
-    voters = [it["settings"].get("voters") for it in results.manifest()["spec"]["variants"]]
-    if 3 in voters and "grid_voters" not in trials.columns:
-        notes.append(CAPTION)  # No option has changed the voters.
-    figure = capray.plot_curves(
-        results, metrics=metrics, x="duration", by="nodes", title=STUDY.question
-    )
-    figure.caption = " ".join([*notes, figure.caption])
-    print("Plot:", figure.save(results.path / "plot.html"), file=sys.stderr)
+    plot = results.path / "plot.html"
+    capray.plot_curves(results, plot, metrics=METRICS, title=STUDY.question)
+    print("Plot:", plot, file=sys.stderr)  # With --json, standard output has only JSON.

@@ -21,7 +21,8 @@ import capray
 NODES = 5
 KEYS = 40
 START_US = 2_000_000
-TITLE = f"Repair of {KEYS} keys that were written during a network partition"
+READ_LEVEL = "QUORUM"
+TITLE = f"Repair of {KEYS} keys after a network partition, with reads at {READ_LEVEL}"
 METRICS = ["convergence", "stale_read_fraction_after"]
 # For each configuration, whether it has hinted handoff and whether it has read repair.
 MECHANISMS = {
@@ -37,7 +38,7 @@ def cassandra(label: str, hints: bool, read_repair: bool, replicas: int | str) -
     settings = {
         "replication_factor": replicas,
         "write_consistency": "ONE",
-        "read_consistency": "QUORUM",
+        "read_consistency": READ_LEVEL,
         "hinted_handoff": hints,
         "read_repair": "blocking" if read_repair else "none",
     }
@@ -100,7 +101,8 @@ def answer(results: capray.Results) -> str:
     if longest_us := trials["convergence_us"].max():
         sentences.append(f"The slowest trial that converged took {longest_us / 1e6:.1f} s.")
     after_s = results.manifest()["spec"]["after_us"] / 1e6
-    return " ".join([*sentences, f"The clients kept reading for {after_s:g} s after the heal."])
+    sentences.append(f"The clients kept reading at {READ_LEVEL} for {after_s:g} s after the heal.")
+    return " ".join(sentences)
 
 
 def table(results: capray.Results) -> list[list[str]]:

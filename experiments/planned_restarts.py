@@ -18,7 +18,6 @@ from typing import Any, NamedTuple
 
 import capray
 from capray.atomic_write import write_file
-from capray.measures.conditions import never_ended
 from capray.measures.definition import Anomaly
 from capray.measures.findings import findings_of
 from capray.plain_data import Row
@@ -191,7 +190,7 @@ def format_longest_outage(trials: Sequence[Row]) -> str:
     """Return the longest write outage of these trials, with "or more" if one was not over."""
     if any(trial[OUTAGE] is None for trial in trials):
         return "an unknown time"
-    is_open = can_grow(trials, OUTAGE) or any(never_ended(trial, OUTAGE) for trial in trials)
+    is_open = can_grow(trials, OUTAGE)
     return format_duration(max(trial[OUTAGE] for trial in trials)) + (" or more" if is_open else "")
 
 

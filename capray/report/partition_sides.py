@@ -6,11 +6,13 @@ A side is named as in those columns. If one group has most of the nodes, the sid
 
 from __future__ import annotations
 
+import re
+
 from capray.plain_data import Row
-from capray.report.plot_series import MEMBERS
 
 SIDES = ("minority", "majority")
 AVAILABILITY_OF = "availability_during_"  # A side's name completes this column.
+MEMBERS = re.compile(AVAILABILITY_OF + r"((?:n\d+)+)$")  # a side that is named after its nodes
 
 
 def measured_sides(row: Row) -> tuple[str, ...]:
@@ -21,5 +23,5 @@ def measured_sides(row: Row) -> tuple[str, ...]:
     """
     if any(row.get(AVAILABILITY_OF + side) is not None for side in SIDES):
         return SIDES
-    columns = (it for it in row if it.startswith(AVAILABILITY_OF) and MEMBERS.fullmatch(it))
-    return tuple(sorted(it.removeprefix(AVAILABILITY_OF) for it in columns if row[it] is not None))
+    groups = filter(None, map(MEMBERS.match, row))
+    return tuple(sorted(it[1] for it in groups if row[it[0]] is not None))

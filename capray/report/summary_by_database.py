@@ -158,6 +158,7 @@ class DatabaseSummary(NamedTuple):
     why_loss_is_unknown: str = ""  # The reason, if no trial has a count of lost writes.
     can_lose_more: bool = False  # Whether an unsettled trial could still have lost writes.
     can_discard_more: bool = False  # The same for the writes that last-write-wins discarded.
+    may_miss_stale_reads: bool = False  # Whether the stale reads are only a lower bound.
     can_lose_sooner: bool = False  # The same for a partition shorter than `first_loss_us`.
     anomalies: Mapping[Anomaly, int] = {}  # The number of trials with each kind, worst first.
     split: tuple[int, ...] = ()  # The sizes of the sides, even if `sides` combines them.
@@ -535,6 +536,7 @@ def _add_caveats(configuration: DatabaseSummary, rows: Sequence[Row]) -> Databas
     return configuration._replace(
         missing=_describe_omitted_trials(configuration),
         can_lose_more=bool(configuration.lost_counts) and can_grow(rows, "lost_writes"),
+        may_miss_stale_reads=bool(configuration.stale_shares) and can_grow(rows, STALE_COLUMNS[0]),
         can_discard_more=configuration.overwrites and can_grow(rows, "discarded_writes"),
     )
 

@@ -11,10 +11,10 @@ SCRIPT = load_script("cap_tradeoff")
 
 
 def measure(label, nodes, seconds, deadline="200ms", shape="leader-zone", after_s=1, **changes):
-    [(policy, settings)] = [it for name, it in SCRIPT.CONFIGURATIONS.items() if label in name]
+    [variant] = [it for it in (*SCRIPT.CONFIGURATIONS, *SCRIPT.POSTGRES) if label in it.label]
     scenario = {
-        "policy": policy,
-        "settings": settings | changes,
+        "policy": variant.policy,
+        "settings": variant.settings | changes,
         "nodes": nodes,
         "zones": 3,
         "workload": SCRIPT.WORKLOAD | {"deadline": deadline},

@@ -31,7 +31,7 @@ EXAMPLES = {
 }
 # For each script, the start of a line that defines a configuration, and a part of its label.
 DELETED = {
-    "cap_tradeoff": ('"MySQL with failover":', "with failover"),
+    "cap_tradeoff": ('database("MySQL with failover', "with failover"),
     "partition_sweep": ("REDIS,", "redis"),
     "textbook": ('"AP": AP,', "AP"),
     "two_nodes": ('("C", "write-all"', "write-all"),

@@ -7,7 +7,11 @@ import re
 import shlex
 from collections.abc import Sequence
 from contextlib import suppress
+from itertools import pairwise, takewhile
 from pathlib import Path
+from typing import Any
+
+from capray.errors import InputError
 
 LIST_OPTIONS = ("--policy", "--durations", "--nodes")
 DURATION = re.compile(r"[\d.]+(us|ms|s|min|h|d)\b")
@@ -16,6 +20,7 @@ CONSISTENCY = "--set read_consistency={} --set write_consistency={}"
 INSTEAD = {
     "sweep": {"--partition-duration": "--durations {}", "--consistency": CONSISTENCY},
     "run": {"--partition-duration": "--partition majority --for {}", "--consistency": CONSISTENCY},
+    "compare": dict.fromkeys(("--y", "--metric", "--metrics"), "--measure {}"),
     "report": {
         "--format": "--figures {}",
         **dict.fromkeys(("--y", "--metric", "--metrics"), "--measure {}"),
@@ -34,13 +39,47 @@ def likely_command(arguments: Sequence[str]) -> str:
     # `capray run` also accepts a script for the sake of a policy that the script defines.
     is_sweep = command == "sweep" or (command == "run" and (not words[1:] or "--scale" in words))
     if command == "plot":
-        command = "report"
+        command, words = _replace_plot(words)
     elif is_sweep and words and _is_experiment(Path(words[0])):
         command = "experiment"
     words = _replace_guessed_options(command, words)
     if command == "sweep":
         words = _join_lists(words)
     return "" if [command, *words] == (typed or [""]) else shlex.join(["capray", command, *words])
+
+
+def is_parsable(line: str, commands: Any) -> bool:
+    """Return whether the Click group `commands` parses a command line, and knows its policy.
+
+    The command does not run. A script's own options are unknown until the script runs.
+    """
+    from capray.commands.support.trial_options import policy_named_by
+
+    _, name, *words = shlex.split(line)
+    try:
+        # Without the names, the option --help is refused instead of printing its text.
+        given = commands.commands[name].make_context(name, words, help_option_names=[]).params
+        for policy in (given["scenario"], given["policy"]) if name == "run" else ():
+            if policy:
+                policy_named_by(Path(policy))
+    except (InputError, OSError, ValueError):
+        return False
+    except Exception as error:
+        if not hasattr(error, "format_message"):  # Only Click's usage errors have this method.
+            raise
+        return False
+    return True
+
+
+def _replace_plot(words: list[str]) -> tuple[str, list[str]]:
+    """Return the command that plots one or several results, with its option for a picture."""
+    directories = list(takewhile(lambda word: not word.startswith("-"), words))
+    command = "compare" if len(directories) > 1 else "report"
+    for index, (option, path) in enumerate(pairwise(words)):
+        if option == "--out" and (kind := Path(path).suffix[1:].lower()) in ("svg", "pdf", "png"):
+            instead = ["--figure", path] if command == "compare" else ["--figures", kind]
+            return command, [*words[:index], *instead, *words[index + 2 :]]
+    return command, words
 
 
 def _is_experiment(path: Path) -> bool:

@@ -194,11 +194,10 @@ def _consistency_columns(summary: PartitionSummary) -> list[SweepColumn]:
         }
         return SweepColumn("", below, cells, True, ranges)
 
-    table = [
-        column("reads", lambda configuration: configuration.stale_shares, percent)._replace(
-            above="Stale"
-        )
-    ]
+    stale = column("reads", lambda configuration: configuration.stale_shares, percent)
+    for it in configurations:
+        stale.cells[it.label] = mark_growth(stale.cells[it.label], it.may_miss_stale_reads)
+    table = [stale._replace(above="Stale")]
     if any(
         it.lost_writes or it.overwrites or it.why_loss_is_unknown or it.can_lose_more
         for it in configurations

@@ -20,7 +20,7 @@ NOT_MEASURED, NOT_CHECKED = "not measured", "not checked"
 def format_stale_reads(store: DatabaseSummary) -> str:
     """Return the percentage of stale reads, or the consumer lag if the database is a log."""
     if store.stale_shares:
-        return percent(fmean(store.stale_shares))
+        return mark_growth(percent(fmean(store.stale_shares)), store.may_miss_stale_reads)
     return f"{format_duration(store.consumer_lag_us)} lag" if store.consumer_lag_us else "n/a"
 
 
@@ -92,7 +92,9 @@ def describe_figure(cut: PartitionSummary, has_real: bool) -> Iterator[str]:
     """Yield the sentences that state the figure's conditions and qualify its numbers."""
     configurations = cut.stores
     yield describe_cluster_and_workload(cut)
-    if not has_rpo(configurations) or any(it.can_lose_more for it in configurations):
+    if not has_rpo(configurations) or any(
+        it.can_lose_more or it.may_miss_stale_reads for it in configurations
+    ):
         yield from explain_growth_mark(configurations)  # The RPO has no count of overwrites.
     fewest, most = (
         pick(configuration.trials for configuration in configurations) for pick in (min, max)

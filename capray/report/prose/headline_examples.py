@@ -63,5 +63,6 @@ def _describe_cost(example: DatabaseSummary) -> str:
         count = mark_growth(format_mean_count(example.lost_writes), example.can_lose_more)
         costs.append(f"{count} lost {'write' if count in ('1', '<1') else 'writes'}")
     if example.stale:
-        costs.append(f"{percent(example.stale)} stale reads")
+        fraction = mark_growth(percent(example.stale), example.may_miss_stale_reads)
+        costs.append(f"{fraction} stale reads")
     return f", with {' and '.join(costs)}" if costs else ""

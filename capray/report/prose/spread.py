@@ -52,7 +52,7 @@ def describe_hidden_results(stores: Sequence[DatabaseSummary]) -> Iterator[str]:
 
 def explain_growth_mark(stores: Sequence[DatabaseSummary]) -> Iterator[str]:
     """Yield the meaning of the mark on numbers that could still grow, if any number has it."""
-    if any(it.can_lose_more or it.can_discard_more for it in stores):
+    if any(it.can_lose_more or it.can_discard_more or it.may_miss_stale_reads for it in stores):
         yield GROWTH_NOTE
 
 

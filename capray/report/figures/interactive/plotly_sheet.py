@@ -337,7 +337,11 @@ def _trial_traces(panel: Panel, label: str, colour: str) -> Iterator[Plain]:
                 "<br>".join([describe_point(panel, point), *map(name_trial, point.trials)])
                 for point in points
             ]
-            yield _plot_points(panel, points, pen) | {"hovertext": texts}
+            trace = _plot_points(panel, points, pen) | {"hovertext": texts}
+            marks = [point.growth_mark(panel.metric) for point in points]
+            if any(marks) and pen != single_trial_pen(colour):  # Their mean has the mark.
+                trace |= {"mode": "markers+text", "text": marks, "textposition": "top center"}
+            yield trace
 
 
 def _plot_points(panel: Panel, points: Sequence[CurvePoint], pen: Pen) -> Plain:

@@ -151,7 +151,7 @@ def format_point(point: CurvePoint, metric: Metric) -> str:
     """Format a point with its interval, and say if it is a median with a range."""
     text = format_estimate_briefly(point.estimate, metric.how)
     if point.growth_mark(metric):
-        text += " (could still grow)"
+        text += " (lower bound)"
     return f"median and range {text}" if point.is_median else text
 
 
@@ -289,6 +289,9 @@ class PlotFrame:
             real_pen = real_trial_pen(pen.style.colour, was_busy(point))
             marker = real_pen.marker(*self._place(panel, point))
             self.figure.parts.append(f'<g stroke="{self.figure.colours["ink"]}">{marker}</g>')
+            if mark := point.growth_mark(panel.metric):
+                x, y = self._place(panel, point)
+                self.write(x, y + PointNote().down, mark, NOTE_SIZE, "faint", "middle")
         self._draw_censored(panel, label, name, pen)
         for point in points if self.figure.in_page else ():
             if point.trials:
