@@ -6,9 +6,9 @@ from capray.errors import InputError
 from capray.plain_data import Row
 from capray.policies import POLICIES
 from capray.sweep.grid import sweep_from_manifest
+from capray.sweep.nine_database_sweep import has_built_in_points
 from capray.sweep.selection import CAP_CLASSES, cap_class_of
 from capray.sweep.storage.manifest import Manifest
-from capray.sweep.study_registry import find_nine_database_study
 from capray.sweep.trial_replay import scenario_of_row
 
 
@@ -27,10 +27,7 @@ def find_cap_classes(manifest: Manifest | None) -> dict[str, str]:
 
 def is_nine_database_sweep(manifest: Manifest) -> bool:
     """Return whether a result has exactly the points of the nine-database sweep at some scale."""
-    if manifest.get("kind") != "sweep":
-        return False
-    study = find_nine_database_study()
-    return bool(study and study.has_built_in_points(sweep_from_manifest(manifest)))
+    return manifest.get("kind") == "sweep" and has_built_in_points(sweep_from_manifest(manifest))
 
 
 def count_log_leaders(manifest: Manifest | None, row: Row) -> int:

@@ -8,8 +8,6 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from msgspec.structs import replace
-
 from capray.errors import invalid_value
 from capray.studies.framework.scripts import load_script
 from capray.studies.framework.study import Study
@@ -45,14 +43,3 @@ def build_partition_sweep(scale: str, seeds: int | None = None) -> Sweep:
     sweep: Sweep = _script.build_sweep(scale, seeds)
     sweep.validate()
     return sweep
-
-
-def has_built_in_points(sweep: Sweep) -> bool:
-    """Return whether a sweep differs from one of the scales at most in its seeds and its wording."""
-    return _define_points(sweep) in (_define_points(_script.build_sweep(it)) for it in GRIDS)
-
-
-def _define_points(sweep: Sweep) -> tuple[object, ...]:
-    variants = [replace(variant, name="", note="", about={}) for variant in sweep.variants]
-    grids = [replace(grid, max_seeds=0) for grid in sweep.grids]
-    return variants, grids, sweep.base, sweep.at_us

@@ -73,17 +73,6 @@ def import_study_module(name: str) -> ModuleType:
         IS_IMPORTING_STUDY.reset(before)
 
 
-def find_nine_database_study() -> ModuleType | None:
-    """Return the module of the nine-database sweep, or None if its script is missing.
-
-    A Ray job can receive the package without `experiments/`, and must still run a user's own sweep.
-    """
-    try:
-        return import_study_module("partition_sweep")
-    except StudyUnavailable:
-        return None
-
-
 @contextmanager
 def convert_study_errors_to_input_errors(name: str) -> Iterator[None]:
     """Convert an exception in a custom study to a one-line InputError that names its location.

@@ -18,7 +18,7 @@ from capray.policies.profiles import registered_profile
 from capray.scenario.parse_settings import fields_of, settings_of
 from capray.sweep.axes import partition_fields, varies_minority
 from capray.sweep.grid import Point, Sweep, Variant, build_scenario_dict, points
-from capray.sweep.study_registry import find_nine_database_study
+from capray.sweep.nine_database_sweep import NAMED_AFTER_PARTITION, NAMES
 
 Settings = Mapping[str, Any]
 # A name is built for this impossible cluster size, which then becomes the placeholder `{nodes}`.
@@ -50,9 +50,7 @@ def _correct_built_in_name(
     sweep: Sweep, variant: Variant, own_points: Sequence[Point], given: Settings
 ) -> str:
     """Return a name that is true at all of a configuration's points, or "" to keep its name."""
-    study = find_nine_database_study()
-    built_in: Sequence[Variant] = study.VARIANTS if study else ()
-    if not any((it.label, it.name) == (variant.label, variant.name) for it in built_in):
+    if NAMES.get(variant.label) != variant.name:
         return ""
     profile = registered_profile(variant.policy)
 
@@ -66,12 +64,8 @@ def _correct_built_in_name(
 
     texts = describe_points(variant.settings)
     has_other_settings = set(texts) - {profile.describe_settings(variant.settings, ANY_SIZE)}
-    # Built-in configurations with equal settings are named after their partitions.
-    twins = [
-        it for it in built_in if (it.policy, it.settings) == (variant.policy, variant.settings)
-    ]
     has_other_shape = any(_varies_topology(point) for point in own_points)
-    if not (has_other_settings or (has_other_shape and len(twins) > 1)):
+    if not (has_other_settings or (has_other_shape and variant.label in NAMED_AFTER_PARTITION)):
         return ""
     parts = common = _common_parts(texts)
     # A part such as `QUORUM` stands for two settings, of which an axis may replace only one.
