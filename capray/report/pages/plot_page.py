@@ -7,11 +7,13 @@ from pathlib import Path
 from typing import Any
 
 from capray.atomic_write import clear_links, write_file
+from capray.report.correction_notes import describe_pending_corrections, note_corrections
 from capray.report.curves import Curves
 from capray.report.figures.static.canvas import PAGE, render_responsive
 from capray.report.pages.curves_html import curves_as_page
 from capray.report.pages.figure_html import figure_as_html
 from capray.report.pages.html import figure_page_text
+from capray.sweep.results import Results
 
 PLOT_PAGE = "plot.html"
 
@@ -28,7 +30,10 @@ def write_plot_page(
         caption: Plain text that follows the figure's own caption or subtitle.
         narrow: The Plotly figure or the drawing that replaces `figure` on a phone.
     """
+    results = Results(directory)
+    shown = [(results.ordered(), results.manifest())] if results.manifest_path.exists() else []
     if isinstance(figure, Curves):
+        figure = note_corrections(figure, shown)
         caption = f"{figure.caption} {caption}".strip()
         page = curves_as_page(figure._replace(title=figure.title or title, caption=caption))
     else:
@@ -37,6 +42,7 @@ def write_plot_page(
         else:
             own_title, body = figure_as_html("alone", figure, narrow)
             title = own_title or title
+        caption = f"{caption} {describe_pending_corrections(shown)}".strip()
         page = figure_page_text(title, f"{body}<p class=caption>{escape(caption)}</p>")
     path = clear_links(directory, PLOT_PAGE)
     write_file("plot", path, page)

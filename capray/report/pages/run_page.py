@@ -17,6 +17,7 @@ from capray.measures.findings import unit_of
 from capray.measures.measure import censoring_of
 from capray.plain_data import Row
 from capray.record.record import Record
+from capray.report.correction_notes import correction_paragraph
 from capray.report.figures.interactive.style import show_value
 from capray.report.pages.html import LESSON, collapsible_section, write_page
 from capray.report.pages.labels_and_captions import definition_of
@@ -73,6 +74,7 @@ def write_run(
         title, heading = story.title or title, story.line
         first = f"<section id=story><p>{escape(outcome)}</p>{story.steps}</section>"
     sections = [
+        correction_paragraph([row], manifest),
         first,
         verdicts and f"<section id=verdicts><dl class=run>{verdicts}</dl></section>",
         trial_section([trial], notes=notes, fault_details=[fault_details], alone=True),

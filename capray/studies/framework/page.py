@@ -17,6 +17,7 @@ import msgspec
 
 from capray.errors import unknown_name
 from capray.plain_data import Row
+from capray.report.correction_notes import correction_paragraph
 from capray.report.pages.figure_html import figure_as_html, split_off_title
 from capray.report.pages.html import collapsible_section, write_page
 from capray.report.pages.plot_page import write_plot_page
@@ -154,7 +155,7 @@ def write_study(
         f"capray: {manifest.get('name', 'study')}",
         html.escape(f"{manifest.get('name', '')}; {manifest.get('trials') or 'no'} trials"),
         [(anchor, heading) for anchor, heading, _ in sections],
-        [answer, *(text for _, _, text in sections)],
+        [correction_paragraph(rows, manifest), answer, *(text for _, _, text in sections)],
         question,
     )
 

@@ -1,0 +1,57 @@
+"""Find the corrections that may have outdated stored values, without rerunning a trial."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+from contextlib import suppress
+
+from capray.errors import InputError
+from capray.plain_data import Row
+from capray.record.stored_records import is_simulated
+from capray.sweep.results import Results
+from capray.sweep.storage.manifest import Manifest
+from capray.sweep.trial_replay import scenario_of_row
+from capray.sweep.validity.corrections import (
+    CURRENT_REVISIONS,
+    Revisions,
+    TrialCorrection,
+    find_corrections,
+    revisions_of,
+)
+from capray.sweep.validity.private_cache import read_valid_rows
+
+
+def find_pending_corrections(
+    rows: Iterable[Row], manifest: Manifest, columns: Collection[str] = ()
+) -> list[TrialCorrection]:
+    """Return the corrections that are newer than `rows`, and may change any of their `columns`.
+
+    By default, all columns count. Imported results record no revision, and so have no corrections.
+    """
+    if manifest.get("kind") not in ("sweep", "run") or revisions_of(manifest) == CURRENT_REVISIONS:
+        return []
+    old = _find_verified_revisions(manifest)
+    if not is_simulated(manifest):
+        old = old._replace(models=CURRENT_REVISIONS.models)
+    examples = {(it.get("label"), it.get("nodes"), it.get("duration_us")): it for it in rows}
+    pending = []
+    for row in examples.values():
+        scenario = None
+        with suppress(InputError):  # Another person's results may lack their code.
+            scenario = scenario_of_row(manifest, row)
+        shown = frozenset(columns or row)
+        for correction in find_corrections(old, CURRENT_REVISIONS, scenario, shown | {"record"}):
+            if correction.columns & shown or (correction.is_of_model and scenario is None):
+                pending.append(correction)
+    return list(dict.fromkeys(pending))
+
+
+def _find_verified_revisions(manifest: Manifest) -> Revisions:
+    """Return the revisions at which all rows were valid. A verification leaves the manifest alone."""
+    if directory := getattr(manifest, "directory", None):  # See `StoredManifest`.
+        origin, hashes = read_valid_rows(directory)
+        if origin and origin.revisions > revisions_of(manifest):
+            rows = Results(directory).ordered().stream()
+            if all(origin.hash_row(row) in hashes for row in rows):
+                return Revisions(*origin.revisions)
+    return revisions_of(manifest)
