@@ -32,6 +32,8 @@ from capray.user_files.user_sources import (
 # These folders only display results, so a change in them cannot change a row. Every other Python
 # file of the package is part of capray's digest, which therefore covers a new folder by default.
 DISPLAY_ONLY = ("benchmarks", "browser", "choose", "commands", "play", "rendering", "report", "why")
+# Only an installation has the scripts inside the package. They reach a row through its specification.
+SCRIPTS = "experiments"
 # Manifests without these fields have the revision 0.
 METRICS_REVISION: Final = "metrics_revision"
 MODELS_REVISION: Final = "models_revision"
@@ -102,10 +104,12 @@ def capray_source_digest() -> str:
     """Return a digest of the capray source files that can affect results."""
     package = Path(__file__).parents[1]
     state = hashlib.blake2b(digest_size=8)
-    for path in sorted(package.rglob("*.py")):
-        name = path.relative_to(package)
-        if name.parts[0] not in DISPLAY_ONLY:
-            state.update(name.as_posix().encode() + b"\0" + path.read_bytes())
+    names = (path.relative_to(package) for path in package.rglob("*.py"))
+    for name in sorted(names, key=lambda it: it.parts):
+        if name.parts[0] not in (*DISPLAY_ONLY, SCRIPTS):
+            # On Windows, git may convert the line endings of a checkout.
+            code = (package / name).read_bytes().replace(b"\r\n", b"\n")
+            state.update(name.as_posix().encode() + b"\0" + code)
     return state.hexdigest()
 
 

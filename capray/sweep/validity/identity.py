@@ -51,6 +51,7 @@ class Action(Enum):
     """What a sweep does with a stored trial."""
 
     REUSE = auto()
+    SAMPLE = auto()  # Verify all such rows if that is cheap, and otherwise a sample of them.
     VERIFY = auto()
     CORRECT = auto()  # Verify the row, and replace it if a correction explains the difference.
     REFUSE = auto()
@@ -63,12 +64,11 @@ class Decision(NamedTuple):
     reason: str = ""
 
 
-def decide(stored: TrialIdentity, wanted: TrialIdentity, is_sample: bool = False) -> Decision:
+def decide(stored: TrialIdentity, wanted: TrialIdentity) -> Decision:
     """Decide whether the row of the trial `stored` can stand for the trial `wanted`.
 
-    `is_sample` marks one trial of each configuration. That trial is verified after an upgrade, in case
-    a change was not registered as a correction. An edit within one version is never registered, so
-    all trials are verified after it.
+    An edit within one version is never registered as a correction, so all trials are verified after
+    it. An upgrade may hide such an edit too, or a change that its release failed to register.
     """
     if (stored.scenario, stored.seed) != (wanted.scenario, wanted.seed):
         return Decision(Action.REFUSE, _describe_other_trial(stored, wanted))
@@ -84,9 +84,8 @@ def decide(stored: TrialIdentity, wanted: TrialIdentity, is_sample: bool = False
         return Decision(Action.CORRECT, "a correction of a model or a metric may apply")
     if stored.capray != wanted.capray and stored.version == wanted.version:
         return Decision(Action.VERIFY, f"capray's code has changed within version {wanted.version}")
-    if is_sample and stored.capray != wanted.capray:
-        reason = "capray has changed (one trial of each configuration)"
-        return Decision(Action.VERIFY, reason)
+    if stored.capray != wanted.capray:
+        return Decision(Action.SAMPLE, f"capray has changed since version {stored.version}")
     return Decision(Action.REUSE)
 
 

@@ -36,11 +36,16 @@ def supersede_rows(
 def note_superseded_rows(
     results: ResultsWriter, count: int, total: int, rules: Sequence[str]
 ) -> None:
-    """Tell the user which corrections have changed `count` of the `total` stored trials."""
+    """Tell the user which corrections have changed `count` of the `total` stored trials.
+
+    The note has the old digest, which an interrupted sweep could not print later.
+    """
+    stored = results.manifest()
+    digest = f" The digest so far was {stored['digest']}." if stored.get("digest") else ""
     opening = (
         f"Replacing {count:,} of {total:,} stored trials, whose earlier rows are kept in "
-        f"{results.path / SUPERSEDED_FILE}. They differ because of these corrections since version "
-        f"{results.manifest().get('version')}:"
+        f"{results.path / SUPERSEDED_FILE}.{digest} The trials differ because of these corrections "
+        f"since version {stored.get('version')}:"
     )
     print_note("\n- ".join([opening, *rules]))
 

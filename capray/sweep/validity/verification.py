@@ -11,9 +11,10 @@ import json
 from collections import Counter
 from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 from pathlib import Path
+from typing import NamedTuple
 
 from capray.engines.trial_jobs import Site
-from capray.errors import print_note
+from capray.errors import InputError, print_note
 from capray.plain_data import Row
 from capray.scenario.links import inline_sample_files
 from capray.scenario.scenario import Scenario
@@ -28,10 +29,16 @@ from capray.sweep.provenance import (
 from capray.sweep.storage.manifest import SOURCES, Manifest, source_digests
 from capray.sweep.storage.rows import LazyRows
 from capray.sweep.storage.trial_lines import read_rows_at_offsets
-from capray.sweep.validity.corrections import TrialCorrection, find_corrections, revisions_of
+from capray.sweep.user_measures import is_user_measure_column
+from capray.sweep.validity.corrections import (
+    Revisions,
+    TrialCorrection,
+    describe_corrections,
+    find_corrections,
+    revisions_of,
+)
 from capray.sweep.validity.identity import (
     Action,
-    Decision,
     Inputs,
     TrialIdentity,
     UnknownInputs,
@@ -49,6 +56,7 @@ from capray.sweep.validity.row_comparison import (
     has_custom_metrics,
     has_failed,
 )
+from capray.sweep.validity.upgrade_sample import UpgradeSample
 from capray.user_files.module_files import list_file_names
 from capray.user_files.private_inputs import PrivateInputs, script_option_digests
 from capray.user_files.source_notes import are_results_temporary
@@ -72,6 +80,14 @@ class TrialRerunner:
         return (self.rerun_here(dict(row)) for row in rows)
 
 
+class RowStatus(NamedTuple):
+    """What to do with a stored row and why. The row has all corrections up to `revisions`."""
+
+    action: Action
+    reason: str
+    revisions: Revisions
+
+
 class Verification:
     """The check of a directory's rows, once `matching.py` has accepted the new manifest.
 
@@ -84,7 +100,7 @@ class Verification:
         self.directory = directory
         self.stored = stored
         self.wanted = wanted
-        self.revisions = revisions_of(stored), revisions_of(wanted)
+        self.revisions = revisions_of(wanted)
         self.rules: dict[object, frozenset[str]] = {}
         self.corrections: list[TrialCorrection] = []
         self.replacements: dict[str, Row] = {}
@@ -106,7 +122,7 @@ class Verification:
             None if self.private.doubt else inputs,
             json.dumps(hidden_fields),
             wanted["version"],
-            tuple(revisions_of(wanted)),
+            tuple(self.revisions),
         )
         self.wanted_inputs = UnknownInputs(self.private.doubt) if self.private.doubt else inputs
         private_names = list_file_names(self.private.digests) or "your unshared files"
@@ -134,23 +150,27 @@ class Verification:
 
         The differences that a correction explains are not passed on, but noted in `replacements`.
         """
-        if not self.has_user_files and self._decide(None, True).action is Action.REUSE:
+        if not self.has_user_files and self._decide(None).action is Action.REUSE:
             return
         rows = LazyRows(self.directory / "trials.jsonl", index)
-        sample = {row["key"]: row for row in cheapest_trial_per_configuration(rows.stream())}
-        doubts, valid = self._sort_rows(rows, sample.keys(), trials)
+        doubts, valid = self._sort_rows(rows, trials)
         # This spot check can notice inputs that capray cannot see, such as environment variables.
-        for key in sorted(sample.keys() - doubts.keys()) if self.has_user_files else ():
-            require_same(sample[key], trials.rerun_here(dict(sample[key])))
+        for row in cheapest_trial_per_configuration(rows.stream()) if self.has_user_files else ():
+            if row["key"] not in doubts:
+                require_same(row, trials.rerun_here(dict(row)))
         for reason, count in Counter(it.reason for it in doubts.values()).items():
             print_note(f"Verifying {count:,} of {len(rows):,} stored trials, because {reason}.")
         doubtful = LazyRows(rows.path, {key: index[key] for key in doubts})
         try:
             for old, new in _rerun_with_progress(doubtful, trials) if doubts else ():
-                explained: set[str] = set()
-                if doubts[old["key"]].action is Action.CORRECT:
-                    explained = self._explain_changes(old, new, trials.scenario_of(old))
-                require_same(_without(old, explained), _without(new, explained))
+                status = doubts[old["key"]]
+                scenario = trials.scenario_of(old)
+                explained = self._explain_changes(old, new, scenario, status)
+                try:
+                    require_same(_without(old, explained), _without(new, explained))
+                except InputError as error:
+                    hint = self._name_possible_correction(old, new, scenario, status)
+                    raise InputError(f"{error}{hint}") from None
                 if not explained:
                     valid.append(self.origin.hash_row(old))
         except KeyboardInterrupt:
@@ -159,51 +179,74 @@ class Verification:
         if doubts or self.remembers_new_rows:
             self._remember(valid)
 
-    def _explain_changes(self, old: Row, new: Row, scenario: Scenario | None) -> set[str]:
+    def _explain_changes(
+        self, old: Row, new: Row, scenario: Scenario | None, status: RowStatus
+    ) -> set[str]:
         """Return the changed columns that corrections explain, and note the row's replacement.
 
         Only a simulated sweep knows its scenarios, so no other results are ever replaced.
         """
+        if status.action is not Action.CORRECT:
+            return set()
         if scenario is None or has_failed(new) or not self.is_spec_unchanged:
             return set()
         changes = find_changes_on_resuming(old, new, has_custom_metrics(self.wanted["spec"]))
-        found = find_corrections(*self.revisions, scenario, [it.column for it in changes])
+        found = find_corrections(
+            status.revisions, self.revisions, scenario, [it.column for it in changes]
+        )
         self.corrections += [it for it in found if it.columns]
         # The new manifest also promises the columns that were added up to its revision.
-        if changes or compare_with_rerun(old, new, revisions_of(self.wanted).metrics):
+        if changes or compare_with_rerun(old, new, self.revisions.metrics):
             self.replacements[new["key"]] = new
         return {column for it in found for column in it.columns}
 
+    def _name_possible_correction(
+        self, old: Row, new: Row, scenario: Scenario | None, status: RowStatus
+    ) -> str:
+        """Return a sentence for a refusal if corrections can explain all of capray's own columns."""
+        changed = {it.column for it in find_changes_on_resuming(old, new, False)}
+        found = find_corrections(status.revisions, self.revisions, scenario, changed)
+        unexplained = changed.difference(*(it.columns for it in found))
+        rules = describe_corrections(found)
+        if has_failed(new) or not rules or not all(map(is_user_measure_column, unexplained)):
+            return ""
+        return f" The cause may be a later correction of {rules[0]}"
+
     def _sort_rows(
-        self, rows: LazyRows, sample: Container[str], trials: TrialRerunner
-    ) -> tuple[dict[str, Decision], list[bytes]]:
-        """Return the decision on each doubtful row by key, and the hashes of the other rows."""
+        self, rows: LazyRows, trials: TrialRerunner
+    ) -> tuple[dict[str, RowStatus], list[bytes]]:
+        """Return the status of each row to verify by key, and the hashes of the other rows."""
         cached, hashes = read_valid_rows(self.directory) if rows else (None, set())
         needs_cache = cached and cached.version == self.origin.version != self.stored.get("version")
-        doubts = {}
-        valid = []
+        statuses = {}
+        new_hashes = {}
+        sample = UpgradeSample()
         for row in rows.stream():
-            trial = trials.scenario_of(row), row["key"] in sample
-            decision = self._decide(*trial)
-            if needs_cache and decision.action is Action.REUSE:
-                decision = Decision(Action.VERIFY, "an earlier verification did not cover them")
+            scenario = trials.scenario_of(row)
+            status = self._decide(scenario)
+            if needs_cache and status.action is Action.SAMPLE:
+                reason = "an earlier verification did not cover them"
+                status = RowStatus(Action.VERIFY, reason, status.revisions)
             has_entry = (
                 cached and cached.spec == self.origin.spec and cached.hash_row(row) in hashes
             )
-            if has_entry and decision.action is not Action.REUSE:
-                decision = self._decide(*trial, cached)
-            if decision.action is Action.REUSE:
-                valid.append(self.origin.hash_row(row))
-            else:
-                doubts[row["key"]] = decision
-        return doubts, valid
+            if has_entry and status.action is not Action.REUSE:
+                status = self._decide(scenario, cached)
+            if status.action is Action.SAMPLE:
+                sample.add(row, scenario)
+            if status.action is not Action.REUSE:
+                statuses[row["key"]] = status
+            new_hashes[row["key"]] = self.origin.hash_row(row)
+        doubts = _keep_sample(statuses, sample)
+        return doubts, [it for key, it in new_hashes.items() if key not in doubts]
 
-    def _decide(
-        self, scenario: Scenario | None, is_sample: bool, cached: Origin | None = None
-    ) -> Decision:
+    def _decide(self, scenario: Scenario | None, cached: Origin | None = None) -> RowStatus:
         """Decide on a trial, whose row has the origin `cached` or else that of the manifest."""
+        revisions = revisions_of(self.stored)
+        if cached and cached.revisions:  # The row already has the corrections up to these.
+            revisions = Revisions(*cached.revisions)
         wanted = TrialIdentity(
-            corrections=self._find_rules(scenario),
+            corrections=self._find_rules(scenario, revisions),
             inputs=self.wanted_inputs,
             capray=self.origin.capray,
             version=self.origin.version,
@@ -214,22 +257,21 @@ class Verification:
             version=self.stored.get("version", ""),
         )
         if cached is not None:
-            # A row that was valid at these revisions cannot be outdated by their corrections.
-            stored = wanted if cached.revisions == self.origin.revisions else stored
             inputs = self.unrecorded if cached.inputs is None else cached.inputs
             stored = stored._replace(inputs=inputs, capray=cached.capray, version=cached.version)
         if scenario and not (has_user_code(scenario) or has_custom_metrics(self.wanted["spec"])):
             stored = stored._replace(inputs={})
             wanted = wanted._replace(inputs={})
-        return decide(stored, wanted, is_sample)
+        return RowStatus(*decide(stored, wanted), revisions)
 
-    def _find_rules(self, scenario: Scenario | None) -> frozenset[str]:
-        """Return the rules that only one of the manifests has, and that may apply to `scenario`."""
-        old, new = self.revisions
+    def _find_rules(self, scenario: Scenario | None, old: Revisions) -> frozenset[str]:
+        """Return the rules by which `old` differs from this code, and that may apply to `scenario`."""
+        new = self.revisions
         if old.models > new.models or old.metrics > new.metrics:
             return frozenset({"the unknown corrections of a later release"})
         # All seeds of a point share their scenario, and a correction may inspect each of its keys.
-        key = scenario and (scenario.digest(), scenario.scripted, scenario.runs_until_settled)
+        trial = scenario and (scenario.digest(), scenario.scripted, scenario.runs_until_settled)
+        key = old, trial
         if key not in self.rules:
             self.rules[key] = frozenset(it.rule for it in find_corrections(old, new, scenario))
         return self.rules[key]
@@ -243,6 +285,21 @@ class Verification:
         if self.remembers_new_rows and self.private.are_unchanged():
             [row] = read_rows_at_offsets(self.directory / "trials.jsonl", [offset])
             add_valid_row(self.directory, self.origin.hash_row(row))
+
+
+def _keep_sample(statuses: dict[str, RowStatus], sample: UpgradeSample) -> dict[str, RowStatus]:
+    """Drop the rows that a sample stands for, and say so in the reason of the sampled rows."""
+    chosen = sample.choose_keys()
+    if len(chosen) == len(sample.keys):
+        return statuses
+    kept = {key: it for key, it in statuses.items() if it.action is not Action.SAMPLE}
+    for key in chosen:
+        reason = (
+            f"{statuses[key].reason}. This is only a sample, with each configuration's longest "
+            "fault at its smallest size. `capray reproduce` reruns every trial"
+        )
+        kept[key] = statuses[key]._replace(reason=reason)
+    return kept
 
 
 def _identify_capray(manifest: Manifest) -> str:

@@ -100,7 +100,7 @@ def test_all_commands_name_a_correction_and_only_the_sweep_stores_it(
     assert read_files() == before
     simulated.clear()
     assert start().rows() == Results("fresh").rows()
-    assert len(simulated) == 2
+    assert len(simulated) == 4
     notes = capsys.readouterr().err
     assert rule in notes
     assert f"was {old_digest}, and is now {new_digest}" in notes
@@ -132,12 +132,13 @@ def interrupt(*_, **__):
 
 @pytest.mark.repeats
 @pytest.mark.parametrize("step", ["remove_rows", "write_manifest", "append", "finish"])
-def test_an_interrupted_correction_loses_no_row(monkeypatch, step):
-    _, old_rows = store_old_results(WRONG_MODEL)
+def test_an_interrupted_correction_loses_no_row(monkeypatch, capsys, step):
+    old_digest, old_rows = store_old_results(WRONG_MODEL)
     with monkeypatch.context() as patch, pytest.raises(KeyboardInterrupt):
         patch.setattr(ResultsWriter, step, interrupt)
         start()
     assert read_superseded() == old_rows[-1:]
+    assert old_digest in capsys.readouterr().err
     assert not Results("out").complete()
     assert start()[0] == start("fresh")[0]
     assert read_superseded() == old_rows[-1:]

@@ -18,6 +18,7 @@ from capray.engines.engine import Engine, EngineConfig
 from capray.policies import load
 from capray.sweep import model_corrections, provenance, run
 from capray.sweep.progress import ProgressLine
+from capray.sweep.validity import upgrade_sample
 from capray.user_files.private_inputs import script_options_as_inputs
 from capray.user_files.user_sources import digest_data_file
 
@@ -110,6 +111,7 @@ def upgrade(monkeypatch, digest, corrected_policy=None):
 def test_an_upgrade_verifies_the_corrected_trials_and_a_sample_once(
     count_trials, monkeypatch, capsys, cache
 ):
+    monkeypatch.setattr(upgrade_sample, "MOST_CHEAP_CPU_S", 0)
     assert count_trials(BUILT_IN) == 8
     assert count_trials(BUILT_IN) == 0
     assert not cache.exists()
@@ -117,9 +119,11 @@ def test_an_upgrade_verifies_the_corrected_trials_and_a_sample_once(
     before = read_files("out")
     upgrade(monkeypatch, "second", "crdt")
     lines = []
-    assert count_trials(BUILT_IN, progress=ProgressLine(lines.append)) == 3
-    assert "3/3 stored trials verified" in lines[2]
-    assert "2 of 8 stored trials, because a correction" in capsys.readouterr().err
+    assert count_trials(BUILT_IN, progress=ProgressLine(lines.append)) == 4
+    assert "4/4 stored trials verified" in lines[3]
+    notes = capsys.readouterr().err
+    assert "2 of 8 stored trials, because a correction" in notes
+    assert "only a sample" in notes
     assert count_trials(BUILT_IN) == 0
     upgrade(monkeypatch, "third")
     assert count_trials(BUILT_IN) == 2  # The cache knows that the correction has changed nothing.
@@ -131,10 +135,11 @@ def test_an_upgrade_verifies_the_corrected_trials_and_a_sample_once(
 
 
 @pytest.mark.repeats
-@pytest.mark.parametrize(("corrected", "trials"), [("abd", 2), ("etcd", 1)])
+@pytest.mark.parametrize(("corrected", "trials"), [("abd", 3), ("etcd", 1)])
 def test_a_subclass_inherits_the_corrections_of_its_model(
     count_trials, monkeypatch, corrected, trials
 ):
+    monkeypatch.setattr(upgrade_sample, "MOST_CHEAP_CPU_S", 0)
     Path("mine.py").write_text("from capray.policies.abd.replica import Abd\nclass Mine(Abd): pass")
     sweep = replace(BUILT_IN, variants=[Variant(label="mine", policy="mine:Mine")])
     start(sweep)
@@ -165,14 +170,14 @@ def test_verification_runs_on_the_chosen_engine(shared_ray, monkeypatch, engine)
 
     monkeypatch.setattr(Engine, "run_and_report_where_jobs_ran", record_sites)
     assert start(BUILT_IN, engine=engine)[0] == digest
-    assert sites == ["tasks"] * 3
+    assert sites == ["tasks"] * 8
 
 
 def test_an_unshared_file_is_verified_only_after_a_change(count_trials, monkeypatch, capsys, cache):
     assert count_trials(CUSTOM) == 4
     assert count_trials(CUSTOM) == 1  # This is the spot check, although calls.log has changed.
     upgrade(monkeypatch, "second")
-    assert count_trials(CUSTOM) == 1
+    assert count_trials(CUSTOM) == 4
     write_inputs(limits=[0, 0, 0, 1])
     assert count_trials(CUSTOM) == 4
     assert "because limits.json has changed" in capsys.readouterr().err
@@ -225,7 +230,7 @@ def test_a_correction_replaces_no_row_whose_inputs_have_changed(monkeypatch):
     trials.write_text("".join(others) + last.replace('"record": "', '"record": "other'))
     write_inputs(limits=[0, 0, 0, 1])
     upgrade(monkeypatch, "second", "zookeeper")
-    with pytest.raises(InputError, match="record of trial"):
+    with pytest.raises(InputError, match="record of trial.*correction of zookeeper: A rule"):
         start(CUSTOM)
 
 

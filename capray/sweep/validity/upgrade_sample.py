@@ -1,0 +1,56 @@
+"""Choose which stored trials to verify after an upgrade, among those that no correction concerns.
+
+A new version number does not prove that nobody has edited the code, so all these trials are verified
+if that is cheap. The cost is estimated from counts, so every computer makes the same choice.
+"""
+
+from __future__ import annotations
+
+from math import inf
+
+from capray.engines.trial_cost import MESSAGE_S, OPERATION_S, Traffic, estimate_cost
+from capray.plain_data import Row
+from capray.scenario.scenario import Scenario
+
+MOST_CHEAP_CPU_S = 120
+
+
+class UpgradeSample:
+    """Collects stored trials, and finds each configuration's longest fault at its smallest size.
+
+    A long fault lets the timeouts expire, and so runs more of a model's code than a short one.
+    """
+
+    def __init__(self) -> None:
+        self.keys: list[str] = []
+        self.cpu_s = 0.0
+        self.pilots: dict[str, Traffic] = {}
+        self.best: dict[object, tuple[tuple[int, ...], str]] = {}  # A rank and a trial's key.
+
+    @property
+    def is_cheap(self) -> bool:
+        """Whether all the collected trials should be verified."""
+        return self.cpu_s <= MOST_CHEAP_CPU_S
+
+    def add(self, row: Row, scenario: Scenario | None) -> None:
+        """Add a stored trial, with its scenario if that is known."""
+        self.keys.append(row["key"])
+        if self.is_cheap:
+            self.cpu_s += self._estimate_cpu_s(row, scenario)
+        fault_us = row.get("duration_us") or 0
+        # A row records only the sweep's own partition. Another fault shows in the trial's length.
+        trial_us = scenario.duration_us if scenario else 0
+        entry = (fault_us == 0, row.get("nodes") or 0, -fault_us, -trial_us), row["key"]
+        configuration = row.get("policy"), row.get("label")
+        self.best[configuration] = min(self.best.get(configuration, entry), entry)
+
+    def choose_keys(self) -> list[str]:
+        """Return the keys of the trials to verify."""
+        return self.keys if self.is_cheap else [key for _, key in self.best.values()]
+
+    def _estimate_cpu_s(self, row: Row, scenario: Scenario | None) -> float:
+        messages = row.get("messages")
+        operations = row.get("operations", 0)
+        if isinstance(messages, int) and isinstance(operations, int):
+            return messages * MESSAGE_S + operations * OPERATION_S
+        return estimate_cost(scenario, self.pilots).cpu_s if scenario else inf
