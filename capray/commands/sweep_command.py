@@ -88,7 +88,7 @@ def sweep(
     where = sweep_options.engine_config_from_options(
         engine, address, in_flight, *of_actors, dashboard, database, server_path
     )
-    wanted, directory = chosen.place(engine, out, fresh)
+    wanted, directory = chosen.place(engine, out, fresh, check)
     if check:
         _check_and_exit(wanted, directory, where, json_, fresh, open_)
     output = open_, fresh, all_, all_, ExtraOutput(plots=True)
@@ -119,7 +119,7 @@ class ChosenTrials(NamedTuple):
         wanted = apply_sweep_changes(wanted, self.changes)
         return apply_seed_stopping_options(wanted, self.until_interval, self.max_seeds)
 
-    def place(self, engine: str, out: Path | None, fresh: bool) -> tuple[Sweep, Path]:
+    def place(self, engine: str, out: Path | None, fresh: bool, check: bool) -> tuple[Sweep, Path]:
         """Return the sweep of these trials and its results directory."""
         from capray.commands.support.sweep_axes import SweepAxes
         from capray.commands.support.sweep_changes import SweepChanges
@@ -132,9 +132,11 @@ class ChosenTrials(NamedTuple):
             engine,
             out,
             fresh,
-            is_stock=self == stock,
+            is_stock=self._replace(changes=self.changes._replace(partition=None)) == stock,
             build_stock=None if self.config else partial(stock.build, is_real),
             suffix="-real" if is_real else "",  # Keep the simulated results of the same sweep.
+            check=check,
+            partition=self.changes.partition,
         )
         return place_sweep(self.build(is_real), request)
 
@@ -170,16 +172,19 @@ def _load_sweep(
     )
     from capray.scenario.toml_format import read_toml
     from capray.scenario.zones import parse_zones
-    from capray.studies.partition_sweep import build_partition_sweep
     from capray.sweep.grid import sweep_from_dict
     from capray.sweep.selection import select_configurations
 
     if spec is None and not config:
+        # This import executes a script in experiments/, which no other sweep may depend on.
+        from capray.studies.partition_sweep import build_partition_sweep
+
         if not axes.nodes:  # The built-in sweep has large clusters on purpose.
             warnings.simplefilter("ignore", ClusterSizeWarning)
         axes = fit_to_zones(axes, zones)
-        built_in = build_partition_sweep(scale, seeds)
-        return sweep_over_axes(built_in, axes, seeds) if any(axes) else built_in
+        if any(axes):
+            return sweep_over_axes(build_partition_sweep(scale), axes, seeds)
+        return build_partition_sweep(scale, seeds)
     if spec is not None and os.path.isfile(spec / "manifest.json"):
         remedy = f"Name it with --out, or check it with `capray reproduce {shlex.quote(str(spec))}`"
         raise refused_because("file", str(spec), f"it is a results directory. {remedy}")

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from enum import IntEnum
 from functools import partial
 from itertools import product
 from pathlib import PurePath
@@ -49,6 +50,7 @@ from capray.sweep.axes import (
 )
 from capray.sweep.export_tables import fill_display_name_placeholders
 from capray.sweep.oversized_trials import describe_oversized_trial
+from capray.sweep.size_limit import require_feasible_size
 from capray.sweep.study_registry import load_study
 from capray.sweep.user_measures import Function, load_user_measures, register_user_measures
 from capray.version import VERSION
@@ -67,6 +69,15 @@ IGNORED_BASE_FIELDS = {
     "nodes": "cluster sizes are set by `nodes` in [[grids]]",
     "duration_us": "a trial lasts for `at`, plus the partition duration, plus `after`",
 }
+
+
+class Omitted(IntEnum):
+    """A default that equals its number and is stored as such, but that `is` can tell from it."""
+
+    SEEDS = 8
+
+    def __repr__(self) -> str:
+        return repr(self.value)
 
 
 class Variant(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
@@ -239,7 +250,7 @@ class Sweep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
     name: str
     variants: Sequence[Variant]
     grids: Sequence[Grid]
-    seeds: int = 8
+    seeds: int = Omitted.SEEDS
     first_seed: int = 0
     at_us: int = 5_000_000
     after_us: int = _NOT_GIVEN
@@ -279,8 +290,8 @@ class Sweep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
         """Check the specification without running any trial.
 
         Raises:
-            InputError: A field is invalid, a label is repeated or unknown, or the study or a custom
-                metric cannot be loaded.
+            InputError: A field is invalid, a label is repeated or unknown, the study or a custom
+                metric cannot be loaded, or the sweep has more than ten million trials.
         """
         if self.study:
             load_study(self.study)
@@ -305,6 +316,7 @@ class Sweep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
             raise invalid_value("label", labels, "a different label for each variant")
         for grid in self.grids:
             self._validate_grid(grid, labels)
+        require_feasible_size(self)
 
     def _validate_grid(self, grid: Grid, labels: Sequence[str]) -> None:
         for name in ("nodes", "durations"):
@@ -334,7 +346,13 @@ class Sweep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
         for name, axis in grid.over.items():
             validate_axis(name, axis, policies)
         has_duration = any(it in FIELD_DURATIONS or duration_us(it) for it in grid.durations)
-        for variant, values, shape in _combine_variants_with_axes(self, grid):
+        # Only the values of two axes matter here, and a grid can have millions of combinations.
+        over = {
+            name: axis if name.rpartition(".")[2] in (MINORITY, "shape") else axis[:1]
+            for name, axis in grid.over.items()
+        }
+        reduced = msgspec.structs.replace(grid, over=over)
+        for variant, values, shape in _combine_variants_with_axes(self, reduced):
             if varies_minority(values, variant.policy):
                 validate_minority_axis([values[MINORITY]], shape, min(grid.nodes))
             if not has_duration:

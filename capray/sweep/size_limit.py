@@ -2,26 +2,38 @@
 
 from __future__ import annotations
 
+from functools import lru_cache
 from math import prod
+from typing import TYPE_CHECKING
 
-from capray.errors import InputError, invalid_value
-from capray.sweep.axes import axes_of_policy
-from capray.sweep.grid import Grid, Sweep
+from capray.errors import InputError, invalid_value, print_note
+from capray.sweep.axes import axes_of_policy, find_field_varied_by_axis
+
+if TYPE_CHECKING:
+    from capray.sweep.grid import Grid, Sweep
 
 MOST_TRIALS = 10_000_000
+MANY_POINTS = 2_000  # Checking this many scenarios can take over ten seconds.
 
 
-def require_feasible_size(sweep: Sweep) -> None:
-    """Raise InputError if a sweep starts with more than `MOST_TRIALS` trials.
+def count_trials(sweep: Sweep) -> int:
+    """Return the number of trials with which a sweep starts.
 
     The seeds that a stopping rule may add do not count. A point that several grids share counts once
     for each of them, because the points are not listed.
     """
-    sizes = [(_count_points(sweep, grid), grid.max_seeds or sweep.seeds) for grid in sweep.grids]
-    trials = sum(count * min(seeds, sweep.seeds) for count, seeds in sizes)
+    return sum(
+        _count_points(sweep, grid) * min(grid.max_seeds or sweep.seeds, sweep.seeds)
+        for grid in sweep.grids
+    )
+
+
+def require_feasible_size(sweep: Sweep) -> None:
+    """Raise InputError if a sweep starts with more than `MOST_TRIALS` trials."""
+    trials = count_trials(sweep)
     if trials <= MOST_TRIALS:
         return
-    points = sum(count for count, _ in sizes)
+    points = sum(_count_points(sweep, grid) for grid in sweep.grids)
     reason = f"a sweep has at most {MOST_TRIALS:,} trials"
     if points > MOST_TRIALS:
         raise InputError(
@@ -35,10 +47,25 @@ def require_feasible_size(sweep: Sweep) -> None:
     raise invalid_value("seeds", sweep.seeds, accepts)
 
 
+def note_many_points(sweep: Sweep) -> None:
+    """Tell the user, before a valid sweep's points are listed, if that will take long."""
+    _note_once(sum(_count_points(sweep, grid) for grid in sweep.grids))
+
+
+@lru_cache(maxsize=1)
+def _note_once(points: int) -> None:
+    if points >= MANY_POINTS:
+        print_note(f"Checking {points:,} points and estimating their cost can take minutes.")
+
+
 def _count_points(sweep: Sweep, grid: Grid) -> int:
     policies = {variant.policy for variant in sweep.variants}
     configurations = sum(
-        prod(map(len, axes_of_policy(grid.over, variant.policy, policies).values()))
+        prod(
+            len(values)
+            for name, values in axes_of_policy(grid.over, variant.policy, policies).items()
+            if find_field_varied_by_axis(name, variant.policy)
+        )
         for variant in sweep.variants
         if not grid.labels or variant.label in grid.labels
     )

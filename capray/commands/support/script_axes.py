@@ -23,7 +23,6 @@ from capray.errors import InputError, refused_because, warn_input
 from capray.scenario.zones import nodes_in_zones, parse_zones
 from capray.sweep.grid import Sweep, build_trial_scenario, points
 from capray.sweep.selection import matching_variants, select_configurations, sizes_of
-from capray.sweep.size_limit import require_feasible_size
 
 AXES = ("policy", "durations", "nodes")
 TRIAL_OPTIONS = (*AXES, *SweepChanges._fields)
@@ -91,16 +90,18 @@ def build_with_axes(
     values: AxisValues,
     changes: SweepChanges,
     has_answer: bool,
+    seeds: int | None = None,
 ) -> Sweep:
     """Return the sweep that `build` describes for these values, with the changes applied.
 
-    Raises InputError if an option cannot be applied, or if a trial would be invalid.
+    `seeds` is the value of `--seeds`. Raises InputError if an option cannot be applied, or if a trial
+    would be invalid.
     """
     received = received_by(build, values)
     sweep = build(**received) if received else build_stock()
     if not (values or changes.flags):
         return sweep
-    sweep.validate()
+    replace(sweep, seeds=1, until=None).validate()  # The options may yet make the sweep smaller.
     others = {axis: values[axis] for axis in values if axis not in received}
     sweep = select_configurations(sweep, others.pop("policy", ()))
     for axis, own in others.items():
@@ -110,8 +111,9 @@ def build_with_axes(
             raise refused_because("--set", pair, f"the script chooses that setting. {INSTEAD}")
     if changes.keys is not None and _has_timed_requests(sweep):
         raise refused_because("keys", changes.keys, "the script's timed requests name their keys")
+    if seeds is not None and not sweep.until:  # The limit on trials applies before the long steps.
+        sweep = replace(sweep, seeds=seeds)
     sweep = apply_sweep_changes(sweep, changes)
-    require_feasible_size(replace(sweep, seeds=1))  # The caller applies --seeds later.
     for point in points(sweep):
         build_trial_scenario(sweep, point, sweep.first_seed)
     if flags := " and ".join(f"--{axis}" for axis in others):

@@ -41,12 +41,10 @@ from capray.rendering.results_directory import draw_study, store_custom_figures
 from capray.studies.framework.page import write_main_figure
 from capray.studies.framework.scripts import name_of_study
 from capray.studies.framework.study import Study, read_study_results
-from capray.sweep.grid import Sweep
+from capray.sweep.grid import Omitted, Sweep
 from capray.sweep.ran_on import summarize_where_trials_ran
 from capray.sweep.results import Results
 from capray.sweep.study_registry import IS_IMPORTING_STUDY, convert_study_errors_to_input_errors
-
-USUAL_SEEDS = Sweep(name="", variants=(), grids=()).seeds
 
 
 def run_sweep_script(
@@ -133,10 +131,11 @@ def _parse_builder_options(
     build_stock = cache(build)
     values = parse_axis_values(given, build_stock)
     with declare_options(given):
-        sweep = build_with_axes(build, build_stock, values, changes_of(given), has_answer)
+        sweep = build_with_axes(
+            build, build_stock, values, changes_of(given), has_answer, given.seeds
+        )
     given.build_stock = build_stock
-    # Programs read results/NAME after any --seeds. Only a plain --fresh may delete seeds there.
-    given.ignores_seeds = given.seeds is not None or not (given.fresh or given.check_stored)
+    given.ignores_seeds = True  # Programs read results/NAME after any --seeds.
     given.own_question = given.until_interval is None
     if given.seeds is not None:
         sweep = replace(sweep, seeds=given.seeds)
@@ -181,9 +180,9 @@ def _build_study_sweep(study: Study, name: str, given: Namespace) -> Sweep:
     with convert_study_errors_to_input_errors(name), declare_options(given):
         given.axis_values = parse_axis_values(given, build_stock)
         built = build_with_axes(
-            build, build_stock, given.axis_values, changes_of(given), has_answer
+            build, build_stock, given.axis_values, changes_of(given), has_answer, requested_seeds
         )
-    if requested_seeds is None and given.scale == "default" and built.seeds != USUAL_SEEDS:
+    if requested_seeds is None and given.scale == "default" and built.seeds is not Omitted.SEEDS:
         given.seeds = built.seeds  # The study's sweep sets its own number of seeds.
     scaled = given.scale not in ("default", *built.name.split("-"))
     sweep = replace(

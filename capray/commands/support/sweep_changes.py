@@ -16,6 +16,7 @@ from capray.scenario.faults import FIELD_DURATIONS
 from capray.scenario.partition_shapes import named_shape
 from capray.sweep.axes import PARTITION, find_field_varied_by_axis
 from capray.sweep.grid import Sweep, add_metrics_and_axes_to_sweep
+from capray.sweep.size_limit import note_many_points
 
 
 class SweepChanges(NamedTuple):
@@ -46,10 +47,27 @@ def apply_sweep_changes(sweep: Sweep, changes: SweepChanges) -> Sweep:
     if changes.partition is not None:
         names = [*axes, *(name for grid in sweep.grids for name in grid.over)]
         _validate_partition(sweep, changes.partition, names)
-        # As an axis with one value, the topology appears in the names of the configurations.
-        axes[_name_shape_axis(sweep)] = (changes.partition,)
-    sweep = apply_set_options(add_metrics_and_axes_to_sweep(sweep, (), axes), changes.set)
+    sweep = add_metrics_and_axes_to_sweep(sweep, (), axes)
+    if changes.partition is not None and not has_only_topology(sweep, changes.partition):
+        sweep = add_topology_axis(sweep, changes.partition)
+    note_many_points(sweep)
+    sweep = apply_set_options(sweep, changes.set)
     return with_workload(with_zones(sweep, changes.zones), changes.total_rate, changes.keys)
+
+
+def has_only_topology(sweep: Sweep, shape: str) -> bool:
+    """Return whether every configuration already has the topology `shape` in every grid."""
+    return all(
+        (grid.shape or variant.shape) == shape
+        for grid in sweep.grids
+        for variant in sweep.variants
+        if not grid.labels or variant.label in grid.labels
+    )
+
+
+def add_topology_axis(sweep: Sweep, shape: str) -> Sweep:
+    """Set the topology through an axis with one value, so that the configurations' names state it."""
+    return add_metrics_and_axes_to_sweep(sweep, (), {_name_shape_axis(sweep): (shape,)})
 
 
 def _name_shape_axis(sweep: Sweep) -> str:

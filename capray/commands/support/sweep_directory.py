@@ -6,6 +6,8 @@ ask for other trials lead to `results/NAME-HASH`.
 
 An existing directory is recognized by its trials and not by its hash, because earlier releases
 hashed the spelling of a sweep. A directory with any other name is never chosen.
+
+`--fresh` has no part in the choice, so it deletes only what the same command would otherwise use.
 """
 
 from __future__ import annotations
@@ -14,6 +16,7 @@ import hashlib
 import json
 import os
 import re
+import shlex
 import warnings
 from collections.abc import Callable, Mapping
 from contextlib import suppress
@@ -23,16 +26,17 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from capray.commands.support.sweep_changes import add_topology_axis, has_only_topology
 from capray.commands.support.sweep_options import resolve_name_and_directory
 from capray.engines.engine import REAL
-from capray.errors import InputError, InputWarning
+from capray.errors import InputError, InputWarning, print_note
 from capray.record.stored_records import is_real, is_simulated
 from capray.sweep.comparable_spec import DISPLAY_FIELDS
 from capray.sweep.extend_seeds import keep_stored_fixed_seed_count
 from capray.sweep.grid import Sweep, inline_sweep_sample_files, points, sweep_from_manifest
 from capray.sweep.provenance import HAS_UNKNOWN_INPUTS, MODELS_REVISION
 from capray.sweep.run import build_sweep_manifest
-from capray.sweep.size_limit import require_feasible_size
+from capray.sweep.size_limit import count_trials, note_many_points
 from capray.sweep.storage.manifest import Manifest, read_manifest
 from capray.sweep.validity.matching import (
     describe_changed_trials,
@@ -56,12 +60,14 @@ class SweepRequest(NamedTuple):
         engine: The value of `--engine`.
         out: The value of `--out`, which is used as typed.
         fresh: Whether the stored trials are about to be deleted.
-        is_stock: Whether no option that can change the trials was given.
+        is_stock: Whether no option that can change the trials was given, apart from `--partition`.
         build_stock: A function that returns the stock sweep, in case the options only repeat it.
         own_options: The script's own options that differ from their defaults, by flag, or None if
             it has no options of its own.
         ignores_seeds: Whether `is_stock` ignores `--seeds`, as for a script without a `Study`.
         suffix: The end of the directory's name, after the hash.
+        check: Whether the stored trials are only checked.
+        partition: The value of `--partition`.
     """
 
     engine: str
@@ -72,6 +78,8 @@ class SweepRequest(NamedTuple):
     own_options: Mapping[str, object] | None = None
     ignores_seeds: bool = False
     suffix: str = ""
+    check: bool = False
+    partition: str | None = None
 
 
 def choose_directory(
@@ -114,11 +122,56 @@ def place_sweep(sweep: Sweep, request: SweepRequest) -> tuple[Sweep, Path]:
     If the directory has the same trials, the sweep takes their stored spelling, on which the keys
     of their rows depend.
     """
-    require_feasible_size(sweep)
     sweep.validate()
+    note_many_points(sweep)
+    plain = RESULTS / f"{_name_folder(sweep.name)}{request.suffix}"
+    placed = None
+    if request.partition is not None and has_only_topology(sweep, request.partition):
+        placed = _find_stored_with_axis(add_topology_axis(sweep, request.partition), request, plain)
+    elif request.partition is not None:
+        request = request._replace(is_stock=False)
+    sweep, directory = placed or _place(sweep, request, plain)
+    if (
+        request.out is None
+        and directory != plain
+        and (stored := _read_namesake(plain, sweep, request))
+    ):
+        if request.check and request.is_stock and not os.path.exists(directory):
+            return sweep, plain
+        if request.fresh and not request.check and count_trials(stored) > count_trials(sweep):
+            print_note(
+                f"--fresh applies to {directory}, and leaves the larger run in {plain} untouched. "
+                f"To replace that run, add --out {shlex.quote(str(plain))}."
+            )
+    return sweep, directory
+
+
+def _find_stored_with_axis(
+    sweep: Sweep, request: SweepRequest, plain: Path
+) -> tuple[Sweep, Path] | None:
+    """Find results of version 0.10.0, which made an axis even of a topology that changed nothing."""
+    if request.fresh and request.out is not None:
+        return None
+    placed, directory = _place(sweep, request._replace(is_stock=False), plain)
+    stored = _read_namesake(directory, sweep, request)
+    if stored and stored.grids[0].over.keys() == sweep.grids[0].over.keys():
+        return placed, directory
+    return None
+
+
+def _read_namesake(directory: Path, sweep: Sweep, request: SweepRequest) -> Sweep | None:
+    """Return the sweep in `directory` if it has the same name and the same kind of engine."""
+    manifest = _read_if_valid(directory)
+    if manifest and manifest["name"] == sweep.name and _has_engine(manifest, request):
+        with suppress(InputError):
+            return sweep_from_manifest(manifest)
+    return None
+
+
+def _place(sweep: Sweep, request: SweepRequest, plain: Path) -> tuple[Sweep, Path]:
+    """Choose between `plain`, which is `results/NAME`, and a directory with a hash."""
     prefix = _hash_own_options(sweep, request)
     legacy = resolve_name_and_directory(sweep, False, None)[1] if prefix else None
-    plain = RESULTS / f"{_name_folder(sweep.name)}{request.suffix}"
 
     def holds_trials(path: Path) -> bool:
         if path == plain:

@@ -81,8 +81,8 @@ def _translate_axis(policy: str, text: str) -> tuple[str, tuple[Any, ...]] | Non
 def apply_set_options(sweep: Sweep, pairs: Sequence[str]) -> Sweep:
     """Return the sweep with the settings of `--set` in each configuration whose policy has them.
 
-    Configurations that become identical run only once. Raises InputError for a setting that no
-    policy has, or that an axis of the sweep varies.
+    Configurations that become identical run only once, with a note. Raises InputError for a setting
+    that no policy has, or that an axis of the sweep varies.
     """
     if not pairs:
         return rename_changed_configurations(sweep, {})  # An axis can outdate a name too.
@@ -96,7 +96,13 @@ def apply_set_options(sweep: Sweep, pairs: Sequence[str]) -> Sweep:
         variant = _with_settings(original, given[original.policy])
         twins = [it for it in kept if given[it.policy] and _behaviour(it) == _behaviour(variant)]
         labels[original.label] = (twins[0] if twins else variant).label
-        kept += [] if twins else [variant]
+        if twins:
+            warn_input(
+                f"--set makes {twins[0].label!r} and {original.label!r} equal, so they run only "
+                "once, under the first label"
+            )
+        else:
+            kept.append(variant)
     grids = tuple(
         replace(grid, labels=tuple(dict.fromkeys(labels[label] for label in grid.labels)))
         for grid in sweep.grids
