@@ -3,7 +3,8 @@
 Start reading with `database.py`, which is the interface that a database implements, and with an
 implementation in `policies/NAME/integration/real_server.py`. A trial passes through these modules:
 
-1. `plan.py` refuses what real servers cannot do, and `requirements.py` checks the machine.
+1. `plan.py` refuses what real servers cannot do, and `requirements.py` and `cost.py` check the
+   machine.
 2. `engine.py` starts the sandbox (`sandbox.py`), which runs a private Ray cluster.
 3. Each node actor (`node.py`) owns one node's servers and its client, and stops the servers
    cleanly through `clean_stops.py`.

@@ -9,11 +9,14 @@ from __future__ import annotations
 
 import re
 import subprocess
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from functools import partial
 
 from capray.real.database import address_of
 from capray.real.namespaces import DEVICE, bring_up, call_in_network_of, enter_new_network
+from capray.real.nftables import Nftables
 from capray.scenario.partition_shapes import Pairs
 
 IP, NFT = ("ip", "-batch", "-"), ("nft", "--file", "-")
@@ -25,6 +28,14 @@ def _run_script(program: tuple[str, ...], *lines: str) -> str:
     if finished.returncode:
         raise RuntimeError(f"{program[0]} failed: {' '.join(finished.stderr.split())}")
     return finished.stdout
+
+
+def _connect_to_packet_filter() -> Callable[[str], str]:
+    """Return a function that runs a command of nftables in the calling thread's network."""
+    try:
+        return Nftables().run
+    except OSError:  # The program is slower, but finds its library wherever that is installed.
+        return partial(_run_script, NFT)
 
 
 def _mac_address(node: int) -> str:
@@ -39,6 +50,7 @@ class Bridge:
         self.attached: set[int] = set()
         self.thread = ThreadPoolExecutor(1, initializer=enter_new_network)
         self._run(IP, "link add name hub up type bridge")
+        self.run_nft = self.thread.submit(_connect_to_packet_filter).result()
 
     def attach(self, node: int, thread_id: int) -> None:
         """Connect the network namespace of a node's thread, replacing the node's earlier port."""
@@ -66,14 +78,17 @@ class Bridge:
         ports = ", ".join(f'"port{source}" . "port{target}"' for source, target in links)
         drop = f"iifname . oifname {{ {ports} }} counter drop;" if links else ""
         chain = f"chain forward {{ type filter hook forward priority 0; {drop} }}"
-        self._run(NFT, f"table bridge rule{rule} {{ {chain}; }}")
+        self._filter(f"table bridge rule{rule} {{ {chain}; }}")
 
     def remove(self, rule: int) -> dict[str, int]:
         """Remove a rule, and return the number of packets that it dropped."""
         # nft 1.0.6 crashes if one script both lists and deletes a table.
-        listing = self._run(NFT, f"list table bridge rule{rule}")
-        self._run(NFT, f"delete table bridge rule{rule}")
+        listing = self._filter(f"list table bridge rule{rule}")
+        self._filter(f"delete table bridge rule{rule}")
         return {"dropped": sum(map(int, re.findall(r"packets (\d+)", listing)))}
+
+    def _filter(self, command: str) -> str:
+        return self.thread.submit(self.run_nft, command).result()
 
     def _run(self, program: tuple[str, ...], *lines: str) -> str:
         return self.thread.submit(_run_script, program, *lines).result()

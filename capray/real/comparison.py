@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from capray.measures.findings import unit_of
 from capray.measures.measure import censoring_of, measure
 from capray.real.agreement import NEVER, judge_agreement
+from capray.real.cost import poll_interval_us
 from capray.real.database_lookup import registered_databases
 from capray.real.struck_nodes import faults_as_they_struck
 from capray.record.record import Record
@@ -119,9 +120,12 @@ def precision_of(column: str, scenario: Scenario) -> float:
 
     A client learns of a change only when a request ends, so the start or the end of an outage is
     uncertain by one request timeout. The precision is that timeout for a time, its share of the
-    measured period for a fraction, and the number of writes in one timeout for lost writes.
+    measured period for a fraction, and the number of writes in one timeout for lost writes. The
+    time to converge comes from polls, which are further apart than that in a large cluster.
     """
     workload = scenario.workload
+    if column == "convergence_us" and (database := registered_databases().get(scenario.policy)):
+        return max(workload.deadline_us, poll_interval_us(database, scenario.nodes))
     if column.endswith("_us"):
         return workload.deadline_us
     if column == "lost_writes":

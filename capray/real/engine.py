@@ -13,27 +13,32 @@ import tempfile
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
+from itertools import chain
 from multiprocessing.connection import Connection, Pipe
 from pathlib import Path
 from typing import IO, Any, NamedTuple, Self
 
+from msgspec.structs import replace
+
 from capray.engines.engine import EngineConfig
 from capray.engines.trial_jobs import Job, JobResult, Site, Then, apply_postprocess
 from capray.errors import TrialFailure, TrialsFailed, warn_input
-from capray.real import requirements
+from capray.real import cost, requirements
 from capray.real.database import Database
 from capray.real.database_lookup import registered_databases
-from capray.real.plan import TrialPlan, plan_trial
+from capray.real.plan import TrialPlan, plan_trial, simulate_extension_us
 from capray.record.record import RealRun, Record
 from capray.record.stored_records import store_record, store_server_logs
 from capray.scenario.scenario import Scenario
 from capray.simulation.trial import resolve_scenario
+from capray.theme import format_duration
 from capray.this_machine import usable_cpus
 
 # A node with its actor takes up to 7% of a core at 5 requests per second. With ten nodes per
 # core, timers still fired up to 360 ms late in bursts, so the limit is half of that.
 NODES_PER_CORE = 5
 REQUESTS_PER_NODE = 10  # A node that sends more requests per second counts as several nodes.
+SETTLING_SEEDS = range(3)  # These simulated trials and the real one's twin decide its length.
 PROGRESS_INTERVAL_S = 0.5
 REAL = Site("real")
 ShowProgress = Callable[[str], object]
@@ -111,7 +116,7 @@ def run_side_by_side(
     """Run the plans at once in one sandbox, and yield each plan's index with its outcome."""
     requirements.warn_if_busy()
     pending, origin_s = set(range(len(plans))), None
-    length_s = max(plan.scenario.end_us for plan in plans) / 1e6
+    length_s = max(plan.extended_scenario.end_us for plan in plans) / 1e6
     began_s = time.monotonic()
     with tempfile.TemporaryFile() as output, _open_sandbox(output) as sandbox:
         with suppress(EOFError, ConnectionError):  # These errors mean that the sandbox has ended.
@@ -182,25 +187,32 @@ def split_into_batches(jobs: Sequence[Job], cores: int, clusters: int = 0) -> li
 
     A batch takes as long as its longest trial, so each trial joins the longest batch that has room
     for it. If `clusters` is not 0, it replaces the estimate of how many clusters the cores can run.
+    The clusters of a batch must also fit the memory together.
     """
     batches: list[list[Job]] = []
     free: dict[int, float] = {}  # The room that is left in each batch that may take another trial.
+    free_mb: list[int] = []
     for job in sorted(jobs, key=lambda job: -job[1].end_us):
-        cost = 1 if clusters else _load_of(job[1])
-        number = next((number for number, room in free.items() if cost <= room), len(batches))
+        scenario = job[1]
+        database = registered_databases().get(scenario.policy, Database)
+        load = 1 if clusters else _load_of(scenario, database)
+        memory_mb = scenario.nodes * cost.node_memory_mb(database)
+        fitting = (it for it, room in free.items() if load <= room and memory_mb <= free_mb[it])
+        number = next(fitting, len(batches))
         if number == len(batches):
             batches.append([])
             free[number] = clusters or cores * NODES_PER_CORE
+            free_mb.append(cost.free_memory_for_nodes_mb())
         batches[number].append(job)
-        free[number] -= cost
+        free[number] -= load
+        free_mb[number] -= memory_mb
         if free[number] < 1:
             del free[number]
     return batches[::-1]
 
 
-def _load_of(scenario: Scenario) -> float:
+def _load_of(scenario: Scenario, database: type[Database]) -> float:
     """Return the number of ordinary nodes that use as much CPU time as the scenario's cluster."""
-    database = registered_databases().get(scenario.policy, Database)
     return scenario.nodes * max(database.node_load, scenario.workload.rate / REQUESTS_PER_NODE)
 
 
@@ -213,11 +225,16 @@ class RealEngine:
         directory: Path | None,
         first_jobs: Sequence[Job],
         show_progress: ShowProgress = lambda _: None,
+        until_settled: bool = False,
     ) -> None:
         """Check that real servers can run `first_jobs`, before the sweep writes anything.
 
         Without a `directory`, no record is stored, and a failed trial's logs go to a temporary one.
+        Real servers cannot report that they have settled, so with `until_settled`, a trial lasts as
+        long as the simulated cluster needs for that.
         """
+        self.until_settled = until_settled
+        self.extensions_us: dict[tuple[str, int], int] = {}  # By scenario and simulated seed.
         self.where, self.directory, self.show_progress = where, directory, show_progress
         self.plans: dict[tuple[str, int], TrialPlan] = {}
         missing: dict[str, requirements.MissingServer] = {}
@@ -244,12 +261,27 @@ class RealEngine:
         """Return no job, because a real trial cannot be checked by running it a second time."""
         return []
 
+    def describe_expected_duration(self, jobs: Sequence[Job]) -> str:
+        """Return a sentence on how long the jobs will take, and one on rarer polls if there are any."""
+        batches = [plans for _, plans in self._plan_batches(jobs)]
+        duration = format_duration(sum(map(cost.estimate_duration_us, batches)))
+        trials = "The trial" if len(jobs) == 1 else f"The {len(jobs):,} trials"
+        text = f"{trials} on real servers will take about {duration}."
+        interval_us = max(
+            cost.poll_interval_us(it.database, it.scenario.nodes) for it in chain(*batches)
+        )
+        if interval_us > cost.SHORTEST_POLL_INTERVAL_US:
+            text += (
+                " Large clusters are polled less often, so a time to converge can be too long by "
+                f"{format_duration(interval_us)}."
+            )
+        return text
+
     def run_and_report_where_jobs_ran(
         self, jobs: list[Job], then: Then | None = None, on_actors: Sequence[Job] = ()
     ) -> Iterator[tuple[JobResult, Site]]:
         """Run the jobs in batches, and yield their results as `Engine.run_and_report_where_jobs_ran` does."""
-        for batch in split_into_batches(jobs, usable_cpus(), self.where.fleets):
-            plans = [self._plan(job) for job in batch]
+        for batch, plans in self._plan_batches(jobs):
             for index, outcome in run_side_by_side(plans, self.show_progress):
                 key, scenario, seed = batch[index]
                 if isinstance(outcome, RealFailure):
@@ -263,6 +295,21 @@ class RealEngine:
                 if self.directory is not None:
                     store_record(self.directory, outcome.record)
                 yield JobResult(key, apply_postprocess(scenario, outcome.record, then)), REAL
+
+    def _plan_batches(self, jobs: Sequence[Job]) -> Iterator[tuple[list[Job], list[TrialPlan]]]:
+        for batch in split_into_batches(jobs, usable_cpus(), self.where.fleets):
+            yield batch, [self._extend(self._plan(job)) for job in batch]
+
+    def _extend(self, plan: TrialPlan) -> TrialPlan:
+        """Return the plan with enough time after the faults for the simulated trials to settle."""
+        if not self.until_settled:
+            return plan
+        digest = plan.scenario.digest()
+        seeds = {*SETTLING_SEEDS, plan.seed}
+        for seed in seeds:
+            if (digest, seed) not in self.extensions_us:
+                self.extensions_us[digest, seed] = simulate_extension_us(plan.scenario, seed)
+        return replace(plan, extension_us=max(self.extensions_us[digest, it] for it in seeds))
 
     def _plan(self, job: Job) -> TrialPlan:
         _, scenario, seed = job

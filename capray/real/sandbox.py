@@ -32,6 +32,7 @@ RAY_ENVIRONMENT = {
     "HOME": PRIVATE_DIRECTORY,  # Ray writes its authentication token there.
     "TMPDIR": PRIVATE_DIRECTORY,
     "RAY_TMPDIR": PRIVATE_DIRECTORY,
+    "CAPRAY_FORK_WORKERS": "0",  # Workers that start servers are ordinary processes.
     "RAY_USAGE_STATS_ENABLED": "0",
     "RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER": "0",  # This makes Ray use the loopback address.
     "RAY_worker_niceness": "0",  # The servers would inherit the workers' usual low priority.
@@ -74,7 +75,7 @@ def run_clusters(plans: list[TrialPlan], caller: Connection) -> None:
     networks = []
     for index, plan in enumerate(plans):
         nodes = [node_actor.remote(plan, *place) for place in enumerate(directories_of(index))]
-        networks.append(network_actor.remote(plan, nodes))
+        networks.append(network_actor.remote(plan, nodes, directories_of(index)))
     boots = {network.boot.remote(): index for index, network in enumerate(networks)}
     booted = [index for index, _ in results_of(boots)]
     origin_s = time.monotonic() + START_DELAY_S

@@ -235,14 +235,15 @@ def run_sweep(
         engine=engine,
     )
     where.validate()
-    if where.engine == REAL:  # Real servers cannot report that they have settled.
+    until_settled = sweep.until_settled
+    if where.engine == REAL:  # The engine fixes the length of each real trial before it starts.
         sweep = msgspec.structs.replace(sweep, until_settled=False)
     stage = _plan_first_seeds(sweep, where)
     results = ResultsWriter(directory)
     manifest = build_sweep_manifest(sweep, where.engine, command)
     with ExitStack() as engine_scope:
         progress = engine_scope.enter_context(progress_or_default(progress))
-        runner = _create_sweep_engine(sweep, where, stage, results, progress)
+        runner = _create_sweep_engine(sweep, where, stage, results, progress, until_settled)
         engine_scope.enter_context(runner)
         if isinstance(runner, Engine) and (fresh or not stored_file(results.trials_path).exists()):
             runner.require_memory_for(stage.jobs)  # This refuses before anything is written.
@@ -292,6 +293,7 @@ def _create_sweep_engine(
     stage: Stage,
     results: ResultsWriter,
     progress: Progress | None,
+    until_settled: bool,
 ) -> Engine | RealEngine:
     """Create the engine that runs a sweep's trials, either as simulations or on real servers.
 
@@ -304,7 +306,7 @@ def _create_sweep_engine(
 
     if sweep.study:
         raise invalid_value("study", sweep.study, "a simulated engine")
-    return RealEngine(where, results.path, stage.jobs, show_status)
+    return RealEngine(where, results.path, stage.jobs, show_status, until_settled)
 
 
 def _create_rerunner(
@@ -505,6 +507,8 @@ class _RunningSweep:
         jobs, on_actors = self.select_jobs_still_to_run(stage, engine)
         if isinstance(engine, Engine) and not (self.has_run_trials or self.has_estimated_cost):
             warn_about_large_trials([job.scenario for job in jobs])
+        if jobs and not isinstance(engine, Engine):
+            print_note(engine.describe_expected_duration(jobs))
         self.progress(len(self.index), self.total, self.messages, None, self.failed)
         if not jobs:
             return

@@ -6,6 +6,7 @@ The tests run the real engine's network actor and nodes in virtual time, with mo
 import asyncio
 import signal
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from unittest import mock
 from unittest.mock import Mock
 
@@ -62,7 +63,7 @@ class Slow(Instant):
         self.paths["leaders"].append(1 if action.to < 0 else action.to)  # The old role lingers.
 
 
-def run_in_virtual_time(raw, database, monkeypatch):
+def run_in_virtual_time(raw, database, monkeypatch, extension_us=0):
     """Return the record of a trial of the real engine whose servers are mocks."""
     loop, clock = asyncio.new_event_loop(), [0]
     monkeypatch.setattr(network_actor, "read_cpu_ticks", Mock())  # Only Linux has /proc/stat.
@@ -84,14 +85,19 @@ def run_in_virtual_time(raw, database, monkeypatch):
     for owner in (node.Node, network_actor.RealNetworkActor):
         monkeypatch.setattr(owner, "now_us", lambda _: clock[0])
     unused = {"seed": 0, "version": "1", "network": "bridge", "first_leader": 0}
+    unused["extension_us"] = extension_us
     plan = TrialPlan(scenario=from_dict(raw), database=database, paths={"leaders": [2]}, **unused)
-    cluster = [node.Node(plan, number, Path()) for number in range(3)]
-    network = network_actor.RealNetworkActor(plan, cluster)
+    folders = [TemporaryDirectory() for _ in range(3)]
+    directories = [Path(folder.name) for folder in folders]
+    cluster = [node.Node(plan, *place) for place in enumerate(directories)]
+    network = network_actor.RealNetworkActor(plan, cluster, directories)
     network._call = call
     network.agenda.delayfunc = lambda us: loop.run_until_complete(asyncio.sleep(us / SECOND))
     record, _ = network.run(0)
     loop.run_until_complete(asyncio.sleep(0))  # This lets the cancelled tasks end.
     loop.close()
+    for folder in folders:
+        folder.cleanup()
     return record
 
 
@@ -167,6 +173,28 @@ def test_a_switchover_passes_on_its_target_and_notes_a_refusal(monkeypatch):
     ]
 
 
+@pytest.mark.parametrize("final_reads", [True, False])
+def test_an_extended_trial_sends_the_requests_of_a_longer_scenario(monkeypatch, final_reads):
+    raw = scenario("abd", [], rate=2) | {"final_reads": final_reads}
+    real = run_in_virtual_time(raw, Instant, monkeypatch, extension_us=5 * SECOND)
+    simulated = capray.simulate(raw | {"duration": "17s"})
+    sent, expected = (
+        sorted((op.node, op.final, op.f, op.key) for op in it.history) for it in (real, simulated)
+    )
+    assert sent == expected
+    assert any(op.final for op in real.history) == final_reads
+    assert (real.scenario, real.extension_us) == (from_dict(raw).digest(), 5 * SECOND)
+
+
+def test_the_program_nft_replaces_a_library_that_cannot_be_found(monkeypatch):
+    run = Mock(return_value="counter packets 7 bytes 420")
+    monkeypatch.setattr(bridge, "enter_new_network", Mock())
+    monkeypatch.setattr(bridge, "Nftables", Mock(side_effect=OSError))
+    monkeypatch.setattr(bridge, "_run_script", run)
+    assert bridge.Bridge(3).remove(4) == {"dropped": 7}
+    run.assert_called_with(bridge.NFT, "delete table bridge rule4")
+
+
 def test_a_host_returns_although_the_kernel_has_already_deleted_its_port(monkeypatch):
     commands = []
 
@@ -176,6 +204,8 @@ def test_a_host_returns_although_the_kernel_has_already_deleted_its_port(monkeyp
             raise RuntimeError('ip failed: Cannot find device "port0"')
 
     monkeypatch.setattr(bridge.Bridge, "_run", run)
+    monkeypatch.setattr(bridge, "enter_new_network", Mock())
+    monkeypatch.setattr(bridge, "Nftables", Mock())
     monkeypatch.setattr(bridge, "call_in_network_of", lambda *_: None)
     links = bridge.Bridge(3)
     links.attach(0, 1)

@@ -6,6 +6,8 @@ any speed, so they never depend on how long an election takes or on whether a tr
 
 import json
 import os
+import subprocess
+import sys
 
 import pytest
 from generators.doc_pages import ROOT, code_blocks
@@ -99,6 +101,29 @@ def test_the_minority_side_acknowledges_no_writes(records, policy):
 def test_a_linearizable_database_stays_linearizable_and_loses_nothing(records, name):
     row = capray.measure(records[name])
     assert row["linearizable"] == "valid" and not row["lost_writes"]
+
+
+def test_the_readme_experiment_has_the_same_point_on_real_servers(tmp_path):
+    def run(*words):
+        command = [sys.executable, *words]
+        return subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
+
+    point = ["--policy", "ap", "--nodes", "3", "--durations", "5s", "--seeds", "1", "--json"]
+    directories = []
+    for engine in ("local", "real"):
+        script = run(ROOT / "experiments/cap_tradeoff.py", *point, "--engine", engine)
+        assert script.returncode == 0, script.stderr
+        directories.append(tmp_path / json.loads(script.stdout.splitlines()[-1])["directory"])
+    assert "on real servers will take about" in script.stderr
+    [simulated], [real] = (capray.Results(it).rows() for it in directories)
+    assert "real_server" not in simulated
+    assert real["real_server"].startswith("Cassandra")
+    for column in ("key", "scenario", "operations"):
+        assert real[column] == simulated[column]
+    assert real["lost_writes_provable"] is None
+    assert (directories[1] / "over-time.html").exists()
+    comparison = run("-m", "capray", "compare", *directories, "--figure", "both.svg")
+    assert (tmp_path / "both.svg").exists(), comparison.stderr
 
 
 def test_hundreds_of_final_reads_succeed_within_a_short_timeout():

@@ -6,7 +6,13 @@ import msgspec
 
 import capray
 from capray.real import engine
+from capray.real.plan import TrialPlan
 from capray.record.record import RealRun
+from support.stub_servers import InMemory
+
+
+class MockDatabase(InMemory):
+    name = "Mock"
 
 
 def mock_real_record(scenario, seed, lag_us=3000, unread=()):
@@ -23,16 +29,18 @@ def replace_sandbox(tmp_path, monkeypatch):
     sweep. `change` is a function that alters each trial's scenario.
     """
     state = SimpleNamespace(lags=[], trials=0, unread=(), failures=[], change=lambda it: it)
+    state.plans = []
 
     def plan_trial(scenario, seed, *_):
-        mock = {"database": SimpleNamespace(name="Mock"), "version": "1.2", "first_leader": 0}
-        return SimpleNamespace(scenario=scenario, seed=seed, **mock)
+        unused = {"paths": {}, "version": "1.2", "network": "bridge", "first_leader": 0}
+        return TrialPlan(scenario=scenario, seed=seed, database=MockDatabase, **unused)
 
     def run_side_by_side(plans, _):
         for index, plan in enumerate(plans):
             if (lag_us := state.lags.pop(0) if state.lags else 3000) is None:
                 raise KeyboardInterrupt
             state.trials += 1
+            state.plans.append(plan)
             record = mock_real_record(state.change(plan.scenario), plan.seed, lag_us, state.unread)
             trial = engine.RealTrial(record, ["started"])
             yield index, state.failures.pop() if state.failures else trial

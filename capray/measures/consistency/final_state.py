@@ -1,7 +1,8 @@
 """Decide which ordinary reads show a key's final state, in a trial that has no final reads.
 
 A read during a fault or before the replicas have converged may merely be stale, so it cannot prove
-that a write is lost.
+that a write is lost. A real trial does not wait until its cluster has settled, so even its final reads
+can be stale, and the contents of its replicas overrule them.
 """
 
 from __future__ import annotations
@@ -10,7 +11,9 @@ from functools import cached_property
 
 from capray.checkers.verdict import NEVER_US
 from capray.measures.consistency.divergence import convergence_columns
+from capray.measures.consistency.lost_writes import can_hide_losses
 from capray.measures.inputs.final_reads import SETTLED_US
+from capray.measures.inputs.surviving_writes import surviving_writes
 from capray.measures.inputs.trial_data import TrialData
 from capray.record.record import Operation
 
@@ -20,18 +23,40 @@ class FinalState:
 
     def __init__(self, seen: TrialData) -> None:
         self.seen = seen
+        self.is_real = seen.has_record and seen.record.real is not None
 
     def is_shown_by(self, read: Operation) -> bool:
         """Return whether `read` began after the recovery and its key's last change on a replica."""
         return read.invoke >= max(self._recovered_us, self._last_changes.get(read.key, 0))
 
+    def find_winning_writes(self) -> dict[str, int]:
+        """Return, by key, when the newest write that the running real replicas hold completed.
+
+        The result is empty for a simulated trial, and if the replicas' contents are unknown.
+        """
+        seen = self.seen
+        if not self.is_real or seen.keys is None:
+            return {}
+        held = surviving_writes(
+            seen.record, seen.history, seen.keys, seen.calendar, with_unavailable=False
+        )
+        completions_us = {}
+        for key, versions in seen.keys.items():
+            if held[key]:
+                acknowledged_us = versions.acked[max(held[key], key=versions.rank.__getitem__)]
+                completions_us[key] = NEVER_US if acknowledged_us is None else acknowledged_us
+        return completions_us
+
     @cached_property
     def _recovered_us(self) -> int:
         """The time at which the replicas had converged after the faults, or `NEVER_US`.
 
-        If the replicas' versions are unknown, the recovery is taken to last `SETTLED_US`.
+        If the replicas' versions are unknown, the recovery is taken to last `SETTLED_US`. On real
+        servers without a log, no ordinary read counts, so that their loss stays unknown.
         """
         seen, calendar = self.seen, self.seen.calendar
+        if self.is_real and (seen.keys is None or can_hide_losses(seen)):
+            return NEVER_US
         if not calendar.faults:
             return 0
         if not seen.has_record or seen.keys is None:

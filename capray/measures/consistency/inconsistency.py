@@ -37,7 +37,8 @@ lost_writes_provable: The number of acknowledged writes and deletes that the cli
     proves lost. It is null if no read shows the final state or written values are not unique.
     Without final reads, capray uses the reads after a key's last write, once the replicas have
     converged. If replica versions are unknown, it assumes convergence 30 s after the last fault.
-    [Jepsen]
+    On real servers, a write that a running replica holds as the winning version is not lost, and
+    the count is null without a log or final reads. [Jepsen]
 """
 
 from __future__ import annotations
@@ -278,12 +279,17 @@ def _by_clusters(seen: TrialData) -> Row:
         is_early = seen.clusters is None or seen.clusters.early
         among = {i for i, _ in seen.doubtful} if is_sequential and not is_early else None
         row.update(session_violations(ops, seen.initial, among=among) or {})
-    is_settled = FinalState(seen).is_shown_by
-    last = set(last_reads(ops, is_settled))
+    final_state = FinalState(seen)
+    last = set(last_reads(ops, final_state.is_shown_by))
     row["lost_writes_provable"] = 0 if last else None
     if not last.isdisjoint([read.position for read in stale]):
-        row["lost_writes_provable"] = lost_writes_provable(ops, seen.initial, is_settled)
+        row["lost_writes_provable"] = _count_provable_losses(seen, final_state)
     return row
+
+
+def _count_provable_losses(seen: TrialData, final_state: FinalState) -> int | None:
+    held = final_state.find_winning_writes()
+    return lost_writes_provable(seen.history, seen.initial, final_state.is_shown_by, held)
 
 
 def _by_search(seen: TrialData) -> Row:
@@ -298,5 +304,5 @@ def _by_search(seen: TrialData) -> Row:
         "gamma_us": seen.gamma_us,
         **dict.fromkeys([f"{name}_violations" for name in GUARANTEES]),
         **(session_violations(ops, initial) or {}),
-        "lost_writes_provable": lost_writes_provable(ops, initial, FinalState(seen).is_shown_by),
+        "lost_writes_provable": _count_provable_losses(seen, FinalState(seen)),
     }

@@ -149,7 +149,7 @@ def measure(seen: TrialData) -> Row:
     if reason := _why_unchecked(seen):
         row[UNCHECKED] = reason
         row |= {it: None for it in row if is_lower_bound(row, it) and row[it] == 0}
-    if lost is not None and _can_hide_losses(seen):
+    if lost is not None and can_hide_losses(seen):
         return {column: count or None for column, count in row.items()} | {LOWER_BOUND: True}
     return row
 
@@ -180,7 +180,7 @@ def mark_unavailable_writes(seen: TrialData, row: Row) -> Row:
     return marks | dict.fromkeys(doubtful)
 
 
-def _can_hide_losses(seen: TrialData) -> bool:
+def can_hide_losses(seen: TrialData) -> bool:
     """Return whether a lost write would look like an overwritten write.
 
     Real writes have timestamps only where the newest write wins. Such a server keeps no log.

@@ -20,7 +20,7 @@ NEW_FOR_US = 60 * SECOND
 
 def has_failed_reads_in_new_cluster(settings: CassandraSettings, record: Record) -> bool:
     """Return whether an early partition made a read fail on a side that had enough replicas."""
-    if settings.past_reads or record.real:  # Real servers have no such setting.
+    if settings.past_reads or record.real:
         return False
     for partition in record.faults:
         if not partition.groups or partition.at >= NEW_FOR_US:
