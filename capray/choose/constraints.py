@@ -23,6 +23,7 @@ from capray.measures.conditions import (
     describe_contradiction,
     is_lower_bound,
     missing_success,
+    proven_outage_us,
     value_in_condition,
     why_loss_is_unknown,
     why_unresolved,
@@ -82,12 +83,13 @@ class Constraint(NamedTuple):
         """
         trials = list(trials)
         values = [None if self._why_cut_short(trial) else self.value_in(trial) for trial in trials]
-        if NEVER in values:
+        bounds = (proven_outage_us(trial, self.measure) for trial in trials)
+        least = [value if bound is None else bound for value, bound in zip(values, bounds)]
+        if NEVER in least:
             return NEVER
         if None in values:
             return None
-        mean = summarize(values).mean
-        least = [0 if why_unresolved(it, self.measure) else x for it, x in zip(trials, values)]
+        mean = NEVER if NEVER in values else summarize(values).mean
         is_open = least != values and self._is_open(summarize(least).mean or 0, mean or 0)
         return None if is_open else mean
 
@@ -96,9 +98,11 @@ class Constraint(NamedTuple):
         return self.sign != ">=" and least <= self.limit < most
 
     def _why_unresolved(self, trial: Metrics) -> str:
-        """Return why an outage above the limit may be only a gap between requests, or ""."""
-        reason = why_unresolved(trial, self.measure)
-        return reason if reason and self._is_open(0, trial[self.measure]) else ""
+        """Return why the requests do not prove that an outage exceeded the limit, or ""."""
+        least_us = proven_outage_us(trial, self.measure)
+        if least_us is None or not self._is_open(least_us, value_in_condition(trial, self.measure)):
+            return ""
+        return why_unresolved(trial, self.measure)
 
     def is_violated_by(self, trial: Metrics) -> bool:
         """Return whether a trial has a value that violates this requirement.

@@ -12,11 +12,12 @@ from collections.abc import Collection, Mapping
 from typing import Any
 
 from capray.choose.constraints import Constraint
+from capray.measures.inputs.history_columns import OUTSIDE
 from capray.measures.inputs.phases import FaultTimeline
 from capray.measures.inputs.trial_data import TrialData
 from capray.measures.service.outages import OutageFinder
 from capray.record.operation_kinds import READS
-from capray.record.record import Record
+from capray.record.record import Operation, Record
 from capray.replica import SECOND
 
 LAST_US = 10 * SECOND  # A long fault outlasts the reaction of its cluster by more than this.
@@ -39,21 +40,33 @@ _LASTING_HARMS = {
 }
 
 
+def shows_service(record: Record, success: Operation, largest: Collection[int]) -> bool:
+    """Return whether the `largest` side served a request, or its client may use any side.
+
+    If such a client's writes are lost, `find_partial_stalls` still reports a stall.
+    """
+    if success.session is not None and record.visitors[success.session].beside == OUTSIDE:
+        return True
+    return success.node in largest
+
+
 def find_lasting_harms(record: Record, largest: Collection[int], end_us: int) -> dict[str, bool]:
     """Return which harms still occurred at the end of a trial's fault, which ended at `end_us`.
 
     `largest` holds the nodes on the largest side of the fault, which should serve requests.
     """
     window = record.faults[0]
-    # For each request that succeeded, whether it was a read and whether that side served it.
-    served = {
-        (op.f in READS, op.node in largest)
+    successes = [
+        op
         for op in record.history
         if op.type == "ok" and window.at <= op.invoke and 0 < end_us - (op.complete or 0) <= LAST_US
-    }
+    ]
+    # For each request that succeeded, whether it was a read and whether that side served it.
+    served = {(op.f in READS, op.node in largest) for op in successes}
+    working = {op.f in READS for op in successes if shows_service(record, op, largest)}
     return {
-        "writes_stall": (False, True) not in served,
-        "reads_stall": (True, True) not in served,
+        "writes_stall": False not in working,
+        "reads_stall": True not in working,
         "isolated_side_writes": (False, False) in served,
         "sides_diverge": len({is_largest for _, is_largest in served}) > 1,
         "is_partition": bool(window.groups),
@@ -63,7 +76,7 @@ def find_lasting_harms(record: Record, largest: Collection[int], end_us: int) ->
 def find_partial_stalls(record: Record, metrics: Mapping[str, Any], end_us: int) -> list[str]:
     """Return the flags `writes_stall` and `reads_stall` if an outage spans the fault's second half.
 
-    This finds the stall of a single shard or data centre, which the successes of the others hide
+    This finds the stall of a single shard, data centre or group, which the successes of the others hide
     from `find_lasting_harms`.
     """
     half_us = (end_us - record.faults[0].at) // 2

@@ -41,7 +41,6 @@ from capray.configs.usual_faults import (
     usual_faults,
 )
 from capray.engines.engine import Engine, EngineConfig
-from capray.measures.conditions import describe_idle_gap
 from capray.plain_data import Raw
 from capray.replica import SECOND
 from capray.scenario.scenario import Scenario
@@ -98,9 +97,12 @@ class FaultTable(NamedTuple):
 
     @property
     def unresolved_outages(self) -> str:
-        """A sentence on the rows whose write outage is only a gap between requests, or ""."""
-        names = dict.fromkeys(row.fault.name for row in self.rows if row.is_outage_unresolved)
-        return f"If {' or '.join(names)}, {describe_idle_gap('write')}." if names else ""
+        """The sentences on the rows whose write outage is only an upper bound, or ""."""
+        faults: dict[str, dict[str, None]] = {}
+        for row in self.rows:
+            if reason := row.why_outage_is_unresolved:
+                faults.setdefault(reason, {})[row.fault.name] = None
+        return " ".join(f"If {' or '.join(names)}, {reason}." for reason, names in faults.items())
 
     @property
     def manual_promotion_loss_us(self) -> int | None:

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 from msgspec.structs import replace
 
 from capray.configs.advice import Settings
-from capray.configs.fault_length import find_lasting_harms, find_partial_stalls
+from capray.configs.fault_length import find_lasting_harms, find_partial_stalls, shows_service
 from capray.configs.usual_faults import MINORITY, UsualFault
 from capray.configs.worst_cases import EXAMINED_KEYS
 from capray.engines.engine import Engine
@@ -113,10 +113,11 @@ class FaultRow(NamedTuple):
         return max(trial.get(OUTAGE) or 0 for trial in self.all_trials)
 
     @property
-    def is_outage_unresolved(self) -> bool:
-        """Whether the row shows a write outage in which no write failed or waited."""
+    def why_outage_is_unresolved(self) -> str:
+        """A clause on why the row's write outage is only an upper bound, or ""."""
         worst = max(self.all_trials, key=lambda trial: outcome_of(trial).outage_us)
-        return bool(outcome_of(worst).outage_us and why_unresolved(worst, OUTAGE))
+        is_unresolved = outcome_of(worst).outage_us and worst.get("outage_unresolved_write")
+        return why_unresolved(worst, OUTAGE) if is_unresolved else ""
 
     @property
     def unfinished_restart(self) -> str:
@@ -227,7 +228,7 @@ def measure_fault_trial(scenario: Scenario, record: Record) -> dict[str, Any]:
     later = [op for op in writes if op.invoke >= window.at]
     sides = [sorted(op.complete or 0 for op in later if op.node in group) for group in groups]
     largest = max(reversed(groups), key=len)
-    serving = sides[groups.index(largest)]
+    serving = [op.complete or 0 for op in later if shows_service(record, op, largest)]
     inside = [[at for at in times if at < end_us] for times in sides]
     contested = _contested_shards(
         scenario, [op for op in later if (op.complete or 0) < end_us], groups

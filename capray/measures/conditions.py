@@ -9,7 +9,7 @@ A result row cannot be compared with a limit as it is, because null has three me
 - The metric could not be measured. No condition on it can be confirmed.
 
 A number can also be only a bound. It is a lower bound if the trial ended too soon
-(`why_unsettled`), and an upper bound if an outage is only a gap between requests (`why_unresolved`).
+(`why_unsettled`), and an upper bound if requests are too sparse to time an outage (`why_unresolved`).
 
 `capray run --require`, `capray choose --require` and the expectations of stories share these rules.
 """
@@ -116,20 +116,44 @@ def why_unsettled(metrics: Metrics, column: str) -> str:
     return ""
 
 
+def proven_outage_us(metrics: Metrics, column: str) -> int | None:
+    """Return the lower bound of the outage in `column`, or None if the value needs no such bound.
+
+    An upper limit from this bound up to `value_in_condition` is neither met nor violated.
+    """
+    outage = _OUTAGE.fullmatch(column)
+    if not outage:
+        return None
+    is_unresolved = metrics.get(f"outage_unresolved_{outage[1]}")
+    proven_us: int | None = metrics.get(f"outage_lower_bound_{outage[1]}_us")
+    if never_ended(metrics, column):
+        return proven_us if is_unresolved else None
+    return 0 if proven_us is None and is_unresolved else proven_us
+
+
 def why_unresolved(metrics: Metrics, column: str) -> str:
-    """Return why the outage in `column` may be anything from 0 to its value, or "" if it is real.
+    """Return why the outage in `column` may be as short as `proven_outage_us`, or "" if it is exact.
 
     >>> why_unresolved({"gap_write_us": 28_000_000, "outage_unresolved_write": True}, "gap_write_us")
     'no write failed or waited in the longest gap, so the request rate is too low to resolve it'
     """
     outage = _OUTAGE.fullmatch(column)
-    if (
-        outage
-        and metrics.get(f"outage_unresolved_{outage[1]}")
-        and not never_ended(metrics, column)
-    ):
+    if not outage or proven_outage_us(metrics, column) is None:
+        return ""
+    proven_us = metrics.get(f"outage_lower_bound_{outage[1]}_us")
+    if proven_us is None:
         return describe_idle_gap(outage[1])
-    return ""
+    return describe_sparse_requests(outage[1], proven_us, not never_ended(metrics, column))
+
+
+def describe_sparse_requests(kind: str, proven_us: int, has_ended: bool) -> str:
+    """Return a clause on an outage of named clients, of which only `proven_us` is certain."""
+    proof = f"the {kind}s prove an outage of only {proven_us // 100_000 / 10:g} s"
+    if proven_us < 100_000:
+        proof = f"the {kind}s prove no lasting outage"
+    if has_ended:
+        return f"{proof}, and too few have a known outcome to resolve the rest of the gap"
+    return f"{proof}, and no later {kind} of the same clients and shard shows whether it ended"
 
 
 def describe_idle_gap(kind: str) -> str:

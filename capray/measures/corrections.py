@@ -85,7 +85,7 @@ def _increments(scenario: ScenarioFacts) -> bool:
 def _has_clients_with_other_writes(scenario: ScenarioFacts) -> bool:
     compares = scenario.workload.update_share or _requests_any(scenario, WRITES & CONDITIONAL)
     has_others = writes_with_ttl(scenario) or _deletes_keys(scenario) or _increments(scenario)
-    merges = str(getattr(scenario.policy_settings, "type", "")).endswith(("set", "counter"))
+    merges = scenario.policy_class.merges_writes(scenario.policy_settings)
     return bool(scenario.clients and (compares or has_others or merges))
 
 
@@ -282,6 +282,13 @@ CORRECTIONS = (
         ),
         "The loss of writes is now unknown if every replica of a set still has a removed element.",
         _removes_elements,
+    ),
+    Correction(
+        8,
+        ("gap", "outage_unresolved", "outage_lower_bound", "recovery_first"),
+        "Each named group of clients now has its own outage and recovery, whichever servers it "
+        "reaches, and its idle time proves no outage.",
+        lambda scenario: bool(scenario.clients and scenario.faults),
     ),
 )
 REVISION = max(correction.revision for correction in CORRECTIONS)

@@ -30,6 +30,7 @@ from capray.measures.conditions import (
     contradicting_column,
     describe_contradiction,
     is_lower_bound,
+    proven_outage_us,
     value_in_condition,
     why_loss_is_unknown,
     why_unresolved,
@@ -325,8 +326,9 @@ def _measure(parts: re.Match[str], seen: MeasuredRecord, at_us: int | None) -> A
     if is_open and (reason := why_unsettled(seen.measurement, column)):
         return False, Unknown(reason)
     exceeds_limit = not holds and compared.startswith("<")
-    if exceeds_limit and (reason := why_unresolved(seen.measurement, column)):
-        return False, Unknown(reason)
+    least_us = proven_outage_us(seen.measurement, column) if exceeds_limit else None
+    if least_us is not None and _compare(column, compared, text, {column: least_us})[0]:
+        return False, Unknown(why_unresolved(seen.measurement, column))
     other = contradicting_column(seen.measurement, column, seen.is_story)
     if holds and other and not _compare(other, compared, text, seen.measurement)[0]:
         return False, Unknown(describe_contradiction(seen.measurement, other))

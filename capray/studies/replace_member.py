@@ -31,7 +31,8 @@ from msgspec.structs import replace
 
 from capray.measures.inputs.phases import FaultTimeline
 from capray.measures.inputs.trial_data import TrialData
-from capray.measures.service.outages import Outage, OutageFinder
+from capray.measures.service.outages import OutageFinder
+from capray.measures.service.request_gaps import Outage
 from capray.plain_data import Row
 from capray.record.record import Record
 from capray.replica import SECOND, majority

@@ -88,6 +88,11 @@ def _can_read_an_expiry_time(scenario: Scenario) -> bool:
     return writes_with_ttl(scenario) or bool(locks & read)
 
 
+def _may_use_remote_hosts(scenario: Scenario) -> bool:
+    clients = scenario.remote_clients
+    return any(getattr(client.settings, "used_hosts_per_remote_dc", 0) for client in clients)
+
+
 CORRECTIONS = (
     ModelCorrection(
         1,
@@ -278,6 +283,12 @@ CORRECTIONS = (
         ("redis",),
         "A node's own client now reads a value with a TTL without its expiry time, until it expires.",
         _can_read_an_expiry_time,
+    ),
+    ModelCorrection(
+        9,
+        ("cassandra",),
+        "Cassandra's driver now connects to the remote hosts that it discovers.",
+        _may_use_remote_hosts,
     ),
 )
 REVISION = max(correction.revision for correction in CORRECTIONS)

@@ -75,10 +75,7 @@ class HistoryColumns(list[Operation]):
         origins = []
         for op, node, due in zip(self, self.node.tolist(), self.due.tolist()):
             beside = node if op.session is None else clients[op.session].beside
-            if beside < OUTSIDE and (cut := calendar.partition_at(due)):
-                by_size = sorted(cut.groups, key=len)
-                beside = by_size[0 if beside == ON_SMALLEST_SIDE else -1][0]
-            origins.append(max(beside, OUTSIDE))
+            origins.append(node_beside(beside, calendar, due))
         self.origin = _times(origins)
         self._places = None
 
@@ -125,6 +122,14 @@ class HistoryColumns(list[Operation]):
         part.of = {kind: mask[chosen] for kind, mask in self.of.items()}
         part._places = part._clusters = None
         return part
+
+
+def node_beside(beside: int, calendar: FaultTimeline, at_us: int) -> int:
+    """Return the node whose side a client with this `ClientPlacement.beside` is on, or `OUTSIDE`."""
+    if beside < OUTSIDE and (cut := calendar.partition_at(at_us)):
+        by_size = sorted(cut.groups, key=len)
+        return by_size[0 if beside == ON_SMALLEST_SIDE else -1][0]
+    return max(beside, OUTSIDE)
 
 
 def with_columns(history: Sequence[Operation]) -> HistoryColumns:

@@ -9,10 +9,11 @@ from __future__ import annotations
 import numpy as np
 
 from capray.checkers.verdict import NEVER_US
-from capray.measures.inputs.history_columns import Flags, HistoryColumns, Times
+from capray.measures.inputs.history_columns import HistoryColumns, Times
 
 JITTER_US = 200_000  # This is TCP's minimum retransmission timeout.
 LONGEST_PROMPT_US = 1_000_000  # A slower request has waited, even if all the others were as slow.
+_ALL = slice(None)
 
 
 def prompt_latency_us(ops: HistoryColumns, kind: str) -> int:
@@ -25,27 +26,28 @@ def prompt_latency_us(ops: HistoryColumns, kind: str) -> int:
     return min(2 * median_us + JITTER_US, LONGEST_PROMPT_US)
 
 
-def request_ends(ops: HistoryColumns) -> Times:
+def request_ends(ops: HistoryColumns, positions: Times | slice = _ALL) -> Times:
     """Return when each request got its response or timed out, or else when it was scheduled."""
-    over_us = np.minimum(ops.complete, ops.deadline)
-    ends: Times = np.where(over_us < NEVER_US, over_us, ops.due)
+    over_us = np.minimum(ops.complete[positions], ops.deadline[positions])
+    ends: Times = np.where(over_us < NEVER_US, over_us, ops.due[positions])
     return ends
 
 
 def time_to_first_success_us(
-    ops: HistoryColumns, selected: Flags, since_us: int, prompt_us: int
+    ops: HistoryColumns, selected: Times, since_us: int, prompt_us: int
 ) -> int | None:
-    """Return the time from `since_us` until a selected request succeeded, or None if none did.
+    """Return the time from `since_us` to the first success at the `selected` positions, if any.
 
     If that request took at most `prompt_us`, the database may have been ready long before. The time
     between the end of the earlier requests and its start is then left out.
     """
-    successes = np.flatnonzero(selected & ops.ok)
+    successes = selected[ops.ok[selected]]
     if not len(successes):
         return None
     first = successes[(-ops.complete[successes]).argmax()]
     sent_us, done_us = int(ops.invoke[first]), int(ops.complete[first])
     if done_us - int(ops.due[first]) > prompt_us:
         return done_us - since_us
-    busy_until_us = int(request_ends(ops)[selected & (ops.invoke < sent_us)].max(initial=since_us))
+    earlier = selected[ops.invoke[selected] < sent_us]
+    busy_until_us = int(request_ends(ops, earlier).max(initial=since_us))
     return done_us - since_us - max(0, sent_us - busy_until_us)

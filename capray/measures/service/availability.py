@@ -34,13 +34,16 @@ gap: The longest time without a durable write, or without a successful read, bet
     and the last request, in microseconds. It is measured for the worst shard and group of clients
     on the serving side. If an outage never ended, the value is a lower bound and the `_censored`
     flag is true. It is null if there is no fault or no later request.
-outage_unresolved: True if no request failed or waited during the longest write outage (`_write`) or
-    read outage (`_read`). That outage is then only a gap between requests, and an upper bound of
-    the real outage. It is null if the outage is null.
-recovery_first: The time from the end of the last fault until every node with clients has served a
-    new request, in microseconds. If that request succeeded without waiting, the idle time before
-    the client sent it is subtracted. It is null if a fault never ends or a node does not recover
-    during the trial.
+outage_unresolved: True if the requests were too sparse to tell the length of the longest write
+    outage (`_write`) or read outage (`_read`), whose value is then only an upper bound. It is null
+    if the outage is null.
+outage_lower_bound: The longest write outage (`_write`) or read outage (`_read`) that failed and
+    waiting requests prove, in microseconds. Only trials with named clients have these columns. It
+    is null if the outage is null.
+recovery_first: The time from the end of the last fault until every node's own client, and every
+    named group of clients on each shard, has had a new request served, in microseconds. If that
+    request succeeded without waiting, the idle time before the client sent it is subtracted. It is
+    null if a fault never ends or some clients do not recover during the trial.
 recovery_last: The time from the end of the last fault to the scheduled start of the last
     unsuccessful request, in microseconds. It is 0 if all later requests succeed, and null if a
     fault never ends or no request follows.
@@ -58,9 +61,11 @@ from capray.checkers.verdict import NEVER_US
 from capray.measures.definition import Definition, definitions_from_docstring
 from capray.measures.inputs.history_columns import Flags, HistoryColumns, Times, with_columns
 from capray.measures.inputs.phases import KINDS, FaultTimeline, metric_column_name
-from capray.measures.inputs.request_waits import prompt_latency_us, time_to_first_success_us
+from capray.measures.inputs.request_units import RequestUnits
+from capray.measures.inputs.request_waits import prompt_latency_us
 from capray.measures.inputs.trial_data import TrialData
 from capray.measures.service.outages import OutageFinder
+from capray.measures.service.recovery import recovery_times_us
 from capray.plain_data import Row
 from capray.record.record import Operation
 
@@ -116,10 +121,18 @@ DEFINITIONS = definitions_from_docstring(
         "H",
         worse="neither",
         since="2026-12-31",
-        line="{kind} outage is only a gap between requests",
+        line="{kind} outage is only an upper bound",
     ),
     Definition(
-        "recovery_first", "H", worse="higher", how="us", line="recovery of {kind}s on every node"
+        "outage_lower_bound",
+        "H",
+        worse="higher",
+        how="us",
+        since="2027-01-02",
+        line="{kind} outage, lower bound",
+    ),
+    Definition(
+        "recovery_first", "H", worse="higher", how="us", line="recovery of {kind}s for all clients"
     ),
     Definition("recovery_last", "H", worse="higher", how="us", line="last failure after healing"),
 )
@@ -378,14 +391,19 @@ def failover_columns(
         outage = outages.longest(kind)
         row[f"gap_{kind}_us"] = outage and outage.length_us
         row[f"gap_{kind}_censored"] = outage and not outage.ended
-        row[f"outage_unresolved_{kind}"] = outage and outage.is_idle
+        row[f"outage_unresolved_{kind}"] = outage and outage.is_unresolved
+        if outages.units.clients:
+            row[f"outage_lower_bound_{kind}_us"] = outage and outage.proven_us
     return row
 
 
-def recovery_columns(history: Sequence[Operation], calendar: FaultTimeline) -> Row:
+def recovery_columns(
+    history: Sequence[Operation], calendar: FaultTimeline, seen: TrialData | None = None
+) -> Row:
     """Return the recovery times, measured on the operations invoked after the last fault ended.
 
-    The values are None if a fault never ended or no operation followed.
+    The values are None if a fault never ended or no operation followed. Without `seen`, every request
+    counts as that of a node's own client.
     """
     names = [f"recovery_first_{kind}_{what}" for kind in KINDS[1:] for what in ("us", "censored")]
     row: Row = dict.fromkeys([*names, "recovery_last_us"])
@@ -394,14 +412,10 @@ def recovery_columns(history: Sequence[Operation], calendar: FaultTimeline) -> R
         return row
     ops = with_columns(history)
     later = ops.invoke >= heal
+    units = RequestUnits(seen or TrialData(ops, calendar))
     for kind in KINDS[1:]:
-        selected = later & ops.of[kind]
-        if selected.any():
-            prompt_us = prompt_latency_us(ops, kind)
-            times = [
-                time_to_first_success_us(ops, selected & (ops.node == node), heal, prompt_us)
-                for node in set(ops.node[selected].tolist())
-            ]
+        if (later & ops.of[kind]).any():
+            times = list(recovery_times_us(units, kind, heal, prompt_latency_us(ops, kind)))
             known = [time_us for time_us in times if time_us is not None]
             censored = len(known) < len(times)
             row[f"recovery_first_{kind}_us"] = None if censored else max(known)
@@ -450,7 +464,7 @@ def measure_availability(
         **availability_columns(by_client, calendar),
         **cap_availability_columns(by_place, calendar),
         **failover_columns(history, calendar, seen),
-        **recovery_columns(history, calendar),
+        **recovery_columns(history, calendar, seen),
     }
 
 

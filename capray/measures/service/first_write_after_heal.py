@@ -8,6 +8,8 @@ first_write: The time from the end of the last fault until a write sent after th
 
 from __future__ import annotations
 
+import numpy as np
+
 from capray.checkers.verdict import NEVER_US
 from capray.measures.definition import Definition, definitions_from_docstring
 from capray.measures.inputs.request_waits import prompt_latency_us, time_to_first_success_us
@@ -32,5 +34,5 @@ def measure(seen: TrialData) -> Row:
     if heal is None or not is_write_after_heal.any():
         return {"first_write_us": None, "first_write_censored": None}
     prompt_us = prompt_latency_us(ops, "write")
-    time_us = time_to_first_success_us(ops, is_write_after_heal, heal, prompt_us)
+    time_us = time_to_first_success_us(ops, np.flatnonzero(is_write_after_heal), heal, prompt_us)
     return {"first_write_us": time_us, "first_write_censored": time_us is None}

@@ -11,54 +11,31 @@ each of several equal sides, and for each data centre to which a consistency lev
 clients. A shard that nobody tries again is taken to recover with the cluster (`healthy_periods`).
 
 A data centre does not count while all its nodes are down, nor while they start afterwards.
+
+A named group of clients is examined alone in the same way (see capray.measures.inputs.request_units).
+All its requests count, at any server, except while a partition separates it from the serving side.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Collection, Hashable, Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from functools import cached_property
-from itertools import chain, pairwise
+from itertools import pairwise
 from typing import NamedTuple
 
 import numpy as np
 
-from capray.checkers.verdict import NEVER_US
 from capray.checkers.weak.eventual import DOWN
-from capray.measures.inputs.history_columns import Flags, Times
+from capray.measures.inputs.history_columns import OUTSIDE, Flags, Times, node_beside
 from capray.measures.inputs.leadership_spans import leaders_at
-from capray.measures.inputs.phases import Span, span_of, with_latest_ends
+from capray.measures.inputs.phases import Span, span_of
+from capray.measures.inputs.request_units import RequestUnits
 from capray.measures.inputs.request_waits import prompt_latency_us, request_ends
 from capray.measures.inputs.serving_side import ServingSide, serving_sides
 from capray.measures.inputs.trial_data import TrialData
+from capray.measures.service.request_gaps import Outage, UnitRequests
 from capray.record.operation_kinds import DELETES
-from capray.scenario.fault_kinds import KindsWith
-
-CLOCK_FAULTS = KindsWith("only_sets_clock")
-
-
-class Outage(NamedTuple):
-    """The longest outage of one kind of request, with its times in microseconds.
-
-    Attributes:
-        ended: False if this outage or a shorter one was still going on at the last request. The
-            length is then only a lower bound.
-        shard: The key or the replicas of the only shard that is known to have had this outage.
-        nodes: The equal side or the data centre that had this outage, if not the whole serving side.
-        is_idle: True if no request failed or waited in this time. The length is then only an upper
-            bound, which a higher request rate may lower.
-    """
-
-    since: int
-    until: int
-    ended: bool
-    shard: Hashable = None
-    nodes: frozenset[int] = frozenset()
-    is_idle: bool = False
-
-    @property
-    def length_us(self) -> int:
-        return self.until - self.since
 
 
 class _Start(NamedTuple):
@@ -74,6 +51,7 @@ class OutageFinder:
 
     def __init__(self, seen: TrialData) -> None:
         self.seen, self.ops, self.calendar = seen, seen.history, seen.calendar
+        self.units = RequestUnits(seen)
 
     @cached_property
     def sides(self) -> list[ServingSide]:
@@ -102,39 +80,77 @@ class OutageFinder:
         if self.calendar.begins is None and not counts_idle:
             return None
         begins, ops = self.calendar.begins or 0, self.ops
+        succeeded, failed = self._outcomes
         if nodes is None:
             served, requested = self._on_side
+            served = served | self._of_counted_groups & ~self._doubtful
+            failed = failed | self._doubtful
         else:
             served = requested = self._sent_to(nodes)
-        succeeded, failed = self._outcomes
         good = succeeded & served & ops.of[kind] & (ops.complete >= begins)
         concerned = requested & ops.of[kind]
         starts = list(self._datacenter_starts(kind)) if nodes is None else []
         for datacenter, since, until in starts:
             concerned &= ~(self._sent_to(datacenter) & (ops.due >= since) & (ops.due < until))
         is_later = ops.invoke >= begins
-        if nodes is None and (concerned & is_later & ~self._from_other_side).any():
-            concerned &= ~self._from_other_side
+        if nodes is None:
+            concerned |= self._of_counted_groups & ops.of[kind]
+            if (concerned & is_later & ~self.from_other_side).any():
+                concerned &= ~self.from_other_side
+                good &= ~(self.from_other_side & self.units.is_named)
         sent = concerned & is_later
         if not sent.any():
             return None
-        requests = _Requests(self, good, sent, sent & failed)
-        positions = np.flatnonzero(good | sent)
-        outages = [requests.longest(positions, None)]
-        healthy = [] if counts_idle else requests.healthy_periods()
-        for shard, own in self._by_shard(positions):
-            outages.append(requests.longest(own, None if counts_idle else shard, healthy))
-        for parts in self._parts_over_time(kind) if nodes is None else ():
-            outages += self._outages_of_part(requests, parts, healthy, starts)
+        requests = UnitRequests(self.units, good, sent, sent & failed)
+        has_groups = nodes is None and bool(self.units.clients)
+        outages: list[Outage] = []
+        if has_groups:
+            requests = requests._replace(
+                unverified=self._unverified, last_request_us=int(ops.due[sent].max())
+            )
+            outages += self._outages_of_groups(requests)
+        (_, positions), *shards = self.units.whole_and_shards(np.flatnonzero(good | sent))
+        outages.append(requests.longest(positions, None))
+        if not has_groups or (sent & ~self._of_counted_groups).any():
+            healthy = [] if counts_idle else requests.healthy_periods()
+            for shard, own in shards:
+                outages.append(requests.longest(own, None if counts_idle else shard, healthy))
+            for parts in self._parts_over_time(kind) if nodes is None else ():
+                outages += self._outages_of_part(requests, parts, healthy, starts)
         worst = max(outages, key=lambda outage: outage.length_us)
+        unfinished = [outage for outage in outages if not outage.ended]
         return worst._replace(
-            ended=all(outage.ended for outage in outages),
-            is_idle=self._is_idle(worst, kind, concerned),
+            ended=not unfinished,
+            is_idle=self._is_idle(worst, kind, concerned, failed),
+            proven_us=max(outage.proven_us or 0 for outage in outages) if has_groups else None,
+            is_untried=bool(unfinished) and all(outage.is_untried for outage in unfinished),
         )
 
-    def _is_idle(self, outage: Outage, kind: str, concerned: Flags) -> bool:
+    def _outages_of_groups(self, requests: UnitRequests) -> Iterator[Outage]:
+        """Yield the longest outage of each named group, over all shards and for each shard."""
+        for placement, members in self.units.groups():
+            counted = members & self._of_counted_groups
+            own = requests.only(counted, requests.good & counted)
+            if not own.sent.any():
+                continue
+            limits = own.healthy_periods()
+            limits += [(at, at) for at in self._changes_of_side(placement.beside)]
+            for shard, chosen in self.units.whole_and_shards(np.flatnonzero(own.good | own.sent)):
+                outage = own.longest(chosen, shard, limits, may_be_idle=True)
+                yield outage._replace(group=placement.group)
+
+    def _changes_of_side(self, beside: int) -> list[int]:
+        """Return the times at which a named client joins or leaves the serving side."""
+        edges = self.calendar.edges
+        counts = [
+            node_beside(beside, self.calendar, at) in (OUTSIDE, *self.side_at(at).side)
+            for at in edges
+        ]
+        return [at for at, (before, now) in zip(edges[1:], pairwise(counts)) if before != now]
+
+    def _is_idle(self, outage: Outage, kind: str, concerned: Flags, failed: Flags) -> bool:
         """Return whether none of the `concerned` requests failed or waited during an outage."""
-        ops, failed = self.ops, self._outcomes[1]
+        ops = self.ops
         if (concerned & failed & (ops.due >= outage.since) & (ops.due <= outage.until)).any():
             return False
         overlaps = np.minimum(request_ends(ops), outage.until) - np.maximum(ops.due, outage.since)
@@ -187,7 +203,7 @@ class OutageFinder:
 
     def _outages_of_part(
         self,
-        requests: _Requests,
+        requests: UnitRequests,
         parts: Sequence[frozenset[int]],
         healthy: Sequence[Span],
         starts: Sequence[_Start],
@@ -199,9 +215,8 @@ class OutageFinder:
             if parts[bisect_right(self.calendar.edges, since)].issubset(datacenter):
                 # The whole serving side stands in for the part, as it did while the part was down.
                 good |= requests.good & (complete >= since) & (complete < until)
-        own = _Requests(self, good, requests.sent & when_due, requests.failed & when_due)
-        positions = np.flatnonzero(own.good | own.sent)
-        for shard, chosen in [(None, positions), *self._by_shard(positions)]:
+        own = requests.only(when_due, good)
+        for shard, chosen in self.units.whole_and_shards(np.flatnonzero(own.good | own.sent)):
             outage = own.longest(chosen, shard, healthy, may_be_idle=True)
             middle_us = (outage.since + outage.until) // 2
             yield outage._replace(nodes=parts[bisect_right(self.calendar.edges, middle_us)])
@@ -217,10 +232,47 @@ class OutageFinder:
         return flags
 
     @cached_property
-    def _from_other_side(self) -> Flags:
+    def from_other_side(self) -> Flags:
         """Flag the requests of clients that a partition has separated from the serving side."""
         sides = [serving.side for serving in self.sides]
         return (self.ops.origin >= 0) & ~self._comes_from(sides, self.ops.due)
+
+    @cached_property
+    def _of_counted_groups(self) -> Flags:
+        """Flag the requests that named clients sent from the serving side or from outside."""
+        return self.units.is_named & ~self.from_other_side
+
+    @cached_property
+    def _leaves_no_evidence(self) -> Flags:
+        """Flag the deletes and failed conditions, which a deposed leader can answer unnoticed."""
+        ops = self.ops
+        is_delete: Flags = np.array([op.f in DELETES for op in ops], bool)
+        return (is_delete | ~ops.acknowledged) & ops.of["write"]
+
+    @cached_property
+    def _doubtful(self) -> Flags:
+        """Flag the groups' writes that an isolated leader acknowledged and may have lost unnoticed."""
+        ops, seen = self.ops, self.seen
+        doubtful = np.zeros(len(ops), bool)
+        if not self.units.clients or seen.record.roles is None:
+            return doubtful
+        for since, until in map(span_of, self.calendar.cuts):
+            doubtful |= (ops.complete >= since) & (ops.complete < until)
+        if seen.keys is not None or seen.logs is not None or "txn" in ops.functions:
+            doubtful &= self._leaves_no_evidence
+        served, failed = self._on_side[0], self._outcomes[1]
+        return doubtful & self._of_counted_groups & ops.of["write"] & ~served & ~failed
+
+    @cached_property
+    def _unverified(self) -> Flags:
+        """Flag the acknowledged writes that are neither known to have lasted nor known to be lost.
+
+        A server that is known to have lost other writes gets no such benefit of the doubt.
+        """
+        succeeded, failed = self._outcomes
+        losers = set(self.ops.node[self.seen.lost].tolist())
+        is_deposed = self._sent_to(losers) & ~self._on_side[0]
+        return (self._doubtful | ~succeeded & ~failed) & ~is_deposed
 
     @cached_property
     def _outcomes(self) -> tuple[Flags, Flags]:
@@ -228,9 +280,7 @@ class OutageFinder:
         ops, lost = self.ops, self.seen.lost
         succeeded, failed = ops.ok.copy(), ~ops.ok
         if any(ops[position].f not in DELETES for position in lost):
-            # A deposed leader also answers deletes and failed conditions, which leave no evidence.
-            unchecked = np.array([op.f in DELETES for op in ops], bool) | ~ops.acknowledged
-            succeeded &= ~(unchecked & ops.of["write"])
+            succeeded &= ~self._leaves_no_evidence
         if lost:
             succeeded[lost], failed[lost] = False, True
         return succeeded, failed
@@ -258,123 +308,3 @@ class OutageFinder:
             )
             requested |= ~ops.ok & ((beside < 0) | side[when_due, beside])
         return served, requested
-
-    @cached_property
-    def _shards(self) -> tuple[list[Hashable], Times | None]:
-        """The shards, and the index of each request's shard if there are several."""
-        shard_of = {key: self.seen.shard_of(key) for key in {op.key for op in self.ops}}
-        shards = sorted(set(shard_of.values()), key=str)
-        if len(shards) < 2:
-            return shards, None
-        index = {shard: number for number, shard in enumerate(shards)}
-        numbers = {key: index[shard] for key, shard in shard_of.items()}
-        return shards, np.array([numbers[op.key] for op in self.ops], np.int64)
-
-    def _by_shard(self, positions: Times) -> Iterator[tuple[Hashable, Times]]:
-        """Yield each shard with its part of `positions`, unless there is only one shard."""
-        shards, numbers = self._shards
-        if numbers is None:
-            return
-        ordered = positions[np.argsort(numbers[positions], kind="stable")]
-        ends = np.cumsum(np.bincount(numbers[positions], minlength=len(shards))).tolist()
-        for shard, start, end in zip(shards, [0, *ends], ends):
-            if start < end and shard is not None:
-                yield shard, ordered[start:end]
-
-
-class _Requests(NamedTuple):
-    """The requests of one kind on one side: the lasting successes, all that were sent after the
-    first fault, and the failures among those.
-    """
-
-    finder: OutageFinder
-    good: Flags
-    sent: Flags
-    failed: Flags
-
-    def healthy_periods(self) -> list[Span]:
-        """Return the periods from each recovery of the cluster to its next fault or last request.
-
-        The cluster has recovered when no fault is active, its last failure is over, and a shard
-        that had failed has succeeded again. It must then stay free of failures for at least as long
-        as it took to recover, because a shard that is still down also fails only now and then.
-        """
-        ops = self.finder.ops
-        _, shards = self.finder._shards
-        if shards is None or not self.failed.any():
-            return []
-        faults = (it for it in self.finder.calendar.faults if it.kind not in CLOCK_FAULTS)
-        spans = with_latest_ends(map(span_of, faults))
-        over_us = request_ends(ops)
-        last_due = int(ops.due[self.sent].max())
-        periods = []
-        for (_, healed), (next_fault, _) in pairwise([*spans, (NEVER_US, NEVER_US)]):
-            earlier = self.failed & (over_us < next_fault)
-            until = int(ops.due[self.failed & ~earlier].min(initial=min(next_fault, last_due)))
-            proofs = self.good & (ops.complete >= int(over_us[earlier].max(initial=healed)))
-            if earlier.any():
-                proofs &= np.bincount(shards[earlier], minlength=int(shards.max()) + 1)[shards] > 0
-            recovered = int(ops.complete[proofs].min(initial=NEVER_US))
-            if recovered - healed <= until - recovered:
-                periods.append((recovered, until))
-        return periods
-
-    def longest(
-        self,
-        positions: Times,
-        shard: Hashable,
-        healthy: Sequence[Span] = (),
-        may_be_idle: bool = False,
-    ) -> Outage:
-        """Return the longest outage of the requests at `positions`, which may be those of a shard.
-
-        Both ends of a `healthy` period count as successes, unless a request was waiting then.
-        `may_be_idle` applies a shard's rule for the time without requests to other sets too.
-        """
-        ops, begins = self.finder.ops, self.finder.calendar.begins or 0
-        good, failed = positions[self.good[positions]], positions[self.failed[positions]]
-        good = good[np.argsort(ops.complete[good], kind="stable")]
-        due = ops.due[good]
-        complete = ops.complete[good]
-        if idle := [at for at in chain(*healthy) if not ((due < at) & (complete > at)).any()]:
-            complete = np.concatenate((complete, idle))
-            order = np.argsort(complete, kind="stable")
-            due = np.concatenate((due, idle))[order]
-            complete = complete[order]
-        starts = np.concatenate(([begins], complete))
-        last_due = int(ops.due[positions[self.sent[positions]]].max(initial=begins))
-        ends = np.concatenate((starts[1:], [max(last_due, int(starts[-1]))]))
-        # A request that was sent before a success and failed after it shows no new outage.
-        has_failure = np.zeros(len(starts), bool)
-        has_failure[np.searchsorted(starts[1:], ops.due[failed], "right")] = True
-        since = starts
-        if shard is not None or may_be_idle:
-            waiting = np.minimum.accumulate(np.append(due, NEVER_US)[::-1])[::-1]
-            since = np.where(has_failure, starts, np.clip(waiting, starts, ends))
-        at = int((ends - since).argmax())
-        ended = not has_failure[-1] or bool(len(good)) and self._is_routine(good, failed)
-        return Outage(int(since[at]), int(ends[at]), ended, shard)
-
-    def _is_routine(self, good: Times, failed: Times) -> bool:
-        """Return whether the failures after the last success are no sign of an outage.
-
-        Under packet loss, or with read-only replicas, some requests fail although the cluster
-        works. A failure is routine if it came within one timeout of the success, or if its node's
-        previous request had failed too. No fault may have begun in the meantime.
-        """
-        ops = self.finder.ops
-        last_success_us = int(ops.complete[good[-1]])
-        trailing = failed[ops.due[failed] >= last_success_us]
-        last_failure_us = int(ops.due[trailing].max())
-        starts = (fault.at for fault in self.finder.calendar.faults)
-        last_fault_us = max((at for at in starts if at <= last_failure_us), default=0)
-        timeouts = ops.deadline[trailing] - ops.due[trailing]
-        is_brief = (ops.due[trailing] - last_success_us < timeouts) & (
-            timeouts < last_success_us - last_fault_us
-        )
-        earlier = failed[ops.due[failed] < last_success_us]
-        for node in set(ops.node[trailing[~is_brief]].tolist()):
-            failed_us = ops.due[earlier[ops.node[earlier] == node]].max(initial=-1)
-            if failed_us < ops.due[good[ops.node[good] == node]].max(initial=last_fault_us):
-                return False
-        return True

@@ -80,6 +80,10 @@ class Crdt(Replica):
         return 1, 1
 
     @classmethod
+    def merges_writes(cls, settings: CrdtSettings) -> bool:
+        return LATTICES[settings.type].counts or super().merges_writes(settings)
+
+    @classmethod
     def deletes(cls, settings: CrdtSettings) -> str:
         return {"or-set": "remove", "pn-counter": "subtract"}.get(settings.type, "")
 

@@ -11,13 +11,14 @@ from itertools import combinations
 
 import numpy as np
 
-from capray.measures.conditions import describe_idle_gap
+from capray.measures.conditions import describe_idle_gap, describe_sparse_requests
 from capray.measures.inputs.history_columns import with_columns
 from capray.measures.inputs.leadership_spans import leadership_spans, records_by_shard
 from capray.measures.inputs.phases import FaultTimeline, span_of
 from capray.measures.inputs.serving_side import ServingSide
 from capray.measures.inputs.trial_data import TrialData
-from capray.measures.service.outages import Outage, OutageFinder
+from capray.measures.service.outages import OutageFinder
+from capray.measures.service.request_gaps import Outage
 from capray.record.record import FaultWindow, Record
 from capray.report.prose.story_formatting import is_partial
 from capray.theme import format_duration, join_names
@@ -65,11 +66,16 @@ def describe_outage(
         where = _name_side(record, cut, main.nodes) if cut else _name_nodes(main.nodes)
         if main.nodes not in serving.groups:
             where = f"the worst data centre ({_name_nodes(main.nodes)})"
+    where = f"for the client group {main.group}" if main.group else f"on {where}"
     if main.shard is not None:
-        where += f" for the worst {'shard' if seen.logs is None else 'topic partition'}"
+        shard = "shard" if seen.logs is None else "topic partition"
+        where += f" on its worst {shard}" if main.group else f" for the worst {shard}"
     text = _describe_where(main, where)
     if main.ended and main.is_idle:
         text = f"at most {text} ({describe_idle_gap(kind)})"
+    elif main.is_unresolved and main.proven_us is not None:
+        reason = describe_sparse_requests(kind, main.proven_us, main.ended)
+        text = f"at most {text} ({reason})" if main.ended else f"unknown ({reason})"
     elif (
         main.ended
         and _led_anew(record, middle_us, main.until)
@@ -81,9 +87,12 @@ def describe_outage(
     nodes = max(
         filter(losers.isdisjoint, others), key=lambda it: others[it].length_us, default=None
     )
-    if cut and rest and nodes and others[nodes].length_us >= gap_us + SAME_US:
+    # The servers that named clients have left had no outage that a client experienced.
+    has_clients = (finder.from_other_side & finder.ops.of[kind]).any()
+    if cut and rest and nodes and has_clients and others[nodes].length_us >= gap_us + SAME_US:
         bound = "at most " if others[nodes].ended and others[nodes].is_idle else ""
-        text += f"; {bound}{_describe_where(others[nodes], _name_side(record, cut, nodes))}"
+        where = f"on {_name_side(record, cut, nodes)}"
+        text += f"; {bound}{_describe_where(others[nodes], where)}"
     return text
 
 
@@ -94,7 +103,7 @@ def _is_common(finder: OutageFinder, kind: str, outage: Outage, serving: Serving
 
 
 def _describe_where(outage: Outage, where: str) -> str:
-    return f"{describe_outage_length(outage)} on {where}{'' if outage.ended else ' (never ended)'}"
+    return f"{describe_outage_length(outage)} {where}{'' if outage.ended else ' (never ended)'}"
 
 
 def _name_side(record: Record, fault: FaultWindow, side: Collection[int]) -> str:

@@ -131,10 +131,13 @@ def _describe_write_outage(trial: TrialSummary, record: Record) -> str:
     outage = trial.outages.write_outage if trial.outages else None
     if outage is None or all(fault.groups for fault in record.faults):
         return ""
+    if outage.is_untried:
+        return " The writes were too sparse to tell whether their outage ended."
     if not outage.ended:
         return f" The write outage lasted {describe_outage_length(outage)} and never ended."
     if trial.was_delayed("write") and not outage.is_idle and outage.length_us >= SECOND:
-        return f" The write outage lasted {describe_outage_length(outage)}."
+        bound = "at most " if outage.is_unresolved else ""
+        return f" The write outage lasted {bound}{describe_outage_length(outage)}."
     kinds = [kind_named(fault.kind) for fault in record.faults]
     if any(kind.can_stop_node or kind.is_command for kind in kinds):
         return f" Writes never paused for more than {describe_outage_length(outage)}."
@@ -242,7 +245,10 @@ def list_recovery(trial: TrialSummary, record: Record, measurement: Measurement)
         yield "Length", f"the trial ran {longer} longer than planned, to let the cluster settle"
     kinds = [it for it in ("write", "read") if measurement.get(f"recovery_first_{it}_censored")]
     if kinds:
-        yield "Recovery", f"never recovered: a node served no {' or '.join(kinds)} after {event}"
+        failure = f"a node served no {' or '.join(kinds)}"
+        if record.visitors:
+            failure = f"some clients had no successful {' or '.join(kinds)} on a shard"
+        yield "Recovery", f"never recovered: {failure} after {event}"
     delay_us = measurement.get("convergence_us")
     if measurement.get("convergence_censored"):
         yield "Convergence", "never converged: the replicas still differed when the workload ended"

@@ -100,7 +100,11 @@ class CassandraDriver(RenewedLocks):
         self.ask(server, "read", partial(self._learn, server), key=PEERS)
 
     def _learn(self, server: int, outcome: str, peers: Any, error: str | None) -> None:
-        """Update the list of nodes from a server's response, and connect to new local nodes."""
+        """Update the list of nodes from a server's response, and connect to the new ones.
+
+        The driver also opens a pool to each remote host that it may use (Session.add_or_renew_pool,
+        and HostConnection.__init__ with the default of Cluster.connect_to_remote_hosts).
+        """
         if error == REFUSED:
             self._hang_up(server)
         if outcome != "ok" or not isinstance(peers, list | tuple):
@@ -109,7 +113,8 @@ class CassandraDriver(RenewedLocks):
         self.servers = tuple(sorted(self.centres))
         if self.home < 0:
             self.home = self.centres[server]
-        for node in self._by_distance()[0]:
+        near, far = self._by_distance()
+        for node in near + far:
             if node not in self.connected and node not in self.pauses:
                 self.pauses[node] = FIRST_PAUSE_US
                 self.close(node)  # drop any connection that the simulation opened at the start

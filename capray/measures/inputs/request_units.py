@@ -1,0 +1,68 @@
+"""Decide whose requests belong together, for both outages and recovery times.
+
+A success says nothing about another application or another shard. Each named group of clients is
+therefore one unit, wherever it runs and whichever server it reaches, and each unit is also examined
+shard by shard. A node's own client belongs to its node (see capray.measures.inputs.serving_side).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Iterator
+from functools import cached_property
+
+import numpy as np
+
+from capray.measures.inputs.history_columns import Flags, Times
+from capray.measures.inputs.trial_data import TrialData
+from capray.record.record import ClientPlacement
+
+
+class RequestUnits:
+    """The division of a history's requests into named groups of clients and into shards."""
+
+    def __init__(self, seen: TrialData) -> None:
+        self.seen = seen
+        self.clients = seen.record.visitors if seen.has_record else []
+
+    @cached_property
+    def _sessions(self) -> Times:
+        """The number of each request's named client, or -1 for a node's own client."""
+        ops = self.seen.history
+        if not self.clients:
+            return np.full(len(ops), -1, np.int64)
+        return np.array([-1 if op.session is None else op.session for op in ops], np.int64)
+
+    @cached_property
+    def is_named(self) -> Flags:
+        """The flags of the requests that named clients sent."""
+        return self._sessions >= 0
+
+    def groups(self) -> Iterator[tuple[ClientPlacement, Flags]]:
+        """Yield each named group of clients with the flags of its requests."""
+        for group in dict.fromkeys(self.clients):
+            is_member = np.array([*(client == group for client in self.clients), False], bool)
+            yield group, is_member[self._sessions]
+
+    @cached_property
+    def shards(self) -> tuple[list[Hashable], Times | None]:
+        """The shards, and the index of each request's shard if there are several."""
+        ops = self.seen.history
+        shard_of = {key: self.seen.shard_of(key) for key in {op.key for op in ops}}
+        shards = sorted(set(shard_of.values()), key=str)
+        if len(shards) < 2:
+            return shards, None
+        index = {shard: number for number, shard in enumerate(shards)}
+        numbers = {key: index[shard] for key, shard in shard_of.items()}
+        return shards, np.array([numbers[op.key] for op in ops], np.int64)
+
+    def whole_and_shards(self, positions: Times) -> Iterator[tuple[Hashable, Times]]:
+        """Yield None with all `positions`, and then each of several shards with its part of them."""
+        yield None, positions
+        shards, numbers = self.shards
+        if numbers is None:
+            return
+        ordered = positions[np.argsort(numbers[positions], kind="stable")]
+        ends = np.cumsum(np.bincount(numbers[positions], minlength=len(shards))).tolist()
+        for shard, start, end in zip(shards, [0, *ends], ends):
+            if start < end and shard is not None:
+                yield shard, ordered[start:end]

@@ -1,0 +1,253 @@
+"""Measure the gaps between the successes of one unit of requests.
+
+capray.measures.service.outages chooses the units. A gap is an upper bound of an outage, because it
+includes the idle time before the first failure and after the last. For trials with named clients,
+this module also finds the lower bound that the failures and waits prove.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Sequence
+from itertools import chain, pairwise
+from typing import NamedTuple
+
+import numpy as np
+
+from capray.checkers.verdict import NEVER_US
+from capray.measures.inputs.history_columns import Flags, Times
+from capray.measures.inputs.phases import Span, span_of, with_latest_ends
+from capray.measures.inputs.request_units import RequestUnits
+from capray.measures.inputs.request_waits import request_ends
+from capray.scenario.fault_kinds import KindsWith
+
+CLOCK_FAULTS = KindsWith("only_sets_clock")
+# An outage is resolved if its idle part is at most this time, or this fraction of its length.
+RESOLUTION_US = 1_000_000
+RESOLUTION_FRACTION = 0.1
+
+
+def is_resolved(idle_us: int, length_us: int) -> bool:
+    """Return whether the time without evidence is a negligible part of an outage."""
+    return idle_us <= max(RESOLUTION_US, RESOLUTION_FRACTION * length_us)
+
+
+class Outage(NamedTuple):
+    """The longest outage of one kind of request, with its times in microseconds.
+
+    Attributes:
+        ended: False if this outage or a shorter one was still going on at the last request. The
+            length is then only a lower bound.
+        shard: The key or the replicas of the only shard that is known to have had this outage.
+        nodes: The equal side or the data centre that had this outage, if not the whole serving side.
+        is_idle: True if no request failed or waited in this time. The length is then only an upper
+            bound, which a higher request rate may lower.
+        group: The named group of clients that had this outage, or "".
+        proven_us: The longest outage that failures and waits prove. It is None without named clients.
+        is_untried: True if the outage has not ended only because its clients did not try again.
+    """
+
+    since: int
+    until: int
+    ended: bool
+    shard: Hashable = None
+    nodes: frozenset[int] = frozenset()
+    is_idle: bool = False
+    group: str = ""
+    proven_us: int | None = None
+    is_untried: bool = False
+
+    @property
+    def length_us(self) -> int:
+        return self.until - self.since
+
+    @property
+    def is_unresolved(self) -> bool:
+        """Whether the requests were too sparse to tell how long the outage lasted."""
+        if self.proven_us is None:
+            return self.is_idle
+        if not self.ended:
+            return self.is_untried
+        return self.is_idle or not is_resolved(self.length_us - self.proven_us, self.length_us)
+
+
+class _Gaps(NamedTuple):
+    """The gaps between successes, and the time in each from which a later success was waiting."""
+
+    starts: Times
+    ends: Times
+    waiting: Times
+
+
+class UnitRequests(NamedTuple):
+    """The reads or the writes of one side, data centre or group of clients.
+
+    Attributes:
+        good: The lasting successes.
+        sent: All requests that were sent after the first fault.
+        failed: The sent requests that failed or may have been lost.
+        unverified: The acknowledged writes that may or may not have lasted, which are successes for
+            the lower bound. If this is None, no lower bound is computed.
+        last_request_us: The time of the last request of this kind in any unit that counts.
+    """
+
+    units: RequestUnits
+    good: Flags
+    sent: Flags
+    failed: Flags
+    unverified: Flags | None = None
+    last_request_us: int = 0
+
+    def only(self, chosen: Flags, good: Flags) -> UnitRequests:
+        """Return the `chosen` requests as a unit whose successes are `good`."""
+        return self._replace(good=good, sent=self.sent & chosen, failed=self.failed & chosen)
+
+    def _fault_free_periods(self) -> list[Span]:
+        """Return the time from each fault's end to the next fault, which is negative if they overlap."""
+        faults = (it for it in self.units.seen.calendar.faults if it.kind not in CLOCK_FAULTS)
+        spans = [*with_latest_ends(map(span_of, faults)), (NEVER_US, NEVER_US)]
+        return [(healed, next_fault) for (_, healed), (next_fault, _) in pairwise(spans)]
+
+    def healthy_periods(self) -> list[Span]:
+        """Return the periods from each recovery of the unit to its next fault or last request.
+
+        The unit has recovered when no fault is active, its last failure is over, and a shard
+        that had failed has succeeded again. It must then stay free of failures for at least as long
+        as it took to recover, because a shard that is still down also fails only now and then.
+        """
+        ops = self.units.seen.history
+        _, shards = self.units.shards
+        if shards is None or not self.failed.any():
+            return []
+        over_us = request_ends(ops)
+        last_due = int(ops.due[self.sent].max())
+        periods = []
+        for healed, next_fault in self._fault_free_periods():
+            earlier = self.failed & (over_us < next_fault)
+            until = int(ops.due[self.failed & ~earlier].min(initial=min(next_fault, last_due)))
+            proofs = self.good & (ops.complete >= int(over_us[earlier].max(initial=healed)))
+            if earlier.any():
+                proofs &= np.bincount(shards[earlier], minlength=int(shards.max()) + 1)[shards] > 0
+            recovered = int(ops.complete[proofs].min(initial=NEVER_US))
+            if recovered - healed <= until - recovered:
+                periods.append((recovered, until))
+        return periods
+
+    def longest(
+        self,
+        positions: Times,
+        shard: Hashable,
+        healthy: Sequence[Span] = (),
+        may_be_idle: bool = False,
+    ) -> Outage:
+        """Return the longest outage of the requests at `positions`, which may be those of a shard.
+
+        Both ends of a `healthy` period count as successes, unless a request was waiting then.
+        `may_be_idle` applies a shard's rule for the time without requests to other sets too.
+        """
+        ops = self.units.seen.history
+        good, failed = positions[self.good[positions]], positions[self.failed[positions]]
+        starts, ends, waiting = self._gaps(positions, ops.due[good], ops.complete[good], healthy)
+        # A request that was sent before a success and failed after it shows no new outage.
+        has_failure = np.zeros(len(starts), bool)
+        has_failure[np.searchsorted(starts[1:], ops.due[failed], "right")] = True
+        since = starts
+        if shard is not None or may_be_idle:
+            since = np.where(has_failure, starts, waiting)
+        at = int((ends - since).argmax())
+        ended = not has_failure[-1] or self._is_routine(good, failed, int(has_failure[:-1].sum()))
+        outage = Outage(int(since[at]), int(ends[at]), ended, shard)
+        if self.unverified is None:
+            return outage
+        failed = failed[~self.unverified[failed]]
+        if not ended:
+            trailing = failed[ops.due[failed] >= starts[-1]]
+            idle_us = self.last_request_us - int(request_ends(ops, trailing).max(initial=0))
+            is_untried = not is_resolved(idle_us, int(ends[-1] - starts[-1]))
+            outage = outage._replace(is_untried=is_untried)
+        good = positions[self.good[positions] | self.unverified[positions]]
+        first_us, last_us = self._longest_proven(positions, good, failed, healthy)
+        if last_us - first_us > outage.length_us:
+            outage = outage._replace(since=first_us, until=last_us)
+        return outage._replace(proven_us=last_us - first_us)
+
+    def _gaps(
+        self, positions: Times, due: Times, complete: Times, healthy: Sequence[Span]
+    ) -> _Gaps:
+        """Divide the time from the first fault to the last request at the ends of some successes."""
+        ops, begins = self.units.seen.history, self.units.seen.calendar.begins or 0
+        if idle := [at for at in chain(*healthy) if not ((due < at) & (complete > at)).any()]:
+            due = np.concatenate((due, idle))
+            complete = np.concatenate((complete, idle))
+        order = np.argsort(complete, kind="stable")
+        starts = np.concatenate(([begins], np.maximum(complete[order], begins)))
+        last_due = int(ops.due[positions[self.sent[positions]]].max(initial=begins))
+        ends = np.concatenate((starts[1:], [max(last_due, int(starts[-1]))]))
+        waiting = np.minimum.accumulate(np.append(due[order], NEVER_US)[::-1])[::-1]
+        return _Gaps(starts, ends, np.clip(waiting, starts, ends))
+
+    def _longest_proven(
+        self, positions: Times, good: Times, failed: Times, healthy: Sequence[Span]
+    ) -> Span:
+        """Return the longest run of failures, or the longest wait for a success.
+
+        A run lasts from the start of its first request to the end of its last. The wait for the next
+        success prolongs the run, unless the clients paused for longer than they then waited.
+        """
+        ops = self.units.seen.history
+        failed = failed[np.argsort(ops.due[failed], kind="stable")]
+        gaps = self._gaps(positions, ops.due[good], ops.complete[good], healthy)
+        at = int((gaps.ends - gaps.waiting).argmax())
+        spans = [(int(gaps.waiting[at]), int(gaps.ends[at]))]
+        if len(failed):
+            spans += self._runs(gaps, ops.due[failed], request_ends(ops, failed))
+            # A late response to an earlier request does not interrupt a run either.
+            as_sent = self._gaps(positions, ops.due[good], ops.due[good], healthy)
+            spans += self._runs(as_sent, ops.due[failed], ops.due[failed])
+        return max(spans, key=lambda span: span[1] - span[0])
+
+    def _runs(self, gaps: _Gaps, due: Times, over: Times) -> list[Span]:
+        """Return the runs of the failures that began at the sorted times `due` and ended at `over`.
+
+        Two faults have separate runs if no request was tried between the faults.
+        """
+        gap_of = np.searchsorted(gaps.starts[1:], due, "right")
+        over = np.maximum.accumulate(np.minimum(over, gaps.ends[gap_of]))
+        is_break = gap_of[1:] != gap_of[:-1]
+        for healed, next_fault in self._fault_free_periods():
+            after = int(np.searchsorted(due, next_fault))
+            if 0 < after < len(due) and over[after - 1] <= healed < next_fault:
+                is_break[after - 1] = True
+        firsts = np.flatnonzero(np.append(True, is_break))
+        until = over[np.append(is_break, True)]
+        waiting, ends = gaps.waiting[gap_of[firsts]], gaps.ends[gap_of[firsts]]
+        until = np.where(waiting - until <= ends - waiting, ends, until)
+        return list(zip(due[firsts].tolist(), until.tolist()))
+
+    def _is_routine(self, good: Times, failed: Times, earlier_runs: int) -> bool:
+        """Return whether the failures after the last success are no sign of an outage.
+
+        Under packet loss, or with read-only replicas, some requests fail although the cluster
+        works. A failure is routine if it came within one timeout of the success, or if its node's
+        previous request had failed too. No fault may have begun in the meantime. Named clients
+        change servers, so they must also have had one of `earlier_runs` for each such failure.
+        """
+        if not len(good):
+            return False
+        ops = self.units.seen.history
+        last_success_us = int(ops.complete[good].max())
+        trailing = failed[ops.due[failed] >= last_success_us]
+        last_failure_us = int(ops.due[trailing].max())
+        starts = (fault.at for fault in self.units.seen.calendar.faults)
+        last_fault_us = max((at for at in starts if at <= last_failure_us), default=0)
+        timeouts = ops.deadline[trailing] - ops.due[trailing]
+        is_brief = (ops.due[trailing] - last_success_us < timeouts) & (
+            timeouts < last_success_us - last_fault_us
+        )
+        if self.units.is_named[trailing[~is_brief]].sum() > earlier_runs:
+            return False
+        earlier = failed[ops.due[failed] < last_success_us]
+        for node in set(ops.node[trailing[~is_brief]].tolist()):
+            failed_us = ops.due[earlier[ops.node[earlier] == node]].max(initial=-1)
+            if failed_us < ops.due[good[ops.node[good] == node]].max(initial=last_fault_us):
+                return False
+        return True

@@ -1,0 +1,60 @@
+"""The outages and recovery of named groups agree with an independent computation.
+
+The long form checks 500 scenarios.
+"""
+
+import os
+
+import pytest
+from support import group_outage_oracle as oracle
+
+from capray import measure, simulate
+from capray.clients import default_library
+from capray.measures.inputs.trial_data import trial_data_of
+from capray.policies import POLICIES
+
+WITH_DRIVER = [policy for policy in POLICIES if default_library(policy) != "balancer"]
+# Cassandra gets more turns, because its shards and data centres fail separately.
+TURNS = [*WITH_DRIVER, "cassandra", "cassandra"]
+SCENARIOS = 500 if os.environ.get("CAPRAY_FULL") else 2 * len(TURNS)
+
+
+def check_outage(record, row, kind):
+    fault = record.faults[0]
+    groups = oracle.counted_groups(record)
+
+    def counted(lost=()):
+        requests = oracle.requests_of(record, lost)
+        return [it for it in requests if it.kind == kind and it.group in groups]
+
+    if not any(it.sent >= fault.at for it in counted()):
+        return
+    reported = row[f"outage_lower_bound_{kind}_us"], row[f"gap_{kind}_us"]
+    for unit in oracle.split(counted(), "group", "shard"):
+        assert oracle.longest_run_us(unit, fault) <= reported[0] <= reported[1]
+    # A history cannot show a lost write that was overwritten, so only that fact comes from capray.
+    lost = set(trial_data_of(record).lost)
+    is_sharded = len(oracle.split(oracle.requests_of(record), "shard")) > 1
+    assert reported == oracle.bounds_us(counted(lost), fault, is_sharded)
+
+
+def check_recovery(record, row, kind):
+    requests = oracle.requests_of(record)
+    if oracle.has_recovered(requests):
+        assert not row[f"recovery_first_{kind}_censored"]
+    later = [it for it in requests if it.kind == kind and it.sent >= record.faults[0].until]
+    for group in oracle.split(later, "group"):
+        is_failing = group[-1].sent >= requests[-1].sent - 30 * oracle.SECOND_US
+        if is_failing and not any(it.is_ok for it in group):
+            assert row[f"recovery_first_{kind}_censored"]
+
+
+@pytest.mark.extended
+@pytest.mark.filterwarnings("ignore::capray.errors.InputWarning")
+@pytest.mark.parametrize("seed", range(SCENARIOS))
+def test_outages_and_recovery_are_those_of_the_worst_group_and_shard(seed):
+    record = simulate(oracle.draw_scenario(TURNS[seed % len(TURNS)], seed), seed)
+    row = measure(record)
+    for kind in ("read", "write"):
+        check_outage(record, row, kind)
+        check_recovery(record, row, kind)

@@ -1,0 +1,137 @@
+"""Random trials with named groups of clients, and their outages computed with plain loops.
+
+The computation follows docs/measures.md and shares no code with capray. It covers a single fault.
+"""
+
+import random
+from collections import defaultdict
+from itertools import groupby, pairwise
+from typing import NamedTuple
+
+SECOND_US = 1_000_000
+
+
+class Request(NamedTuple):
+    group: str
+    shard: object
+    kind: str
+    sent: int
+    over: int
+    is_ok: bool
+
+
+def draw_scenario(policy, seed):
+    """Return a scenario with one to three groups, one or two data centres, and one fault."""
+    draw = random.Random(seed)
+    has_two_sites = draw.random() < 0.5
+    nodes = 6 if policy == "cassandra" else draw.choice([4, 5]) if has_two_sites else 3
+    sites = [list(range(first, nodes, 2)) for first in (0, 1)]
+    scenario = {"policy": policy, "nodes": nodes, "final_reads": False}
+    if policy == "cassandra":
+        level = draw.choice(["ONE", "QUORUM", "LOCAL_QUORUM"])
+        scenario["settings"] = {"read_consistency": level, "write_consistency": level}
+        scenario["settings"]["num_tokens"] = draw.choice([1, 16])
+        if has_two_sites:
+            scenario["settings"] |= {"strategy": "network_topology", "datacenters": 2}
+    elif has_two_sites:
+        scenario["zones"] = 2
+    struck = draw.choice([[0], [draw.randrange(nodes)], *(sites if has_two_sites else [])])
+    rest = [node for node in range(nodes) if node not in struck]
+    fault = {"kind": draw.choice(["crash-host", "crash-process"]), "nodes": struck}
+    if draw.random() < 0.5:
+        fault = {"shape": "|".join(",".join(map(str, side)) for side in (struck, rest))}
+    length_s = draw.choice([8, 25, 45])
+    scenario["faults"] = [{**fault, "at": "6s", "for": f"{length_s}s"}]
+    scenario["duration"] = f"{length_s + draw.choice([10, 60, 60])}s"
+    scenario["workload"] = {"keys": draw.choice([1, 3, 12 if policy == "kafka" else 100])}
+    scenario["clients"] = []
+    for number in range(draw.randint(1, 3)):
+        group = {"name": f"app{number}", "count": draw.randint(1, 2)}
+        group["rate"] = draw.choice([0.3, 2, 4])
+        if draw.random() < 0.5:
+            group["knows"] = draw.choice([[draw.randrange(nodes)], *sites])
+        # The history does not show the leader, which decides between two equal sides.
+        if draw.random() < 0.4 and (len(struck) != len(rest) or policy == "cassandra"):
+            group["beside"] = draw.randrange(nodes)
+        scenario["clients"].append(group)
+    return scenario
+
+
+def requests_of(record, lost=()):
+    """Return the requests in the order of sending. Those at the positions `lost` have failed."""
+    requests = []
+    for position, op in enumerate(record.history):
+        shard = op.key if op.f in ("append", "poll") else record.placement[op.key]
+        kind = "read" if op.f in ("read", "poll") else "write"
+        over = op.deadline if op.complete is None else min(op.complete, op.deadline)
+        is_ok = op.type == "ok" and op.complete <= op.deadline and position not in lost
+        group = record.visitors[op.session].group
+        requests.append(Request(group, shard, kind, op.invoke, over, is_ok))
+    return sorted(requests, key=lambda it: it.sent)
+
+
+def counted_groups(record):
+    """Return the groups that the fault does not place on a smaller side."""
+    sides = record.faults[0].groups
+    cut_off = {node for side in sides if 2 * len(side) < record.nodes for node in side}
+    return {client.group for client in record.visitors if client.beside not in cut_off}
+
+
+def split(requests, *fields):
+    parts = defaultdict(list)
+    for request in requests:
+        parts[tuple(getattr(request, field) for field in fields)].append(request)
+    return list(parts.values())
+
+
+def longest_run_us(requests, fault):
+    """Return the longest time between the first and the last of consecutive failed requests."""
+    later = [it for it in requests if it.sent >= fault.at]
+    runs = [list(run) for is_ok, run in groupby(later, lambda it: it.is_ok) if not is_ok]
+    return max((run[-1].sent - run[0].sent for run in runs), default=0)
+
+
+def _assumed_successes(group, fault):
+    """Return the time at which a group's idle shards recovered with it, and its last request."""
+    failed = [it for it in group if not it.is_ok and it.sent >= fault.at]
+    calm = max([fault.until, *(it.over for it in failed)])
+    shards = {it.shard for it in failed}
+    proofs = [it.over for it in group if it.is_ok and it.over >= calm and it.shard in shards]
+    if proofs and min(proofs) - fault.until <= group[-1].sent - min(proofs):
+        return [min(proofs), group[-1].sent]
+    return []
+
+
+def _unit_bounds_us(requests, fault, assumed=(), counts_idle=False):
+    good = [it for it in requests if it.is_ok and it.over >= fault.at]
+    bad = [it for it in requests if not it.is_ok]
+    times = [at for at in assumed if not any(it.sent < at < it.over for it in good)]
+    times = sorted([fault.at, *times, *(it.over for it in good)])
+    lower = upper = longest_run_us(requests, fault)
+    for start, success in pairwise([*times, float("inf")]):
+        end = min(success, max(times[-1], requests[-1].sent))
+        waits_from = max(start, min([end, *(it.sent for it in good if it.over >= success)]))
+        failed = [it for it in bad if start <= it.sent < success]
+        lower = max(lower, end - waits_from)
+        upper = max(upper, end - (start if failed or counts_idle else waits_from))
+        if failed:
+            until = max(it.over for it in failed)
+            is_continued = waits_from - until <= end - waits_from
+            lower = max(lower, (end if is_continued else until) - failed[0].sent)
+    return lower, upper
+
+
+def bounds_us(requests, fault, is_sharded):
+    """Return the lower and the upper bound of the outage of the counted reads or writes."""
+    bounds = [_unit_bounds_us(requests, fault, counts_idle=True)]
+    for group in split(requests, "group"):
+        assumed = _assumed_successes(group, fault) if is_sharded else []
+        bounds += [_unit_bounds_us(it, fault, assumed) for it in [group, *split(group, "shard")]]
+    return tuple(map(max, zip(*bounds)))
+
+
+def has_recovered(requests):
+    """Return whether the last 30 s had only successes, of every group and shard that had failed."""
+    last = [it for it in requests if it.sent >= requests[-1].sent - 30 * SECOND_US]
+    failed = {(it.group, it.shard) for it in requests if not it.is_ok}
+    return all(it.is_ok for it in last) and failed <= {(it.group, it.shard) for it in last}
