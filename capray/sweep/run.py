@@ -28,7 +28,8 @@ from capray.engines.trial_cost import warn_about_large_trials
 from capray.engines.trial_jobs import FirstJob, Job, Outcome, Site, run_local
 from capray.engines.worker_bootstrap import MISSING_FILE_REMEDY
 from capray.errors import TrialFailure, TrialsFailed, invalid_value, print_note, spell_options_as
-from capray.measures.measure import find_column, measure
+from capray.measures.inputs.trial_data import trial_data_of
+from capray.measures.measure import find_column, measure_trial
 from capray.plain_data import Row
 from capray.record.record import Record
 from capray.record.stored_records import (
@@ -57,7 +58,7 @@ from capray.sweep.progress import progress_or_default
 from capray.sweep.provenance import build_provenance
 from capray.sweep.ran_on import RanOnLog
 from capray.sweep.results import FinishedSweep, LazyRows, ResultsWriter, new_manifest
-from capray.sweep.size_limit import require_feasible_size
+from capray.sweep.size_limit import note_many_points
 from capray.sweep.storage.manifest import Manifest
 from capray.sweep.storage.old_files import SUPERSEDED_FILE
 from capray.sweep.storage.rows import digest as digest_rows
@@ -76,6 +77,7 @@ from capray.sweep.validity.corrections import describe_corrections
 from capray.sweep.validity.superseded_rows import note_digests, note_superseded_rows, supersede_rows
 from capray.sweep.validity.sweep_reruns import SweepRerunner, row_of_rerun
 from capray.sweep.validity.verification import TrialRerunner
+from capray.sweep.window_counts import window_count_columns
 
 if TYPE_CHECKING:
     from capray.real.engine import RealEngine
@@ -83,7 +85,6 @@ if TYPE_CHECKING:
 TRACED_US = (300_000, 900_000)  # the traced time before and after the first fault starts
 # A sweep with more trials takes long to plan, so its cost is first estimated from its first seeds.
 MOST_SAMPLED_TRIALS = 20_000
-MANY_POINTS = 2_000  # Checking this many scenarios can take over ten seconds.
 MISSING_FILE_ERROR = re.compile("FileNotFoundError|ModuleNotFoundError|No such file")
 ARGUMENTS = {  # The argument of `run_sweep` that stands for each option of `capray sweep`.
     "--out": "directory",
@@ -116,8 +117,9 @@ def build_default_row(scenario: Scenario, record: Record) -> Row:
     upper bound on availability.
     """
     needs = scenario.policy_class.needs(scenario.nodes, scenario.policy_settings)
-    row = {"record": record.digest(), **measure(record, needs=needs), **real_columns(record)}
-    return row | condition_columns(scenario, record)
+    seen = trial_data_of(record, needs)
+    row = {"record": record.digest(), **measure_trial(seen), **real_columns(record)}
+    return row | condition_columns(scenario, record) | window_count_columns(scenario, seen)
 
 
 def message_trace_window(scenario: Scenario) -> tuple[int, int]:
@@ -272,7 +274,7 @@ def _prepare_sweep(sweep: Sweep, measures: Iterable[Function | str]) -> Sweep:
         sweep, measures=(*sweep.measures, *register_user_measures(measures))
     )
     sweep.validate()
-    require_feasible_size(sweep)
+    note_many_points(sweep)
     sweep = inline_sweep_sample_files(sweep)
     warn_about_hidden_points(sweep)
     return sweep
@@ -281,8 +283,6 @@ def _prepare_sweep(sweep: Sweep, measures: Iterable[Function | str]) -> Sweep:
 def _plan_first_seeds(sweep: Sweep, where: EngineConfig) -> Stage:
     """Check every point, and plan all initial seeds unless a simulation has very many trials."""
     planned = points(sweep)
-    if len(planned) >= MANY_POINTS:
-        print_note(f"Checking {len(planned):,} points and estimating their cost can take minutes.")
     seeds = sweep.seeds if where.engine == REAL else ceil(MOST_SAMPLED_TRIALS / len(planned))
     return Stage(sweep, planned, sweep.first_seed, min(seeds, sweep.seeds))
 

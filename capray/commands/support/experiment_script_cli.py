@@ -287,7 +287,8 @@ def apply_script_options(sweep: Sweep, given: argparse.Namespace) -> tuple[Sweep
 
     wanted = apply_seed_stopping_options(name_scale(sweep), given.until_interval, given.max_seeds)
     parsed = vars(given)  # A script with a parser of its own lacks some of the values.
-    has_trial_options = any(parsed.get(destination_of(it)) is not None for it in TRIAL_OPTIONS)
+    others = [it for it in TRIAL_OPTIONS if it != "partition"]  # `place_sweep` judges that one.
+    has_trial_options = any(parsed.get(destination_of(it)) is not None for it in others)
     request = SweepRequest(
         given.engine,
         given.out,
@@ -296,6 +297,8 @@ def apply_script_options(sweep: Sweep, given: argparse.Namespace) -> tuple[Sweep
         build_stock=(lambda: name_scale(given.build_stock())) if "build_stock" in parsed else None,
         own_options=given.changed_own_options if parsed.get("own_options") else None,
         ignores_seeds=parsed.get("ignores_seeds", False),
+        check=parsed.get("check_stored", False),
+        partition=changes_of(given).partition,
     )
     with declare_options(given):
         return place_sweep(wanted, request)
