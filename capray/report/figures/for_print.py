@@ -36,8 +36,9 @@ from capray.report.figures.static.by_duration import (
     WIDTH as PANEL_WIDTH,
 )
 from capray.report.figures.static.canvas import render_svg_versions
-from capray.report.figures.static.curves_svg import draw_curves_svg
+from capray.report.figures.static.curves_svg import LEAST_WIDTH, draw_curves_svg
 from capray.report.figures.static.headline_bars import draw_headline_bars
+from capray.report.figures.static.time_svg import draw_time_svg
 from capray.report.metric_paths import build_metric_paths, drop_stale_reads_of_logs
 from capray.report.pages.labels_and_captions import CAPTIONS, SUMMARY
 from capray.report.pages.sweep_page import add_display_names, variants_of
@@ -52,10 +53,17 @@ from capray.report.plot_series import (
     sizes,
     sort_rows,
 )
+from capray.report.prose.time_caption import describe_time_curves
 from capray.report.summary_by_database import (
     default_size_and_duration,
     durations_by_size,
     summarize_partition,
+)
+from capray.report.time_curves import (
+    TIME_TITLE,
+    TimeCurves,
+    build_stored_time_curves,
+    time_curves_as_csv,
 )
 from capray.text_files import format_csv
 from capray.theme import DARK, LIGHT
@@ -161,7 +169,20 @@ def build_print_figures(
         paths = build_metric_paths(normalized, manifest, STALE_READS, [AVAILABILITY])
         svgs["signature"] = _draw_for_width(paths, width)
         numbers["signature"] = as_csv(drop_stale_reads_of_logs(normalized), TRADE_OFF)
+    if over_time := next(build_stored_time_curves(normalized), None):
+        numbers["over-time"] = time_curves_as_csv([over_time])
+        svgs |= _draw_over_time(over_time, width)
     return {**svgs, **drawn}, numbers
+
+
+def _draw_over_time(curves: TimeCurves, width: int) -> dict[str, str]:
+    if width:
+        return {"over-time": draw_time_svg(curves, max(width, LEAST_WIDTH))}
+    caption = describe_time_curves(curves).text
+    return {
+        name: draw_time_svg(curves, colours=colours, title=TIME_TITLE, caption=caption)
+        for name, colours in (("over-time", LIGHT), ("over-time-dark", DARK))
+    }
 
 
 def _draw_for_width(curves: Curves, width: int) -> str:

@@ -1,8 +1,9 @@
 """Build the top of a sweep's report: the opening sentence, the curves and the table of points.
 
-The bar figure of one point follows. It comes first if the sweep has no curves, and in the report of
-the nine-database sweep. Two menus choose the partition duration and the cluster size of that figure
-and of the table of all metrics. The page holds the HTML for every choice, and its script swaps it in.
+The figure over time follows the table, or the bar figure of one point if the trials have no stored
+counts. The bars come first if the sweep has no curves, and in the report of the nine-database sweep.
+Two menus choose the partition duration and the cluster size of the bars and of the table of all
+metrics. The page holds the HTML for every choice, and its script swaps it in.
 """
 
 from __future__ import annotations
@@ -18,6 +19,7 @@ from capray.report.figures.static.headline_bars import draw_headline_bars
 from capray.report.pages.html import collapsible_section, embed_json, folded_notes
 from capray.report.pages.point_table_html import render_point_table
 from capray.report.pages.summary_table import render_summary_table
+from capray.report.pages.time_html import time_section
 from capray.report.plot_series import deadline_of
 from capray.report.prose.headline import format_partition_duration, headline
 from capray.report.prose.headline_cells import explain_terms
@@ -52,13 +54,16 @@ class SweepOverview(NamedTuple):
     """The top of a sweep's report for every choice of cluster size and partition duration.
 
     `cuts` holds the summary of each choice, and `pieces` holds its HTML by element id. `shown` is
-    the choice that the page opens with. `summary` covers all points.
+    the choice that the page opens with. `summary` covers all points, and `over_time` is the HTML of
+    the figure over time.
     """
 
     cuts: Mapping[tuple[int, str], PartitionSummary]
     pieces: Mapping[tuple[int, str], Mapping[str, str]]
     shown: tuple[int, str]
     summary: SweepSummary | None = None
+    over_time: str = ""
+    has_bars: bool = True
 
     @property
     def sentence(self) -> str:
@@ -68,7 +73,7 @@ class SweepOverview(NamedTuple):
     def first(self, links: str, heads: bool, curves: str = "") -> str:
         """Return the first section. With `heads`, the page's heading already has the headline."""
         place = self.pieces[self.shown]
-        bars = self._menus() + BARS.format_map(place)
+        bars = self._menus() + BARS.format_map(place) if self.has_bars else ""
         table = render_point_table(self.summary, curves) if self.summary else ""
         if self.summary is None or self.cuts[self.shown].is_grouped:
             body = GROUPED_LEAD.format_map(place) + bars + (curves and CURVES_HEADING + curves)
@@ -76,10 +81,10 @@ class SweepOverview(NamedTuple):
         else:
             lines = "<br>".join(escape(line.strip()) for line in self.summary.opening[1:])
             body = f"<p class=lead>{lines}</p>"
-            body += curves + table + BARS_HEADING + bars if curves else bars + table
+            body += curves + table + (bars and BARS_HEADING + bars) if curves else bars + table
         return FIRST.format(
             heading="" if heads else f"<h2 id=sweep-heading>{escape(self.sentence)}</h2>",
-            body=body,
+            body=body + self.over_time,
             links=links,
             data=self._data(),
         )
@@ -87,7 +92,8 @@ class SweepOverview(NamedTuple):
     def numbers(self) -> str:
         """Return the folded section with the summary table for the default size and duration."""
         body = NUMBERS.format(numbers=self.pieces[self.shown]["numbers-at"])
-        return collapsible_section("numbers", "Summary table", body)
+        menus = "" if self.has_bars else self._menus()
+        return collapsible_section("numbers", "Summary table", menus + body)
 
     def _menus(self) -> str:
         if len(self.cuts) < 2:
@@ -141,7 +147,9 @@ def _option(value: str, text: str, chosen: bool, missing: bool = False) -> str:
     return f"<option value='{escape(value)}'{state}>{escape(text)}</option>"
 
 
-def build_sweep_overview(rows: Sequence[Row], manifest: Manifest) -> SweepOverview:
+def build_sweep_overview(
+    rows: Sequence[Row], manifest: Manifest, has_curves: bool = False
+) -> SweepOverview:
     """Summarize a sweep's normalized rows by cluster size and partition duration.
 
     If the sweep has more than `MOST_CUTS` such combinations, some durations are skipped.
@@ -164,13 +172,16 @@ def build_sweep_overview(rows: Sequence[Row], manifest: Manifest) -> SweepOvervi
         ]
         for length, cut in zip(kept, summaries):
             cuts[nodes, length] = cut
+    summary = summarize_sweep(rows, manifest)
+    over_time = time_section(rows)
+    has_bars = cuts[shown].is_grouped or not (has_curves and over_time)
     for (nodes, length), cut in cuts.items():
         point_rows = rows_of_point(rows, nodes, length)
         pieces[nodes, length] = {
-            **_pieces_of(cut),
+            **(_pieces_of(cut) if has_bars else {"heading": escape(headline(cut)[0])}),
             "numbers-at": render_summary_table(point_rows, cut),
         }
-    return SweepOverview(cuts, pieces, shown, summarize_sweep(rows, manifest))
+    return SweepOverview(cuts, pieces, shown, summary, over_time, has_bars)
 
 
 def _pieces_of(summary: PartitionSummary) -> dict[str, str]:

@@ -283,6 +283,7 @@
     event.target.click(); stops()[place]?.focus();
   });
   if (length) { length.onchange = () => { wanted = length.value; showCut(); }; size.onchange = showCut; }
+  if ($('time-size')) $('time-size').onchange = event => put({'over-time': read('time-sizes')[event.target.value]});
   if (pick) pick.onchange = showTrial;
   if ($('closer')) $('closer').addEventListener('toggle', showTrial);
   for (const box of document.querySelectorAll('.plot[data-figure]')) when(box, () => draw(box));

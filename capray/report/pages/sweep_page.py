@@ -165,8 +165,8 @@ def write_report(
         rows = sort_rows(rows, names)
         table = trials_table(rows, manifest, deadline_us)
     normalized = normalize_rows(add_display_names(rows, manifest))
-    overview = build_sweep_overview(normalized, manifest)
     curves = curves or build_curves(normalized, manifest, x=x, by=by)
+    overview = build_sweep_overview(normalized, manifest, curves.varies)
     plotted = {
         row[0].axis.name: [side.metric.column for panel in row for side in panel.drawn]
         for row in curves.panels[:1]
@@ -206,9 +206,10 @@ def write_early_report(
     """Write the preliminary report of an unfinished sweep, without the expensive sections."""
     rows = sort_rows(rows, variants_of(manifest))
     normalized = normalize_rows(add_display_names(rows, manifest))
-    overview = build_sweep_overview(normalized, manifest)
+    curves = build_curves(normalized, manifest)
+    overview = build_sweep_overview(normalized, manifest, curves.varies)
     sections = {
-        "curves": _curves(build_curves(normalized, manifest)),
+        "curves": _curves(curves),
         **_timeout_section(normalized, manifest),
         "single": trial_section(trials, light=True),
         "numbers": overview.numbers(),

@@ -1,4 +1,4 @@
-"""Provide `capray.plot_over_time`, which plots availability and stale reads as a trial goes on.
+"""Draw the Plotly figure that `capray.plot_over_time` returns for records.
 
 `report/time_windows.py` counts the requests. Each side of the partition gets a panel, in which the
 named trials are overlaid, and the stale reads get the last panel.
@@ -37,6 +37,7 @@ from capray.report.time_windows import Fractions, WindowCounts
 from capray.sweep.window_counts import active_spans, rank_side
 from capray.theme import LIGHT, format_count, format_duration, join_names
 
+TITLE = "Availability and stale reads"
 MOST_WINDOWS = 10_000
 PLOT_HEIGHT, ABOVE, BELOW = 130, 38, 50  # pixels: a plot area, its title and the time axis
 TITLE_HEIGHT, NOTE_HEIGHT = 60, 16  # pixels: the title and each line below it
@@ -58,31 +59,11 @@ class TimePanel(NamedTuple):
 def plot_over_time(
     records: Mapping[str, Record | Iterable[Record]],
     window: str | int = "1s",
-    title: str = "Availability and stale reads",
+    title: str = TITLE,
 ) -> go.Figure:
-    """Plot the availability of each side of a partition and the stale reads over time.
+    """Overlay the named records, with the arguments that `capray.plot_over_time` documents.
 
-    A request counts in the window in which it was scheduled, and a window without requests is a gap
-    in the line. The faults are shaded, and the plot continues until the clients stop.
-
-    Args:
-        records: A name for each line, with the record of one trial or the records of several seeds.
-            The requests of several records are counted together.
-        window: The length of the windows in which requests are counted, such as `"500ms"`.
-        title: The title of the figure.
-
-    Returns:
-        A Plotly figure with a panel for each side of the partition and a panel for the stale reads.
-
-    Raises:
-        InputError: A name has no records with requests, or the window is invalid or too short.
-
-    Example:
-        >>> partition = {"shape": "majority", "at": "2s", "for": "2s"}
-        >>> scenario = {"policy": "abd", "nodes": 3, "faults": [partition], "duration": "6s"}
-        >>> figure = plot_over_time({"ABD": simulate(scenario)}, window="2s")
-        >>> figure.data[0].y[1]  # The minority's availability from 2 s to 4 s.
-        0.0
+    The faults are shaded, and the plot continues until the clients stop.
     """
     trials = _require_records(records)
     every = [record for own in trials.values() for record in own]

@@ -141,37 +141,16 @@ class GridDrawing:
         return PlotArea(left, 0, round(self.column_width - GAP), self.height)
 
     def _write_headings(self, band: Sequence[Facet]) -> None:
-        """Write each facet's name on a shaded strip above its column."""
         if not any(facet.name for facet in band):
             return
         names = [facet.wrap_name(self.column_width) for facet in band]
-        depth = 14 * max(map(len, names)) + 5
-        self.figure.y += 6
-        for column, lines in enumerate(names):
-            area = self._area(column)
-            self.figure.add_strip(PlotArea(area.left - 4, 0, area.width + 8, depth), 0.45)
-            centre = area.left + area.width / 2
-            for number, text in enumerate(lines, 1):
-                self.figure.text(centre, text, 11.5, weight=600, anchor="middle", down=14 * number)
-        self.figure.y += depth
+        write_column_headings(self.figure, names, list(map(self._area, range(len(band)))))
 
     def _write_title(self, metric: Metric) -> None:
-        """Write a metric's title and unit, on one line if they fit."""
-        room = self.figure.width - 2 * MARGIN
-        lines = wrap(metric.title, int(room / BOLD_LETTER)) or [""]
-        self.figure.y += 3
-        for text in lines:
-            self.figure.y += 14
-            self.figure.text(MARGIN, text, 12, weight=600)
         scale = "log scale" if is_log_scale(self.scales[metric]) else ""
         caveat = "excluding overwritten writes" if metric.is_loss and self.has_overwrites else ""
         unit = ", ".join(filter(None, (metric.unit, scale, caveat)))
-        if BOLD_LETTER * len(lines[-1]) + text_width(unit, UNIT_SIZE) > room:
-            for text in wrap(unit, int(room / 5.6)):
-                self.figure.y += 13
-                self.figure.text(MARGIN, text, UNIT_SIZE, "faint")
-        elif unit:
-            self.figure.append_unit(unit)
+        write_row_title(self.figure, metric.title, unit)
 
     def _draw_row(self, band: Sequence[Facet], metric: Metric, has_labels: bool) -> None:
         """Draw one metric for each facet. All frames get the same lanes, so that their scales agree."""
@@ -200,6 +179,36 @@ class GridDrawing:
         if panel.metric.is_anomaly and all(map(panel.is_zero, labels)):
             return describe_zero(panel, labels)
         return ""
+
+
+def write_column_headings(
+    figure: CurveSheet, names: Sequence[Sequence[str]], areas: Sequence[PlotArea]
+) -> None:
+    """Write the lines of each name on a shaded strip above its column."""
+    depth = 14 * max(map(len, names)) + 5
+    figure.y += 6
+    for lines, area in zip(names, areas):
+        figure.add_strip(PlotArea(area.left - 4, 0, area.width + 8, depth), 0.45)
+        centre = area.left + area.width / 2
+        for number, text in enumerate(lines, 1):
+            figure.text(centre, text, 11.5, weight=600, anchor="middle", down=14 * number)
+    figure.y += depth
+
+
+def write_row_title(figure: CurveSheet, title: str, unit: str) -> None:
+    """Write a metric's title and unit, on one line if they fit."""
+    room = figure.width - 2 * MARGIN
+    lines = wrap(title, int(room / BOLD_LETTER)) or [""]
+    figure.y += 3
+    for text in lines:
+        figure.y += 14
+        figure.text(MARGIN, text, 12, weight=600)
+    if BOLD_LETTER * len(lines[-1]) + text_width(unit, UNIT_SIZE) > room:
+        for text in wrap(unit, int(room / 5.6)):
+            figure.y += 13
+            figure.text(MARGIN, text, UNIT_SIZE, "faint")
+    elif unit:
+        figure.append_unit(unit)
 
 
 def _merge_axes(axes: Sequence[CurveAxis]) -> CurveAxis:
