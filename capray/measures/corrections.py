@@ -42,12 +42,14 @@ class Correction(NamedTuple):
         metrics: The metrics whose values can change.
         rule: A sentence that says how the metrics are computed now.
         applies: A function that says whether the correction can change a scenario's results.
+        is_only_for_real_trials: Whether the correction changes no simulated trial.
     """
 
     revision: int
     metrics: tuple[str, ...]
     rule: str
     applies: Callable[[ScenarioFacts], bool] = lambda _: True
+    is_only_for_real_trials: bool = False
 
 
 def _can_move_replicas(scenario: ScenarioFacts) -> bool:
@@ -289,6 +291,13 @@ CORRECTIONS = (
         "Each named group of clients now has its own outage and recovery, whichever servers it "
         "reaches, and its idle time proves no outage.",
         lambda scenario: bool(scenario.clients and scenario.faults),
+    ),
+    Correction(
+        8,
+        ("lost_writes_provable",),
+        "A write that a running real replica holds is no longer lost, and the loss on real servers "
+        "is unknown without a log or final reads.",
+        is_only_for_real_trials=True,
     ),
 )
 REVISION = max(correction.revision for correction in CORRECTIONS)

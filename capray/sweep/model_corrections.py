@@ -29,12 +29,14 @@ class ModelCorrection(NamedTuple):
         policies: The policies whose trials can change.
         rule: A sentence that says what the model does now.
         applies: A function that says whether the correction can change a scenario's trials.
+        changes_record: A function that says whether more than the nodes' roles can then change.
     """
 
     revision: int
     policies: tuple[str, ...]
     rule: str
     applies: Callable[[Scenario], bool] = lambda _: True
+    changes_record: Callable[[Scenario], bool] = lambda _: True
 
 
 def _can_follow_a_failover(scenario: Scenario) -> bool:
@@ -271,6 +273,7 @@ CORRECTIONS = (
         ("kafka",),
         "A broker's role now follows only the first topic partition.",
         lambda scenario: scenario.workload.keys > 1 or bool(scenario.requests),
+        lambda scenario: _can_follow_a_failover(scenario) or scenario.runs_until_settled,
     ),
     ModelCorrection(
         8,
