@@ -46,7 +46,7 @@ from capray.sweep.results import LazyRows, Results, require_coordinate_columns
 from capray.sweep.storage.rows import results_directory
 from capray.sweep.trial_replay import replay, scenario_of_row
 from capray.sweep.window_counts import window_count_columns
-from capray.theme import DARK, LIGHT
+from capray.theme import DARK, LIGHT, join_names
 
 NamedRecords = Mapping[str, Record | Iterable[Record]]
 StoredResults = str | Path | Results | LazyRows
@@ -73,6 +73,7 @@ class TimeFigure:
     width: float
     font: str
     dark: bool
+    _unreplayed_sizes: Sequence[int] = field(default=(), repr=False)
 
     def save(self, path: str | Path) -> Path:
         """Write the figure, and write its numbers beside it into a file that ends in `.csv`.
@@ -118,6 +119,13 @@ class TimeFigure:
             for curves, caption in zip(self._sizes, captions)
         }
         body = f"<div class='{'' if self.title else 'untitled'}'>{with_size_menu(figures)}</div>"
+        if self._unreplayed_sizes:
+            sizes = join_names([f"{nodes:d}" for nodes in self._unreplayed_sizes])
+            body += (
+                f"<p class=hint>This page omits the trials on {sizes} nodes, whose counts were not "
+                "stored. To replay them, pass their size to <code>plot_over_time</code>, as in "
+                f'<code>where={{"nodes": {self._unreplayed_sizes[0]:d}}}</code>.</p>'
+            )
         return page_text(self.title or TIME_TITLE, "", (), [body])
 
 
@@ -203,6 +211,11 @@ def plot_over_time(
         0.0
     """
     if isinstance(records, Mapping):
+        if any(isinstance(it, StoredResults) for it in records.values()):
+            accepts = (
+                "records in a dictionary, and results only in a list such as [simulated, real]"
+            )
+            raise invalid_value("records", list(records), accepts)
         if window is None:
             window, path = path, None
         _refuse_for_records(
@@ -214,11 +227,11 @@ def plot_over_time(
     require_picture_options((), width)
     if path is not None:
         require_figure_format(Path(path), width, font, 0)
-    sizes = _build_sizes(drawn, real, as_list(labels), where, _require_window(window))
+    sizes, unreplayed = _build_sizes(drawn, real, as_list(labels), where, _require_window(window))
     if title is None:
         title = "" if width else TIME_TITLE
     caption = describe_time_curves(sizes[0]).text
-    figure = TimeFigure(sizes, title, caption, not width, width, font, dark)
+    figure = TimeFigure(sizes, title, caption, not width, width, font, dark, unreplayed)
     return figure if path is None else figure.save(path)
 
 
@@ -319,19 +332,26 @@ def _build_sizes(
     labels: Sequence[str],
     where: Mapping[str, object],
     window_us: int,
-) -> list[TimeCurves]:
-    """Return the figure of the smallest selected size, and of each size that needs no replay."""
+) -> tuple[list[TimeCurves], list[int]]:
+    """Return the figure of each selected size, and the sizes that are left out.
+
+    Only the smallest size is replayed if its counts are not stored.
+    """
     rows = _select_labels(drawn.rows, labels)
-    requested = names_by_label(rows) if labels else {}
+    every_name = names_by_label(rows)
     rows = select_trials(rows, where or {})
-    names = {it: name for it, name in requested.items() if it in labels} | names_by_label(rows)
+    expected = {*labels, *(row["label"] for row in rows)}
+    names = {label: name for label, name in every_name.items() if label in expected}
     if real:
         rows = _select_points_with_real_trials(rows, real)
-    first, *others = select_longest_partitions(rows)
-    sizes = []
-    for point in (first, *(it for it in others if has_counts(it) or is_real(drawn.manifest))):
+    sizes: list[TimeCurves] = []
+    unreplayed = []
+    for point in select_longest_partitions(rows):
+        if sizes and not has_counts(point) and not is_real(drawn.manifest):
+            unreplayed.append(point[0]["nodes"])
+            continue
         places = set(map(_place, point))
         markers = [it.with_counts(row) for it in real for row in it.rows if _place(row) in places]
         counted = list(map(drawn.with_counts, point))
         sizes.append(build_time_curves(counted, names, markers, window_us))
-    return sizes
+    return sizes, unreplayed

@@ -31,7 +31,7 @@ def with_size_menu(figures: Mapping[int, str]) -> str:
     shown = f"<div id=over-time>{first}</div>"
     if not others:
         return shown
-    options = "".join(f"<option value={it}>{format_count(it, 'node')}</option>" for it in figures)
+    options = "".join(f"<option value={it:d}>{format_count(it, 'node')}</option>" for it in figures)
     menu = f"<select id=time-size autocomplete=off>{options}</select>"
     data = embed_json("time-sizes", figures)
     return f"<p class=menus><label>Cluster size {menu}</label></p>{shown}{data}"

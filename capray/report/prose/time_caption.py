@@ -46,7 +46,7 @@ def describe_time_curves(curves: TimeCurves) -> TimeCaption:
     opening.append(describe_real_servers(real or rows))
     conditions = [*describe_conditions(rows).sentences, _describe_workload(rows)]
     if real and (workload := _describe_workload(real)) not in ("", conditions[-1]):
-        conditions += ["The real trials differ:", workload]
+        conditions.append(f"In the real trials, {workload[0].lower()}{workload[1:]}")
     if any(BROKE in row for row in rows):
         conditions.append("The trials also contain other faults.")
     caveats = [*_describe_omissions(curves), *(_describe_real_trials(curves) if real else ())]
