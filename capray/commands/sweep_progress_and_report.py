@@ -314,7 +314,7 @@ def print_plot_path(plot: Path | None) -> None:
 def _print_findings(
     sweep: Sweep, directory: Path, rows: LazyRows, as_json: bool, in_detail: bool
 ) -> None:
-    """Print the script's own answer, and the general summary unless that answer replaces it."""
+    """Print the script's own answer, and the general summary unless its own table replaces it."""
     from capray.commands.terminal.point_summary import print_sweep_summary
     from capray.commands.terminal.script_answer import (
         print_conditions_of_answer,
@@ -330,13 +330,13 @@ def _print_findings(
     if own.text:
         with redirect_stdout(sys.stderr if as_json else sys.stdout):
             print_own_answer(own.text, load_report_rows(rows), manifest)
-            print_own_table(own.table, in_detail)
+            print_own_table(own.table)
     if as_json:
         return
-    has_summary = in_detail or not own.text
+    has_summary = in_detail or not (own.text and own.table)
     detailed_size = None
     if has_summary:
-        print_sweep_summary(rows, manifest, in_detail)
+        print_sweep_summary(rows, manifest, in_detail, has_opening=in_detail or not own.text)
         detailed_size = summarize_default_partition(rows, manifest).nodes if in_detail else None
     else:
         print_conditions_of_answer(rows, manifest)
@@ -346,7 +346,7 @@ def _print_findings(
     if has_summary or placements:
         print()
     if not own.text:
-        print_own_table(own.table, in_detail)
+        print_own_table(own.table)
 
 
 def _has_usual_rows(sweep: Sweep) -> bool:

@@ -31,10 +31,10 @@ def print_conditions_of_answer(rows: Sequence[Row], manifest: Manifest) -> None:
         print()
 
 
-def print_own_table(table: Sequence[Sequence[str]], show_all: bool) -> None:
-    """Print a script's table, which is shortened to one screen without `show_all`."""
+def print_own_table(table: Sequence[Sequence[str]]) -> None:
+    """Print all rows of a script's table, so that no requested point is missing."""
     if table:
-        print_answers([], (), False, show_all, table)
+        print_answers([], (), False, show_all=True, table=table)
 
 
 def print_study_answer(results: StudyResults, as_json: bool, show_all: bool) -> None:

@@ -79,6 +79,7 @@ from capray.report.summary_by_database import (
     default_size_and_duration,
     summarize_each_size,
 )
+from capray.report.voters import VOTERS, count_voters
 from capray.sweep.grid import (
     build_scenario_dict,
     points,
@@ -354,7 +355,7 @@ def prepare_summary_rows(rows: Iterable[Row], manifest: Manifest) -> list[Row]:
 
 
 def add_display_names(rows: Sequence[Row], manifest: Manifest) -> list[Row]:
-    """Add each row's display name, its zone count, and descriptions of its workload and other faults.
+    """Add each row's display name, zones and voters, and describe its workload and other faults.
 
     A display name is left out if two configurations of the same cluster size would share it. The
     values of swept settings follow the name in words, as in `etcd (packet loss 10%)`.
@@ -363,6 +364,7 @@ def add_display_names(rows: Sequence[Row], manifest: Manifest) -> list[Row]:
     workloads, swept = describe_sweep_workloads(manifest), describe_swept_values(rows)
     total_workloads = describe_sweep_workloads(manifest, in_total=True)
     zones = _count_zones(manifest)
+    voters = count_voters(manifest)
     for nodes in {row.get("nodes") or 0 for row in rows}:
         # Only configurations that ran at this size can be confused with each other.
         present = {str(row.get("label")) for row in rows if (row.get("nodes") or 0) == nodes}
@@ -389,6 +391,7 @@ def add_display_names(rows: Sequence[Row], manifest: Manifest) -> list[Row]:
             WORKLOAD: workloads.get(place),
             TOTAL_WORKLOAD: total_workloads.get(place),
             ZONES: zones.get(place),
+            VOTERS: voters.get(place),
         }
         more = {column: text for column, text in words.items() if text}
         return row | more if more else row

@@ -15,7 +15,6 @@ from capray.errors import invalid_value
 from capray.report.curve_axes import NODES, Tick
 from capray.report.curve_scales import is_log_scale, value_ticks_for
 from capray.report.curves import CurveLine, Curves, Metric, Panel
-from capray.report.figures.interactive.style import LineStyle
 from capray.report.figures.static.canvas import Drawing, wrap_evenly
 from capray.report.figures.static.curve_grid import GridDrawing
 from capray.report.figures.static.curve_rows import draw_configuration_rows
@@ -204,11 +203,6 @@ def write_paragraph(
         figure.y += size * 1.35
         figure.text(MARGIN, line, size, colour, weight)
     figure.y += 4
-
-
-def draw_line_sample(style: LineStyle, x: float, y: float) -> str:
-    """Return the short line with a marker that stands for a configuration in a legend."""
-    return Pen(style).sample(x, y)
 
 
 def draw_curve_panel(
