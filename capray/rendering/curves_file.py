@@ -18,6 +18,7 @@ from capray.atomic_write import (
 from capray.errors import InputError, invalid_value, require_writable, unknown_name, warn_input
 from capray.plain_data import Row
 from capray.rendering.plot_arguments import PlotArguments, load_plot_arguments, store_plot_arguments
+from capray.report.correction_notes import note_corrections
 from capray.report.curve_axes import CONFIGURATION, dimension_name, line_label, select_trials
 from capray.report.curve_dimensions import RESULT, find_dimensions
 from capray.report.curve_points import STATISTICS
@@ -414,12 +415,13 @@ def _with_real_trials(curves: Curves, real: ResultsSource) -> Curves:
         raise invalid_value(
             "real", str(real)[:80], "nothing for several results, so add it to them"
         )
-    curves = add_real_trials(curves, normalize_rows(_read(real)[0]))
+    rows, manifest = _read(real)
+    curves = add_real_trials(curves, normalize_rows(rows))
     panels = (panel for row in curves.panels for panel in row)
     if not any(points for panel in panels for points in panel.real_points.values()):
         accepts = "trials with a label, size and duration that the simulated result plots"
         raise invalid_value("real", str(real)[:80], accepts)
-    return curves
+    return note_corrections(curves, [(rows, manifest)])
 
 
 def load_curves(
@@ -436,8 +438,10 @@ def load_curves(
     """Read the results and compute their curves. The arguments are those of `plot_curves`."""
     if statistic not in STATISTICS:
         raise invalid_value("statistic", statistic, " or ".join(STATISTICS))
-    if several := _list_results(results):
-        rows = _read_several(several, labels)
+    several = []
+    if sources := _list_results(results):
+        several = _read_several(sources, labels)
+        rows = combine_results(several)
         manifest = NO_MANIFEST
         labels = ()
     else:
@@ -449,6 +453,7 @@ def load_curves(
             [row for row in rows if not labels or line_label(row) in labels], where
         )
     selected = [row for row in rows if not labels or line_label(row) in labels]
+    shown = [(it.rows, it.manifest) for it in several] or [(selected, manifest)]
     chosen = with_all_clients([require_metric(name, rows) for name in metrics], selected)
     horizontal = _find_horizontal_metric(x, rows)
     if several and (horizontal or (by and by != "result")):
@@ -462,13 +467,15 @@ def load_curves(
             raise invalid_value("by", by, f"only {CONFIGURATION} if x is a metric")
         chosen = chosen or [AVAILABILITY]
         paths = build_metric_paths(rows, manifest, horizontal, chosen, labels, overlay, statistic)
-        return _note_omitted_metrics(paths._replace(title=title or paths.title), chosen)
+        titled = paths._replace(title=title or paths.title)
+        return note_corrections(_note_omitted_metrics(titled, chosen), shown)
     curves = build_curves(rows, manifest, chosen, title, labels, overlay, x, by, statistic)
     if not curves.panels:
         columns = ", ".join(metrics) or AVAILABILITY.column
         raise invalid_value("metrics", columns, "metrics that the plotted trials have values for")
     plotted = [panel.metric for panel in curves.panels[0]] if chosen else []
-    return _note_omitted_metrics(curves._replace(title=title or title_for(plotted)), chosen)
+    curves = curves._replace(title=title or title_for(plotted))
+    return note_corrections(_note_omitted_metrics(curves, chosen), shown)
 
 
 def _require_labels(labels: Sequence[str], rows: Iterable[Row]) -> None:
@@ -490,8 +497,10 @@ def _list_results(results: Any) -> list[tuple[str, ResultsSource]]:
     return [] if any(isinstance(it, dict) for it in results) else [("", it) for it in results]
 
 
-def _read_several(sources: Sequence[tuple[str, ResultsSource]], labels: Sequence[str]) -> list[Row]:
-    """Return the combined rows of the configurations `labels`, or else of all configurations."""
+def _read_several(
+    sources: Sequence[tuple[str, ResultsSource]], labels: Sequence[str]
+) -> list[PlottedResult]:
+    """Return each result with the configurations `labels`, or else with all configurations."""
     results = []
     for name, source in sources:
         rows, manifest = _read(source)
@@ -504,7 +513,7 @@ def _read_several(sources: Sequence[tuple[str, ResultsSource]], labels: Sequence
     ]
     if not all(result.rows for result in selected):
         raise invalid_value("labels", list(labels), "at least one label of each result")
-    return combine_results(selected)
+    return selected
 
 
 def _note_omitted_metrics(curves: Curves, chosen: Sequence[Metric]) -> Curves:

@@ -33,7 +33,7 @@ from capray.report.pages.html import page_text
 from capray.report.pages.sweep_page import load_report_rows
 from capray.report.pages.time_html import time_figure_as_html, with_size_menu
 from capray.report.plot_series import names_by_label
-from capray.report.prose.time_caption import describe_time_curves
+from capray.report.prose.time_caption import describe_time_curves, note_outdated_counts
 from capray.report.time_curves import (
     TIME_TITLE,
     TimeCurves,
@@ -351,7 +351,10 @@ def _build_sizes(
             unreplayed.append(point[0]["nodes"])
             continue
         places = set(map(_place, point))
-        markers = [it.with_counts(row) for it in real for row in it.rows if _place(row) in places]
+        beside = {it: [row for row in it.rows if _place(row) in places] for it in real}
+        markers = [it.with_counts(row) for it, own in beside.items() for row in own]
         counted = list(map(drawn.with_counts, point))
-        sizes.append(build_time_curves(counted, names, markers, window_us))
+        curves = build_time_curves(counted, names, markers, window_us)
+        shown = [(point, drawn.manifest), *((own, it.manifest) for it, own in beside.items())]
+        sizes.append(note_outdated_counts(curves, shown))
     return sizes, unreplayed

@@ -352,6 +352,7 @@ def _figures(
     }
     if manifest["spec"].get("study"):
         study = read_study_results(results.path)
+        store_custom_figures(results.path, **study.page.figures)  # `--fresh` finds exports by name.
         numbers = {} if study.page is PAGE_WITHOUT_CODE else {"answers": as_csv(study.answers)}
         return {**custom, **study.page.figures}, numbers
     if manifest["kind"] == "pbs":

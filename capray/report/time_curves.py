@@ -97,6 +97,7 @@ class TimeCurves(NamedTuple):
     columns: Sequence[TimeColumn]
     window_us: int
     absent: Sequence[str]
+    notes: Sequence[str] = ()  # Further sentences for the caption.
 
     @property
     def nodes(self) -> int:

@@ -133,10 +133,8 @@ def is_label(element, pattern):
     return element.tag.endswith("text") and re.fullmatch(pattern, element.text)
 
 
-@pytest.mark.parametrize(
-    "policy",
-    ["abd", *(pytest.param(it, marks=pytest.mark.extended) for it in ("zookeeper", "cassandra"))],
-)
+@pytest.mark.repeats
+@pytest.mark.parametrize("policy", ["abd", "zookeeper", "cassandra"])
 @pytest.mark.parametrize(
     ("shape", "nodes", "sides", "bands"),
     [("majority", 5, 2, 1), ("halves", 4, 2, 1), ("0|1,2|3,4", 5, 3, 1), ("flapping", 3, 2, 2)],
@@ -203,8 +201,9 @@ def test_the_counts_are_outside_the_digest_and_the_table(small):
 
 @pytest.mark.extended
 def test_the_counts_of_a_long_trial_are_small_and_complete(tmp_path):
+    long = {"after": "20min", "seeds": 1, "rate": 0.1}
     for shape in ("flapping", "0|1|2|3"):
-        results = sweep(tmp_path / shape[0], ["abd"], shape, [4], ["3min"], after="10min", seeds=1)
+        results = sweep(tmp_path / shape[0], ["abd"], shape, [4], ["2min"], **long)
         [row] = results.rows()
         assert len(json.dumps(row["window_counts"])) < 2_200
         _, lines = plot(results, tmp_path / "it.svg")

@@ -13,6 +13,7 @@ import plotly.graph_objects as go
 
 from capray.plain_data import Row
 from capray.report.cap_points import STALE
+from capray.report.correction_notes import note_corrections
 from capray.report.curve_points import summarize_point
 from capray.report.curves import (
     AVAILABILITY,
@@ -53,7 +54,7 @@ from capray.report.plot_series import (
     sizes,
     sort_rows,
 )
-from capray.report.prose.time_caption import describe_time_curves
+from capray.report.prose.time_caption import describe_time_curves, note_outdated_counts
 from capray.report.summary_by_database import (
     default_size_and_duration,
     durations_by_size,
@@ -158,7 +159,8 @@ def build_print_figures(
         numbers[name] = as_csv(
             normalized, [column for column in columns if column != "linearizable"]
         )
-    curves = curves or build_curves(normalized, manifest, x=x, by=by)
+    shown = [(rows, manifest)]
+    curves = curves or note_corrections(build_curves(normalized, manifest, x=x, by=by), shown)
     if curves.panels:
         numbers["curves"] = curves_as_csv(curves)
         svgs["curves"] = _draw_for_width(curves, width)
@@ -167,11 +169,11 @@ def build_print_figures(
     has_reads = any(best_estimate(normalized, column) for column in STALE)
     if has_reads and any(it.metric == AVAILABILITY for row in curves.panels for it in row):
         paths = build_metric_paths(normalized, manifest, STALE_READS, [AVAILABILITY])
-        svgs["signature"] = _draw_for_width(paths, width)
+        svgs["signature"] = _draw_for_width(note_corrections(paths, shown), width)
         numbers["signature"] = as_csv(drop_stale_reads_of_logs(normalized), TRADE_OFF)
     if over_time := next(build_stored_time_curves(normalized), None):
         numbers["over-time"] = time_curves_as_csv([over_time])
-        svgs |= _draw_over_time(over_time, width)
+        svgs |= _draw_over_time(note_outdated_counts(over_time, shown), width)
     return {**svgs, **drawn}, numbers
 
 

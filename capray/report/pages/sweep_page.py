@@ -20,6 +20,7 @@ from pathlib import Path
 from capray.plain_data import Row
 from capray.record.record import Record
 from capray.report.cap_points import LARGEST
+from capray.report.correction_notes import correction_paragraph
 from capray.report.curve_dimensions import describe_setting, describe_swept_values
 from capray.report.curves import Curves, build_curves
 from capray.report.figures.interactive import sweep_figures as plots
@@ -303,6 +304,7 @@ def _write(
         _kicker(rows, manifest),
         [],
         [
+            correction_paragraph(rows, manifest),
             *([f"<section id=own>{figures}</section>"] if figures else []),
             first,
             *(text for name, text in sections.items() if text and name != "curves"),

@@ -5,7 +5,10 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Sequence
 from typing import NamedTuple
 
+from capray.errors import warn_input
+from capray.measures.measure import WINDOW_COUNTS
 from capray.replica import SECOND
+from capray.report.correction_notes import ShownResult, describe_pending_corrections
 from capray.report.plot_series import BROKE
 from capray.report.prose.conditions import describe_conditions
 from capray.report.prose.curves_caption import _describe_workload, describe_real_servers
@@ -50,7 +53,17 @@ def describe_time_curves(curves: TimeCurves) -> TimeCaption:
     if any(BROKE in row for row in rows):
         conditions.append("The trials also contain other faults.")
     caveats = [*_describe_omissions(curves), *(_describe_real_trials(curves) if real else ())]
+    caveats += curves.notes
     return TimeCaption(list(filter(None, opening)), list(filter(None, conditions)), caveats)
+
+
+def note_outdated_counts(curves: TimeCurves, results: Sequence[ShownResult]) -> TimeCurves:
+    """Name a correction that may apply to the stored counts, in the caption and in a note."""
+    counted = [([it for it in rows if WINDOW_COUNTS in it], manifest) for rows, manifest in results]
+    if not (line := describe_pending_corrections(counted, [WINDOW_COUNTS])):
+        return curves
+    warn_input(line)
+    return curves._replace(notes=[line])
 
 
 def _count_trials(counts: Collection[int], source: str) -> str:
