@@ -88,3 +88,5 @@ if __name__ == "__main__":
     plot = results.path / "plot.html"
     capray.plot_curves(results, plot, metrics=METRICS, title=STUDY.question)
     print("Plot:", plot, file=sys.stderr)  # With --json, standard output has only JSON.
+    over_time = capray.plot_over_time(results, results.path / "over-time.html")
+    print("Plot over time:", over_time, file=sys.stderr)

@@ -40,10 +40,6 @@ class OperationKind(NamedTuple):
     ttl_index: int | None = None
 
     @property
-    def changes_data(self) -> bool:
-        return self.effect not in (Effect.READ, Effect.LOCK)
-
-    @property
     def writes(self) -> bool:
         return self.effect is Effect.WRITE
 

@@ -28,7 +28,9 @@ from capray.simulation.trial import simulate
 S = 1_000_000
 REQUESTS = set(get_args(get_type_hints(ScheduledRequest)["f"]))
 SIMULATED = REQUESTS - set(ROWS_PER_TRANSACTION) | {"txn"}
-CHANGES = [name for name, kind in OPERATION_KINDS.items() if kind.changes_data]
+CHANGES = [
+    name for name, kind in OPERATION_KINDS.items() if kind.effect not in (Effect.READ, Effect.LOCK)
+]
 SETUPS = {name: {"policy": name} for name in POLICIES} | {
     "or-set": {"policy": "crdt", "settings": {"type": "or-set"}},
     "bank": {"policy": "postgres", "transactions": {"balances": {"a": 5, "b": 5}}},

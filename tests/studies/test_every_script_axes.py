@@ -151,6 +151,9 @@ def test_the_main_scripts_accept_every_axis_that_their_question_leaves_open(name
     ("name", "words", "policies"),
     [
         ("cap_tradeoff", "CA,CP,AP", ["cassandra", "mysql", "zookeeper"]),
+        ("cap_tradeoff", "ca,Postgres", ["mysql", "patroni", "patroni"]),
+        ("cap_tradeoff", "patroni", ["patroni", "patroni"]),
+        ("cap_tradeoff", "PostgreSQL, Patroni sync", ["patroni"]),
         ("partition_sweep", "ca,cp,ap", ["cassandra", "rdbms", "zookeeper"]),
         ("textbook", "cp", ["__main__:CP"]),
     ],

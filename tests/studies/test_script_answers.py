@@ -92,7 +92,7 @@ def test_trials_that_did_not_converge_say_for_how_long_they_ran():
     trials = stored("cassandra_repair").filter(label="Hints only").with_columns(convergence_us=None)
     assert answer("cassandra_repair", trials) == (
         "Replicas converged in 0 of 12 trials with hints only. "
-        "The clients kept reading for 60 s after the heal."
+        "The clients kept reading at QUORUM for 60 s after the heal."
     )
 
 

@@ -1,5 +1,6 @@
 """The scripts' tables, figures and errors at points other than their defaults."""
 
+import csv
 import errno
 import runpy
 import sys
@@ -24,10 +25,21 @@ def run(monkeypatch, tmp_path, capsys):
     return run_script
 
 
-def test_the_table_by_duration_has_the_availability_of_an_even_split(run):
-    text, script = run("by_partition_duration", "--nodes 2 --policy zookeeper --durations 20s")
-    [row] = script["results"].rows()
-    assert f"20s {percent(row['availability_during'])}" in text
+def test_the_table_by_duration_has_every_duration_and_both_halves_of_an_even_split(run):
+    options = "--nodes 2 --policy zookeeper --durations 4s,12s,20s"
+    text, script = run("by_partition_duration", options)
+    rows = script["results"].rows()
+    assert len(rows) == 3
+    for row in rows:
+        halves = " ".join(percent(row[f"availability_during_n{node}"]) for node in (0, 1))
+        assert f"{row['duration_us'] // 10**6} s {halves}" in text
+
+
+def test_the_table_by_size_has_every_point(run):
+    text, script = run("by_cluster_size", "--scale ci --nodes 3,6,9 --policy mysql")
+    headings, *rows = script["table"](script["results"])
+    assert headings[2:] == ["3 nodes", "6 nodes", "9 nodes"]
+    assert 3 * len(rows) == len(script["results"].rows()) == text.count("%")
 
 
 def test_the_script_by_size_shows_an_even_split_and_describes_only_what_ran(run):
@@ -46,12 +58,22 @@ def test_the_script_by_size_shows_an_even_split_and_describes_only_what_ran(run)
     assert "confidence" not in curves.caption
 
 
-@pytest.mark.parametrize(("policy", "has_loss"), [("ap", False), ("mysql", True)])
-def test_the_tradeoff_plots_overwritten_writes_only_if_none_was_lost(run, policy, has_loss):
-    _, script = run("cap_tradeoff", f"--nodes 3 --durations 20s --policy {policy}")
-    assert bool(script["trials"]["lost_writes"].sum()) == has_loss
-    assert ("discarded_writes" in script["metrics"]) != has_loss
-    assert ("The RPO was 0" in script["figure"].caption) != has_loss
+@pytest.mark.parametrize(
+    ("options", "axis", "lines"),
+    [
+        ("--nodes 3,6 --durations 2s", "Nodes", 1),
+        ("--nodes 3 --durations 2s,4s --grid hinted_handoff=true,false", "Partition duration", 2),
+    ],
+)
+def test_the_tradeoff_plots_both_losses_against_the_varied_axis(
+    run, tmp_path, options, axis, lines
+):
+    run("cap_tradeoff", f"--policy ap {options}")
+    plotted = list(csv.DictReader((tmp_path / "plot.csv").read_text().splitlines()))
+    assert all(it["axis"].startswith(axis) for it in plotted)
+    assert len({it["line"] for it in plotted}) == lines
+    assert {"lost_write_time_us", "discarded_writes"} <= {it["metric"] for it in plotted}
+    assert (tmp_path / "over-time.html").exists()
 
 
 @pytest.mark.parametrize(("cut_us", "is_longer"), [(200_000, True), (2_000_000, False)])

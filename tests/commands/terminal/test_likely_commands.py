@@ -21,6 +21,8 @@ GUESSES = {
     "run mine.py --scale ci": "experiment mine.py --scale ci",
     "sweep mine.py": "experiment mine.py",
     "plot 'my results'": "report 'my results'",
+    "plot a b --out both.svg": "compare a b --figure both.svg",
+    "plot a --metric lost_writes --out a.svg": "report a --measure lost_writes --figures svg",
     "report out --format svg": "report out --figures svg",
 }
 WORK = (
@@ -41,6 +43,7 @@ def test_the_error_shows_a_command_that_capray_accepts(guess, monkeypatch, capsy
     assert error.endswith(f". Did you mean `capray {GUESSES[guess]}`?\n")
     for work in WORK:
         monkeypatch.setattr(f"capray.{work}", lambda *_, **__: ())
+    monkeypatch.setattr("capray.commands.compare.compare_directories", lambda *_, **__: 0)
     status, _, error = run_cli(monkeypatch, capsys, *shlex.split(GUESSES[guess]))
     assert status == 0, error
 
@@ -57,3 +60,22 @@ def test_a_correction_keeps_unusual_arguments_as_text():
         typed = [rng.choice(["run", "sweep", "plot"]), *rng.choices(words, k=3), "--x", "$(a) {}"]
         if meant := likely_command(typed):
             assert shlex.split(meant)[-1] == "$(a) {}"
+
+
+@pytest.mark.parametrize(
+    "guess",
+    [
+        "plot",
+        "plot a --colour red",
+        "plot a --help",
+        "run postgresql --partition 30s",
+        "run --policy postgresql --partition 30s",
+        "run etcd --nodes many --partition 30s",
+        "sweep --partition-duration 2s --dry-run",
+    ],
+)
+def test_a_command_that_does_not_parse_is_not_suggested(guess, monkeypatch, capsys):
+    assert likely_command(guess.split())
+    status, output, error = run_cli(monkeypatch, capsys, *guess.split())
+    assert (status, output) == (2, "")
+    assert "Did you mean `capray" not in error

@@ -9,6 +9,7 @@ from capray.clients import default_library
 from capray.measures.corrections import CORRECTIONS
 from capray.measures.measure import measure
 from capray.policies import POLICIES, load
+from capray.record.operation_kinds import Effect
 from capray.simulation.trial import resolve_scenario, simulate
 from capray.sweep.run import build_default_row
 
@@ -45,7 +46,7 @@ def bounds_by_key_us(record, is_counted=lambda op: op.node in (0, 2), shortest=1
     """
     by_key = defaultdict(list)
     for op in sorted(record.history, key=lambda op: op.invoke):
-        if op.kind.changes_data and is_counted(op):
+        if op.kind.effect not in (Effect.READ, Effect.LOCK) and is_counted(op):
             by_key[op.key].append(op)
     failing = []
     silent = []

@@ -6,7 +6,7 @@ import pytest
 from support.command_line import run_cli
 
 from capray import simulate
-from capray.policies.cassandra.missed_writes import find_missed_writes
+from capray.policies.cassandra.missed_writes import find_missed_writes, needs_repair
 from capray.rendering.fault_caveats import describe_lasting_effects
 from capray.scenario.scenario import from_dict
 
@@ -50,3 +50,19 @@ def test_several_seeds_and_the_report_ask_for_a_repair(monkeypatch, capsys, tmp_
     assert "2 of 2 trials. With seed 0: The hint window" in " ".join(output.split())
     run_cli(monkeypatch, capsys, *command.split(), "--out", tmp_path)
     assert "nodetool repair" in (tmp_path / "report.html").read_text()
+
+
+@pytest.mark.parametrize(("interval", "is_needed"), [("5s", False), ("10h", True)])
+@pytest.mark.parametrize("keys", [1, 20])
+def test_no_repair_is_advised_once_a_scheduled_one_has_run(interval, is_needed, keys) -> None:
+    fields = {
+        "settings": {"hinted_handoff": False, "anti_entropy_interval": interval},
+        "workload": {"rate": 2, "keys": keys},
+        "faults": [{"shape": "majority", "at": "2s", "for": "30s"}],
+        "duration": "60s",
+    }
+    scenario = from_dict(CLUSTER | fields)
+    record = simulate(scenario, seed=0)
+    assert find_missed_writes(record)  # A repair copies only the newest value of each key.
+    assert needs_repair(scenario.policy_settings, record) == is_needed
+    assert bool("".join(describe_lasting_effects(scenario, record))) == is_needed
