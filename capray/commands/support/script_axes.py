@@ -21,7 +21,7 @@ from capray.commands.support.sweep_changes import SweepChanges, apply_sweep_chan
 from capray.commands.support.sweep_settings import replaces_own_setting
 from capray.errors import InputError, refused_because, warn_input
 from capray.scenario.zones import nodes_in_zones, parse_zones
-from capray.sweep.grid import Sweep, build_trial_scenario, points
+from capray.sweep.grid import Sweep, Variant, build_trial_scenario, points
 from capray.sweep.selection import matching_variants, select_configurations, sizes_of
 
 AXES = ("policy", "durations", "nodes")
@@ -91,6 +91,7 @@ def build_with_axes(
     changes: SweepChanges,
     has_answer: bool,
     seeds: int | None = None,
+    on_request: Mapping[str, Sequence[Variant]] = {},
 ) -> Sweep:
     """Return the sweep that `build` describes for these values, with the changes applied.
 
@@ -98,12 +99,14 @@ def build_with_axes(
     would be invalid.
     """
     received = received_by(build, values)
+    if on_request and "policy" in received:
+        raise InputError("study: `on_request` needs a `sweep` without the parameter `policy`")
     sweep = build(**received) if received else build_stock()
     if not (values or changes.flags):
         return sweep
     replace(sweep, seeds=1, until=None).validate()  # The options may yet make the sweep smaller.
     others = {axis: values[axis] for axis in values if axis not in received}
-    sweep = select_configurations(sweep, others.pop("policy", ()))
+    sweep = select_configurations(sweep, others.pop("policy", ()), on_request)
     for axis, own in others.items():
         sweep = _replace_in_grid(sweep, axis, own)
     for pair in changes.set:

@@ -82,7 +82,7 @@ def run_sweep_script(
             answer opens the output and the report, and capray adds the trials' anomalies. The
             general summary is then printed only with `--all`, or if the answer is empty.
         table: A function that returns a table to show below the answer, as rows of text. The first
-            row holds the headings.
+            row holds the headings. By default, the table of all points follows the answer.
 
     Returns:
         The finished results, which are in results/NAME unless `--out` names another directory. If
@@ -180,7 +180,13 @@ def _build_study_sweep(study: Study, name: str, given: Namespace) -> Sweep:
     with convert_study_errors_to_input_errors(name), declare_options(given):
         given.axis_values = parse_axis_values(given, build_stock)
         built = build_with_axes(
-            build, build_stock, given.axis_values, changes_of(given), has_answer, requested_seeds
+            build,
+            build_stock,
+            given.axis_values,
+            changes_of(given),
+            has_answer,
+            requested_seeds,
+            study.on_request,
         )
     if requested_seeds is None and given.scale == "default" and built.seeds is not Omitted.SEEDS:
         given.seeds = built.seeds  # The study's sweep sets its own number of seeds.
