@@ -3,9 +3,12 @@
 import json
 
 import pytest
+from support.git_project import write_files
 
+from capray import plot_curves, save_figures
 from capray.commands.reproduce import reproduce_directory
 from capray.errors import InputError
+from capray.rendering.results_directory import store_custom_figures
 from capray.scenario.toml_format import read_toml
 from capray.sweep import provenance
 from capray.sweep.grid import sweep_from_dict
@@ -210,7 +213,8 @@ def test_the_fresh_option_does_not_delete_the_users_files(measured):
 
 
 @pytest.mark.parametrize(
-    ("folder", "decides"), [("clients", True), ("a_new_folder", True), ("report", False)]
+    ("folder", "decides"),
+    [("clients", True), ("a_new_folder", True), ("report", False), ("experiments", False)],
 )
 def test_the_digest_of_capray_covers_every_folder_that_can_change_a_row(
     tmp_path, monkeypatch, folder, decides
@@ -239,3 +243,27 @@ def test_a_sweep_removes_the_temporary_file_of_a_killed_writer(measured):
     (left := measured / "out/.capray-0123.part").write_text("{")
     run(measured)
     assert not left.exists()
+
+
+@pytest.mark.extended
+def test_fresh_deletes_every_export_but_none_of_the_users_files(tmp_path, monkeypatch):
+    def write_empty_pictures(figures, _):
+        for path in figures:
+            path.touch()
+
+    def start():
+        run_sweep(sweep, tmp_path, "local", fresh=True)
+        return {it for it in tmp_path.rglob("*") if not it.is_dir() and it.name != ".lock"}
+
+    monkeypatch.setattr("capray.report.figures.files.write_pictures", write_empty_pictures)
+    variants = [{"label": "register", "policy": "abd"}]
+    grids = [{"nodes": [3, 5], "durations": ["1s", "2s"]}]
+    spec = {"variants": variants, "grids": grids, "seeds": 1, "at": "1s", "after": "1s"}
+    sweep = sweep_from_dict(spec, "mine")
+    results = start()
+    plot_curves(tmp_path, tmp_path / "plot.html")
+    store_custom_figures(tmp_path, own=plot_curves(tmp_path).to_plotly())
+    save_figures(tmp_path, "svg", "pdf", "png")
+    names = "figures/mine.png", "histories/mine.edn", "sources/mine.py", "over-time.html"
+    write_files(tmp_path, dict.fromkeys(names, "mine"))
+    assert start() == results | {tmp_path / name for name in names}

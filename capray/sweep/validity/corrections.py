@@ -11,9 +11,10 @@ from typing import NamedTuple
 
 from capray.measures.corrections import CORRECTIONS as METRIC_CORRECTIONS
 from capray.measures.corrections import REVISION as LATEST_METRIC_REVISION
-from capray.measures.measure import current_name, definition_of
+from capray.measures.measure import WINDOW_COUNTS, current_name, definition_of
 from capray.measures.service import leaders
 from capray.policies import POLICIES, load
+from capray.record.stored_records import is_real
 from capray.scenario.scenario import Scenario
 from capray.sweep.comparison.code_differences import join_first_names
 from capray.sweep.model_corrections import CORRECTIONS as MODEL_CORRECTIONS
@@ -25,10 +26,14 @@ from capray.vocabulary import metric_names
 
 
 class Revisions(NamedTuple):
-    """The revisions of the models and of the metrics with which some results were computed."""
+    """The revisions of the models and of the metrics with which some results were computed.
+
+    `is_real` says that they ran on real servers, to which some corrections are limited.
+    """
 
     models: int
     metrics: int
+    is_real: bool = False
 
 
 CURRENT_REVISIONS = Revisions(LATEST_MODEL_REVISION, LATEST_METRIC_REVISION)
@@ -52,7 +57,9 @@ class TrialCorrection(NamedTuple):
 
 def revisions_of(manifest: Manifest) -> Revisions:
     """Return the revisions in a manifest, which are 0 for the earliest releases."""
-    return Revisions(manifest.get(MODELS_REVISION, 0), manifest.get(METRICS_REVISION, 0))
+    return Revisions(
+        manifest.get(MODELS_REVISION, 0), manifest.get(METRICS_REVISION, 0), is_real(manifest)
+    )
 
 
 def find_corrections(
@@ -70,13 +77,17 @@ def find_corrections(
         if scenario is None:
             found.append(TrialCorrection(model.rule, True, (), frozenset()))
         elif _has_corrected_model(scenario, model) and model.applies(scenario):
-            columns = _select_columns_of_model(changed)
+            columns = _select_columns_of_model(changed, model.changes_record(scenario))
             found.append(TrialCorrection(model.rule, True, (scenario.policy,), columns))
     for metric in METRIC_CORRECTIONS:
+        if metric.is_only_for_real_trials and not old.is_real:
+            continue
         is_between = old.metrics < metric.revision <= new.metrics
         if is_between and (scenario is None or metric.applies(scenario)):
-            columns = frozenset(it for it in changed if _metric_of(it) in metric.metrics)
-            present = set(map(_metric_of, columns))
+            columns = frozenset(
+                it for it in changed if _metrics_of(it).intersection(metric.metrics)
+            )
+            present = {name for column in columns for name in _metrics_of(column)}
             names = [it for name in metric.metrics if name in present for it in metric_names(name)]
             found.append(TrialCorrection(metric.rule, False, tuple(names), columns))
     return found
@@ -99,14 +110,17 @@ def _has_corrected_model(scenario: Scenario, correction: ModelCorrection) -> boo
     return is_general or issubclass(scenario.policy_class, tuple(map(load, correction.policies)))
 
 
-def _select_columns_of_model(changed: Collection[str]) -> frozenset[str]:
+def _select_columns_of_model(changed: Collection[str], changes_record: bool) -> frozenset[str]:
     """Return those of a trial's changed columns that a corrected model can explain."""
-    if "record" in changed:
+    if changes_record and "record" in changed:
         return frozenset(changed) - {"scenario"}  # Another scenario is another input.
     # A record's digest omits the nodes' roles, so only the metrics of leadership show their changes.
     return frozenset(it for it in changed if definition_of(it) in leaders.DEFINITIONS)
 
 
-def _metric_of(column: str) -> str:
+def _metrics_of(column: str) -> set[str]:
+    """Return the metrics whose rules decide a column."""
+    if column == WINDOW_COUNTS:
+        return {"availability", "stale_share", "stale_share_ordered"}
     definition = definition_of(current_name(column))
-    return definition.measure if definition else ""
+    return {definition.measure} if definition else set()

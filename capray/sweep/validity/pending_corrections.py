@@ -7,7 +7,6 @@ from contextlib import suppress
 
 from capray.errors import InputError
 from capray.plain_data import Row
-from capray.record.stored_records import is_simulated
 from capray.sweep.results import Results
 from capray.sweep.storage.manifest import Manifest
 from capray.sweep.trial_replay import scenario_of_row
@@ -28,10 +27,12 @@ def find_pending_corrections(
 
     By default, all columns count. Imported results record no revision, and so have no corrections.
     """
-    if manifest.get("kind") not in ("sweep", "run") or revisions_of(manifest) == CURRENT_REVISIONS:
+    if manifest.get("kind") not in ("sweep", "run"):
         return []
     old = _find_verified_revisions(manifest)
-    if not is_simulated(manifest):
+    if old == CURRENT_REVISIONS:
+        return []
+    if old.is_real:
         old = old._replace(models=CURRENT_REVISIONS.models)
     examples = {(it.get("label"), it.get("nodes"), it.get("duration_us")): it for it in rows}
     pending = []
@@ -48,10 +49,11 @@ def find_pending_corrections(
 
 def _find_verified_revisions(manifest: Manifest) -> Revisions:
     """Return the revisions at which all rows were valid. A verification leaves the manifest alone."""
+    stored = revisions_of(manifest)
     if directory := getattr(manifest, "directory", None):  # See `StoredManifest`.
         origin, hashes = read_valid_rows(directory)
-        if origin and origin.revisions > revisions_of(manifest):
+        if origin and origin.revisions > (stored.models, stored.metrics):
             rows = Results(directory).ordered().stream()
             if all(origin.hash_row(row) in hashes for row in rows):
-                return Revisions(*origin.revisions)
-    return revisions_of(manifest)
+                return stored._replace(models=origin.revisions[0], metrics=origin.revisions[1])
+    return stored

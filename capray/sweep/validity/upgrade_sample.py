@@ -6,8 +6,6 @@ if that is cheap. The cost is estimated from counts, so every computer makes the
 
 from __future__ import annotations
 
-from math import inf
-
 from capray.engines.trial_cost import MESSAGE_S, OPERATION_S, Traffic, estimate_cost
 from capray.plain_data import Row
 from capray.scenario.scenario import Scenario
@@ -53,4 +51,5 @@ class UpgradeSample:
         operations = row.get("operations", 0)
         if isinstance(messages, int) and isinstance(operations, int):
             return messages * MESSAGE_S + operations * OPERATION_S
-        return estimate_cost(scenario, self.pilots).cpu_s if scenario else inf
+        # A real trial has no scenario here, and is only measured again from its record.
+        return estimate_cost(scenario, self.pilots).cpu_s if scenario else 0

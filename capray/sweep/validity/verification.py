@@ -122,7 +122,7 @@ class Verification:
             None if self.private.doubt else inputs,
             json.dumps(hidden_fields),
             wanted["version"],
-            tuple(self.revisions),
+            (self.revisions.models, self.revisions.metrics),
         )
         self.wanted_inputs = UnknownInputs(self.private.doubt) if self.private.doubt else inputs
         private_names = list_file_names(self.private.digests) or "your unshared files"
@@ -244,7 +244,7 @@ class Verification:
         """Decide on a trial, whose row has the origin `cached` or else that of the manifest."""
         revisions = revisions_of(self.stored)
         if cached and cached.revisions:  # The row already has the corrections up to these.
-            revisions = Revisions(*cached.revisions)
+            revisions = revisions._replace(models=cached.revisions[0], metrics=cached.revisions[1])
         wanted = TrialIdentity(
             corrections=self._find_rules(scenario, revisions),
             inputs=self.wanted_inputs,

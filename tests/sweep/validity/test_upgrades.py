@@ -6,14 +6,29 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from capray import Grid, InputError, Results, Sweep, Variant, compare_results, run_sweep
+from capray import (
+    Grid,
+    InputError,
+    Results,
+    Sweep,
+    Variant,
+    compare_results,
+    plot_curves,
+    run_sweep,
+    write_report,
+)
 from capray.commands.reproduce import check_stored_sweep
 from capray.engines.engine import EngineConfig
+from capray.errors import InputWarning
 from capray.measures import corrections
+from capray.scenario.scenario import from_dict
 from capray.sweep import model_corrections, provenance, run
 from capray.sweep.adaptive_seeds import SeedStoppingRule
 from capray.sweep.results import ResultsWriter
+from capray.sweep.validity.corrections import Revisions, find_corrections, revisions_of
+from capray.sweep.validity.upgrade_sample import UpgradeSample
 
+RESULTS = Path(__file__).parents[3] / "results"
 SWEEP = Sweep(
     name="mine",
     variants=[Variant(label="crdt", policy="crdt")],
@@ -68,6 +83,19 @@ def store_old_results(wrong, sweep=SWEEP, **fields):
         results = start(sweep=sweep)
     edit_manifest(**{"version": "0.9.0", "models_revision": 1, "metrics_revision": 5, **fields})
     return results.manifest()["digest"], results.rows()
+
+
+def edit_model(monkeypatch, is_changed):
+    """Pretend that an edit of capray changes the trials for whose scenario and seed `is_changed` holds."""
+    build_row = run.build_default_row
+    monkeypatch.setattr(provenance, "capray_source_digest", lambda: "edited")
+    monkeypatch.setattr(
+        run,
+        "build_default_row",
+        lambda it, record: (
+            build_row(it, record) | (WRONG_MODEL if is_changed(it, record.seed) else {})
+        ),
+    )
 
 
 def read_files():
@@ -171,13 +199,7 @@ def test_an_edit_within_one_version_verifies_every_trial(monkeypatch, simulated,
 def test_an_edit_after_an_upgrade_is_not_taken_for_a_correction(monkeypatch):
     store_old_results({})
     start()
-    build_row = run.build_default_row
-    monkeypatch.setattr(provenance, "capray_source_digest", lambda: "edited")
-    monkeypatch.setattr(
-        run,
-        "build_default_row",
-        lambda it, record: build_row(it, record) | (WRONG_MODEL if it.faults else {}),
-    )
+    edit_model(monkeypatch, lambda scenario, _: scenario.faults)
     with pytest.raises(InputError, match="give different results now"):
         start()
 
@@ -200,3 +222,87 @@ def test_the_hash_in_a_stored_name_is_ignored():
     assert read_files() == before
     with pytest.raises(InputError, match="mine-baseline"):
         start(sweep=replace(SWEEP, name="mine-baseline"))
+
+
+def test_a_correction_that_an_earlier_release_has_verified_explains_nothing(monkeypatch):
+    store_old_results({})
+    start()
+    monkeypatch.setattr("capray.sweep.storage.manifest.VERSION", "later")
+    monkeypatch.setattr(provenance, "REVISION_OF_MODELS", model_corrections.REVISION + 1)
+    edit_model(monkeypatch, lambda scenario, _: scenario.faults)
+    with pytest.raises(InputError, match="give different results now") as refusal:
+        start()
+    assert "correction" not in str(refusal.value)
+
+
+def test_no_row_is_replaced_if_an_edit_shows_in_another_row(monkeypatch):
+    store_old_results(WRONG_MODEL)
+    before = read_files()
+    edit_model(monkeypatch, lambda scenario, seed: seed == 1 and not scenario.faults)
+    with pytest.raises(InputError, match="give different results now"):
+        start()
+    assert read_files() == before
+
+
+@pytest.mark.parametrize(("faults", "is_explained"), [(1, False), (2, True)])
+def test_a_correction_of_roles_explains_a_record_only_if_roles_matter(
+    monkeypatch, faults, is_explained
+):
+    monkeypatch.undo()
+    crashes = [
+        {"kind": "crash", "at_us": it * 10**6, "for_us": 1000} for it in range(1, faults + 1)
+    ]
+    scenario = from_dict({"policy": "kafka", "duration_us": 9 * 10**6, "faults": crashes})
+    [found] = find_corrections(Revisions(6, 7), Revisions(7, 7), scenario, ["record"])
+    assert bool(found.columns) == is_explained
+
+
+@pytest.mark.parametrize("engine", ["real", "local"])
+def test_a_correction_of_real_trials_concerns_no_simulation(monkeypatch, engine):
+    monkeypatch.undo()
+    old = revisions_of({"engine": engine, "metrics_revision": 7})
+    found = find_corrections(old, Revisions(0, 8), from_dict({"policy": "abd"}))
+    assert bool(found) == (engine == "real")
+
+
+def sample_stored_result(name):
+    rows = {row["key"]: row for row in Results(RESULTS / name).ordered().stream()}
+    sample = UpgradeSample()
+    for row in rows.values():
+        sample.add(row, None)
+    return list(rows.values()), [rows[key] for key in sample.choose_keys()]
+
+
+@pytest.mark.parametrize("name", ["ci-cap-tradeoff", "ci-partition-sweep"])
+def test_a_cheap_result_is_verified_in_full(name):
+    rows, chosen = sample_stored_result(name)
+    assert chosen == rows
+
+
+def test_a_large_result_is_sampled_at_its_longest_faults_for_a_tenth_of_its_cost():
+    rows, chosen = sample_stored_result("cap-tradeoff-full")
+    assert sorted(row["label"] for row in chosen) == sorted({row["label"] for row in rows})
+    assert {(row["nodes"], row["duration"]) for row in chosen} == {(3, "60s")}
+    assert sum(row["messages"] for row in chosen) <= sum(row["messages"] for row in rows) / 10
+
+
+def test_a_plot_names_only_a_correction_of_the_values_that_it_shows(simulated):
+    store_old_results({}, models_revision=model_corrections.REVISION)
+    start("new")
+    simulated.clear()
+    for results in ("out", ["out", "new"]):
+        with pytest.warns(InputWarning, match="0.9.0 may be outdated .* availability: A rule"):
+            assert "A rule" in plot_curves(results, metrics=["availability"]).caption
+    assert "A rule" not in plot_curves("out", metrics=["messages"]).caption
+    without_faults = plot_curves("out", metrics=["availability"], where={"duration": "0s"})
+    assert "A rule" not in without_faults.caption
+    assert not simulated
+    start()  # This verifies that the correction changes nothing.
+    assert "A rule" not in plot_curves("out", metrics=["availability"]).caption
+
+
+@pytest.mark.extended
+def test_a_report_names_a_correction_until_the_rows_are_replaced():
+    store_old_results(WRONG_METRIC)
+    assert "2 later corrections, such as one of availability" in write_report("out").read_text()
+    assert "may be outdated" not in write_report(start()).read_text()
