@@ -8,7 +8,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from capray.measures.conditions import is_lower_bound
 from capray.measures.consistency.list_anomalous_operations import LOST
 from capray.measures.definition import Anomaly
 from capray.measures.inputs.phases import FaultTimeline
@@ -27,6 +26,7 @@ from capray.report.prose.trial_faults import (
     fault_wording,
 )
 from capray.report.prose.trial_violation import describe_trial_violation
+from capray.report.prose.unsettled_trials import can_grow
 from capray.report.request_tallies import OutcomeRow, tally_requests
 from capray.scenario.fault_kinds import kind_named
 from capray.sweep.anomalous_trials import describe_other_anomalies
@@ -180,9 +180,7 @@ def list_verdicts(trial: TrialSummary, record: Record, measurement: Measurement)
         text = f"{lost:,} {'write was' if lost == 1 else 'writes were'} lost in all"
         if time_us := measurement.get("lost_write_time_us"):
             text += f", which is an RPO of {format_duration(time_us)}"
-        may_be_more = is_lower_bound(measurement, "lost_writes") or measurement.get(
-            "unsettled_loss"
-        )
+        may_be_more = can_grow([measurement], "lost_writes")
         yield "Data loss", f"at least {text}" if may_be_more else text
     elif lost == 0 and measurement.get("unsettled_loss"):
         yield "Data loss", "unknown: none so far, but the cluster had not settled"
@@ -194,7 +192,8 @@ def list_verdicts(trial: TrialSummary, record: Record, measurement: Measurement)
     discarded = measurement.get("discarded_writes") or measurement.get("never_visible_writes")
     if discarded and Anomaly.DISCARDED_WRITES in trial.anomalies:
         writes = format_count(discarded, "acknowledged write")
-        yield "Discarded", f"{writes}, by last-write-wins (not counted as lost)"
+        bound = "at least " if can_grow([measurement], "discarded_writes") else ""
+        yield "Discarded", f"{bound}{writes}, by last-write-wins (not counted as lost)"
     others = [
         it
         for it in trial.anomalies[1:]
