@@ -82,6 +82,8 @@ class ClusterConfig(msgspec.Struct, frozen=True, kw_only=True, dict=True):
             beyond which the key no longer matters.
         unsafe_with_new_nodes: The keys that count as `unsafe` only in a trial that adds a node,
             each with a clause as in `reasons`.
+        unsafe_for_outages: The keys of `not_modelled` that lose no writes, but can change an
+            outage or a lock.
 
     >>> config = ClusterConfig(policy="etcd", nodes=3, settings={"election_timeout": "2s"})
     >>> simulate(config.scenario(duration="1s"), seed=1).nodes
@@ -120,6 +122,7 @@ class ClusterConfig(msgspec.Struct, frozen=True, kw_only=True, dict=True):
     coordinators: int = 0
     safe_fault_gaps_us: dict[str, int] = {}
     unsafe_with_new_nodes: dict[str, str] = {}
+    unsafe_for_outages: list[str] = []
 
     def scenario(self, **fields: Any) -> dict[str, Any]:
         """Return a scenario for this cluster, as plain data that `simulate` takes.

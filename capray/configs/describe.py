@@ -31,7 +31,9 @@ from capray.configs.requirements import (
     describe_unsafe_keys,
 )
 from capray.configs.usual_faults import leader_word
+from capray.configs.voter_zones import VoterZones, describe_voter_zones
 from capray.errors import duration_us
+from capray.measures.conditions import why_loss_is_unknown
 from capray.policies import load
 from capray.policies.common.render_config_files import format_value
 from capray.scenario.parse_settings import settings_of
@@ -52,9 +54,10 @@ def title(config: ClusterConfig) -> str:
 
 # ---- the summary ---------------------------------------------------------------------------------
 def headline(table: FaultTable) -> str:
-    """Return one sentence on the most harmful fault, with one assumption that decides it.
+    """Return one sentence on the most harmful fault, with the assumptions that decide it.
 
-    That is the last assumption, because a format ends with those on clients and on failover.
+    Those are the zones of the voters and the last assumption of the files, because a format ends
+    with the assumptions on clients and on failover.
     """
     worst, config, is_safe = table.worst, table.config, not _why_loss_is_unknown(table, table.rows)
     if any(worst.outcome):
@@ -69,9 +72,14 @@ def headline(table: FaultTable) -> str:
         if not any(row.count_unmeasured("stale_share_ordered") for row in table.rows):
             harms.append("causes a stale read")
         result = f"none of these faults {join_names(harms or ['has a known result'], 'or')}"
-    if config and config.deciding:
-        result += f", assuming that {config.deciding[-1]}"
+    clauses = [*(config.deciding[-1:] if config else ()), _voter_zones(table).assumption]
+    if assumed := " and that ".join(filter(None, clauses)):
+        result += f", assuming that {assumed}"
     return f"{_capitalize(result)}."
+
+
+def _voter_zones(table: FaultTable) -> VoterZones:
+    return describe_voter_zones(table.scenario, table.config.external_nodes if table.config else ())
 
 
 def assumptions(config: ClusterConfig) -> list[str]:
@@ -101,6 +109,8 @@ def _harm(row: FaultRow, is_safe: bool) -> str:
 
 def _describe_outage(row: FaultRow) -> str:
     duration = format_duration(row.outcome.outage_us)
+    if row.why_outage_is_unresolved and (row.outlasts_trial or not row.lasts_whole_fault):
+        return "for an unknown time" if row.outlasts_trial else f"for at most {duration}"
     if row.outlasts_trial:
         return f"for over {duration} (until the trial ends)"
     return "until the fault ends" if row.lasts_whole_fault else f"for {duration}"
@@ -108,12 +118,23 @@ def _describe_outage(row: FaultRow) -> str:
 
 def _why_loss_is_unknown(table: FaultTable, rows: Sequence[FaultRow]) -> str:
     """Return why the absence of lost writes in `rows` proves nothing, or "" if it is reliable."""
-    names = dict.fromkeys(row.fault.name for row in rows if row.count_unmeasured("lost_writes"))
-    unread = f"the final state could not be read if {' or '.join(names)}" if names else ""
     doubts = dict.fromkeys(_describe_doubt(row, table.config) for row in rows)
     return ", and because ".join(
-        filter(None, [describe_unsafe_keys(table.config), unread, *doubts])
+        filter(
+            None, [describe_unsafe_keys(table.config), *_describe_unmeasured_loss(rows), *doubts]
+        )
     )
+
+
+def _describe_unmeasured_loss(rows: Sequence[FaultRow]) -> Iterator[str]:
+    """Yield each reason why trials have no count of lost writes, with its faults unless all have it."""
+    faults: dict[str, dict[str, None]] = {}
+    for row in rows:
+        if unknown := [trial for trial in row.all_trials if trial.get("lost_writes") is None]:
+            faults.setdefault(why_loss_is_unknown(unknown[0]), {})[row.fault.name] = None
+    for reason, names in faults.items():
+        is_general = all(row.fault.name in names for row in rows)
+        yield reason if is_general else f"{reason} if {' or '.join(names)}"
 
 
 def _describe_doubt(row: FaultRow, config: ClusterConfig | None) -> str:
@@ -128,6 +149,7 @@ def _describe_doubt(row: FaultRow, config: ClusterConfig | None) -> str:
 def caveats(table: FaultTable) -> list[str]:
     """Return the sentences on what the cells of the table do not show."""
     sentences = list(dict.fromkeys(map(_describe_worst_case, table.rows)))
+    sentences.append(_voter_zones(table).note)
     both = [row for row in table.rows if row.has("both_sides_acknowledge")]
     if both:
         names = dict.fromkeys(row.fault.name for row in both if not row.fault.is_short)

@@ -167,7 +167,10 @@ class FaultTable(NamedTuple):
                 lasting.setdefault(reason, []).append(name)
         if violated:
             return f"{constraint.text} is violated when {', or '.join(violated)}"
-        reasons = [*_join_rows(unknown), why_requirements_cannot_pass(self.config)]
+        reasons = [
+            *_join_rows(unknown),
+            why_requirements_cannot_pass(self.config, constraint.measure),
+        ]
         risks = {LONGER_FAULT: ", and ".join(_join_rows(lasting))}
         if self.config and self.config.unread_stop_keys:
             risks[STOP_HOOK] = describe_unread_stop_keys(self.config)

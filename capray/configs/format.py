@@ -158,6 +158,9 @@ class ConfigFormat:
             differ out of the servers' sections, before the servers are compared.
         unread_file_risk: The name with which a user accepts a mounted file that no server reads.
             The default is the file's own name.
+        affects_outages: The harmless keys that can still change an outage or a lock. If such a key
+            is not modelled or differs between servers, conditions on those are unconfirmed.
+        file_spellings: For the name of a flag, another spelling that only a file accepts.
     """
 
     names: str
@@ -202,6 +205,8 @@ class ConfigFormat:
     read_paths: Sequence[ReadPaths] = ()
     separate_roles: Callable[[Draft], None] | None = None
     unread_file_risk: str = ""
+    affects_outages: tuple[str, ...] = ()
+    file_spellings: Mapping[str, str] = field(default_factory=dict)
 
     @cached_property
     def _prefix(self) -> re.Pattern[str]:

@@ -152,6 +152,11 @@ def _read(
         coordinators=draft.coordinators,
         lacks_racks=draft.lacks_racks,
         zones=draft.zones,
+        unsafe_for_outages=[
+            key
+            for key in formats()[policy].affects_outages
+            if key in draft.not_modelled and key not in draft.unsafe
+        ],
         unsafe_with_zones=draft.unsafe_with_zones,
         warm_settings=draft.warm_settings,
         unsafe_with_several_faults=draft.unsafe_with_several_faults,

@@ -5,7 +5,7 @@ simulated cluster keeps. No condition passes until the user has accepted each su
 same holds for conditions on lost writes if writes can be lost in a way that no row of the table
 shows: by a promotion by hand, a power failure of all nodes, or a timeout that outlasts every fault.
 A value that grows with the length of the fault confirms no limit either, and neither does a planned
-stop whose hook was not read.
+stop whose hook was not read. Some keys lose no writes, but leave outages and locks unconfirmed.
 """
 
 from __future__ import annotations
@@ -18,6 +18,9 @@ from capray.configs.cluster import ClusterConfig
 from capray.configs.entries import normalize
 from capray.configs.source import replace_fields
 from capray.errors import warn_input
+from capray.measures.applications import locks, logs
+from capray.measures.measure import DEFINED, definition_of
+from capray.measures.service import clients
 from capray.scenario.fault_kinds import kind_named
 from capray.scenario.faults import Fault
 from capray.theme import join_names
@@ -29,6 +32,11 @@ UNEXPIRED_TIMEOUT = "unexpired-timeout"
 LONGER_FAULT = "longer-fault"
 STOP_HOOK = "stop-hook"
 RISKS = (MANUAL_PROMOTION, POWER_FAILURE, UNEXPIRED_TIMEOUT, LONGER_FAULT, STOP_HOOK)
+_OF_OUTAGES_AND_LOCKS = (
+    *DEFINED["Availability"],
+    *locks.DEFINITIONS,
+    *(it for it in (*clients.DEFINITIONS, *logs.DEFINITIONS) if not it.is_anomaly),
+)
 
 
 def accept_unmodelled_keys(config: ClusterConfig, keys: Sequence[str]) -> ClusterConfig:
@@ -44,7 +52,12 @@ def accept_unmodelled_keys(config: ClusterConfig, keys: Sequence[str]) -> Cluste
         accepts_manual_promotion=config.accepts_manual_promotion or MANUAL_PROMOTION in risks,
     )
     keys = [key for key in keys if key not in RISKS]
-    names = (*config.unsafe, *config.unsafe_with_several_faults, *config.unsafe_with_new_nodes)
+    names = (
+        *config.unsafe,
+        *config.unsafe_with_several_faults,
+        *config.unsafe_with_new_nodes,
+        *config.unsafe_for_outages,
+    )
     unsafe = {normalize(key): key for key in names}
     for key in keys:
         if normalize(key) not in unsafe:
@@ -63,6 +76,7 @@ def accept_unmodelled_keys(config: ClusterConfig, keys: Sequence[str]) -> Cluste
     return replace_fields(
         config,
         unsafe=[key for key in config.unsafe if key not in accepted],
+        unsafe_for_outages=[key for key in config.unsafe_for_outages if key not in accepted],
         unsafe_with_several_faults=remaining(config.unsafe_with_several_faults),
         unsafe_with_new_nodes=remaining(config.unsafe_with_new_nodes),
         deciding=[*config.deciding, clause],
@@ -131,11 +145,18 @@ def unmodelled_keys(config: ClusterConfig) -> list[str]:
     return [key for key in config.not_modelled if key not in config.reasons]
 
 
-def why_requirements_cannot_pass(config: ClusterConfig | None) -> str:
-    """Return why no condition can be confirmed for a cluster and what to do about it, or ""."""
-    if config is None or not config.unsafe:
+def why_requirements_cannot_pass(config: ClusterConfig | None, column: str = "") -> str:
+    """Return why a cluster confirms no condition on `column` and what to do about it, or ""."""
+    if config is None:
         return ""
-    return with_accept_option(describe_unsafe_keys(config), config.unsafe)
+    keys = config.unsafe_for_outages if definition_of(column) in _OF_OUTAGES_AND_LOCKS else []
+    clauses = [describe_unsafe_keys(config)] if config.unsafe else []
+    clauses += [
+        config.reasons.get(key, f"the model ignores {key}, which can change outages or locks")
+        for key in keys
+    ]
+    because = ", and because ".join(clauses)
+    return because and with_accept_option(because, [*config.unsafe, *keys])
 
 
 def with_accept_option(reason: str, names: Sequence[str]) -> str:

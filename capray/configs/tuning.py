@@ -48,10 +48,9 @@ def start_from_config(question: TuningQuestion, overridden: Collection[str]) -> 
     kinds = [fault.kind for fault in _current_scenario(question).faults]
     kinds += [fields.get("kind", "") for fault in question.fears if (fields := fault.fields())]
     config = question.config and with_risks_of_faults(question.config, kinds)
-    if question.wishes and (reason := why_requirements_cannot_pass(config)):
-        raise InputError(
-            f"require: {question.wishes[0].text} cannot be confirmed, because {reason}"
-        )
+    for wish in question.wishes:
+        if reason := why_requirements_cannot_pass(config, wish.measure):
+            raise InputError(f"require: {wish.text} cannot be confirmed, because {reason}")
     policy = question.stores[0]
     overridden = {*overridden, *(config.fixed if config else ())}
     usual, values = default_settings_to_vary(policy), setting_values(_current_scenario(question))

@@ -53,6 +53,20 @@ def advise(folder, files, settings):
     [
         (cassandra("4.0"), PERIOD, ["commitlog_sync_period_in_ms: 10"]),
         (cassandra("4.1"), PERIOD, ["commitlog_sync_period: 10ms"]),
+        *(
+            ({"dse.yml": text}, PERIOD, ["commitlog_sync_period_in_ms: 10"])
+            for text in (
+                DATACENTER.replace(
+                    "cassandra, serverVersion: 3.11.7", "dse, serverVersion: 6.8.26"
+                ),
+                K8SSANDRA.replace("4.0.1", "6.8.26, serverType: dse"),
+            )
+        ),
+        (
+            {"etcd.conf.yml": "election-timeout: 900\nexperimental-snapshot-catch-up-entries: 9"},
+            {"snapshot_catchup_entries": "7"},
+            ["experimental-snapshot-catch-up-entries: 7"],
+        ),
         (cassandra("4"), PERIOD, ["commitlog_sync_period: 10ms"]),
         (
             cassandra("5.0", "commitlog_sync_period_in_ms: 99"),
@@ -157,6 +171,25 @@ def test_no_fix_needs_a_newer_version(version, is_tried):
 
     fixes = candidate_fixes(Runner(), ClusterConfig(policy="etcd", nodes=3, version=version))
     assert ({"pre_vote": "true"} in fixes) is is_tried
+
+
+@pytest.mark.parametrize(
+    ("version", "value", "needed"),
+    [
+        ([5, 7, 23], "READ_ONLY", ["5.7.24"]),
+        ([5, 7, 24], "READ_ONLY", []),
+        ([5, 7], "ABORT_SERVER", []),
+        ([5, 7, 24], "OFFLINE_MODE", ["8.0.18"]),
+        ([8, 0, 11], "READ_ONLY", ["8.0.12"]),
+        ([8, 0, 12], "READ_ONLY", []),
+    ],
+)
+def test_each_series_of_mysql_has_its_own_first_version_with_an_exit_action(version, value, needed):
+    config = ClusterConfig(policy="mysql", nodes=3, version=version)
+    reason = advice_of("mysql").describe_unsupported(
+        "group_replication_exit_state_action", value, config
+    )
+    assert re.findall(r"needs version (\S+)", reason) == needed
 
 
 @pytest.mark.parametrize("policy", POLICIES)

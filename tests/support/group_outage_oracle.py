@@ -125,7 +125,7 @@ def bounds_us(requests, fault, is_sharded):
     """Return the lower and the upper bound of the outage of the counted reads or writes."""
     bounds = [_unit_bounds_us(requests, fault, counts_idle=True)]
     for group in split(requests, "group"):
-        assumed = _assumed_successes(group, fault) if is_sharded else []
+        assumed = _assumed_successes(group, fault) if is_sharded and fault.until else []
         bounds += [_unit_bounds_us(it, fault, assumed) for it in [group, *split(group, "shard")]]
     return tuple(map(max, zip(*bounds)))
 

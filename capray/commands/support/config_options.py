@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import warnings
 from collections.abc import Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -11,8 +12,9 @@ from capray.configs.cluster import ClusterConfig
 from capray.configs.reader import read_cluster, require_readable
 from capray.configs.requirements import describe_unsafe_keys, unmodelled_keys
 from capray.configs.source import replace_fields
+from capray.configs.voter_zones import describe_voter_zones
 from capray.configs.worst_cases import count_needed_keys, is_sharded, preview_faults
-from capray.errors import InputWarning, invalid_value, warn_input
+from capray.errors import InputError, InputWarning, invalid_value, warn_input
 from capray.policies.common.render_config_files import format_value
 from capray.scenario.scenario import from_dict
 from capray.scenario.zones import nodes_in_zones
@@ -101,6 +103,17 @@ def note_config(config: ClusterConfig) -> None:
         warn_input(note)
 
 
+def note_voter_zones(config: ClusterConfig, raw: dict[str, Any]) -> None:
+    """Print a note on the voters' zones, if the scenario `raw` has zones and only some nodes vote."""
+    note = ""
+    # The caller's own validation of the scenario reports the errors and prints the notes.
+    with suppress(InputError), warnings.catch_warnings():
+        warnings.simplefilter("ignore", InputWarning)
+        note = describe_voter_zones(from_dict(raw), config.external_nodes).note
+    if note:
+        warn_input(note)
+
+
 def sweep_from_config(
     files: Sequence[Path],
     raw: dict[str, Any],
@@ -134,6 +147,8 @@ def sweep_from_config(
     elif sizes - {config.nodes}:
         require_any_size(config, "grids.nodes", sorted(sizes))
     note_config(config)
+    if zones:
+        note_voter_zones(config, config.scenario(zones=zones))
     own = {"label": config.policy, "policy": config.policy, "shape": "isolate-leader"}
     applies = [variant.get("policy", config.policy) == config.policy for variant in variants]
     if not any(applies):

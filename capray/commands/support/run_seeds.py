@@ -170,7 +170,7 @@ def _find_problems(
         elif doubtful := [it for it in trials if constraint.text in it.role_doubts]:
             reason = doubtful[0].role_doubts[constraint.text]
             yield f"{constraint.text} cannot be confirmed in {count(doubtful)}, because {reason}"
-        elif reason := why_requirements_cannot_pass(request.config):
+        elif reason := why_requirements_cannot_pass(request.config, constraint.measure):
             yield f"{constraint.text} cannot be confirmed, because {reason}"
     if failed := [trial for trial in trials if trial.unexpected]:
         first = f"With seed {failed[0].seed}: {failed[0].unexpected}"

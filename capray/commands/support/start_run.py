@@ -143,11 +143,12 @@ def start_run(
     if not with_advice:
         raise InputError("--no-advice is accepted only with --config FILE and without a fault")
     if trial.config is not None:
-        from capray.commands.support.config_options import note_config
+        from capray.commands.support.config_options import note_config, note_voter_zones
 
         config = with_risks_of_schedule(trial.config, trial.scenario.faults)
         request = replace(request, config=config)
         note_config(config)
+        note_voter_zones(config, trial.raw)
     if seeds is None:
         run.run_one(request)
         return

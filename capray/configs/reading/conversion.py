@@ -125,6 +125,7 @@ def _apply_key(policy: str, keys: list[ConfigKey], found: Occurrences, draft: Dr
     else:  # The values may belong to different servers, which the model cannot tell apart.
         draft.disputed_settings.add(setting)
         draft.decide(f"the last value of {name} applies to every server", note)
-        if not keys[0].unit and name not in product.harmless.split():
-            # The server with the other value may be the one that loses writes.
-            draft.report(name, reason=f"the servers do not all have the same {name}")
+        # The server with the other value may be the one that loses writes.
+        is_unsafe = not keys[0].unit and name not in product.harmless.split()
+        if is_unsafe or name in product.affects_outages:
+            draft.report(name, is_unsafe, reason=f"the servers do not all have the same {name}")

@@ -269,10 +269,13 @@ def _compare_key(
         draft.disputed_settings.add(keys[0].setting)
         whose = "the primary's value" if is_known else "the last value"
         draft.decide(f"{whose} of {name} applies to every server")
+        reason = f"the servers do not all have the same {name}"
         if name not in formats()[policy].harmless.split():
-            draft.report(name, reason=f"the servers do not all have the same {name}")
+            draft.report(name, reason=reason)
             if is_known and _are_roles_certain(policy, users):
                 draft.only_after_failover.append(name)
+        elif name in formats()[policy].affects_outages:
+            draft.report(name, is_unsafe=False, reason=reason)
         users = primaries if is_known else users
     unused = owned - {id(section) for server in users for section in server.sections}
     index = keys_by_name(policy)

@@ -44,6 +44,8 @@ def _correct_spelling(policy: str, entry: Entry, section: Section) -> str:
         return ""  # The application translates its own key for the client library.
     if _is_variable(entry, section) and entry.file not in config_files(policy):
         return name if _is_misspelled_variable(policy, entry, name) else ""
+    if entry.place.form != "flags" and entry.key == formats()[policy].file_spellings.get(name):
+        return ""
     fold = formats()[policy].fold_key
     return name if fold(entry.key) != fold(name) else ""
 

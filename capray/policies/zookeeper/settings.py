@@ -74,7 +74,12 @@ class ZooKeeperSettings(Settings, frozen=True):
         both (shared). On a shared session, a stalled write blocks the reads behind it. The default
         is split, as in the runs measured on real servers.
     session_timeout: The session timeout of clients that do not request their own. The server limits
-        it to between 2 and 20 ticks. The default is 10 s, as in the client library kazoo 2.8.
+        it to between min_session_timeout and max_session_timeout. The default is 10 s, as in the
+        client library kazoo 2.8.
+    min_session_timeout: The shortest session timeout that a server grants. ZooKeeper calls it
+        minSessionTimeout. The default of 0 means 2 ticks, as in QuorumPeerConfig.parseProperties.
+    max_session_timeout: The longest session timeout that a server grants. ZooKeeper calls it
+        maxSessionTimeout. The default of 0 means 20 ticks, as in QuorumPeerConfig.parseProperties.
     client_retry_min: The shortest pause before a disconnected client tries to connect again. The
         default is 100 ms, as in the runs measured on real servers.
     client_retry_max: The longest pause before a disconnected client tries to connect again. The
@@ -112,6 +117,8 @@ class ZooKeeperSettings(Settings, frozen=True):
     load_after_crash: bool | None = None
     voters: Annotated[int, Meta(ge=0)] = 0
     connect_to_learner_master_limit: Annotated[int, Meta(ge=0)] = 0
+    min_session_timeout_us: Pause = 0
+    max_session_timeout_us: Pause = 0
 
     def voting_nodes(self, nodes: int) -> range:
         """Return the nodes that are not observers.
@@ -123,10 +130,23 @@ class ZooKeeperSettings(Settings, frozen=True):
     def cluster_notes(self, nodes: int) -> Iterator[str]:
         if self.voters > nodes:
             yield f"voters {self.voters} exceeds the number of nodes ({nodes}), so all nodes vote"
+        has_limits = self.min_session_timeout_us or self.max_session_timeout_us
+        if has_limits and self.granted_session_timeout_us() != self.session_timeout_us:
+            yield (
+                f"session_timeout {show_us(self.session_timeout_us)} is outside the servers' "
+                f"limits, so they grant {show_us(self.granted_session_timeout_us())}"
+            )
 
     def problems(self, nodes: int) -> list[str]:
         tick_us = self.tick_time_us
+        shortest_us, longest_us = self._session_limits_us()
         checks = [
+            (  # A real server refuses to start (QuorumPeerConfig.parseProperties).
+                "max_session_timeout_us",
+                longest_us,
+                longest_us >= shortest_us,
+                f"at least min_session_timeout, which is {show_us(shortest_us)}",
+            ),
             (
                 "max_notification_us",
                 self.max_notification_us,
@@ -155,9 +175,12 @@ class ZooKeeperSettings(Settings, frozen=True):
         return describe_failed_checks(checks)
 
     def granted_session_timeout_us(self, asked_us: int = 0) -> int:
-        """Return the session timeout that the server grants, which is between 2 and 20 ticks.
+        """Return the session timeout that the server grants (ZooKeeperServer.processConnectRequest)."""
+        shortest_us, longest_us = self._session_limits_us()
+        return min(max(asked_us or self.session_timeout_us, shortest_us), longest_us)
 
-        The limits are minSessionTimeout and maxSessionTimeout in the Administrator's Guide.
-        """
-        tick = self.tick_time_us
-        return min(max(asked_us or self.session_timeout_us, 2 * tick), 20 * tick)
+    def _session_limits_us(self) -> tuple[int, int]:
+        return (
+            self.min_session_timeout_us or 2 * self.tick_time_us,
+            self.max_session_timeout_us or 20 * self.tick_time_us,
+        )

@@ -42,7 +42,8 @@ def check_recovery(record, row, kind):
     requests = oracle.requests_of(record)
     if oracle.has_recovered(requests):
         assert not row[f"recovery_first_{kind}_censored"]
-    later = [it for it in requests if it.kind == kind and it.sent >= record.faults[0].until]
+    heal_us = record.faults[0].until or record.end  # A server can still be starting at the end.
+    later = [it for it in requests if it.kind == kind and it.sent >= heal_us]
     for group in oracle.split(later, "group"):
         is_failing = group[-1].sent >= requests[-1].sent - 30 * oracle.SECOND_US
         if is_failing and not any(it.is_ok for it in group):

@@ -55,6 +55,7 @@ _WARM_NOTE = (
     "--engine real, whose servers have just started."
 )
 _DRAIN_NOTE = "The pods' preStop hook drains the node, which the simulated SIGTERM does too."
+_DSE_IMAGE = "dse-server"
 _DRIVER_LEVEL = "request.consistency"
 
 
@@ -83,6 +84,11 @@ def _read_datacenter(spec: Cursor, name: str, cluster: str, shared: list[Entry])
     return section
 
 
+def _operator_image(spec: Cursor, version: str) -> str:
+    """Return a name that stands for the image which an operator selects."""
+    return f"{_DSE_IMAGE if spec['serverType'].text == 'dse' else 'server'}:{version}"
+
+
 def _read_k8ssandra(resource: Cursor) -> list[Section]:
     cassandra, name = resource["spec.cassandra"], resource["metadata.name"].text
     options = cassandra["config.cassandraYaml"]
@@ -96,7 +102,7 @@ def _read_k8ssandra(resource: Cursor) -> list[Section]:
         tokens = defaults("the operator", {"num_tokens": shipped_tokens(version)})
         own_name = center["metadata.name"].text or center.key
         sections.append(_read_datacenter(center, own_name, name, [*tokens, *shared]))
-        sections[-1].image = f"server:{version}"
+        sections[-1].image = _operator_image(cassandra, version)
     home = Section(
         kind="operator", cluster=name, homes={"cassandra.yaml": options.place("mapping")}
     )
@@ -126,7 +132,7 @@ def _read_cass_operator(resource: Cursor) -> list[Section]:
         spec = replace(spec, tree=as_mapping(spec.tree) | {"config": ""})
     name, cluster = resource["metadata.name"].text, spec["clusterName"].text
     section = _read_datacenter(spec, name, cluster, _tokens_of_cass_operator(spec))
-    section.image = f"server:{spec['serverVersion'].text}"
+    section.image = _operator_image(spec, spec["serverVersion"].text)
     if has_secret:
         section.unread.append("configSecret")
     else:
@@ -200,6 +206,11 @@ def complete_cassandra(draft: Draft) -> None:
     _compare_nodes(draft)
     _accept_drain_hooks(draft)
     _apply_driver_levels(draft)
+    if draft.has_image(_DSE_IMAGE):  # Its own version numbers are above those of Cassandra.
+        draft.version = (3, 11)
+        draft.notes.append(
+            "DataStax Enterprise counts as Cassandra 3.11, because it has the old names of the keys."
+        )
     if not draft.is_set("past_reads"):
         draft.warm_settings = {"past_reads": _PAST_READS}
         draft.notes.append(_WARM_NOTE)
@@ -281,6 +292,10 @@ FORMAT = ConfigFormat(
     },
     harmless="paxos_variant disk_failure_policy dynamic_snitch_badness_threshold endpoint_snitch "
     f"commit_failure_policy {' '.join(_LISTED)}",
+    affects_outages=(
+        *("fd_initial_value_ms", "fd_max_interval_ms"),  # These tune the failure detector.
+        *("join_ring", "native_transport_timeout", "read_repair_chance"),
+    ),
     known_keys="""cluster_name partitioner authenticator authorizer role_manager listen_address
         rpc_address broadcast_address broadcast_rpc_address storage_port native_transport_port
         data_file_directories commitlog_directory saved_caches_directory hints_directory

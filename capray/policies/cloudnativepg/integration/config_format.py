@@ -14,6 +14,7 @@ from capray.policies.cloudnativepg.integration.config_keys import FILES
 from capray.policies.cloudnativepg.kubelet import PROBE_PERIOD_US, READINESS_FAILURES
 from capray.policies.common.render_config_files import ConfigKey
 from capray.policies.postgres.integration.config_format import (
+    SERVER_AFFECTS_OUTAGES,
     SERVER_HARMLESS,
     SERVER_KEYS,
     SERVER_NOT_MODELLED,
@@ -229,6 +230,7 @@ FORMAT = ConfigFormat(
     is_yaml=True,
     not_modelled={**SERVER_NOT_MODELLED, "synchronous_standby_names": ""},
     harmless=SERVER_HARMLESS,
+    affects_outages=SERVER_AFFECTS_OUTAGES,
     known_keys=SERVER_KEYS,
     manages=("postgres",),
     formerly="patroni",

@@ -110,6 +110,7 @@ FORMAT = ConfigFormat(
         "raft-read-timeout": "5s",
     },
     harmless="raft-read-timeout",
+    affects_outages=("raft-read-timeout",),
     known_keys="""name data-dir wal-dir listen-peer-urls listen-client-urls advertise-client-urls
         initial-advertise-peer-urls initial-cluster-token listen-metrics-urls quota-backend-bytes
         auto-compaction-mode auto-compaction-retention max-snapshots max-wals cert-file key-file
@@ -127,6 +128,10 @@ FORMAT = ConfigFormat(
     images=(Image("", r"ETCD_\w+"),),  # etcd reads these variables itself.
     complete=complete_etcd,
     fold_key=str.lower,
+    # See the JSON tag of SnapshotCatchUpEntries in embed/config.go.
+    file_spellings={
+        "experimental-snapshot-catchup-entries": "experimental-snapshot-catch-up-entries"
+    },
     read_paths=(
         ReadPaths("(?:coreos|etcd-development)/etcd"),
         ReadPaths("bitnami", r"/opt/bitnami/etcd/conf/etcd\.yaml"),  # See etcd-env.sh.

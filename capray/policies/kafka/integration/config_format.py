@@ -446,6 +446,7 @@ FORMAT = ConfigFormat(
     other_files=r"log4j|jaas|jmx|client|connect",
     not_modelled={**_HARMLESS, "confluent.log.placement.constraints": None},
     harmless=" ".join(_HARMLESS),
+    affects_outages=("retries",),
     known_keys="""listeners advertised.listeners listener.security.protocol.map log.dirs log.dir
         inter.broker.listener.name controller.listener.names num.partitions num.network.threads
         num.io.threads num.recovery.threads.per.data.dir socket.send.buffer.bytes message.max.bytes

@@ -298,6 +298,12 @@ FORMAT = ConfigFormat(
     },
     harmless="group_replication_member_weight group_replication_start_on_boot gtid_mode "
     "max_connections transaction_isolation wait_timeout innodb_lock_wait_timeout",
+    affects_outages=(
+        "group_replication_start_on_boot",
+        "max_connections",
+        "wait_timeout",
+        "innodb_lock_wait_timeout",
+    ),
     known_keys="""server_id port socket datadir basedir tmpdir pid_file user bind_address log_bin
         log_error binlog_format binlog_checksum binlog_expire_logs_seconds expire_logs_days
         max_binlog_size relay_log log_replica_updates log_slave_updates enforce_gtid_consistency

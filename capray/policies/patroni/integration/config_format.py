@@ -20,6 +20,7 @@ from capray.policies.common.render_config_files import ConfigKey
 from capray.policies.patroni.integration import config_operators as operators
 from capray.policies.patroni.integration.config_store import place_store
 from capray.policies.postgres.integration.config_format import (
+    SERVER_AFFECTS_OUTAGES,
     SERVER_HARMLESS,
     SERVER_KEYS,
     SERVER_NOT_MODELLED,
@@ -194,6 +195,7 @@ FORMAT = ConfigFormat(
         **dict.fromkeys(("standby_cluster", "citus", "replicatefrom")),
     },
     harmless=f"{SERVER_HARMLESS} watchdog.mode synchronous_node_count check_timeline",
+    affects_outages=(*SERVER_AFFECTS_OUTAGES, "synchronous_node_count", "check_timeline"),
     known_keys=f"""{SERVER_KEYS} scope namespace name listen connect_address host hosts data_dir
         bin_dir pgpass username password encoding noloadbalance clonefrom""",
     manages=("postgres", "etcd", "zookeeper"),

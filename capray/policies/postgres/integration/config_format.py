@@ -55,6 +55,13 @@ SERVER_HARMLESS = (
     "wal_sender_timeout wal_receiver_timeout wal_receiver_status_interval "
     "wal_retrieve_retry_interval default_transaction_isolation max_pred_locks_per_page"
 )
+# These keys decide whether and when a standby streams again, for which synchronous commits wait.
+SERVER_AFFECTS_OUTAGES = (
+    "max_slot_wal_keep_size",
+    "wal_sender_timeout",
+    "wal_receiver_timeout",
+    "wal_retrieve_retry_interval",
+)
 SERVER_KEYS = """listen_addresses port max_connections superuser_reserved_connections data_directory
     hba_file ident_file unix_socket_directories ssl ssl_cert_file ssl_key_file password_encryption
     shared_buffers work_mem maintenance_work_mem effective_cache_size huge_pages wal_buffers
@@ -359,6 +366,7 @@ FORMAT = ConfigFormat(
         **dict.fromkeys(("failover_validation_command", "child_nodes_disconnect_command")),
     },
     harmless=SERVER_HARMLESS,
+    affects_outages=SERVER_AFFECTS_OUTAGES,
     known_keys=f"{SERVER_KEYS} {_REPMGR_KEYS}",
     refused={
         r"pg.?auto.?failover": "pg_auto_failover",

@@ -36,6 +36,7 @@ from capray.policies.redis.integration.config_syntax import (
     parse_pairs,
 )
 
+_FEWER_SENTINELS = "fewer Sentinels than Redis servers"
 NO_FAILOVER = "24h"  # No fault in a trial lasts this long.
 _FAILOVER_TOOLS = {"Sentinel": "sentinel", "Pacemaker": "pacemaker"}
 _BITNAMI_SERVER = re.compile(r"bitnami\w*/(redis|valkey)(?:[:@]|$)")
@@ -244,7 +245,7 @@ def _decide_failover(draft: Draft, servers: int, sentinels: int) -> None:
                 f"The cluster has a Sentinel for only {sentinels} of {servers} servers, but is "
                 "simulated with a Sentinel beside each server"
             )
-            draft.report("fewer Sentinels than Redis servers", is_unsafe=False)
+            draft.report(_FEWER_SENTINELS, is_unsafe=False)
         elif not sentinels:
             draft.decide("every node runs a Sentinel")
         else:
@@ -308,6 +309,7 @@ FORMAT = ConfigFormat(
         **dict.fromkeys(("replica-priority", "slave-priority"), "100"),
     },
     harmless="save replica-serve-stale-data slave-serve-stale-data",
+    affects_outages=("replica-serve-stale-data", "slave-serve-stale-data", _FEWER_SENTINELS),
     known_keys="""bind port protected-mode tcp-backlog tcp-keepalive timeout daemonize supervised
         pidfile loglevel logfile databases dir dbfilename rdbcompression rdbchecksum requirepass
         masterauth masteruser user maxclients maxmemory appendfilename appenddirname hz

@@ -46,8 +46,8 @@ EXPIRED = "session expired"
 class KazooSettings(Settings, frozen=True):
     """The settings of a kazoo client.
 
-    session_timeout: The session timeout that the client requests, of which the server grants 2 to
-        20 ticks. By default the policy's `session_timeout` applies, and the client pings at least
+    session_timeout: The session timeout that the client requests, which the server keeps within its
+        limits. By default the policy's `session_timeout` applies, and the client pings at least
         as often as with kazoo's default timeout of 10 s.
     trust_suspended: Whether a lock holder gives its lock up as soon as the connection is suspended.
         The default is true, as kazoo's documentation advises.

@@ -31,9 +31,17 @@ from capray.configs.parsing.stop_keys import OPERATOR_HOOK, POD_GRACE, read_nonz
 from capray.configs.parsing.yaml_cursor import Cursor
 from capray.configs.topology import count_servers
 
-_TIMES = {"tickTime": "tick_time", "initLimit": "init_limit", "syncLimit": "sync_limit"}
+_TIMES = {
+    "tickTime": "tick_time",
+    "initLimit": "init_limit",
+    "syncLimit": "sync_limit",
+    "maxSessionTimeout": "max_session_timeout",
+}
 _VARIABLES = "ZOO_(?:TICK_TIME|INIT_LIMIT|SYNC_LIMIT)|(?:SERVER_)?JVMFLAGS"
-_FILE_ONLY_KEYS = "tickTime|initLimit|syncLimit|connectToLearnerMasterLimit|reconfigEnabled"
+_FILE_ONLY_KEYS = (
+    "tickTime|initLimit|syncLimit|connectToLearnerMasterLimit|reconfigEnabled"
+    "|minSessionTimeout|maxSessionTimeout"
+)
 _READ_ONLY = "readonlymode.enabled"
 _OBSERVER = re.compile(r":observer\b", re.IGNORECASE)
 # A semicolon precedes either the next server, which has two ports, or a server's client address.
@@ -142,6 +150,16 @@ def complete_zookeeper(draft: Draft) -> None:
     if any(re.match(_OFFICIAL_IMAGE, node.image) for node in draft.servers):
         note = "The official image has the defaults initLimit=5 and syncLimit=2."
         draft.assume(note, init_limit=5, sync_limit=2)
+    tick = draft.places.get("tick_time")
+    is_bitnami = draft.has_kind("bitnami") or draft.has_image("bitnami")
+    if (
+        is_bitnami
+        and tick
+        and tick.form in ("env", "mapping")
+        and draft.settings["tick_time"] != "2s"
+    ):
+        note = "Bitnami's image has the default maxSessionTimeout=40000, whatever the tickTime."
+        draft.assume(note, max_session_timeout="40s")
     # Confluent's images have version numbers of their own, and a tag of two numbers is the latest.
     if draft.version[:1] == (3,) and (*draft.version, 99, 99)[:3] >= (3, 9, 3):
         note = "This version of ZooKeeper has fixed the bug ZOOKEEPER-4394."
@@ -197,7 +215,7 @@ FORMAT = ConfigFormat(
     tools="navigator",
     not_modelled={
         "forceSync": "yes",
-        **dict.fromkeys(("minSessionTimeout", "maxSessionTimeout", "oraclePath")),
+        "oraclePath": None,
         "observerMasterPort": None,
         "leaderServes": "yes",
         "commitLogCount": "500",
@@ -206,6 +224,10 @@ FORMAT = ConfigFormat(
     },
     harmless="minSessionTimeout maxSessionTimeout observerMasterPort leaderServes "
     "commitLogCount snapshotSizeFactor",
+    affects_outages=(
+        *("minSessionTimeout", "maxSessionTimeout"),  # These decide when a lock expires.
+        *("observers", "observerMasterPort", "leaderServes"),  # These decide which servers serve.
+    ),
     known_keys="""dataDir dataLogDir clientPort secureClientPort maxClientCnxns standaloneEnabled
         autopurge.snapRetainCount autopurge.purgeInterval 4lw.commands.whitelist snapCount
         admin.enableServer admin.serverPort quorumListenOnAllIPs dynamicConfigFile preAllocSize""",
@@ -231,7 +253,8 @@ FORMAT = ConfigFormat(
         Image(
             "bitnami",
             # libzookeeper.sh of 3.9 preserves the case of the key after ZOO_CFG_.
-            f"{_VARIABLES}|ZOO_RECONFIG_ENABLED|ZOO_CFG_(?:{_FILE_ONLY_KEYS}|cnxTimeout|leaderConnect.*)",
+            f"{_VARIABLES}|ZOO_RECONFIG_ENABLED|ZOO_MAX_SESSION_TIMEOUT"
+            f"|ZOO_CFG_(?:{_FILE_ONLY_KEYS}|cnxTimeout|leaderConnect.*)",
             own_file=r"/opt/bitnami/zookeeper/conf/zoo\.cfg",
         ),
         # zookeeper.properties.template (confluentinc/kafka-images 1066d956) lacks reconfigEnabled

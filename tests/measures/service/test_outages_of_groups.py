@@ -1,0 +1,165 @@
+"""The outages and the recovery of named groups of clients, and the conditions on their bounds."""
+
+import pytest
+
+from capray import measure, simulate
+from capray.choose.constraints import parse_constraint
+from capray.measures.corrections import CORRECTIONS
+from capray.measures.story_expectations import MeasuredRecord, judge
+from capray.record.record import ClientPlacement, FaultWindow, Operation, Record
+from capray.report.prose.outage import describe_outage
+from capray.scenario.scenario import from_dict
+from capray.sweep.model_corrections import CORRECTIONS as MODEL_CORRECTIONS
+
+S = 1_000_000
+WEB, BATCH = 0, 1
+
+
+def writes(client, seconds, outcome="ok", node=0, key="x"):
+    fields = {"f": "write", "key": key, "result": None, "type": outcome, "node": node}
+    return [
+        Operation(
+            process=client,
+            session=client,
+            value=f"{client} {at}",
+            invoke=at * S,
+            complete=at * S,
+            deadline=(at + 1) * S,
+            **fields,
+        )
+        for at in seconds
+    ]
+
+
+def isolate(node, at, until):
+    groups = (node,), tuple({0, 1, 2} - {node})
+    return FaultWindow(kind="partition", at=at * S, until=until * S, groups=groups)
+
+
+def record_of(batch, *faults, beside=-1):
+    """Return a trial of 100 s in which the group `web` always succeeds."""
+    return Record(
+        policy="",
+        nodes=3,
+        seed=0,
+        scenario="",
+        history=sorted(writes(WEB, range(100)) + batch, key=lambda op: op.invoke),
+        faults=list(faults or [isolate(2, 10, 90)]),
+        versions=None,
+        placement={"x": (0, 1, 2), "y": (1, 2, 0)},
+        counters={},
+        end=100 * S,
+        visitors=[ClientPlacement("web", -1), ClientPlacement("batch", beside)],
+    )
+
+
+def bounds(record):
+    row = measure(record)
+    return row["outage_lower_bound_write"] / S, row["write_outage"] / S
+
+
+FAILING = writes(BATCH, range(10, 70), "fail", None) + writes(BATCH, range(70, 100))
+UNTRIED = writes(BATCH, [12, 30], "fail")
+SPARSE = UNTRIED + writes(BATCH, [80])
+ENDLESS = writes(BATCH, [10, *range(12, 100)], "fail", None) + writes(BATCH, [11])
+
+
+@pytest.mark.parametrize(("beside", "expected"), [(-1, (59, 60)), (1, (59, 60)), (2, (0, 1))])
+def test_a_working_group_hides_no_group_that_is_expected_to_be_served(beside, expected):
+    assert bounds(record_of(FAILING, beside=beside)) == expected
+
+
+def test_a_group_counts_only_while_it_is_on_the_serving_side():
+    faults = isolate(2, 10, 40), isolate(1, 50, 90)
+    assert bounds(record_of(FAILING, *faults, beside=2)) == (19, 20)
+    assert bounds(record_of(FAILING, *faults, beside=1)) == (39, 40)
+
+
+def test_failures_in_two_faults_prove_nothing_about_the_idle_time_between_them():
+    faults = isolate(2, 10, 15), isolate(2, 25, 90)
+    assert bounds(record_of(SPARSE, *faults)) == (0, 70)
+    assert bounds(record_of(FAILING, *faults)) == (59, 60)
+
+
+@pytest.mark.parametrize(
+    ("batch", "limit_s", "verdict"),
+    [
+        (SPARSE, 17, "violated"),
+        (SPARSE, 18, "unconfirmed"),
+        (SPARSE, 69, "unconfirmed"),
+        (SPARSE, 70, "met"),
+        (UNTRIED, 17, "violated"),
+        (UNTRIED, 999, "unconfirmed"),
+        (ENDLESS, 999, "violated"),
+    ],
+)
+def test_a_condition_is_decided_only_outside_the_bounds(batch, limit_s, verdict):
+    record = record_of(batch)
+    row = measure(record)
+    limit = parse_constraint(f"write_outage<={limit_s}s")
+    assert row["outage_unresolved_write"] is (batch is not ENDLESS)
+    assert limit.is_violated_by(row) is (verdict == "violated")
+    assert bool(limit.why_unknown(row)) is (verdict == "unconfirmed")
+    assert (limit.mean_over([row]) is None) is (verdict == "unconfirmed")
+    expectation = judge(limit.text, MeasuredRecord(record, row, "ABC"))
+    assert expectation.holds is (verdict == "met")
+    assert bool(expectation.why_unknown) is (verdict == "unconfirmed")
+
+
+def test_the_description_names_the_group_and_both_bounds():
+    text = describe_outage(record_of(SPARSE), "write", 70 * S)
+    assert text.startswith("at most 70 s for the client group batch")
+    assert "an outage of only 18 s" in text
+
+
+def test_requests_that_reached_no_server_do_not_prevent_a_recovery():
+    assert measure(record_of(FAILING, isolate(2, 10, 60)))["recovery_first_write"] == 9 * S
+
+
+@pytest.mark.parametrize(("failures", "time_us"), [([71], 11 * S), (range(10, 100, 5), None)])
+def test_an_idle_shard_recovers_with_its_group_but_a_failing_shard_does_not(failures, time_us):
+    batch = FAILING + writes(BATCH, failures, "fail", key="y")
+    assert measure(record_of(batch, isolate(2, 10, 60)))["recovery_first_write"] == time_us
+
+
+@pytest.mark.extended
+def test_writes_that_an_isolated_primary_may_have_lost_confirm_no_limit():
+    scenario = {"policy": "redis", "nodes": 3, "clients": [{}], "duration": "20s"}
+    scenario |= {"settings": {"down_after": "3s"}, "workload": {"rate": 9, "ttl": "2s"}}
+    record = simulate(scenario | {"faults": [{"shape": "0|1,2", "at": "2s", "for": "12s"}]})
+    lower_s, upper_s = bounds(record)
+    assert lower_s < 3 < upper_s
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("remote_hosts", [0, 1])
+def test_cassandras_driver_fails_over_to_the_remote_hosts_that_it_discovered(remote_hosts):
+    settings = {"strategy": "network_topology", "datacenters": 2, "replication_factor": 2}
+    raw = {"policy": "cassandra", "nodes": 4, "settings": settings, "duration": "10s"}
+    raw["clients"] = [{"knows": [0, 2], "settings": {"used_hosts_per_remote_dc": remote_hosts}}]
+    raw["faults"] = [{"kind": "crash-process", "nodes": [0, 2], "at": "2s"}]
+    assert round(measure(simulate(raw))["availability_during_write"], 1) == remote_hosts
+    [correction] = [it for it in MODEL_CORRECTIONS if "remote hosts" in it.rule]
+    assert correction.applies(from_dict(raw)) is bool(remote_hosts)
+
+
+def test_a_trial_without_named_clients_has_no_lower_bound():
+    raw = {
+        "policy": "abd",
+        "nodes": 3,
+        "duration": "2s",
+        "faults": [{"shape": "0|1,2", "at": "1s"}],
+    }
+    assert "outage_lower_bound_write" not in measure(simulate(raw))
+
+
+@pytest.mark.parametrize(
+    ("kind", "merges"),
+    [("g-counter", True), ("pn-counter", True), ("or-set", True), ("mv-register", False)],
+)
+def test_the_correction_of_sessions_asks_whether_the_policy_merges_writes(kind, merges):
+    scenario = from_dict(
+        {"policy": "crdt", "nodes": 3, "settings": {"type": kind}, "clients": [{}]}
+    )
+    [correction] = [it for it in CORRECTIONS if "client_monotonic_reads" in it.metrics]
+    assert correction.applies(scenario) is merges
