@@ -54,9 +54,9 @@ def simulated(tmp_path, monkeypatch):
         correction = kind(table.REVISION, (subject,), "A rule.", lambda it: bool(it.faults))
         monkeypatch.setattr(f"capray.sweep.validity.corrections.{name}_CORRECTIONS", (correction,))
     records = []
-    measure = run.measure
+    read = run.trial_data_of
     monkeypatch.setattr(
-        run, "measure", lambda it, **more: records.append(it) or measure(it, **more)
+        run, "trial_data_of", lambda it, needs: records.append(it) or read(it, needs)
     )
     return records
 

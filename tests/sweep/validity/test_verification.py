@@ -78,9 +78,9 @@ def start(sweep, directory="out", engine="local", **options):
 def count_trials(monkeypatch):
     """Return a function that starts a sweep, and returns the number of trials that it simulated."""
     records = []
-    measure = run.measure
+    read = run.trial_data_of
     monkeypatch.setattr(
-        run, "measure", lambda it, **more: records.append(it) or measure(it, **more)
+        run, "trial_data_of", lambda it, needs: records.append(it) or read(it, needs)
     )
 
     def count(sweep, **options):
