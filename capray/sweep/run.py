@@ -59,7 +59,7 @@ from capray.sweep.provenance import build_provenance
 from capray.sweep.ran_on import RanOnLog
 from capray.sweep.results import FinishedSweep, LazyRows, ResultsWriter, new_manifest
 from capray.sweep.size_limit import note_many_points
-from capray.sweep.storage.manifest import Manifest
+from capray.sweep.storage.manifest import Manifest, read_manifest
 from capray.sweep.storage.old_files import SUPERSEDED_FILE
 from capray.sweep.storage.rows import digest as digest_rows
 from capray.sweep.storage.trials_file import stored_file
@@ -237,15 +237,14 @@ def run_sweep(
         engine=engine,
     )
     where.validate()
-    until_settled = sweep.until_settled
-    if where.engine == REAL:  # The engine fixes the length of each real trial before it starts.
+    if where.engine == REAL and not fresh and _has_real_trials_of_fixed_length(Path(directory)):
         sweep = msgspec.structs.replace(sweep, until_settled=False)
     stage = _plan_first_seeds(sweep, where)
     results = ResultsWriter(directory)
     manifest = build_sweep_manifest(sweep, where.engine, command)
     with ExitStack() as engine_scope:
         progress = engine_scope.enter_context(progress_or_default(progress))
-        runner = _create_sweep_engine(sweep, where, stage, results, progress, until_settled)
+        runner = _create_sweep_engine(sweep, where, stage, results, progress)
         engine_scope.enter_context(runner)
         if isinstance(runner, Engine) and (fresh or not stored_file(results.trials_path).exists()):
             runner.require_memory_for(stage.jobs)  # This refuses before anything is written.
@@ -266,6 +265,18 @@ def run_sweep(
             if old_digest:
                 note_digests(old_digest, digest)
             return FinishedSweep((digest, LazyRows(results.trials_path, index)))
+
+
+def _has_real_trials_of_fixed_length(directory: Path) -> bool:
+    """Return whether a directory's real trials were not extended, as before version 0.11.0.
+
+    They cannot be repeated, so a resumed sweep continues with their length.
+    """
+    try:
+        stored = read_manifest(directory)
+    except InputError:  # The directory is new, or opening it will report this error.
+        return False
+    return is_real(stored) and not stored["spec"].get("until_settled")
 
 
 def _prepare_sweep(sweep: Sweep, measures: Iterable[Function | str]) -> Sweep:
@@ -293,7 +304,6 @@ def _create_sweep_engine(
     stage: Stage,
     results: ResultsWriter,
     progress: Progress | None,
-    until_settled: bool,
 ) -> Engine | RealEngine:
     """Create the engine that runs a sweep's trials, either as simulations or on real servers.
 
@@ -306,7 +316,7 @@ def _create_sweep_engine(
 
     if sweep.study:
         raise invalid_value("study", sweep.study, "a simulated engine")
-    return RealEngine(where, results.path, stage.jobs, show_status, until_settled)
+    return RealEngine(where, results.path, stage.jobs, show_status, sweep.until_settled)
 
 
 def _create_rerunner(

@@ -73,6 +73,20 @@ def test_a_real_trial_lasts_until_its_simulations_converge(tmp_path, monkeypatch
     assert "will take" not in capsys.readouterr().err
 
 
+@pytest.mark.extended
+def test_real_trials_that_were_not_extended_still_resume(tmp_path, monkeypatch):
+    servers = replace_sandbox(tmp_path, monkeypatch)
+    parts = {
+        "name": "old",
+        "variants": [capray.Variant(label="a", policy="abd")],
+        "grids": [capray.Grid(nodes=[3], durations=["1s"])],
+        "base": {"workload": {"rate": 1}},
+    }
+    capray.run_sweep(capray.Sweep(**parts, seeds=1, after="20s"), "real", engine="real")
+    capray.run_sweep(capray.Sweep(**parts, seeds=2), "real", engine="real")
+    assert [plan.seed for plan in servers.plans] == [0, 1]
+
+
 @pytest.mark.parametrize("reads", [0, 7])
 def test_a_coordinator_serves_its_past_reads_in_the_announced_time(monkeypatch, reads):
     scenario = from_dict({"policy": "cassandra", "nodes": 3, "settings": {"past_reads": reads}})
