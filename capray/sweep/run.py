@@ -27,7 +27,14 @@ from capray.engines.job_ledger import JobLedger
 from capray.engines.trial_cost import warn_about_large_trials
 from capray.engines.trial_jobs import FirstJob, Job, Outcome, Site, run_local
 from capray.engines.worker_bootstrap import MISSING_FILE_REMEDY
-from capray.errors import TrialFailure, TrialsFailed, invalid_value, print_note, spell_options_as
+from capray.errors import (
+    InputError,
+    TrialFailure,
+    TrialsFailed,
+    invalid_value,
+    print_note,
+    spell_options_as,
+)
 from capray.measures.inputs.trial_data import trial_data_of
 from capray.measures.measure import find_column, measure_trial
 from capray.plain_data import Row
