@@ -5,7 +5,8 @@ import gc
 import pytest
 
 from capray.scenario.scenario import from_dict
-from capray.simulation.trial import Trial, garbage_collection_paused_for
+from capray.simulation.trial import Trial, garbage_collection_paused_for, simulate
+from capray.simulation.windowed import NodeHost, WindowedTrial, decode_reports, encode
 
 PARTITION = {"shape": "majority", "at": "1s", "for": "1s"}
 
@@ -50,3 +51,29 @@ def test_only_a_large_trial_pauses_the_collector_and_a_failure_ends_the_pause(no
         assert gc.isenabled() == collects
         raise RuntimeError
     assert gc.isenabled()
+
+
+def run_in_windows(scenario, open_nodes):
+    """Return a trial's record, and how often a node was woken."""
+    host = NodeHost()
+    trial = WindowedTrial(scenario, 0, 0, plain=True)
+    nodes = range(scenario.hosts)
+    open_nodes(host, [(0, node, scenario, 0) for node in nodes])
+    wake_ups = 0
+    while orders := trial.node_orders_for_next_window():
+        wake_ups += len(orders)
+        trial.apply_node_reports(
+            [it[1:] for it in decode_reports(host.run_windows(encode(orders)))]
+        )
+    return trial.build_record([host.finish(0, node) for node in nodes]), wake_ups
+
+
+@pytest.mark.parametrize("policy", ["zookeeper", "abd", "rdbms"])
+def test_the_nodes_of_a_sweep_are_woken_less_often_and_still_record_every_timeout(policy):
+    load = {"workload": {"rate": 5, "deadline": "50ms"}, "duration": "2s", "quiet": "100ms"}
+    faults = [{"shape": "majority", "at": "1s"}]
+    scenario = from_dict({"policy": policy, "nodes": 3, **load, "faults": faults}).resolved()
+    record, wake_ups = run_in_windows(scenario, NodeHost.create_nodes_deferring_errors)
+    assert record == simulate(scenario, 0)
+    assert any(operation.error == "timeout" for operation in record.history)
+    assert wake_ups < run_in_windows(scenario, NodeHost.open)[1]
