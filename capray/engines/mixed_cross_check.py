@@ -17,7 +17,9 @@ from capray.engines.cross_check import (
     hash_record,
 )
 from capray.engines.driver_loop import drive_runs_and_yield_finished_jobs
+from capray.engines.forking.handle import FORK_VARIABLE
 from capray.engines.job_ledger import require_each_job_once
+from capray.engines.ray_cluster import workers_are_forked
 from capray.engines.tasks import TaskRun
 from capray.engines.trial_jobs import (
     DEFAULT_IN_FLIGHT,
@@ -61,7 +63,7 @@ class CrossCheckRun:
 
     @property
     def activity(self) -> str:
-        """The progress of the actors' start, or ""."""
+        """The number of actors that are starting or running, or ""."""
         return self.run.activity if self.run else ""
 
     def submit_waiting_jobs(self) -> list[Any]:
@@ -109,9 +111,13 @@ def run_in_tasks_and_on_actors(
     actors' CPUs to the remaining tasks. The tasks add to `predictions`, and the actors use them.
     """
     copies = [job._replace(key=toggle_actor_copy_key(job.key)) for job in on_actors]
-    awaited = {job.key for job in select_first_jobs([*in_tasks, *on_actors])}
-    awaited &= {job.key for job in in_tasks} & {job.key for job in on_actors}
+    in_both = {job.key for job in in_tasks} & {job.key for job in on_actors}
+    awaited = in_both & {job.key for job in select_first_jobs([*in_tasks, *on_actors])}
     tasks = TaskRun(in_tasks, 0, then, sites, predictions)
+    if in_both and workers_are_forked():
+        # Forked workers share Python's hash seed, so they would agree on the results of a policy
+        # that depends on the order of a set of strings.
+        tasks.options = {"runtime_env": {"env_vars": {FORK_VARIABLE: "0"}}}
     on_repeat = hash_record if isinstance(then, WithRecordHash) else then
     actors = CrossCheckRun(
         copies, awaited, fleets, in_flight, on_repeat, sites, predictions=predictions, beside=tasks

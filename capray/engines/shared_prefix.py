@@ -13,16 +13,15 @@ The actors get less from a family, because each trial's nodes must still run the
 
 from __future__ import annotations
 
-import ctypes
 import gc
 import os
-import signal
 import sys
 from collections.abc import Hashable, Iterable, Iterator
 from contextlib import suppress
 
 import msgspec
 
+from capray.engines.forking.launcher import die_with_parent
 from capray.engines.trial_jobs import (
     Job,
     JobResult,
@@ -43,8 +42,6 @@ from capray.simulation.shorten_partition import (
     shorten_partition,
 )
 from capray.simulation.trial import Trial
-
-PR_SET_PDEATHSIG = 1  # The option of prctl(2) that sends a process a signal when its parent dies.
 
 
 def group_jobs_by_shared_prefix(jobs: Iterable[JobTuple], largest: int) -> list[list[Job]]:
@@ -125,7 +122,7 @@ def _finish_shorter_trial_in_fork(
         if not process:
             try:
                 # The worker is killed when Ray is up, and its copy must not go on simulating.
-                ctypes.CDLL(None).prctl(PR_SET_PDEATHSIG, signal.SIGKILL)
+                die_with_parent()
                 reader.close()
                 gc.freeze()  # Otherwise garbage collection would touch, and so copy, every page.
                 shorten_partition(trial, shorter)

@@ -38,6 +38,7 @@ STORE_FUNCTIONS = [f"_internal_kv_{verb}" for verb in ("put", "list", "get", "de
 # Each name has the address that capray must refuse without it. `mock` is the fixture's object.
 NAMES = {
     f"{NODE_CLASS}.start_api_server": "local",
+    f"{NODE_CLASS}.start_raylet": None,
     f"{NODE_CLASS}.start_log_monitor": None,
     "ray._private.utils:set_sigterm_handler": None,
     "ray._private.utils:read_ray_address": None,

@@ -25,7 +25,7 @@ MAY_IMPORT = {
     "scenario": "import_guard vocabulary errors this_machine plain_data text_files atomic_write replica policies theme clients",
     "simulation": "errors record replica clients scenario",
     "user_files": "import_guard errors replica policies",
-    "engines": "errors install_advice this_machine record scenario simulation user_files",
+    "engines": "errors install_advice this_machine record policies scenario simulation user_files",
     "checkers": "import_guard errors record",
     "measures": "vocabulary errors plain_data record checkers",
     "guarantees": "record replica policies scenario simulation checkers measures",

@@ -14,6 +14,7 @@ from types import SimpleNamespace
 from typing import Any
 
 import msgspec
+import psutil
 import pytest
 from support.tiny_sweep import TINY_SWEEP
 
@@ -23,8 +24,9 @@ from capray.engines import tasks
 from capray.engines.actors import fleets
 from capray.engines.actors.placement import current_ray_node_id
 from capray.engines.engine import EngineConfig
+from capray.engines.forking.handle import FORK_SERVER
 from capray.engines.interactive_cluster import Cluster
-from capray.engines.trial_jobs import JobResult, run_local
+from capray.engines.trial_jobs import Job, JobResult, run_local
 from capray.errors import InputError
 from capray.policies import POLICIES
 from capray.record.record import Record
@@ -34,6 +36,7 @@ from capray.scenario.scenario import Scenario
 from capray.scenario.workload import Workload
 from capray.simulation.trial import simulate
 from capray.sweep.run import run_sweep
+from capray.this_machine import may_fork
 
 ray = pytest.importorskip("ray")
 pytestmark = [
@@ -109,6 +112,25 @@ def test_mixed_engine_returns_every_trial_exactly_once(
     runs = list(mixed.run_in_tasks_with_actor_cross_check(jobs, SimpleNamespace(fleets=[fleet]), 8))
     assert len(runs) == 4 and digests(runs) == expected(jobs)
     assert {key for key, _, rounds in runs if rounds} == {3, 4}  # compared, under the last seed
+
+
+@pytest.mark.skipif(not may_fork(), reason="only Linux forks workers")
+def test_each_actor_is_its_own_fork_of_a_server_with_one_thread(fleet: Any) -> None:
+    list(fleet.run([(0, short("abd", link="wan-3dc"), 0)]))
+    pids = ray.get(fleet.network.node_actor_process_ids.remote())
+    pids.append(ray.get(fleet.network.process_id.remote()))
+    assert raycluster.workers_are_forked()
+    server = psutil.Process(FORK_SERVER.process.pid)
+    assert len(set(pids) & {child.pid for child in server.children()}) == 4
+    assert server.num_threads() == 1
+
+
+@pytest.mark.extended
+@pytest.mark.skipif("PYTHONHASHSEED" in os.environ, reason="all processes have the same hash seed")
+def test_the_two_runs_of_a_cross_check_have_different_hash_seeds(fleet: Any) -> None:
+    jobs = [Job(0, short("abd", link="wan-3dc"), 0)]
+    runs = mixed.run_in_tasks_and_on_actors(jobs, jobs, [fleet], 8, lambda *_: hash("a string"))
+    assert len({int(result.outcome) for result in runs}) == 2
 
 
 def test_same_actor_fleet_runs_clusters_of_several_sizes(fleet: object) -> None:
