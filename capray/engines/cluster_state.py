@@ -102,8 +102,8 @@ class MachineMonitor:
     def report(self, awaited: str = "", activity: str = "") -> None:
         """Update the reports.
 
-        `awaited` names the resources without which nothing can run, and `activity` describes a slow
-        step, which the progress line shows instead of the CPUs in use. Raises InputError if the
+        `awaited` names the resources without which nothing can run, and `activity` describes the
+        actors, which the progress line shows instead of the CPUs in use. Raises InputError if the
         cluster has no CPU and cannot get one.
         """
         now = time.monotonic()

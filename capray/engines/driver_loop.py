@@ -22,7 +22,7 @@ class Run(Protocol):
     A run may also have these members:
 
     - `awaited_resources` names what the run lacks, if it cannot start.
-    - `activity` describes a slow step for the progress line.
+    - `activity` counts the starting or running actors for the progress line.
     - `recover_from_dead_machines()` queues the trials of dead machines again, and yields those that
       have failed for good.
     """

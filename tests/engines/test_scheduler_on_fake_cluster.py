@@ -343,3 +343,12 @@ def test_the_progress_line_counts_the_node_actors_and_explains_the_repeated_tria
     assert counts == sorted(counts)
     assert len(set(counts)) >= 3
     assert all(status.endswith("/5") for status in counts)
+
+
+def test_the_progress_line_counts_the_running_actors_instead_of_reserved_cpus(cluster, tmp_path):
+    cluster.can_grow = False
+    cluster.add_machine(2)
+    progress = StatusLog()
+    run_sweep(make_sweep(nodes=(5,)), tmp_path, "actors", progress=progress)
+    assert "6 actors running" in progress
+    assert not any("CPUs in use" in status for status in progress)

@@ -20,9 +20,9 @@ from capray.engines.actors.fleet_handle import FleetHandle
 from capray.engines.actors.fleet_run import Demand, FleetRun
 from capray.engines.actors.placement import machine_of_calling_worker
 from capray.engines.actors.reservation import (
-    ACTOR_BYTES,
     CPUS_PER_FLEET,
     Reservation,
+    bytes_per_actor,
     format_memory,
     plan_reservation,
 )
@@ -167,12 +167,12 @@ class Fleets:
             spread = "--placement spread on more machines"
         raise InputError(
             f"engine: The {actors} actors for {hosts} nodes need "
-            f"{format_memory(actors * ACTOR_BYTES)} of memory, but {offer}. Use a larger "
+            f"{format_memory(actors * bytes_per_actor())} of memory, but {offer}. Use a larger "
             f"--nodes-per-actor, {spread}, or --engine tasks."
         )
 
     def _usable_resources(self, cluster: ClusterState) -> list[Machine]:
-        least = FEWEST_ACTORS * ACTOR_BYTES
+        least = FEWEST_ACTORS * bytes_per_actor()
         return [
             Machine(cpus, min(memory, max(least, memory * self.memory_fraction)))
             for cpus, memory in cluster.machines.values()
@@ -218,8 +218,9 @@ class Fleets:
         if cluster_can_grow() and not demand.has_tasks:
             # An autoscaler adds machines for the requests that do not fit.
             most = self.number or 2 * fitting or FLEETS_FOR_EMPTY_CLUSTER
+        most = min(most, busy + demand.families)
         if self.number:
-            return min(most, self.number, busy + demand.waiting)
+            return min(most, self.number)
         useful = busy + ceil(demand.waiting / FEWEST_JOBS_PER_FLEET)
         return min(most, useful, ceil(demand.jobs / FEWEST_JOBS_PER_FLEET))
 

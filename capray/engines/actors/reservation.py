@@ -13,10 +13,17 @@ from math import ceil
 from typing import NamedTuple
 
 from capray.engines.cluster_state import Machine
+from capray.engines.ray_cluster import workers_are_forked
 
 # A network actor uses a little less than one CPU, and its node actors together a little more.
 CPUS_PER_FLEET = 2
 ACTOR_BYTES = 80_000_000  # A node actor's process was measured at 60 to 80 MB of private memory.
+FORKED_ACTOR_BYTES = 45_000_000
+
+
+def bytes_per_actor() -> int:
+    """Return the memory to reserve for each actor on the connected Ray."""
+    return FORKED_ACTOR_BYTES if workers_are_forked() else ACTOR_BYTES
 
 
 class Reservation(NamedTuple):
@@ -60,10 +67,11 @@ def plan_reservation(
     result is the usual reservation, which an autoscaler can then provide.
     """
     actors = node_actors + 1
+    actor_bytes = bytes_per_actor()
     if placement == "pack":
-        choices = [Reservation(1, cpus, actors * ACTOR_BYTES) for cpus in range(most_cpus, 0, -1)]
+        choices = [Reservation(1, cpus, actors * actor_bytes) for cpus in range(most_cpus, 0, -1)]
     else:
         usual = max(most_cpus, len(machines))
         counts = sorted(range(1, actors + 1), key=lambda count: abs(count - usual))
-        choices = [Reservation(count, 1, ceil(actors / count) * ACTOR_BYTES) for count in counts]
+        choices = [Reservation(count, 1, ceil(actors / count) * actor_bytes) for count in counts]
     return next((it for it in choices if not machines or it.count_fitting(machines)), None)

@@ -14,6 +14,7 @@ import pytest
 from capray.engines import mixed_cross_check
 from capray.engines.actors import fleets as fleet
 from capray.engines.actors import placement as placing
+from capray.engines.actors.family_queue import MOST_PREDICTED
 from capray.engines.actors.fleet_handle import FleetState
 from capray.engines.cluster_state import ClusterState
 from capray.engines.cross_check import RESULTS_DIFFER
@@ -132,7 +133,7 @@ def test_fleet_gets_trials_without_predicted_arrivals_first_and_few_of_the_other
     fleet.FleetRun(
         [one], [job(key) for key in range(22)], predictions=predictions
     ).submit_waiting_jobs()
-    assert list(one.unfinished) == [20, 21, *range(fleet.MOST_PREDICTED)]
+    assert list(one.unfinished) == [20, 21, *range(MOST_PREDICTED)]
 
 
 def test_the_largest_clusters_are_run_first_and_of_each_size_the_costliest() -> None:

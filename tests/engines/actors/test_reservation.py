@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from capray.engines.actors import fleets
+from capray.engines.actors import fleets, reservation
 from capray.engines.actors.fleet_handle import FleetState
 from capray.engines.actors.fleet_run import Demand
 from capray.engines.actors.reservation import ACTOR_BYTES, plan_reservation
@@ -27,6 +27,11 @@ class FakeFleet(fleets.Fleet):
         self.state = FleetState.CLOSED
 
 
+@pytest.fixture(autouse=True)
+def ignore_the_shared_rays_fork_server(monkeypatch):
+    monkeypatch.setattr(reservation, "workers_are_forked", lambda: False)
+
+
 @pytest.fixture
 def cluster(monkeypatch):
     """Return a fake cluster, whose machines have `cpus` and each the memory for `actors` actors."""
@@ -46,7 +51,7 @@ def cluster(monkeypatch):
 
 
 def requested_cpus(pool, hosts=5, jobs=900, has_tasks=False):
-    pool.resize(Demand(hosts, jobs, jobs, has_tasks))
+    pool.resize(Demand(hosts, jobs, jobs, has_tasks, families=jobs))
     return [fleet.cpus for fleet in pool.members]
 
 
@@ -80,7 +85,7 @@ def test_a_fleet_gives_way_to_tasks_when_the_cluster_shrinks_to_its_cpu(cluster)
     requested_cpus(pool, has_tasks=True)
     pool.members[0].grant()
     cluster.cpus = [1]
-    assert pool.resize(Demand(5, 900, 899, has_tasks=True)) == ["a job"]
+    assert pool.resize(Demand(5, 900, 899, has_tasks=True, families=899)) == ["a job"]
     assert pool.members == []
 
 
@@ -100,7 +105,7 @@ def test_pending_and_long_idle_fleets_are_released_when_no_trial_waits(cluster):
     busy.grant()
     idle.grant(jobs=())
     idle.last_busy = float("-inf")
-    pool.resize(Demand(5, 900, 0, has_tasks=False))
+    pool.resize(Demand(5, 900, 0, has_tasks=False, families=0))
     assert pool.members == [busy]
     assert pending.state is FleetState.CLOSED
 
@@ -142,3 +147,18 @@ def test_a_number_of_fleets_that_does_not_fit_is_reported_once(cluster, capsys):
     requested_cpus(pool)
     requested_cpus(pool)
     assert capsys.readouterr().err.count("only 2 of 3 fleets") == 1
+
+
+@pytest.mark.parametrize("number", [0, 4])
+def test_no_fleet_is_requested_that_would_get_no_family(cluster, number):
+    cluster.cpus = [16]
+    pool = fleets.Fleets(number)
+    pool.resize(Demand(5, 60, 60, has_tasks=False, families=2))
+    assert len(pool.members) == 2
+
+
+def test_99_nodes_fit_into_5_gb_only_if_their_actors_are_forked(monkeypatch):
+    laptop = [Machine(2, 5e9)]
+    assert plan_reservation(99, "pack", laptop) is None
+    monkeypatch.setattr(reservation, "workers_are_forked", lambda: True)
+    assert plan_reservation(99, "pack", laptop) == (1, 2, 100 * reservation.FORKED_ACTOR_BYTES)
