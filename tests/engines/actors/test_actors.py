@@ -103,6 +103,13 @@ def test_actors_tasks_and_local_engines_give_the_same_digest_for_every_policy(
     assert digests(run_local(jobs)) == wanted
 
 
+def test_the_driver_computes_the_metrics_of_a_single_local_fleet(fleet: Any) -> None:
+    jobs = [(0, short("abd", link="wan-3dc"), 0)]
+    run = fleets.FleetRun([fleet], jobs, then=lambda *_: os.getpid())
+    [result] = fleets.drive_runs_and_yield_finished_jobs(run)
+    assert result.outcome == os.getpid()
+
+
 def test_mixed_engine_returns_every_trial_exactly_once(
     fleet: object,
 ) -> None:

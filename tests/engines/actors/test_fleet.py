@@ -15,7 +15,7 @@ from capray.engines import mixed_cross_check
 from capray.engines.actors import fleets as fleet
 from capray.engines.actors import placement as placing
 from capray.engines.actors.family_queue import MOST_PREDICTED
-from capray.engines.actors.fleet_handle import FleetState
+from capray.engines.actors.fleet_handle import PENDING_CALLS, FleetState
 from capray.engines.cluster_state import ClusterState
 from capray.engines.cross_check import RESULTS_DIFFER
 from capray.engines.trial_jobs import JobResult
@@ -107,9 +107,7 @@ def test_next_trial_goes_to_the_least_loaded_fleet_up_to_its_limit() -> None:
     assert len(one.unfinished) == len(two.unfinished) == 4 + 1
     # 5 x 40 is 6.7 times 3 x 10: the other came last again
     assert list(two.unfinished)[:4] == [2, 3, 4, 5]
-    assert [call[0] for call in one.calls] == [list(one.unfinished), []] and {
-        call[1] for call in one.calls
-    } == {4}
+    assert list(one.calls) == [(list(one.unfinished), 4)] + [([], 4)] * (PENDING_CALLS - 1)
     del one.unfinished[1]
     assert run.submit_waiting_jobs() and len(one.unfinished) == 5
     assert not fleet.FleetRun([Unstarted()], [], in_flight=4).submit_waiting_jobs()
