@@ -99,7 +99,13 @@ VALUES: dict[str, dict[str, object]] = {
         "MORE": "{page}  All: --all",
         "NO_BREAK": "\xa0",
     },
-    "capray.commands.terminal.compare_output": {"WIDTH": 78, "SURE": "95% CI", "MOST_IN_FULL": 12},
+    "capray.commands.terminal.compare_output": {
+        "WIDTH": 78,
+        "SURE": "95% CI",
+        "MOST_IN_FULL": 12,
+        "KINDS": ("writes", "reads"),
+        "DOTS": 10,
+    },
     "capray.policies.mysql.integration.config_format": {"ORCHESTRATOR_DELAY": "10s"},
     "capray.report.pages.comparison_page": {
         "ANSWER": "\n<section id=answer><p class=lead>{said}</p>{apart}</section>"

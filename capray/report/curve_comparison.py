@@ -2,78 +2,115 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 
 from capray.measures.findings import anomaly_kind_of
 from capray.measures.measure import definition_of
-from capray.plain_data import Row
 from capray.record.stored_records import is_real
-from capray.report.configuration_changes import configuration_of
-from capray.report.curve_axes import line_label
+from capray.report.change_size import is_decided
+from capray.report.comparison_table import ComparedPoint, ComparedValue, list_compared_values
+from capray.report.correction_notes import note_corrections
+from capray.report.curve_axes import (
+    arrange_trials,
+    name_own_configurations,
+    own_line_label,
+    point_of,
+)
+from capray.report.curve_dimensions import result_name
 from capray.report.curve_results import PlottedResult, combine_results
 from capray.report.curves import (
+    MOST_OVERLAID,
     Curves,
     Metric,
     build_curves,
-    build_lines,
     metric_for,
     title_for,
     with_all_clients,
 )
-from capray.report.plot_series import history_only_column
-from capray.report.prose.comparison import SUMMARY_METRICS, NarratedComparison, select_summary_lines
-from capray.sweep.comparison.point_differences import Line, is_significant
-from capray.sweep.comparison.point_matching import place_of
+from capray.report.metric_titles import join_titles
+from capray.report.prose.curves_caption import LINEARIZABLE_TRIALS
+from capray.report.summary_by_database import default_size_and_duration
+from capray.sweep.comparison.point_matching import timed_metric_of
+from capray.sweep.comparison.verdicts import is_damage
 from capray.sweep.stats import verdict_to_bool
 from capray.sweep.storage.manifest import NO_MANIFEST
-from capray.theme import join_names
+from capray.sweep.user_measures import is_user_measure_column
+from capray.theme import format_count, join_names
 
-# The column `linearizable` holds a verdict, which the caption still needs.
-LINEARIZABLE = Metric("linearizable_trials", "Linearizable trials", "% of trials", "share")
+LINEARIZABLE = Metric(LINEARIZABLE_TRIALS, "Linearizable trials", "% of trials", "share")
 
 
 def build_comparison_curves(
     results: Sequence[PlottedResult],
-    pairs: Mapping[str, str],
+    pairs: Sequence[Mapping[str, str]],
     measures: Sequence[str],
-    table: Sequence[Line] = (),
-    narration: NarratedComparison | None = None,
+    points: Sequence[Sequence[ComparedPoint]] = (),
 ) -> Curves:
-    """Compute the curves of two results, with a further panel for each metric that changed.
+    """Compute the curves of several results, with a further panel for each metric that changed.
 
-    `table` has the compared values, and `narration` their description. If some configurations
-    changed, those that were compared at all their points without a change are only named. That
-    does not apply to a simulation and real servers, whose agreement is a finding.
+    For each result but the first, `pairs` has the labels and `points` the points that match those
+    of the first. If every result has such points, the figure omits the panels that compare nothing.
     """
-    rows = combine_results(results, pairs)
-    for row in rows:
-        row[LINEARIZABLE.column] = verdict_to_bool(row.get("linearizable"))
-    changed: list[str] = []
-    unchanged: set[str] = set()
-    if narration:
-        lines = select_summary_lines(table, measures or SUMMARY_METRICS)
-        changed += narration.headline_metrics
-        changed += [line["measure"] for line in lines if is_significant(line)]
-        if narration.configurations and len({is_real(it.manifest) for it in results}) == 1:
-            unchanged = _find_unchanged(rows, table, {it.label for it in narration.configurations})
-    names = [line.name for line in build_lines(rows) if line.label in unchanged]
-    rows = [row for row in rows if line_label(row) not in unchanged]
-    metrics = with_all_clients(list(map(_metric_for, measures)), rows)
-    further = list(map(_metric_for, _one_per_anomaly(changed)))
-    curves = build_curves(rows, NO_MANIFEST, metrics, title_for(metrics), further_metrics=further)
-    if not names:
-        return curves
-    note = f"The figure omits {join_names(names)}, which did not change significantly."
-    return curves._replace(caption=f"{note} {curves.caption}")
+    values = [value for own in points for value in list_compared_values(own, measures, False)]
+    are_comparable = bool(points) and all(points)
+    notes = []
+    # The agreement of a simulation and real servers is a finding, so it is always drawn.
+    if are_comparable and len({is_real(it.manifest) for it in results}) == 1:
+        results, notes = _omit_unchanged(results, points, values)
+    further = list(map(_metric_for, _list_changed_metrics(values)))
+
+    def draw(excluded: Sequence[str] = (), x: str = "") -> Curves:
+        rows = combine_results(results, pairs)
+        for row in rows:
+            row[LINEARIZABLE.column] = verdict_to_bool(row.get("linearizable"))
+        named = dict.fromkeys(map(timed_metric_of, measures))
+        metrics = with_all_clients(list(map(_metric_for, named)), rows)
+        return build_curves(
+            rows,
+            NO_MANIFEST,
+            metrics,
+            title_for(metrics),
+            overlay=bool(x) or None,
+            x=x,
+            further_metrics=further,
+            excluded=excluded,
+        )
+
+    if are_comparable:
+        results, omissions = _omit_lone_axes(results, pairs)
+        notes += omissions
+    curves = draw()
+    lone = _find_lone_metrics(curves) if are_comparable and not measures else []
+    # Without a swept value, the results lie side by side instead of above each other.
+    is_stacked = curves.panels and not curves.varies and not any(it.is_real for it in curves.series)
+    x = "result" if is_stacked and len(curves.lines) <= MOST_OVERLAID else ""
+    if lone or x:
+        curves = draw([metric.column for metric in lone], x)
+    if lone:
+        titles = join_titles([metric.title for metric in lone])
+        notes.append(f"{titles}: only one result has values, so the figure omits these panels.")
+    curves = curves._replace(caption=" ".join([*notes, curves.caption]))
+    return note_corrections(curves, [(it.rows, it.manifest) for it in results])
 
 
-def _one_per_anomaly(columns: Sequence[str]) -> list[str]:
-    """Keep one of the metrics that measure the same anomaly, and prefer an exact, familiar one."""
-    bounds = {history_only_column(it) for it in columns if history_only_column(it) != it}
-    by_subject: dict[object, list[str]] = {}
-    for column in (column for column in columns if column not in bounds):
-        by_subject.setdefault(anomaly_kind_of(column) or column, []).append(column)
-    return [max(own, key=SUMMARY_METRICS.__contains__) for own in by_subject.values()]
+def _list_changed_metrics(values: Sequence[ComparedValue]) -> list[str]:
+    """Return the main and custom metrics that changed, and one metric for each kind of damage.
+
+    Any other metric counts only if none of those changed.
+    """
+    changed = [
+        it for it in values if (it.line and is_decided(it.line)) or "undecided" in it.verdict
+    ]
+    notable = [
+        value
+        for value in changed
+        if value.is_main or is_damage(value.metric) or is_user_measure_column(value.metric)
+    ]
+    by_subject: dict[object, str] = {}
+    for value in sorted(notable or changed, key=lambda it: not it.is_main):
+        metric = timed_metric_of(value.metric)
+        by_subject.setdefault(anomaly_kind_of(metric) or metric, metric)
+    return list(by_subject.values())
 
 
 def _metric_for(column: str) -> Metric:
@@ -87,14 +124,63 @@ def _metric_for(column: str) -> Metric:
     return metric
 
 
-def _find_unchanged(
-    rows: Sequence[Row], table: Sequence[Line], changed: Collection[str]
-) -> set[str]:
-    """Return the shared labels whose points are in both results and show no change."""
-    steady = {place_of(line) for line in table if configuration_of(line) not in changed}
-    steady -= {place_of(line) for line in table if is_significant(line)}
-    by_label: dict[str, list[Row]] = {}
-    for row in rows:
-        by_label.setdefault(line_label(row), []).append(row)
-    unchanged = {label for label, own in by_label.items() if set(map(place_of, own)) <= steady}
-    return unchanged if len(unchanged) < len(by_label) else set()
+def _omit_unchanged(
+    results: Sequence[PlottedResult],
+    points: Sequence[Sequence[ComparedPoint]],
+    values: Sequence[ComparedValue],
+) -> tuple[Sequence[PlottedResult], list[str]]:
+    """Remove the configurations that were compared at all their points and did not change.
+
+    Return the results and a sentence on that omission. All stay unless another one did change.
+    """
+    kept = {own_line_label(trials[0]) for value in values for trials in value.point.trials}
+    if not any(value.line and is_decided(value.line) for value in values):
+        return results, []
+    for result, own in zip(results[1:], points):
+        compared = {point_of(trials[0]) for point in own for trials in point.trials}
+        rows = (*results[0].rows, *result.rows)
+        kept.update(own_line_label(row) for row in rows if point_of(row) not in compared)
+    names = [
+        name
+        for label, name in name_own_configurations(results[0].rows).items()
+        if label not in kept
+    ]
+    remaining = [
+        it._replace(rows=[row for row in it.rows if own_line_label(row) in kept]) for it in results
+    ]
+    if not names or not all(it.rows for it in remaining):
+        return results, []
+    return remaining, [f"The figure omits {join_names(names)}, which did not change significantly."]
+
+
+def _omit_lone_axes(
+    results: Sequence[PlottedResult], pairs: Sequence[Mapping[str, str]]
+) -> tuple[Sequence[PlottedResult], list[str]]:
+    """Remove the points whose panels only one result would fill, and say so in a sentence."""
+    rows = combine_results(results, pairs)
+    axes, _ = arrange_trials(rows, default_size_and_duration(NO_MANIFEST, rows))
+    lone: set[object] = set()
+    shared: set[object] = set()
+    for axis in axes:
+        own = {(result_name(row), point_of(row)) for row in axis.rows}
+        (shared if len({name for name, _ in own}) > 1 else lone).update(own)
+    lone -= shared
+    remaining = [
+        result._replace(rows=[row for row in result.rows if (name, point_of(row)) not in lone])
+        for result, name in zip(results, dict.fromkeys(map(result_name, rows)))
+    ]
+    if not lone or not all(it.rows for it in remaining):
+        return results, []
+    count = format_count(len(lone), "point")
+    return remaining, [f"The figure omits the panels that only one result fills ({count})."]
+
+
+def _find_lone_metrics(curves: Curves) -> list[Metric]:
+    """Return the metrics of which no panel shows more than one result."""
+    columns = list(zip(*curves.panels))
+    lone = [
+        panels[0].metric
+        for panels in columns
+        if all(sum(map(panel.has, panel.axis.trials)) < 2 for panel in panels)
+    ]
+    return lone if len(lone) < len(columns) else []

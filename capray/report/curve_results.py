@@ -37,21 +37,28 @@ class PlottedResult(NamedTuple):
 
 def rows_for_plotting(rows: Sequence[Row], manifest: Manifest) -> list[Row]:
     """Return one result's normalized rows in the order of its sweep, with their display names."""
+    return normalize_rows(sort_and_name_rows(rows, manifest))
+
+
+def sort_and_name_rows(rows: Sequence[Row], manifest: Manifest) -> list[Row]:
+    """Return one result's rows in the order of its sweep, with their display names."""
     order = variants_of(manifest) or list(dict.fromkeys(str(row.get("label")) for row in rows))
-    return normalize_rows(add_display_names(sort_rows(rows, order), manifest))
+    return add_display_names(sort_rows(rows, order), manifest)
 
 
-def combine_results(results: Sequence[PlottedResult], pairs: Mapping[str, str] = {}) -> list[Row]:
+def combine_results(
+    results: Sequence[PlottedResult], pairs: Sequence[Mapping[str, str]] = ()
+) -> list[Row]:
     """Return the rows of all results, each with its `ResultTag`.
 
     Configurations share their panels if they have the same label, if each result has only one, or
-    if `pairs` maps a label of the first of two results to a label of the second.
+    if `pairs`, which has an entry for each result but the first, maps the first's label to theirs.
     """
-    groups = _group_pairs(results, pairs) if pairs else _group_by_label(results)
+    groups = _group_pairs(results, pairs) if any(pairs) else _group_by_label(results)
     names = [{key: build_lines(rows)[0].name for key, rows in own.items()} for own in groups]
     contrasts = contrast_results(groups, names, [result.manifest for result in results])
     directories = name_directories([result.directory for result in results])
-    headings = _choose_headings(names)
+    headings = choose_headings(names)
     combined = []
     for result, own, contrast, directory in zip(results, groups, contrasts, directories):
         name = result.name or contrast.name or directory
@@ -67,7 +74,7 @@ def separate_configurations(rows: Sequence[Row]) -> list[Row]:
     by_tag: dict[ResultTag, list[Row]] = {}
     for row in rows:
         by_tag.setdefault(row[RESULT], []).append(row)
-    headings = _choose_headings(list(map(name_own_configurations, by_tag.values())))
+    headings = choose_headings(list(map(name_own_configurations, by_tag.values())))
     separated = []
     for tag, own in by_tag.items():
         label = own_line_label(own[0])
@@ -89,14 +96,14 @@ def _group_by_label(results: Sequence[PlottedResult]) -> list[dict[str, list[Row
 
 
 def _group_pairs(
-    results: Sequence[PlottedResult], pairs: Mapping[str, str]
+    results: Sequence[PlottedResult], pairs: Sequence[Mapping[str, str]]
 ) -> list[dict[str, list[Row]]]:
-    """Group the rows of two results. A trial that has several partners is in each one's group."""
-    groups: list[dict[str, list[Row]]] = [{}, {}]
+    """Group the rows of the results. A trial that has several partners is in each one's group."""
+    groups: list[dict[str, list[Row]]] = [{} for _ in results]
     for partners in _find_partners(results, pairs):
         examples = [rows[0] for rows in partners if rows]
         # Points with different swept values lie on no common curve, so they get their own panels.
-        is_apart = _swept_values(examples[0]) != _swept_values(examples[-1])
+        is_apart = any(_swept_values(row) != _swept_values(examples[0]) for row in examples)
         labels = (row["label"] if is_apart else own_line_label(row) for row in examples)
         shared = " and ".join(dict.fromkeys(labels))
         for own, rows in zip(groups, partners):
@@ -106,17 +113,21 @@ def _group_pairs(
 
 
 def _find_partners(
-    results: Sequence[PlottedResult], pairs: Mapping[str, str]
-) -> Iterator[tuple[list[Row], list[Row]]]:
-    """Yield the rows of each label and those of its partner, which may have none."""
-    first: dict[str, list[Row]] = {}
-    second: dict[str, list[Row]] = {}
-    for own, result in zip((first, second), results, strict=True):
+    results: Sequence[PlottedResult], pairs: Sequence[Mapping[str, str]]
+) -> Iterator[list[list[Row]]]:
+    """Yield the rows of each label and those of its partners, which may have none."""
+    by_label: list[dict[str, list[Row]]] = [{} for _ in results]
+    for own, result in zip(by_label, results):
         for row in result.rows:
             own.setdefault(row["label"], []).append(row)
-    partners = [pairs.get(label, label) for label in first]
-    yield from ((rows, second.get(label, [])) for rows, label in zip(first.values(), partners))
-    yield from (([], rows) for label, rows in second.items() if label not in partners)
+    unpaired = list(map(dict, by_label))
+    for label in by_label[0]:
+        partners = [label, *(own.get(label, label) for own in pairs)]
+        yield [own.get(partner, []) for own, partner in zip(by_label, partners, strict=True)]
+        for own, partner in zip(unpaired, partners):
+            own.pop(partner, None)
+    for label in dict.fromkeys(label for own in unpaired for label in own):
+        yield [own.get(label, []) for own in unpaired]
 
 
 def _swept_values(row: Row) -> Row:
@@ -128,7 +139,7 @@ def _without_axes(row: Row) -> Row:
     return {it: row[it] for it in row if it != LINE_NAME and not it.startswith(AXIS_PREFIX)}
 
 
-def _choose_headings(names: Sequence[Mapping[str, str]]) -> dict[str, str]:
+def choose_headings(names: Sequence[Mapping[str, str]]) -> dict[str, str]:
     """Return the heading of each shared label, which has the full names if it would be ambiguous."""
     by_label = {
         label: list(dict.fromkeys(it[label] for it in names if label in it))

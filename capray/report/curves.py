@@ -289,6 +289,7 @@ def build_curves(
     by: str = "",
     statistic: str = "mean",
     further_metrics: Sequence[Metric] = (),
+    excluded: Collection[str] = (),
 ) -> Curves:
     """Compute the figure from normalized rows. A metric that no trial has gets no column.
 
@@ -297,6 +298,7 @@ def build_curves(
     overlaid if there are `metrics` and at most `MOST_OVERLAID` configurations. `x` and `by` name the
     dimensions that become the horizontal axis and the lines. `statistic` is the centre of every
     point: `mean` or `median`. `further_metrics` follow the others, unless they are among them.
+    The metrics whose columns are `excluded` get no panels.
     """
     lines = [line for line in build_lines(rows) if not labels or line.label in labels]
     rows = [row for row in rows if not labels or line_label(row) in labels]
@@ -310,6 +312,7 @@ def build_curves(
     drawn_ids = set(map(id, drawn))
     omitted = [row for row in rows if id(row) not in drawn_ids]
     columns, absent = _build_columns(axes, metrics, further_metrics, statistic)
+    columns = [own for own in columns if own[0].metric.column not in excluded]
     real = _find_real_series(axes)
     caption = write_caption(axes, manifest, metrics, columns, absent, omitted, bool(real))
     columns = [[_with_markers(panel, real) for panel in own] for own in columns]

@@ -2,7 +2,6 @@
 
 Before a sweep resumes in a results directory, capray compares the stored specification with
 the requested specification. A changed display name or note must not make that comparison fail.
-`capray compare` lists the parameters in which the specifications of two results differ.
 """
 
 from __future__ import annotations
@@ -112,92 +111,6 @@ class SpecDifference(NamedTuple):
     label: str = ""
 
 
-def describe_spec_differences(
-    first: Mapping[str, Any], second: Mapping[str, Any], pairs: Mapping[str, str]
-) -> list[str]:
-    """Return a phrase for each parameter that differs between the manifests of two sweeps.
-
-    >>> sweeps = [{"kind": "sweep", "spec": {"after_us": s * 10**6}} for s in (60, 20)]
-    >>> describe_spec_differences(*sweeps, {})
-    ['after (1min and 20s)']
-    """
-    return [
-        f"{path} ({in_first} and {in_second})" + (f" for {label}" if label else "")
-        for path, in_first, in_second, label in find_spec_differences(first, second, pairs)
-    ]
-
-
-def find_spec_differences(
-    first: Mapping[str, Any], second: Mapping[str, Any], pairs: Mapping[str, str]
-) -> list[SpecDifference]:
-    """Return the parameters that differ between the manifests of two sweeps.
-
-    Two configurations are compared if they have the same label, if `pairs` maps one label to the
-    other, or if each sweep has only one configuration. Fields that only select which trials run,
-    such as the number of seeds, are ignored.
-    """
-    if first["kind"] != second["kind"]:
-        return [SpecDifference("kind", first["kind"], second["kind"])]
-    specs = first["spec"], second["spec"]
-    shared = [{name: spec[name] for name in spec if name not in SELECTION_FIELDS} for spec in specs]
-    differences = list(nested_differences(shared[0], shared[1], ""))
-    if first["kind"] != "sweep":
-        return differences
-    for field in ("base", "shape"):
-        old, new = (
-            _single_or_distinct_values([grid.get(field) or None for grid in spec.get("grids", ())])
-            for spec in specs
-        )
-        differences += nested_differences(old, new, f"grids.{field}")
-    differences += nested_differences(*_axes_with_one_value(specs), "over")
-    in_first, in_second = (
-        {it.pop("label"): it for it in without_display_fields(spec)["variants"]} for spec in specs
-    )
-    if len(in_first) == len(in_second) == 1:
-        return [
-            *differences,
-            *nested_differences(in_first[min(in_first)], in_second[min(in_second)], ""),
-        ]
-    by_label = {
-        label: list(nested_differences(variant, in_second[pairs.get(label, label)], ""))
-        for label, variant in in_first.items()
-        if pairs.get(label, label) in in_second
-    }
-    for label, changes in by_label.items():
-        for difference in changes:
-            is_shared = len(by_label) > 1 and all(difference in it for it in by_label.values())
-            differences.append(difference if is_shared else difference._replace(label=label))
-    return list(dict.fromkeys(differences))
-
-
-def _axes_with_one_value(specs: tuple[Any, Any]) -> tuple[dict[str, Any], dict[str, Any]]:
-    """Return, for each of two sweeps, the grid parameters that have only a single value.
-
-    For example, `--grid rate=10` sets the request rate without varying it. A parameter is left out
-    if either sweep gives it several values.
-    """
-    both = [_values_by_axis(spec) for spec in specs]
-    varied = {name for axes in both for name, values in axes.items() if len(values) > 1}
-    first, second = ({name: axes[name][0] for name in axes if name not in varied} for axes in both)
-    return first, second
-
-
-def _values_by_axis(spec: Mapping[str, Any]) -> dict[str, list[Any]]:
-    """Map each parameter that a sweep varies in `Grid.over` to its distinct values in all grids."""
-    axes: dict[str, list[Any]] = {}
-    for grid in spec.get("grids", ()):
-        for name, values in (grid.get("over") or {}).items():
-            known = axes.setdefault(name, [])
-            known += [value for value in values if value not in known]
-    return axes
-
-
-def _single_or_distinct_values(values: list[Any]) -> Any:
-    """Return the only distinct value of a list, or else the list of its distinct values."""
-    distinct = [value for i, value in enumerate(values) if value not in values[:i]]
-    return distinct[0] if len(distinct) == 1 else distinct
-
-
 def nested_differences(a: Any, b: Any, path: str) -> Iterator[SpecDifference]:
     """Yield each differing value of two nested structures."""
     if isinstance(a, list) and isinstance(b, list) and len(a) == len(b):
@@ -210,11 +123,14 @@ def nested_differences(a: Any, b: Any, path: str) -> Iterator[SpecDifference]:
             yield from nested_differences(a.get(name), b.get(name), f"{path}.{name}".lstrip("."))
     elif a != b and not all(side in (None, "", []) for side in (a, b)):
         yield SpecDifference(
-            path.removesuffix("_us"), _format_value(a, path), _format_value(b, path)
+            path.removesuffix("_us"), format_parameter(a, path), format_parameter(b, path)
         )
 
 
-def _format_value(value: Any, path: str) -> str:
+def format_parameter(value: Any, path: str) -> str:
+    """Format the value of the parameter `path` as a user would type it."""
+    if isinstance(value, float):
+        return str(value).removesuffix(".0")
     if path.endswith("_us") and isinstance(value, int):
         return show_us(value)
     if value is None:

@@ -21,7 +21,6 @@ from capray.measures.measure import find_column
 from capray.plain_data import Row
 from capray.record.stored_records import is_real
 from capray.sweep.adaptive_seeds import standard_metric_names
-from capray.sweep.comparable_spec import describe_spec_differences, find_spec_differences
 from capray.sweep.comparison.code_differences import (
     describe_code_differences,
     has_same_code,
@@ -50,7 +49,12 @@ from capray.sweep.comparison.point_matching import (
     group_by_point,
     match_points,
     place_of,
+    timed_metric_of,
     uncensored_metric_value,
+)
+from capray.sweep.comparison.spec_differences import (
+    describe_spec_differences,
+    find_spec_differences,
 )
 from capray.sweep.comparison.verdicts import is_damage, is_tolerated
 from capray.sweep.provenance import METRICS_REVISION
@@ -212,6 +216,7 @@ class Comparison:
         overview: Clauses that say whether the results are identical or how many paired trials
             differ, and that name different versions of capray, the corrections between them and
             the user's changed files.
+        pairs_agree: Whether the results have paired trials, and none of those pairs differs.
 
     >>> compare_results("results/mine", "results/mine", ["availability"]).significant
     []
@@ -225,6 +230,7 @@ class Comparison:
     only_seeds_differ: bool = False
     inexact_matches: Sequence[str] = ()
     overview: Sequence[str] = ()
+    pairs_agree: bool = False
 
     @property
     def significant(self) -> list[Line]:
@@ -256,11 +262,7 @@ class Comparison:
         They differ if any difference is statistically significant. They also differ if, at most
         points of one configuration, a metric shows a large change with every seed.
         """
-        votes: Counter[tuple[object, str]] = Counter()
-        for line in self.values:
-            key = line.get("configuration"), line["measure"]
-            votes[key] += 1 if line.get("in_every_pair") else -1
-        return bool(self.significant) or any(count > 0 for count in votes.values())
+        return bool(find_decisive_differences(self.values))
 
     @property
     def passed(self) -> bool:
@@ -302,6 +304,19 @@ class Comparison:
         if corrected := [line for line in self.significant if line.get("corrected")]:
             parts.append(f"corrections in capray may explain {len(corrected)} of the differences")
         return "; ".join([*self.overview, *parts, *self.inexact_matches, *self.caveats])
+
+
+def find_decisive_differences(table: Sequence[Line]) -> list[Line]:
+    """Return the compared values because of which two results count as different."""
+    votes: Counter[tuple[object, str]] = Counter()
+    for line in table:
+        votes[line.get("configuration"), line["measure"]] += 1 if line.get("in_every_pair") else -1
+    return [
+        line
+        for line in table
+        if is_significant(line)
+        or (line.get("in_every_pair") and votes[line.get("configuration"), line["measure"]] > 0)
+    ]
 
 
 @spell_options_as({"--pair": "pairs"})
@@ -377,7 +392,7 @@ def compare_results(
         caveats += _describe_possible_regressions(table)
         caveats += _describe_newly_unsettled_points(a, b, wanted, pairs)[:1]
     if is_untestable(table):
-        caveats.append("single trials with different seeds cannot be compared, so run more seeds")
+        caveats.append("a result has too few trials at each point for a test, so run more seeds")
     return Comparison(
         values=table,
         spec_differences=describe_spec_differences(manifests[0], manifests[1], pairs),
@@ -391,6 +406,7 @@ def compare_results(
             *describe_code_differences(*manifests),
             *corrections,
         ],
+        pairs_agree=is_paired and bool(trials.total) and not trials.differing,
     )
 
 
@@ -535,7 +551,8 @@ def _describe_possible_regressions(table: Sequence[Line]) -> list[str]:
     if always_worse and not any(map(is_confirmed_regression, table)):
         line = always_worse[0]
         how = "much worse" if line["worse_if"] else "very different"
-        reason = f"{metric_name(line['measure'])} is {how} in every trial of {name_point(line)}"
+        metric = metric_name(timed_metric_of(line["measure"]))
+        reason = f"{metric} is {how} in every trial of {name_point(line)}"
         reason += mention_correction(line)
         if not line["in_every_pair"]:
             reason += ", but the trials are too few for a verdict, so run more seeds"

@@ -17,7 +17,7 @@ CHANGES = {
     "much": {"nodes": 3, "over": {"read_share": [0.9], "tick_time": ["1s"]}},
 }
 COMPARISONS = {
-    "cp tick": ["default tick_time", "tick_time=500ms"],
+    "cp tick": ["tick_time=2s", "tick_time=500ms"],
     "cp ap": ["ZooKeeper", "Cassandra ONE"],
     "cp majority": ["shape leader-minority", "shape majority"],
     "cp writes": ["50% reads", "10% reads"],

@@ -209,16 +209,13 @@ def test_compare_prints_the_differences_and_exits_with_1_if_any_is_significant(
     two: tuple[Path, Path], monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     status, out, err = call(monkeypatch, capsys, "compare", *two, "--all")
-    assert status == 1 and "3 paired" in out and "Significant differences: 1 of" in err
-    assert out.splitlines()[1] == "Significant differences: 1 of 1 values, 1 for the worse."
+    assert status == 1
+    assert out.splitlines()[1] == "Of 1 compared value, 1 differs significantly, 1 for the worse."
     status, out, _ = call(monkeypatch, capsys, "compare", two[0], two[0], "--all")
-    assert (status, out.splitlines()[1]) == (0, "No value differs significantly (1 compared).")
+    assert (status, out.splitlines()[1]) == (0, "Of 1 compared value, none differs significantly.")
     status, out, err = call(monkeypatch, capsys, "compare", *two)
     assert (status, err) == (1, "")
-    assert out.startswith(
-        "The results differ in 3 of 3 paired trials.\n\n"
-        "With b instead of a, availability over the whole trial fell from 87% to 47%.\n"
-    )
+    assert "Availability, whole trial  87%  47%  worse\n" in out
     assert call(monkeypatch, capsys, "compare", *two, "--threshold", "availability=0.9")[0] == 0
     assert call(monkeypatch, capsys, "compare", *two, "--worse")[0] == 1
     assert call(monkeypatch, capsys, "compare", *two[::-1], "--worse")[0] == 0  # better is fine
@@ -367,7 +364,7 @@ def test_the_summary_counts_censored_trials_and_names_the_changed_parameter(
         first, second, ["convergence"], ["convergence=1s"], [], True, None, False
     )
     said = " ".join(capsys.readouterr().out.split())
-    assert code == 1 and "3 of 4 trials never converged instead of 0 of 4" in said
+    assert code == 1 and "Time to converge 5.0 s never (3 of 4)" in said
     assert "The specifications differ in after (1min and 20s)." in said
     assert "after (1min and 20s)" in repr(compare_results(first, Results(second)))
 
@@ -407,8 +404,8 @@ def test_an_insignificant_regression_fails_only_if_every_trial_shows_it(
     both = store(tmp_path / "a", rows([0.9] * 3)), store(tmp_path / "b", rows(after))
     status, out, _ = call(monkeypatch, capsys, "compare", *both, "--worse")
     assert status == code
-    assert ("The comparison is undecided." in out) is (code == 0)
-    assert ("in every paired trial" if code else "Add seeds") in out
+    assert ("undecided" in out) is (code == 0)
+    assert ("worse, all seeds" if code else "Add seeds") in out
 
 
 def test_a_new_loss_is_mentioned_although_another_metric_was_selected(
@@ -481,12 +478,8 @@ def test_the_summary_has_a_line_for_each_configuration(tmp_path, monkeypatch, ca
     after = store(tmp_path / "b", at_durations([[0.01] * 3] * 6) + steady, after_us=2 * S)
     status, out, _ = call(monkeypatch, capsys, "compare", before, after, "--out", tmp_path)
     assert status == 1
-    assert " ".join(out.split()).startswith(
-        "The results differ in 18 of 21 paired trials. "
-        "The specifications differ in after (1s and 2s). store: availability over the whole trial "
-        "fell from 90% to 1%, at 6 of 6 points (every paired trial fell). "
-        "There is no significant change for steady."
-    )
+    assert out.count("90%  1%  worse, all seeds") == 6
+    assert "No significant change was found for steady." in out
     page = (tmp_path / "comparison.html").read_text()
     assert ">store, " in page.partition("id=overlay")[2].partition("</section>")[0]
     assert "The figure omits steady, which did not change significantly." in page

@@ -160,8 +160,8 @@ def test_tolerated_changes_are_printed_and_hide_no_regression(store, monkeypatch
     code, out, error = run_cli(monkeypatch, capsys, "compare", *both, "--worse", *options)
     said = " ".join((out + error).split())
     assert code == 1
-    assert "the change is small: availability over the whole trial (-0.5 pp)." in said
-    assert "not linearizable: stale reads (lower bound) (+1)." in said
+    assert "the change is small: Availability, whole trial (-0.5 pp)." in said
+    assert "not linearizable: Number of provably stale reads (+1)." in said
     assert "not passed: conflicts is worse" in said
     assert "120" in out
 

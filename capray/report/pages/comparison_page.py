@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import html
 from collections.abc import Mapping, Sequence
+from itertools import groupby
 from pathlib import Path
 from typing import Any
 
 from capray.display_table import DisplayTable, TableCell, TableRow
 from capray.plain_data import Row
-from capray.report.change_size import change_sizer
 from capray.report.curve_comparison import build_comparison_curves
 from capray.report.curve_dimensions import label_in_result
 from capray.report.curve_results import PlottedResult, rows_for_plotting
@@ -21,14 +21,13 @@ from capray.report.pages.html import collapsible_section, write_page
 from capray.report.pages.sections import definitions_section
 from capray.report.pages.trial_table import trials_table
 from capray.report.plot_series import DEFAULT_DEADLINE_US, OF_RESULT, sort_rows
-from capray.report.prose.compared_points import point_order
-from capray.report.prose.comparison import Change, NarratedComparison
+from capray.report.prose.comparison import NarratedComparison, count_differences
 from capray.sweep.comparison.point_differences import describe_left_out_trials, is_significant
-from capray.sweep.storage.manifest import NO_MANIFEST, Manifest
+from capray.sweep.storage.manifest import NO_MANIFEST
+from capray.theme import join_names
 
 MOST_DIFFERENCES = 500
 NUMBER = {"class": "n"}  # The attributes of a right-aligned cell.
-WHOLE_ROW = {"colspan": "4"}
 COLUMNS = (
     *("label", "nodes", "duration", "measure", "first", "second", "difference", "low", "high"),
     *("trials", "paired", "told_apart", "in_every_pair", "undecided", "worse", "verdict"),
@@ -57,64 +56,51 @@ def write_comparison(
     table: Sequence[Mapping[str, Any]],
     path: Path,
     narration: NarratedComparison | None = None,
-    manifests: tuple[Manifest, Manifest] = (NO_MANIFEST, NO_MANIFEST),
-    pairs: Mapping[str, str] | None = None,
-    measures: Sequence[str] = (),
-    curves: Curves | None = None,
 ) -> None:
     """Write the page that compares the rows `first` with the rows `second`.
 
-    `table` has the compared points, and `narration` their description. The manifests give the display
-    names, `pairs` matches labels that differ, and `measures` names the metrics to plot. A caller
-    that has already computed the figure passes it as `curves`.
+    `table` has the compared values, and `narration` their description.
     """
-    title = f"{first_name} and {second_name}"
     names = first_name, second_name if second_name != first_name else f"{second_name} (second)"
     lines = [dict(line) for line in table]
-    significant = list(filter(is_significant, lines))
-    significant.sort(key=change_sizer(lines), reverse=True)
-    differences = (
-        f"<p>Of the {len(table):,} compared values, {_count_differences(len(significant))}.</p>"
-    )
-    if significant:
-        differences += _value_table(significant)
-    if curves is None:
-        results = [
-            PlottedResult(rows_for_plotting(rows, manifest), manifest, name=name)
-            for rows, manifest, name in zip((first, second), manifests, names)
-        ]
-        curves = build_comparison_curves(results, pairs or {}, measures, lines, narration)
-    if narration is None:
-        narration = NarratedComparison(names, _heading(table, significant), None, [], 0, title)
-        findings = f"<section id=answer>{differences}</section>"
-    else:
-        findings = comparison_section(narration)
-        if significant:
-            findings += collapsible_section("apart", "Significant differences", differences)
-    legend = [line.name for line in curves.series]
-    heading = narration.headline
-    if narration.configurations and {it["label"] for it in table} - {it["label"] for it in first}:
-        heading = " compared with ".join(legend)  # The headline would quote both paired labels.
-    sections = [
-        _summarize_configurations(narration),
-        f"<section id=overlay>{curves_as_html(curves)}</section>" if curves.panels else "",
-        findings,
-        collapsible_section("differences", "All compared values", _all_values(table)),
-        _trials_of_both((first, second), legend),
-        definitions_section(),
+    results = [
+        PlottedResult(rows_for_plotting(rows, NO_MANIFEST), NO_MANIFEST, name=name)
+        for rows, name in zip((first, second), names)
     ]
-    write_page(path, f"capray: {title}", html.escape(narration.scope), [], sections, heading)
+    if narration is None:
+        narration = NarratedComparison(
+            names, count_differences(lines), None, [], 0, " and ".join(names)
+        )
+    curves = build_comparison_curves(results, (), ())
+    write_comparisons(path, (first, second), curves, [(narration, lines)])
 
 
-def _summarize_configurations(narration: NarratedComparison) -> str:
-    """Say what differs, and add a paragraph on each configuration that changed."""
-    changes = (" ".join(configuration.sentences) for configuration in narration.configurations)
-    notes = narration.notes if narration.configurations else ()
-    texts = filter(None, (narration.opening, *changes, narration.unchanged, *notes))
-    return "".join(f"<p>{html.escape(text)}</p>" for text in texts)
+def write_comparisons(
+    path: Path,
+    rows: Sequence[Sequence[Row]],
+    curves: Curves,
+    comparisons: Sequence[tuple[NarratedComparison, Sequence[Mapping[str, Any]]]],
+) -> None:
+    """Write a page with the figure of all results, and the description and values of each pair."""
+    ticks = sorted({tick for row in curves.panels for tick in row[0].axis.ticks})
+    # The results are either the figure's lines or the values of its horizontal axis.
+    legend = [line.name for line in curves.series] or [tick.text for tick in ticks]
+    sections = [f"<section id=overlay>{curves_as_html(curves)}</section>" if curves.panels else ""]
+    for number, (narration, table) in enumerate(comparisons, 1):
+        suffix = f"-{number}" if number > 1 else ""
+        sections.append(comparison_section(narration, f"answer{suffix}"))
+        sections.append(
+            collapsible_section(f"differences{suffix}", "All compared values", _all_values(table))
+        )
+    sections += [_list_trials(rows, legend), definitions_section()]
+    title = join_names(legend)
+    heading = (
+        comparisons[0][0].headline if len(rows) == 2 else f"A comparison of {len(rows)} results"
+    )
+    write_page(path, f"capray: {title}", html.escape(title), [], sections, heading)
 
 
-def _trials_of_both(results: Sequence[Sequence[Row]], names: Sequence[str]) -> str:
+def _list_trials(results: Sequence[Sequence[Row]], names: Sequence[str]) -> str:
     """Return the table of all trials, in which each label ends with the name of its result."""
     rows = [
         {**row, "label": label_in_result(row["label"], name), OF_RESULT: name}
@@ -125,15 +111,7 @@ def _trials_of_both(results: Sequence[Sequence[Row]], names: Sequence[str]) -> s
     return trials_table(rows, NO_MANIFEST, DEFAULT_DEADLINE_US)
 
 
-def _count_differences(count: int) -> str:
-    return (
-        f"{count:,} differ significantly"
-        if count > 1
-        else f"{count or 'none'} differs significantly"
-    )
-
-
-def comparison_section(narration: NarratedComparison) -> str:
+def comparison_section(narration: NarratedComparison, anchor: str = "answer") -> str:
     """Return the HTML section with the table of changes, and a figure if there is only one point."""
     figure = ""
     if narration.partition is not None:
@@ -141,49 +119,21 @@ def comparison_section(narration: NarratedComparison) -> str:
         figure = render_responsive(
             lambda is_wide: draw_headline_bars(partition, is_wide, PAGE, clicks=False)
         )
-    rows: list[TableRow] = [] if narration.points else list(map(_change_cells, narration.changes))
-    for point in narration.points:
-        rows.append([TableCell(html=f"<b>{html.escape(point.name)}</b>", attributes=WHOLE_ROW)])
-        rows += map(_change_cells, point.changes)
-    interval_heading = (
-        "<br><small>95% confidence interval</small>"
-        if any(change.between for change in narration.changes)
-        else ""
-    )
-    names = (TableCell(name, attributes=NUMBER) for name in narration.names)
-    head: TableRow = (
-        "metric",
-        *names,
-        TableCell(html=f"change{interval_heading}", attributes=NUMBER),
-    )
-    table = DisplayTable(rows, [head]).html() if rows else ""
+    head = (*narration.axes, *narration.names, "Verdict", "Difference (uncorrected 95% CI)")
+    rows: list[TableRow] = []
+    for configuration, changes in groupby(narration.changes, lambda it: it.configuration):
+        whole_row = {"colspan": str(len(head)), "class": ""}
+        rows.append([TableCell(html=f"<b>{html.escape(configuration)}</b>", attributes=whole_row)])
+        for name, own in groupby(changes, lambda it: it.name):
+            rows.append([TableCell(name, attributes=whole_row)])
+            rows += [(*it.point, it.first, it.second, it.change, it.between) for it in own]
+    align = ">" * (len(narration.axes) + 2) + "<>"
+    table = DisplayTable(rows, [head], align).html() if rows else ""
+    first, second = map(html.escape, narration.names)
+    opening = html.escape(f"{narration.opening} {narration.scope}")
     notes = "".join(f"<p>{html.escape(note)}</p>" for note in narration.notes)
-    if narration.configurations:
-        return collapsible_section("answer", "Changes at the single points", table)
-    if table:
-        table = f"<h2>Changes, from the most important down</h2>{table}"
-    return f"<section id=answer>{figure}{table}{notes}</section>"
-
-
-def _change_cells(change: Change) -> TableRow:
-    difference = f"{html.escape(change.change)}<br><small>{html.escape(change.between)}</small>"
-    return [
-        TableCell(change.name.replace("  ", "\u2003")),  # HTML would drop the indentation.
-        TableCell(change.first, attributes=NUMBER),
-        TableCell(change.second, attributes=NUMBER),
-        TableCell(html=difference, attributes=NUMBER),
-    ]
-
-
-def _heading(table: Sequence[Mapping[str, Any]], significant: Sequence[Mapping[str, Any]]) -> str:
-    """Return the comparison's headline, which says how many values differ significantly."""
-    if significant:
-        return f"Of {len(table):,} values, {_count_differences(len(significant))}."
-    if table and all(line.get("low") is None for line in table):
-        return "Single trials cannot show whether a difference is significant."
-    if any(line.get("undecided") for line in table):
-        return "Some differences are undecided, so add seeds."
-    return "No value differs significantly."
+    heading = f"<h2>Changes from {first} to {second}</h2>"
+    return f"<section id={anchor}>{heading}<p>{opening}</p>{figure}{table}{notes}</section>"
 
 
 def _all_values(table: Sequence[Mapping[str, Any]]) -> str:
@@ -196,7 +146,6 @@ def _all_values(table: Sequence[Mapping[str, Any]]) -> str:
             not is_significant(line),
             not line.get("in_every_pair"),
             not line.get("undecided"),
-            point_order(line),
         ),
     )
     more = ""

@@ -37,6 +37,7 @@ if TYPE_CHECKING:
     from capray.sweep.storage.manifest import Manifest
 
 CONVERGENCE = "convergence_us"
+LINEARIZABLE_TRIALS = "linearizable_trials"  # A comparison plots the verdict as this number.
 MOST_SETTINGS = 6  # A result's further settings are only counted.
 
 
@@ -60,15 +61,19 @@ class CurvesCaption(NamedTuple):
 
 
 def merge_captions(captions: Mapping[str, CurvesCaption]) -> CurvesCaption:
-    """State once what holds for every result, and the rest after the name of its result."""
+    """State each sentence once, after the names of the results for which it holds."""
     first, *others = captions.values()
     if not others:
         return first
-    shared = [it for it in first.standalone if all(it in own.standalone for own in others)]
-    sentences = ["In each result:", *shared] if shared else []
-    for name, caption in captions.items():
-        if own := [sentence for sentence in caption.standalone if sentence not in shared]:
-            sentences += [f"In \u201c{name}\u201d:", *own]
+    by_names: dict[tuple[str, ...], list[str]] = {}
+    for sentence in dict.fromkeys(it for own in captions.values() for it in own.standalone):
+        names = tuple(name for name, own in captions.items() if sentence in own.standalone)
+        by_names.setdefault(names, []).append(sentence)
+    sentences = []
+    for names in sorted(by_names, key=len, reverse=True):
+        quoted = join_names([f"\u201c{name}\u201d" for name in sorted(names)])
+        sentences.append("In each result:" if len(names) == len(captions) else f"In {quoted}:")
+        sentences += by_names[names]
     return CurvesCaption(sentences, sentences, sentences)
 
 
@@ -132,7 +137,8 @@ def _find_unplotted_anomalies(
 ) -> HiddenTrials:
     """Count the anomalous trials in which no plotted metric shows the anomaly.
 
-    One of several results counts all its anomalies, because silence would suggest a difference.
+    With several results, one trial that shows it stands for its configuration. Otherwise an anomaly
+    that all results have could be named for only one of them, which would suggest a difference.
     """
     rows = [*drawn, *omitted]
     drawn_ids = set(map(id, drawn))
@@ -143,9 +149,16 @@ def _find_unplotted_anomalies(
         if anomaly.is_of_reads or anomaly is Anomaly.DISCARDED_WRITES:
             signs |= {Anomaly.LOST_WRITES, Anomaly.STALE_READS}
         evidence = (measure_value(row, column) for column, kind in kinds.items() if kind in signs)
-        return RESULT not in row and id(row) in drawn_ids and any(evidence)
+        is_counted = anomaly.is_of_reads and LINEARIZABLE_TRIALS in kinds
+        return id(row) in drawn_ids and (
+            any(evidence) or (is_counted and row[LINEARIZABLE_TRIALS] is False)
+        )
 
-    return find_hidden_trials(rows, names_by_label(rows), is_shown)
+    names = names_by_label(rows)
+    if RESULT not in rows[0]:
+        return find_hidden_trials(rows, names, is_shown)
+    shown = {(row["label"], kind) for row in drawn for kind in Anomaly if is_shown(row, kind)}
+    return find_hidden_trials(rows, names, lambda row, kind: (row["label"], kind) in shown)
 
 
 def _describe_scenario(axes: Sequence[CurveAxis], is_brief: bool) -> list[str]:
@@ -158,7 +171,7 @@ def _describe_scenario(axes: Sequence[CurveAxis], is_brief: bool) -> list[str]:
         by_noun.setdefault(axis.noun, []).extend(axis.rows)
     sentences: list[str] = []
     differences: dict[str, dict[str, str]] = {}
-    for topic, describe in (("partition", _describe_partition), ("workload", _describe_workload)):
+    for topic, describe in (("partition", _describe_partition), ("workload", describe_workload)):
         texts = {noun: text for noun, rows in by_noun.items() if (text := describe(rows))}
         first = next(iter(texts.values()), "")
         sentences += re.split(r"(?<=\.) (?=The )", first)  # Results may share only some of them.
@@ -241,7 +254,7 @@ def _describe_result(rows: Sequence[Row]) -> list[str]:
         dimension.in_sentence.get(tick, phrase)
         for dimension in reversed(find_dimensions(rows)[:2])
         for tick, phrase in dimension.phrases.items()
-        if not dimension.varies
+        if not dimension.varies and phrase != rows[0][RESULT].name
     ]
     sentences = [f"All points use {value}." for value in values]
     if settings := rows[0][RESULT].settings:
@@ -291,7 +304,8 @@ def _name_logs(rows: Iterable[Row]) -> list[str]:
     return sorted(profile.title for profile in profiles if profile.leader)
 
 
-def _describe_workload(rows: Sequence[Row]) -> str:
+def describe_workload(rows: Sequence[Row]) -> str:
+    """Return a sentence on the workload of these trials, or "" if it is unknown."""
     workloads = list(dict.fromkeys(row[WORKLOAD] for row in rows if WORKLOAD in row))
     totals = {row.get(TOTAL_WORKLOAD) for row in rows}
     if len(workloads) > 1 and len(totals) == 1 and None not in totals:

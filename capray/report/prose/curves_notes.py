@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from itertools import chain
 from statistics import fmean
 from typing import TYPE_CHECKING
@@ -19,7 +19,7 @@ from capray.report.curve_axes import (
     name_own_configurations,
     own_line_label,
 )
-from capray.report.curve_dimensions import RESULT, result_name
+from capray.report.curve_dimensions import RESULT, Tick, result_name
 from capray.report.curve_sides import (
     column_of_all_clients,
     explain_missing_sides,
@@ -69,6 +69,7 @@ def write_caption(
     captions = {}
     for name, example in {result_name(row): row for row in (*every_row, *omitted)}.items():
         own_axes = [own for axis in axes if (own := axis.of_result(name)).trials]
+        own_axes = _with_shared_names(own_axes) if name else own_axes
         own_omitted = [row for row in omitted if result_name(row) == name]
         drawn = distinct_trials(own_axes)
         notes = describe_omitted_points(own_omitted, set(map(line_label, drawn)))
@@ -93,9 +94,23 @@ def write_caption(
         if not metrics or any(metric.is_loss for metric in metrics):
             caption = caption.extended(describe_unknown_loss(drawn))
             is_in_panel = any(panel.metric.is_loss for panel in panels)
-            caption = caption.extended(_describe_overwriting(drawn), is_folded=is_in_panel)
+            if "discarded_writes" not in plotted:
+                caption = caption.extended(_describe_overwriting(drawn), is_folded=is_in_panel)
         captions[name] = caption
     return merge_captions(captions)
+
+
+def _with_shared_names(axes: Sequence[CurveAxis]) -> list[CurveAxis]:
+    """Name a configuration alike in all results, so that the same fact gives the same sentence."""
+    renamed = {
+        id(row): row | {"name": row[RESULT].shared_name} if row["label"] == line_label(row) else row
+        for row in distinct_trials(axes)
+    }
+
+    def rename(ticks: Mapping[Tick, list[Row]]) -> dict[Tick, list[Row]]:
+        return {tick: [renamed[id(row)] for row in rows] for tick, rows in ticks.items()}
+
+    return [it._replace(trials={key: rename(own) for key, own in it.trials.items()}) for it in axes]
 
 
 def _has_medians(panels: Iterable[Panel]) -> bool:

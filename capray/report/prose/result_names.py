@@ -1,30 +1,31 @@
 """Name the results in one figure by what differs between them, such as `10% reads` and `90% reads`.
 
-The differences come from the scenarios of the plotted points, so it does not matter which option
-set a value. No scenario is validated, because that would import a stranger's custom policy.
+The differences are those that `capray compare` lists. A name states a value only if all the
+result's plotted configurations have it, and the caption attributes the other differences.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from capray.errors import show_us
 from capray.plain_data import Row
 from capray.record.stored_records import is_real
-from capray.report.curve_axes import point_of
-from capray.sweep.grid import Point, Sweep, build_scenario_dict, points, sweep_from_manifest
+from capray.sweep.comparison.spec_differences import (
+    SETTINGS,
+    ResultParameters,
+    compare_configurations,
+)
 from capray.sweep.storage.manifest import Manifest
-from capray.sweep.workload_and_fault_spec import offered_load_of_point
-from capray.theme import format_count, join_names, percent
+from capray.theme import format_count
 
 MOST_IN_NAME = 2  # With more differences than this, the legend names the directories.
-LONGEST_PHRASE = 60  # characters
-SETTINGS = "settings."
 # A caption describes these parameters in sentences of their own.
 DESCRIBED = ("policy", "nodes", "duration", "shape", "workload.read_share", "workload.keys")
-Phrases = dict[str, set[str]]  # The words for all values of each parameter, by its path.
+Phrases = dict[str, list[str]]  # The words for each result's value, by the parameter's path.
 
 
 class Contrast(NamedTuple):
@@ -48,9 +49,21 @@ def contrast_results(
     configurations whose key is in all results are compared.
     """
     common = [key for key in groups[0] if all(key in own for own in groups)]
-    parameters = list(map(_collect_parameters, groups, manifests))
-    differences = _find_differences([[own[key] for own in parameters] for key in common])
-    sources = list(map(_name_source, manifests))
+    parameters = list(map(ResultParameters, manifests))
+    found = {key: _find_phrases([own[key] for own in groups], parameters) for key in common}
+    has_others = any(len(own) > len(common) for own in groups)
+    differences = {
+        path: phrases
+        for path, phrases in sorted(found[common[0]].items() if common and not has_others else ())
+        if all(own.get(path) == phrases for own in found.values())
+    }
+    partial = [
+        [f"{phrase} for {key}" for phrase in phrases]
+        for key, own in found.items()
+        for path, phrases in sorted(own.items())
+        if path not in differences and path not in COORDINATES
+    ]
+    sources = list(map(name_source, manifests))
     parts = [sources] if len(set(sources)) > 1 else []
     own_names = [own[common[0]] for own in names] if len(common) == 1 else []
     settings = [path for path in differences if path.startswith(SETTINGS)]
@@ -67,7 +80,7 @@ def contrast_results(
         legend = [""] * len(groups)
     listed = [own for path, own in differences.items() if path not in DESCRIBED]
     return [
-        Contrast(name, [own[number] for own in listed if own[number]])
+        Contrast(name, [own[number] for own in (*listed, *partial)])
         for number, name in enumerate(legend)
     ]
 
@@ -92,102 +105,55 @@ def _are_distinct(names: Sequence[str]) -> bool:
     return 0 < len(set(names)) == len(names)
 
 
-def _name_source(manifest: Manifest) -> str:
+def name_source(manifest: Manifest) -> str:
+    """Return `simulated`, `real` or `recorded`, or "" for rows without a manifest."""
     if is_real(manifest):
         return "real"
     return {"": "", "recorded": "recorded"}.get(manifest.get("kind", ""), "simulated")
 
 
-def _find_differences(configurations: Sequence[Sequence[Phrases]]) -> dict[str, list[str]]:
-    """Return each result's phrase for each parameter in which some configuration differs.
-
-    A phrase is empty if it is too long, or if the result's configurations differ in it. A parameter
-    that a result sweeps is left out, because the figure's axes and headings show it.
-    """
-    found: dict[str, list[set[str]]] = {}
-    for results in configurations:
-        # Without a specification, a missing parameter is unknown and need not be the default.
-        is_complete = all("after" in own for own in results)
-        paths = {path for own in results for path in own}
-        if any(own["policy"] != results[0]["policy"] for own in results):
-            # Each database has its own settings and its own usual topology.
-            paths = {path for path in paths if path != "shape" and not path.startswith(SETTINGS)}
-        for path in paths:
-            values = [own.get(path, {_name_default(path)}) for own in results]
-            is_known = is_complete or all(path in own for own in results)
-            if is_known and max(map(len, values)) == 1 and len(set.union(*values)) > 1:
-                found[path] = [old | new for old, new in zip(found.get(path, values), values)]
-    return {
-        path: [min(own) if len(own) == 1 and len(min(own)) <= LONGEST_PHRASE else "" for own in it]
-        for path, it in sorted(found.items())
+def _find_phrases(rows: Sequence[Sequence[Row]], parameters: Sequence[ResultParameters]) -> Phrases:
+    """Return each result's phrase for each parameter in which one configuration differs."""
+    labels = [sorted({row["label"] for row in own}) for own in rows]
+    swept = {
+        it.removesuffix("_us") for of, own in zip(parameters, labels) for it in of.collect(own)[1]
     }
+    phrases: Phrases = {}
+    for number in range(1, len(rows)):
+        differences = compare_configurations(
+            parameters[0], parameters[number], labels[0], labels[number]
+        )
+        for path, first, other, _ in (it for it in differences if it.path not in swept):
+            own = phrases.setdefault(path, [_describe_value(path, first)] * len(rows))
+            own[number] = _describe_value(path, other)
+    if "kind" in phrases:  # Some result has no comparable parameters.
+        phrases = {}
+    for path, describe in COORDINATES.items():
+        values = [set(map(describe, own)) for own in rows]
+        if max(map(len, values)) == 1 and len(set.union(*values)) > 1:
+            phrases[path] = [min(own) for own in values]
+    if "policy" in phrases:  # Each database has its own settings and its own usual topology.
+        phrases = {it: phrases[it] for it in phrases if it != "shape" and SETTINGS not in it}
+    # A single trial's specification repeats the coordinates.
+    return {it: phrases[it] for it in phrases if it not in ("scenario.policy", "scenario.nodes")}
 
 
-def _collect_parameters(
-    groups: Mapping[str, Sequence[Row]], manifest: Manifest
-) -> dict[str, Phrases]:
-    """Return the parameters of each of a result's configurations."""
-    planned = {}
-    if manifest.get("kind") == "sweep":
-        sweep = sweep_from_manifest(manifest)
-        planned = {(it.variant.label, it.nodes, it.duration): it for it in points(sweep)}
-    collected: dict[str, Phrases] = {}
-    for key, rows in groups.items():
-        described = []
-        for place, row in {point_of(row): row for row in rows}.items():
-            phrases = _describe_point(sweep, planned[place]) if place in planned else {}
-            phrases["policy"] = str(row.get("policy", ""))
-            phrases["nodes"] = format_count(row["nodes"], "node")
-            phrases["duration"] = f"{show_us(round(row['duration_us']))} partition"
-            if not row["duration"][:1].isdigit():  # Each seed drew a duration of its own.
-                phrases["duration"] = f"partition durations from {row['duration']}"
-            phrases["shape"] = (
-                f"shape {planned[place].variant.shape if place in planned else row['shape']}"
-            )
-            described.append(phrases)
-        collected[key] = {
-            path: {phrases.get(path, _name_default(path)) for phrases in described}
-            for path in set().union(*described)
-        }
-    return collected
+def _describe_value(path: str, value: str) -> str:
+    if path == "workload.read_share":
+        with suppress(ValueError):  # Each grid can have its own value.
+            return f"{100 * float(value):g}% reads"
+    name = path.removeprefix("scenario.").removeprefix(SETTINGS).removeprefix("workload.")
+    return f"shape {value}" if path == "shape" else f"{name}={value}"
 
 
-def _describe_point(sweep: Sweep, point: Point) -> dict[str, str]:
-    scenario = build_scenario_dict(sweep, point, 1)
-    del scenario["duration_us"]
-    scenario["after_us"] = sweep.after_us
-    if point.variant.shape != "none":
-        *scenario["faults"], partition = scenario["faults"]
-        scenario["partition"] = partition | dict.fromkeys(("kind", "shape", "for_us"))
-    for name, value in point.variant.settings.items():
-        if value == "nodes" and scenario["settings"].get(name) == point.nodes:
-            scenario["settings"][name] = value  # It differs only because the cluster size does.
-    phrases = dict(_describe_values("", scenario))
-    if load := offered_load_of_point(sweep, point):  # This has the default values too.
-        shares = join_names(list(map(percent, sorted(load.read_shares))) or ["no"])
-        phrases["workload.read_share"] = f"{shares} reads"
-        phrases["workload.keys"] = format_count(load.keys, "key")
-    return phrases
+def _describe_duration(row: Row) -> str:
+    if not row["duration"][:1].isdigit():  # Each seed drew a duration of its own.
+        return f"partition durations from {row['duration']}"
+    return f"{show_us(round(row['duration_us']))} partition"
 
 
-def _describe_values(path: str, value: Any) -> Iterator[tuple[str, str]]:
-    """Yield the path and the phrase of each value in nested dictionaries."""
-    if isinstance(value, dict):
-        for name, inner in value.items():
-            yield from _describe_values(f"{path}.{name}".lstrip("."), inner)
-    elif value not in (None, []):
-        text = str(value).lower() if isinstance(value, bool) else str(value)
-        if path.endswith("_us") and isinstance(value, int):
-            text = show_us(value)
-        elif isinstance(value, float):
-            text = f"{value:.10g}"
-        path = path.removesuffix("_us")
-        yield path, f"{_shorten_path(path)}={text}"
-
-
-def _name_default(path: str) -> str:
-    return f"default {_shorten_path(path)}"
-
-
-def _shorten_path(path: str) -> str:
-    return path.removeprefix(SETTINGS).removeprefix("workload.")
+COORDINATES: Mapping[str, Callable[[Row], str]] = {
+    "policy": lambda row: str(row.get("policy", "")),
+    "nodes": lambda row: format_count(row["nodes"], "node"),
+    "duration": _describe_duration,
+}

@@ -11,7 +11,7 @@ from capray.replica import SECOND
 from capray.report.correction_notes import ShownResult, describe_pending_corrections
 from capray.report.plot_series import BROKE
 from capray.report.prose.conditions import describe_conditions
-from capray.report.prose.curves_caption import _describe_workload, describe_real_servers
+from capray.report.prose.curves_caption import describe_real_servers, describe_workload
 from capray.report.prose.headline import format_partition_duration
 from capray.report.time_curves import TimeCurves
 from capray.theme import format_count, join_names
@@ -47,8 +47,8 @@ def describe_time_curves(curves: TimeCurves) -> TimeCaption:
         counts = [len(column.real_rows) for column in curves.columns if column.real_rows]
         opening.append(f"The markers count {_count_trials(counts, 'real')} in the same way.")
     opening.append(describe_real_servers(real or rows))
-    conditions = [*describe_conditions(rows).sentences, _describe_workload(rows)]
-    if real and (workload := _describe_workload(real)) not in ("", conditions[-1]):
+    conditions = [*describe_conditions(rows).sentences, describe_workload(rows)]
+    if real and (workload := describe_workload(real)) not in ("", conditions[-1]):
         conditions.append(f"In the real trials, {workload[0].lower()}{workload[1:]}")
     if any(BROKE in row for row in rows):
         conditions.append("The trials also contain other faults.")

@@ -3,17 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
 
 from capray.measures.findings import unit_of
-from capray.report.configuration_changes import configuration_of
-from capray.report.prose.compared_points import name_configurations
-from capray.report.prose.comparison import short_subject
+from capray.report.compared_values import name_metric
 from capray.sweep.comparison.point_differences import Line
 from capray.sweep.comparison.verdicts import Verdict
-
-if TYPE_CHECKING:
-    from capray.sweep.storage.manifest import Manifest
 
 TOLERANCE_REASONS = {
     Verdict.TOLERATED: "because the change is small",
@@ -21,16 +15,15 @@ TOLERANCE_REASONS = {
 }
 
 
-def describe_tolerated_changes(tolerated: Sequence[Line], manifest: Manifest) -> list[str]:
+def describe_tolerated_changes(tolerated: Sequence[Line]) -> list[str]:
     """Return a sentence for each configuration and reason, with each metric's largest change."""
-    titles = name_configurations(tolerated, manifest)
     groups: dict[tuple[str, Verdict], dict[str, list[Line]]] = {}
     for line in tolerated:
-        by_metric = groups.setdefault((configuration_of(line), Verdict(line["verdict"])), {})
+        by_metric = groups.setdefault((line["configuration"], Verdict(line["verdict"])), {})
         by_metric.setdefault(line["measure"], []).append(line)
     return [
-        f"Tolerated for {titles[label]}, {TOLERANCE_REASONS[verdict]}: "
-        f"{', '.join(map(_describe_tolerated_metric, by_metric.values()))}."
+        f"Tolerated for {label}, {TOLERANCE_REASONS[verdict]}: "
+        f"{'; '.join(map(_describe_tolerated_metric, by_metric.values()))}."
         for (label, verdict), by_metric in groups.items()
     ]
 
@@ -47,4 +40,4 @@ def _describe_tolerated_metric(lines: Sequence[Line]) -> str:
     else:
         size = f"{max(changes, key=abs):+.3g}"
     extent = f"up to {size} at {len(lines)} points" if len(lines) > 1 else size
-    return f"{short_subject(measure).removeprefix('the ')} ({extent})"
+    return f"{name_metric(measure)} ({extent})"

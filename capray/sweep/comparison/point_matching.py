@@ -3,7 +3,8 @@
 A point is a combination of a label, a cluster size and a partition duration.
 
 - Two labels match if they are equal, if the user pairs them, or if each table has only one label.
-  The order in which a label lists the values of its axes does not matter.
+  The order in which a label lists the values of its axes does not matter, and neither does an axis
+  with a single value, such as that of `--partition`.
 - Two durations match if they are equal, in whatever unit. A real partition never lasts exactly as
   long as planned, so a real or imported point that is left over matches the nearest free duration
   within 5%. Two simulated points never do, because one second can decide whether a timeout expires.
@@ -44,6 +45,11 @@ class PointValues(NamedTuple):
     values: dict[str, dict[int, Any]]
     censored: Mapping[str, Mapping[int, bool]] = {}
     example: Mapping[str, Any] = {}
+
+    @property
+    def configuration(self) -> str:
+        """The point's label without the values of further axes."""
+        return str(self.example.get(f"{AXIS_PREFIX}label") or self.example.get("label"))
 
     @property
     def axes(self) -> frozenset[tuple[str, Any]]:
@@ -105,6 +111,11 @@ def uncensored_metric_value(row: Row, measure: str) -> Any:
     return None if verdict_to_bool(value) is None else value
 
 
+def timed_metric_of(column: str) -> str:
+    """Return the duration to which a flag such as `convergence_censored` belongs, or the column."""
+    return column.removesuffix("censored") + "us" if column.endswith("_censored") else column
+
+
 def match_points(
     a: Mapping[Place, PointValues], b: Mapping[Place, PointValues], pairs: Mapping[str, str]
 ) -> Iterator[tuple[Place, Place]]:
@@ -120,7 +131,7 @@ def match_points(
             accepts = f"a label of the first results ({format_labels(first_names)}) and one of the second ({format_labels(second_names)})"
             raise invalid_value("pair", f"{first_label}={other}", accepts)
     if first_names - second_names:
-        pairs = {**pair_reordered_labels(a, b), **pairs}
+        pairs = {**_pair_labels_by_axes(a, b), **pairs}
     if not pairs and not first_names & second_names and len(first_names) == len(second_names) == 1:
         pairs = {min(first_names): min(second_names)}
     candidates = _group_by_label_and_size(b)
@@ -188,16 +199,32 @@ def describe_lack_of_common_points(
     )
 
 
-def pair_reordered_labels(
+def _pair_labels_by_axes(
     a: Mapping[Place, PointValues], b: Mapping[Place, PointValues]
 ) -> dict[str, str]:
-    """Map each label that only `a` has to the label of `b` with the same axes in another order."""
-    labels = {point.axes: label for (label, _, _), point in b.items()}
+    """Map each label that only `a` has to the label of `b` with the same values on the varied axes."""
+    varied = _find_varied_axes(a) | _find_varied_axes(b)
+
+    def identify(point: PointValues) -> tuple[str, frozenset[tuple[str, Any]]]:
+        own = frozenset(it for it in point.axes if (point.configuration, it[0]) in varied)
+        return point.configuration, own
+
+    labels = {identify(point): label for (label, _, _), point in b.items()}
     known = {label for label, _, _ in b}
     return {
-        label: labels[axes]
+        label: labels[identify(point)]
         for (label, _, _), point in a.items()
-        if label not in known and (axes := point.axes) and axes in labels
+        if label not in known and identify(point) in labels
+    }
+
+
+def _find_varied_axes(points: Mapping[Place, PointValues]) -> set[tuple[str, str]]:
+    """Return each configuration together with each axis on which its points differ."""
+    examples = {point.configuration: point.axes for point in points.values()}
+    return {
+        (point.configuration, column)
+        for point in points.values()
+        for column, _ in point.axes ^ examples[point.configuration]
     }
 
 

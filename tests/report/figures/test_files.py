@@ -69,7 +69,9 @@ def test_an_exported_image_has_no_menus_and_does_not_load_mathjax(
     figure.update_layout(height=400, margin={"t": 90})
     assert write_pictures({tmp_path / "a.pdf": figure}, PictureFormat(252, "Palatino")) == ""
     [[one], options] = asked
-    assert options == {"mathjax": False}
+    page = options["page_generator"].generate_index()
+    assert "mathjax" not in page.lower()
+    assert "@page{margin:0}" in page
     layout = one["fig"]["layout"]
     assert (
         "updatemenus" not in to_static_dict(figure)["layout"]

@@ -116,7 +116,7 @@ def test_paired_labels_share_their_panels_and_other_labels_keep_their_own():
         PlottedResult(grid("old") + grid("single"), {}, name="monday"),
         PlottedResult(grid("new"), {}, name="tuesday"),
     ]
-    curves = build_comparison_curves(results, {"old": "new"}, METRICS)
+    curves = build_comparison_curves(results, [{"old": "new"}], METRICS)
     lines = {
         (curves.name_of(it.axis.configuration), line) for it, line, _ in plotted_points(curves)
     }
@@ -188,3 +188,11 @@ def test_results_without_a_common_point_are_drawn_but_pass_no_gate(
     assert list(tmp_path.iterdir()) == [figure]
     assert "class=interactive" in figure.read_text()
     assert ">3 nodes<" in figure.read_text()
+
+
+def test_a_caption_states_a_fact_once_although_the_configuration_has_other_names():
+    facts = {"policy": "cassandra", "discarded_writes": 3, "linearizable": "invalid"}
+    results = {it: trials("AP", 3, 4, name=f"AP (x={it})", **facts) for it in "12"}
+    caption = capray.plot_curves(results | {"3": trials("AP", 3, 4)}).caption
+    assert caption.count("which do not count as lost") == 1
+    assert "overwrote" in caption.partition("In “1” and “2”:")[2]

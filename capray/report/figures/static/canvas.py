@@ -112,13 +112,17 @@ def text_width(text: str, size: float) -> float:
 def wrap_evenly(text: str, most: int) -> list[str]:
     """Wrap a text into the fewest lines of at most `most` characters, all of similar length.
 
-    A number is never separated from its unit.
+    A number is never separated from its unit, and a word is broken only if no line can hold it.
+
+    >>> wrap_evenly("Linearizable trials", 16)
+    ['Linearizable', 'trials']
     """
     whole = make_units_nonbreaking(text)
     count = len(textwrap.wrap(whole, most))
     if not count:
         return []
-    tried = (textwrap.wrap(whole, width) for width in range(len(text) // count, most + 1))
+    least = min(most, max(len(text) // count, *map(len, whole.split(" "))))
+    tried = (textwrap.wrap(whole, width) for width in range(least, most + 1))
     lines = next((wrapped for wrapped in tried if len(wrapped) == count), [text])
     return [line.replace("\u00a0", " ") for line in lines]
 

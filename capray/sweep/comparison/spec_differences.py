@@ -1,0 +1,216 @@
+"""Find the parameters in which two results differ, for `capray compare` and for legends.
+
+The values come from the scenarios of a sweep's points, so it does not matter which option set a
+value or how it was spelled. No scenario is validated, because that would import a stranger's custom
+policy. The defaults of such a policy are therefore unknown.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from contextlib import suppress
+from typing import Any
+
+import msgspec
+
+from capray.errors import UNITS_US, InputError, duration_us
+from capray.policies import POLICIES, load
+from capray.scenario.links import PRESETS, Link
+from capray.scenario.parse_settings import fields_of, settings_of
+from capray.scenario.scenario import Scenario
+from capray.scenario.workload import Workload
+from capray.sweep.comparable_spec import (
+    SELECTION_FIELDS,
+    SpecDifference,
+    format_parameter,
+    nested_differences,
+)
+from capray.sweep.grid import Point, Sweep, build_scenario_dict, points, sweep_from_manifest
+from capray.sweep.storage.manifest import Manifest
+
+SETTINGS = "settings."
+DURATION = re.compile(rf"\d{{1,9}}(\.\d{{1,3}})?({'|'.join(UNITS_US)})")
+Parameters = dict[str, Any]  # The values by their paths, such as `workload.keys`.
+
+
+class ResultParameters:
+    """The parameters that decide a result's trials.
+
+    Attributes:
+        shared: The fields of the specification that apply to all configurations.
+        configurations: The labels of each configuration, one for each combination of axis values.
+    """
+
+    def __init__(self, manifest: Manifest) -> None:
+        spec = manifest.get("spec", {})
+        self.kind = manifest.get("kind", "")
+        if self.kind == "sweep":
+            spec = _defaults_of(Sweep) | spec
+        self.shared = {name: spec[name] for name in spec if name not in SELECTION_FIELDS}
+        self.configurations: dict[str, list[str]] = {}
+        self._by_label: dict[str, dict[int, Parameters]] = {}
+        if self.kind == "sweep":
+            try:
+                self._read_points(sweep_from_manifest(manifest))
+            except InputError:  # A newer version's specification is compared as it is stored.
+                self.shared |= {name: spec.get(name) for name in ("variants", "grids")}
+
+    def _read_points(self, sweep: Sweep) -> None:
+        for number, grid in enumerate(sweep.grids):
+            corner = msgspec.structs.replace(
+                grid, nodes=grid.nodes[:1], durations=grid.durations[:1]
+            )
+            for point in points(msgspec.structs.replace(sweep, grids=(corner,))):
+                label = point.variant.label
+                self.configurations.setdefault(point.line, []).append(label)
+                self._by_label.setdefault(label, {})[number] = _parameters_of(sweep, point)
+        for field in ("base", "at_us", "until_settled"):  # The points have these fields.
+            self.shared.pop(field, None)
+
+    def collect(self, labels: Iterable[str]) -> tuple[dict[str, list[Any]], set[str]]:
+        """Return the distinct values of each parameter, and the parameters that an axis varies."""
+        grids: dict[int, Parameters] = {}
+        swept: set[str] = set()
+        for label in labels:
+            for number, own in self._by_label.get(label, {}).items():
+                first = grids.setdefault(number, own)
+                swept.update(path for path in first | own if first.get(path) != own.get(path))
+        values: dict[str, list[Any]] = {path: [] for own in grids.values() for path in own}
+        for path, known in values.items():
+            for own in grids.values():
+                if own.get(path) not in known:
+                    known.append(own.get(path))
+        return values, swept
+
+
+def _parameters_of(sweep: Sweep, point: Point) -> Parameters:
+    """Return a point's parameters with their defaults, apart from its size and its duration."""
+    scenario = _defaults_of(Scenario) | build_scenario_dict(sweep, point, 1)
+    del scenario["duration_us"], scenario["nodes"]
+    scenario["shape"] = point.variant.shape
+    scenario["at_us"] = sweep.at_us
+    if point.variant.shape != "none":
+        *scenario["faults"], partition = scenario["faults"]
+        scenario["at_us"] = partition["at_us"]
+        scenario["period_us"] = partition.get("period_us") or "none"
+        scenario["shard"] = partition.get("shard")
+    scenario["workload"] = _defaults_of(Workload) | scenario.get("workload", {})
+    if "total_rate" in scenario["workload"]:
+        scenario["workload"]["rate"] = "none"
+    scenario["workload"].setdefault("total_rate", "none")
+    if isinstance(link := scenario["link"], str) and link in PRESETS:
+        scenario |= _flatten("link", msgspec.to_builtins(PRESETS[link][0]))
+    elif isinstance(link, dict):
+        scenario["link"] = _defaults_of(Link) | link
+    scenario["settings"] = _complete_settings(point, scenario["settings"])
+    return dict(_flatten("", scenario))
+
+
+def _complete_settings(point: Point, settings: dict[str, Any]) -> dict[str, Any]:
+    """Parse a built-in policy's settings. A value that follows the cluster size stays `nodes`."""
+    as_size = {
+        name: value
+        for name, value in point.variant.settings.items()
+        if value == "nodes" and settings[name] == point.nodes
+    }
+    if point.variant.policy in POLICIES:
+        with suppress(InputError):  # Another version of capray may have had other settings.
+            settings = msgspec.structs.asdict(settings_of(load(point.variant.policy), settings))
+    return settings | as_size
+
+
+def _defaults_of(struct: type[msgspec.Struct]) -> dict[str, Any]:
+    defaults = {name: field.default for name, field in fields_of(struct).items()}
+    return {name: value for name, value in defaults.items() if isinstance(value, str | int | float)}
+
+
+def _flatten(path: str, value: Any) -> Iterator[tuple[str, Any]]:
+    """Yield each value of nested dictionaries with its path, and durations in microseconds."""
+    if isinstance(value, dict):
+        for name, inner in value.items():
+            yield from _flatten(f"{path}.{name}".lstrip("."), inner)
+    elif isinstance(value, str) and DURATION.fullmatch(value):
+        yield f"{path.removesuffix('_us')}_us", duration_us(value)
+    else:
+        yield path, list(value) if isinstance(value, tuple) else value
+
+
+def compare_configurations(
+    first: ResultParameters,
+    second: ResultParameters,
+    first_labels: Collection[str],
+    second_labels: Collection[str],
+) -> list[SpecDifference]:
+    """Return the parameters that differ between the points with these labels.
+
+    A parameter that an axis varies only selects the points, and is left out.
+    """
+    if first.kind != second.kind:
+        return [SpecDifference("kind", first.kind, second.kind)]
+    differences = list(nested_differences(first.shared, second.shared, ""))
+    old, swept_in_first = first.collect(first_labels)
+    new, swept_in_second = second.collect(second_labels)
+    if not (old and new):
+        return differences
+    ignored = swept_in_first | swept_in_second
+    if old["policy"] != new["policy"]:
+        ignored.update(path for path in old | new if path.startswith(SETTINGS))
+    if "link" in old and "link" in new:  # The names of two presets stand for all their fields.
+        ignored.update(path for path in old | new if path.startswith("link."))
+    else:
+        ignored.add("link")
+    for path in (path for path in old | new if path not in ignored):
+        before = old.get(path, [None])
+        after = new.get(path, [None])
+        if len(before) == len(after) == 1:
+            differences += nested_differences(before[0], after[0], path)
+        elif before != after:  # The grids of a sweep have different values.
+            texts = (
+                " or ".join(format_parameter(it, path) for it in own) for own in (before, after)
+            )
+            differences.append(SpecDifference(path.removesuffix("_us"), *texts))
+    return differences
+
+
+def find_spec_differences(
+    first: Manifest, second: Manifest, pairs: Mapping[str, str]
+) -> list[SpecDifference]:
+    """Return the parameters that differ between the manifests of two results.
+
+    Two configurations are compared if they have the same label, if `pairs` maps one label to the
+    other, or if each sweep has only one configuration. Fields that only select which trials run,
+    such as the number of seeds, are ignored.
+    """
+    old = ResultParameters(first)
+    new = ResultParameters(second)
+    partners = {label: label for label in old.configurations if label in new.configurations}
+    if len(old.configurations) == len(new.configurations) == 1:
+        partners = dict(zip(old.configurations, new.configurations))
+    by_label = {
+        label: compare_configurations(
+            old, new, old.configurations.get(label, [label]), new.configurations.get(other, [other])
+        )
+        for label, other in {**partners, **pairs}.items()
+    }
+    differences = compare_configurations(old, new, (), ())
+    for label, own in by_label.items():
+        for difference in own:
+            is_shared = all(difference in it for it in by_label.values())
+            differences.append(difference if is_shared else difference._replace(label=label))
+    return list(dict.fromkeys(differences))
+
+
+def describe_spec_differences(
+    first: Manifest, second: Manifest, pairs: Mapping[str, str]
+) -> list[str]:
+    """Return a phrase for each parameter that differs between the manifests of two sweeps.
+
+    >>> sweeps = [{"kind": "sweep", "spec": {"after_us": s * 10**6}} for s in (60, 20)]
+    >>> describe_spec_differences(*sweeps, {})
+    ['after (1min and 20s)']
+    """
+    return [
+        f"{path} ({in_first} and {in_second})" + (f" for {label}" if label else "")
+        for path, in_first, in_second, label in find_spec_differences(first, second, pairs)
+    ]
