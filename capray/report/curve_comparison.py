@@ -37,6 +37,7 @@ from capray.sweep.storage.manifest import NO_MANIFEST
 from capray.sweep.user_measures import is_user_measure_column
 from capray.theme import format_count, join_names
 
+AXIS_LETTERS = 22  # The room for the labels below a narrow panel.
 LINEARIZABLE = Metric(LINEARIZABLE_TRIALS, "Linearizable trials", "% of trials", "share")
 
 
@@ -81,9 +82,7 @@ def build_comparison_curves(
         notes += omissions
     curves = draw()
     lone = _find_lone_metrics(curves) if are_comparable and not measures else []
-    # Without a swept value, the results lie side by side instead of above each other.
-    is_stacked = curves.panels and not curves.varies and not any(it.is_real for it in curves.series)
-    x = "result" if is_stacked and len(curves.lines) <= MOST_OVERLAID else ""
+    x = "result" if _fits_side_by_side(curves) else ""
     if lone or x:
         curves = draw([metric.column for metric in lone], x)
     if lone:
@@ -91,6 +90,14 @@ def build_comparison_curves(
         notes.append(f"{titles}: only one result has values, so the figure omits these panels.")
     curves = curves._replace(caption=" ".join([*notes, curves.caption]))
     return note_corrections(curves, [(it.rows, it.manifest) for it in results])
+
+
+def _fits_side_by_side(curves: Curves) -> bool:
+    """Return whether the results can become the horizontal axis, because nothing else varies."""
+    if not curves.panels or curves.varies or any(line.is_real for line in curves.series):
+        return False
+    letters = len(curves.series) * max(len(line.name) for line in curves.series)
+    return letters <= AXIS_LETTERS and len(curves.lines) <= MOST_OVERLAID
 
 
 def _list_changed_metrics(values: Sequence[ComparedValue]) -> list[str]:

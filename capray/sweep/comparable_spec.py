@@ -130,7 +130,7 @@ def nested_differences(a: Any, b: Any, path: str) -> Iterator[SpecDifference]:
 def format_parameter(value: Any, path: str) -> str:
     """Format the value of the parameter `path` as a user would type it."""
     if isinstance(value, float):
-        return str(value).removesuffix(".0")
+        return f"{value:.10g}"
     if path.endswith("_us") and isinstance(value, int):
         return show_us(value)
     if value is None:

@@ -46,3 +46,11 @@ def test_a_legend_names_a_setting_only_if_all_plotted_configurations_have_it(lab
     groups = [{label: trials(label, 3, 4) for label in labels}] * 2
     names = [dict(zip(labels, labels))] * 2
     assert contrast_results(groups, names, [manifest(), manifest(tick_time="1s")])[0] == contrast
+
+
+@pytest.mark.parametrize(("nodes", "phrases"), [(9, []), (3, ["zones (0 and 0 or 3)"])])
+def test_a_grid_counts_only_if_the_other_result_has_one_of_its_points(nodes, phrases):
+    first, second = manifest(), manifest()
+    first["spec"]["grids"][0]["durations"].append("1min")
+    second["spec"]["grids"].append({"nodes": [nodes], "durations": ["60s"], "base": {"zones": 3}})
+    assert describe_spec_differences(first, second, {}) == phrases

@@ -23,6 +23,7 @@ from capray.sweep.storage.manifest import Manifest
 from capray.theme import format_count
 
 MOST_IN_NAME = 2  # With more differences than this, the legend names the directories.
+LONGEST_PHRASE = 60  # characters
 # A caption describes these parameters in sentences of their own.
 DESCRIBED = ("policy", "nodes", "duration", "shape", "workload.read_share", "workload.keys")
 Phrases = dict[str, list[str]]  # The words for each result's value, by the parameter's path.
@@ -76,7 +77,8 @@ def contrast_results(
     if not _are_distinct(sources):
         parts += [own for path, own in differences.items() if not (is_named and path in settings)]
     legend = [", ".join(own) for own in zip(*parts)]
-    if len(parts) > MOST_IN_NAME or not all(map(all, parts)) or not _are_distinct(legend):
+    is_brief = all(0 < len(phrase) <= LONGEST_PHRASE for own in parts for phrase in own)
+    if len(parts) > MOST_IN_NAME or not is_brief or not _are_distinct(legend):
         legend = [""] * len(groups)
     listed = [own for path, own in differences.items() if path not in DESCRIBED]
     return [

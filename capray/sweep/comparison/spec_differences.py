@@ -10,6 +10,7 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import suppress
+from itertools import product
 from typing import Any
 
 import msgspec
@@ -50,6 +51,7 @@ class ResultParameters:
         self.shared = {name: spec[name] for name in spec if name not in SELECTION_FIELDS}
         self.configurations: dict[str, list[str]] = {}
         self._by_label: dict[str, dict[int, Parameters]] = {}
+        self._places: list[set[tuple[int, int | str]]] = []  # Each grid's sizes and durations.
         if self.kind == "sweep":
             try:
                 self._read_points(sweep_from_manifest(manifest))
@@ -58,6 +60,8 @@ class ResultParameters:
 
     def _read_points(self, sweep: Sweep) -> None:
         for number, grid in enumerate(sweep.grids):
+            durations = (duration_us(it) if DURATION.fullmatch(it) else it for it in grid.durations)
+            self._places.append(set(product(grid.nodes, durations)))
             corner = msgspec.structs.replace(
                 grid, nodes=grid.nodes[:1], durations=grid.durations[:1]
             )
@@ -67,6 +71,13 @@ class ResultParameters:
                 self._by_label.setdefault(label, {})[number] = _parameters_of(sweep, point)
         for field in ("base", "at_us", "until_settled"):  # The points have these fields.
             self.shared.pop(field, None)
+
+    def drop_grids_outside(self, other: ResultParameters) -> None:
+        """Forget the grids that have no size and duration of `other`, unless a label has no more."""
+        places = set().union(*other._places)
+        for label, grids in self._by_label.items():
+            shared = {number: own for number, own in grids.items() if self._places[number] & places}
+            self._by_label[label] = shared or grids
 
     def collect(self, labels: Iterable[str]) -> tuple[dict[str, list[Any]], set[str]]:
         """Return the distinct values of each parameter, and the parameters that an axis varies."""
@@ -184,6 +195,8 @@ def find_spec_differences(
     """
     old = ResultParameters(first)
     new = ResultParameters(second)
+    old.drop_grids_outside(new)
+    new.drop_grids_outside(old)
     partners = {label: label for label in old.configurations if label in new.configurations}
     if len(old.configurations) == len(new.configurations) == 1:
         partners = dict(zip(old.configurations, new.configurations))

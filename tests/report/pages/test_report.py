@@ -465,7 +465,7 @@ def test_two_results_are_overlaid_with_the_table_of_their_differences(
         "ap [monday]",
         "ap [tuesday <i>]",
     ]
-    first = page[page.index("<section id=answer>") :].split("<tr>")[2]
+    first = page[page.index("All compared values") :].split("<tr>")[2]
     assert re.findall(r">([^<]+)</td>", first)[:7] == [
         "cp",
         "3",
