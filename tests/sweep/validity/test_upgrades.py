@@ -250,7 +250,7 @@ def test_a_correction_of_roles_explains_a_record_only_if_roles_matter(
 ):
     monkeypatch.undo()
     crashes = [
-        {"kind": "crash", "at_us": it * 10**6, "for_us": 1000} for it in range(1, faults + 1)
+        {"kind": "partition", "at_us": it * 10**6, "for_us": 1000} for it in range(1, faults + 1)
     ]
     scenario = from_dict({"policy": "kafka", "duration_us": 9 * 10**6, "faults": crashes})
     [found] = find_corrections(Revisions(6, 7), Revisions(7, 7), scenario, ["record"])
@@ -304,5 +304,5 @@ def test_a_plot_names_only_a_correction_of_the_values_that_it_shows(simulated):
 @pytest.mark.extended
 def test_a_report_names_a_correction_until_the_rows_are_replaced():
     store_old_results(WRONG_METRIC)
-    assert "2 later corrections, such as one of availability" in write_report("out").read_text()
+    assert "0.9.0 may be outdated by a later correction" in write_report("out").read_text()
     assert "may be outdated" not in write_report(start()).read_text()
