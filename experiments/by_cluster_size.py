@@ -379,12 +379,13 @@ def table(results: capray.Results) -> list[list[str]]:
         return []
     writes = with_writes_by_side(results.frame())
     sizes = writes["nodes"].unique().sort()
-    rows = [["Successful writes in the majority", "Isolated", *(f"{it} nodes" for it in sizes)]]
+    rows = [["Successful writes in the majority", *(f"{it} nodes" for it in sizes)]]
     for name in list_names(writes):
+        rows.append([f"{name}:", *[""] * len(sizes)])
         for line in STYLES:
             if not (own := writes.filter(name=name, line=line)).is_empty():
                 cells = (format_successful_writes(own.filter(nodes=it)) for it in sizes)
-                rows.append([bracket_qualifier(name), line, *cells])
+                rows.append([line, *cells])
     return rows
 
 

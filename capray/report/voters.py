@@ -14,11 +14,14 @@ from capray.errors import InputError, InputWarning
 from capray.plain_data import Row
 from capray.policies.profiles import registered_profile
 from capray.report.plot_series import names_by_label
-from capray.sweep.grid import Point, Sweep, build_trial_scenario, points, sweep_from_manifest
+from capray.scenario.scenario import from_dict
+from capray.sweep.grid import Point, Sweep, build_scenario_dict, points, sweep_from_manifest
 from capray.sweep.storage.manifest import Manifest
 from capray.theme import bracket_qualifier, format_count, join_names
 
 VOTERS = "voting nodes"  # The column with a row's `Voters`, unless all its nodes vote.
+# A scenario's clients and faults can name a user's modules, which a caption must not import.
+CLUSTER_FIELDS = ("policy", "nodes", "zones", "settings")
 
 
 class Voters(NamedTuple):
@@ -44,10 +47,12 @@ def _voters_at(sweep: Sweep, point: Point) -> Voters | None:
     profile = registered_profile(point.variant.policy)
     if not profile.voting_role:
         return None
+    scenario = build_scenario_dict(sweep, point, 0)
+    cluster = {name: scenario[name] for name in CLUSTER_FIELDS if name in scenario}
     try:
         with warnings.catch_warnings():  # The sweep printed the scenario's notes when it ran.
             warnings.simplefilter("ignore", InputWarning)
-            settings = build_trial_scenario(sweep, point, sweep.first_seed).policy_settings
+            settings = from_dict(cluster).policy_settings
     except InputError:  # Another version of capray stored settings that are unknown here.
         return None
     for placement in profile.placements(settings, point.nodes):

@@ -37,8 +37,8 @@ def test_the_table_by_duration_has_every_duration_and_both_halves_of_an_even_spl
 
 def test_the_table_by_size_has_every_point(run):
     text, script = run("by_cluster_size", "--scale ci --nodes 3,6,9 --policy mysql")
-    headings, *rows = script["table"](script["results"])
-    assert headings[2:] == ["3 nodes", "6 nodes", "9 nodes"]
+    headings, _, *rows = script["table"](script["results"])
+    assert headings[1:] == ["3 nodes", "6 nodes", "9 nodes"]
     assert 3 * len(rows) == len(script["results"].rows()) == text.count("%")
 
 
