@@ -54,7 +54,7 @@ def build_comparison_curves(
     """
     values = [value for own in points for value in list_compared_values(own, measures, False)]
     are_comparable = bool(points) and all(points)
-    notes = []
+    notes: list[str] = []
     # The agreement of a simulation and real servers is a finding, so it is always drawn.
     if are_comparable and len({is_real(it.manifest) for it in results}) == 1:
         results, notes = _omit_unchanged(results, points, values)
