@@ -187,9 +187,9 @@ RENAMED: dict[str, dict[str, str]] = {
         "value": "measure_value",
         "within": "clamp_interval",
     },
-    "capray.report.prose.comparison": {
+    "capray.report.prose.comparison": {"Versus": "NarratedComparison"},
+    "capray._compat.legacy_comparison": {
         "TOLD": "SUMMARY_METRICS",
-        "Versus": "NarratedComparison",
         "names_of": "name_compared_results",
         "tell": "narrate_comparison",
     },
