@@ -163,3 +163,12 @@ def test_the_correction_of_sessions_asks_whether_the_policy_merges_writes(kind, 
     )
     [correction] = [it for it in CORRECTIONS if "client_monotonic_reads" in it.metrics]
     assert correction.applies(scenario) is merges
+
+
+@pytest.mark.extended
+def test_a_redis_client_can_time_out_at_a_primary_that_it_did_not_know():
+    raw = {"policy": "redis", "nodes": 3, "duration": "12s", "workload": {"rate": 0}}
+    raw["clients"] = [{"knows": [1], "settings": {"socket_timeout": "200ms"}}]
+    raw["faults"] = [{"kind": "crash-host", "nodes": [0], "at": "1s"}]
+    raw["requests"] = [{"at": "2s", "node": 3, "f": "write", "key": "k0", "value": 1}]
+    assert measure(simulate(raw))["availability_during"] == 0

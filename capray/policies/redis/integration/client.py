@@ -121,7 +121,7 @@ class SentinelClient(RenewedLocks):
         self.linked: set[int] = set()  # the Sentinels with a working connection
         self.sent: dict[int, tuple[int, int]] = {}  # request id -> (server, time sent)
         # For each server, when it last sent a message or when its connection was last closed.
-        self.renewed = dict.fromkeys(self.servers, LONG_AGO_US)
+        self.renewed: dict[int, int] = {}
 
     # ---- commands --------------------------------------------------------------------------------
     def _pool(self, request: Request) -> Pool:
@@ -191,7 +191,7 @@ class SentinelClient(RenewedLocks):
         command was sent.
         """
         server, at = self.sent.pop(number)
-        if self.renewed[server] <= at:
+        if self.renewed.get(server, LONG_AGO_US) <= at:
             self._hang_up(server)
         request = self.waiting.get(number)
         if request is not None:
