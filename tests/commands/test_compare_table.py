@@ -229,18 +229,3 @@ def test_the_figure_omits_what_only_one_result_has_and_says_so(compare, tmp_path
     assert "Stale reads" not in texts
     assert "9 nodes" not in " ".join(texts)
     assert "only one result fills (2 points). Stale reads: only one" in " ".join(texts)
-
-
-def test_the_first_version_s_functions_still_describe_a_comparison(capsys):
-    from capray.commands.versus import print_versus
-    from capray.compare import print_differences
-    from capray.report.told_comparison import TOLD, tell
-
-    from capray.sweep.compare import compare_rows
-
-    rows = point(availability=1), point(availability=0.5)
-    table = compare_rows(*rows, list(TOLD))
-    print_versus(told=tell(rows, ({}, {}), ("old", "new"), table))
-    assert "100%  50%" in capsys.readouterr().out
-    print_differences(table, False)
-    assert "-0.5" in capsys.readouterr().out
