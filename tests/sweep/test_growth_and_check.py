@@ -204,4 +204,4 @@ def test_compare_says_that_only_the_seeds_differ(tmp_path, monkeypatch, capsys):
     status, out, _ = run_cli(monkeypatch, capsys, "compare", *both, "--worse")
     assert status == 0
     assert out.startswith("The results have no paired trials")
-    assert "Only the seeds differ" in out
+    assert "Only the seeds differ" in " ".join(out.split())

@@ -155,7 +155,7 @@ def test_a_changed_latency_table_requires_a_fresh_sweep(measured):
     first, _ = run(measured)
     assert run(measured)[0] == first
     (measured / "cdf.csv").write_text("probability,time_ms\n0,1\n0.5,5\n1,90\n")
-    with pytest.raises(InputError, match=r"points\[1\]\[1\] is 4000.0 in the stored.*fresh=True"):
+    with pytest.raises(InputError, match=r"points\[1\]\[1\] is 4000 in the stored.*fresh=True"):
         run(measured)
     assert run(measured, fresh=True)[0] != first
 
