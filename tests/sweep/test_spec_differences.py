@@ -54,3 +54,17 @@ def test_a_grid_counts_only_if_the_other_result_has_one_of_its_points(nodes, phr
     first["spec"]["grids"][0]["durations"].append("1min")
     second["spec"]["grids"].append({"nodes": [nodes], "durations": ["60s"], "base": {"zones": 3}})
     assert describe_spec_differences(first, second, {}) == phrases
+
+
+@pytest.mark.parametrize(
+    ("change", "phrase"),
+    [
+        ({"settings": {"tick_time": "1s"}}, "scenario.settings.tick_time (2s and 1s)"),
+        ({"policy": "etcd"}, "scenario.policy (zookeeper and etcd)"),
+    ],
+)
+def test_single_trials_have_their_defaults_too(change, phrase):
+    runs = [
+        {"kind": "run", "spec": {"scenario": {"policy": "zookeeper", **it}}} for it in ({}, change)
+    ]
+    assert describe_spec_differences(*runs, {}) == [phrase]

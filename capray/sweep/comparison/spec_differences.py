@@ -49,6 +49,8 @@ class ResultParameters:
         if self.kind == "sweep":
             spec = _defaults_of(Sweep) | spec
         self.shared = {name: spec[name] for name in spec if name not in SELECTION_FIELDS}
+        if "scenario" in spec:
+            self.shared["scenario"] = _with_defaults(spec["scenario"])
         self.configurations: dict[str, list[str]] = {}
         self._by_label: dict[str, dict[int, Parameters]] = {}
         self._places: list[set[tuple[int, int | str]]] = []  # Each grid's sizes and durations.
@@ -97,7 +99,7 @@ class ResultParameters:
 
 def _parameters_of(sweep: Sweep, point: Point) -> Parameters:
     """Return a point's parameters with their defaults, apart from its size and its duration."""
-    scenario = _defaults_of(Scenario) | build_scenario_dict(sweep, point, 1)
+    scenario = _with_defaults(build_scenario_dict(sweep, point, 1))
     del scenario["duration_us"], scenario["nodes"]
     scenario["shape"] = point.variant.shape
     scenario["at_us"] = sweep.at_us
@@ -106,29 +108,28 @@ def _parameters_of(sweep: Sweep, point: Point) -> Parameters:
         scenario["at_us"] = partition["at_us"]
         scenario["period_us"] = partition.get("period_us") or "none"
         scenario["shard"] = partition.get("shard")
-    scenario["workload"] = _defaults_of(Workload) | scenario.get("workload", {})
-    if "total_rate" in scenario["workload"]:
-        scenario["workload"]["rate"] = "none"
-    scenario["workload"].setdefault("total_rate", "none")
     if isinstance(link := scenario["link"], str) and link in PRESETS:
         scenario |= _flatten("link", msgspec.to_builtins(PRESETS[link][0]))
     elif isinstance(link, dict):
         scenario["link"] = _defaults_of(Link) | link
-    scenario["settings"] = _complete_settings(point, scenario["settings"])
+    for name, value in point.variant.settings.items():
+        if value == "nodes" and scenario["settings"].get(name) == point.nodes:
+            scenario["settings"][name] = value  # It differs only because the cluster size does.
     return dict(_flatten("", scenario))
 
 
-def _complete_settings(point: Point, settings: dict[str, Any]) -> dict[str, Any]:
-    """Parse a built-in policy's settings. A value that follows the cluster size stays `nodes`."""
-    as_size = {
-        name: value
-        for name, value in point.variant.settings.items()
-        if value == "nodes" and settings[name] == point.nodes
-    }
-    if point.variant.policy in POLICIES:
+def _with_defaults(given: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a scenario's fields with their defaults, including a built-in policy's settings."""
+    scenario = {**_defaults_of(Scenario), "settings": {}, **given}
+    scenario["workload"] = _defaults_of(Workload) | scenario.get("workload", {})
+    if "total_rate" in scenario["workload"]:
+        scenario["workload"]["rate"] = "none"
+    scenario["workload"].setdefault("total_rate", "none")
+    if scenario["policy"] in POLICIES:
         with suppress(InputError):  # Another version of capray may have had other settings.
-            settings = msgspec.structs.asdict(settings_of(load(point.variant.policy), settings))
-    return settings | as_size
+            settings = settings_of(load(scenario["policy"]), scenario["settings"])
+            scenario["settings"] = msgspec.structs.asdict(settings)
+    return scenario
 
 
 def _defaults_of(struct: type[msgspec.Struct]) -> dict[str, Any]:
@@ -160,6 +161,8 @@ def compare_configurations(
     if first.kind != second.kind:
         return [SpecDifference("kind", first.kind, second.kind)]
     differences = list(nested_differences(first.shared, second.shared, ""))
+    if any(it.path == "scenario.policy" for it in differences):
+        differences = [it for it in differences if not it.path.startswith(f"scenario.{SETTINGS}")]
     old, swept_in_first = first.collect(first_labels)
     new, swept_in_second = second.collect(second_labels)
     if not (old and new):
