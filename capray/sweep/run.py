@@ -471,7 +471,8 @@ class _RunningSweep:
         verified = self.results.verification
         if verified is None or not verified.corrections:
             return ""
-        rows = verified.replacements
+        # A real trial on a busy machine may have been set aside since its verification.
+        rows = {key: row for key, row in verified.replacements.items() if key in self.index}
         old_digest = digest_rows(LazyRows(self.results.trials_path, self.index))
         rules = describe_corrections(verified.corrections)
         note_superseded_rows(self.results, len(rows), len(self.index), rules)
@@ -482,7 +483,8 @@ class _RunningSweep:
             len(self.index), total, 0, None, 0
         )  # The first call counts the reused trials.
         for key, row in rows.items():
-            self.log.add([key], reruns.sites[key], row["nodes"])
+            if key in reruns.sites:  # A real trial was only measured again.
+                self.log.add([key], reruns.sites[key], row["nodes"])
             self.append_row(row)
         return old_digest
 

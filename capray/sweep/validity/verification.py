@@ -184,11 +184,11 @@ class Verification:
     ) -> set[str]:
         """Return the changed columns that corrections explain, and note the row's replacement.
 
-        Only a simulated sweep knows its scenarios, so no other results are ever replaced.
+        Only a sweep stores replacements. It knows its scenarios, or measures real records again.
         """
-        if status.action is not Action.CORRECT:
+        if status.action is not Action.CORRECT or not (scenario or self.revisions.is_real):
             return set()
-        if scenario is None or has_failed(new) or not self.is_spec_unchanged:
+        if has_failed(new) or not self.is_spec_unchanged:
             return set()
         changes = find_changes_on_resuming(old, new, has_custom_metrics(self.wanted["spec"]))
         found = find_corrections(

@@ -1,0 +1,29 @@
+"""After the correction of a metric, real trials are measured again and not run again."""
+
+import json
+
+import pytest
+from support.mock_sandbox import replace_sandbox
+
+from capray import Grid, Sweep, Variant, run_sweep
+from capray.sweep import provenance, run
+
+VARIANTS = [Variant(label="single", policy="rdbms")]
+GRIDS = [Grid(nodes=[3], durations=["1s"])]
+SWEEP = Sweep(name="mine", variants=VARIANTS, grids=GRIDS, seeds=1, at="1s", after="1s")
+
+
+@pytest.mark.extended
+def test_a_corrected_value_comes_from_the_stored_record(tmp_path, monkeypatch):
+    servers = replace_sandbox(tmp_path, monkeypatch)
+    build_row = run.build_default_row
+    with monkeypatch.context() as patch:
+        patch.setattr(provenance, "REVISION", 7)
+        wrong = {"lost_writes_provable": 5}
+        patch.setattr(run, "build_default_row", lambda *it: build_row(*it) | wrong)
+        old = run_sweep(SWEEP, "out", engine="real").manifest()
+    results = run_sweep(SWEEP, "out", engine="real")
+    assert [row["lost_writes_provable"] for row in results.rows()] == [0]
+    assert json.loads((results.path / "superseded.jsonl").read_text())["lost_writes_provable"] == 5
+    assert results.manifest()["ran_on"] == old["ran_on"]
+    assert servers.trials == 1
