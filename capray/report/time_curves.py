@@ -19,7 +19,7 @@ from capray.plain_data import Row
 from capray.replica import SECOND
 from capray.report.plot_series import names_by_label
 from capray.sweep.storage.compact_rows import CompactRow
-from capray.sweep.window_counts import Kind, TrialCounts, parse_counts
+from capray.sweep.window_counts import Kind, TrialCounts, parse_counts, rank_side
 from capray.text_files import format_csv
 
 TIME_TITLE = "Availability and stale reads over time"
@@ -89,6 +89,11 @@ class TimeColumn(NamedTuple):
     staleness: Counter[str]
     span: Span
     is_cut_short: bool
+
+    @property
+    def sides(self) -> tuple[str, ...]:
+        """The sides that had requests, in the order of their rows."""
+        return tuple(sorted({it.side for it in self.lines if it.kind != "stale"}, key=rank_side))
 
 
 class TimeCurves(NamedTuple):

@@ -99,7 +99,8 @@ def count_trial(scenario: Scenario, seen: TrialData) -> TrialCounts:
     ops = seen.history
     origin_us = seen.calendar.cuts[0].at if seen.calendar.cuts else 0
     last_us = int(ops.due[~ops.final].max(initial=0))
-    end_us = max(scenario.duration_us + seen.record.extension_us, last_us + 1)
+    workload_us = min(scenario.duration_us + seen.record.extension_us, seen.record.end)
+    end_us = max(workload_us, last_us + 1)
     spans = [(a - origin_us, b - origin_us) for a, b in _partitioned_spans(seen.record, end_us)]
     selections = list(_select_requests(seen))
     window_us = choose_window_us(_planned_length_us(scenario))

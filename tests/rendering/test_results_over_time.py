@@ -14,6 +14,8 @@ import capray
 from capray.record.stored_records import load_record
 from capray.rendering import over_time_file
 from capray.report.pages.html import extract_embedded_data
+from capray.report.prose.time_caption import describe_time_curves
+from capray.report.time_curves import build_time_curves
 from capray.sweep.storage.rows import digest
 from capray.sweep.trial_replay import replay
 
@@ -240,6 +242,12 @@ def test_trials_without_a_partition_have_one_side(tmp_path):
     assert "since the trial began" in svg
 
 
+def test_trials_without_requests_have_no_values(tmp_path):
+    svg, lines = plot(sweep(tmp_path, rate=0, seeds=1), tmp_path / "it.svg")
+    assert not lines
+    assert "no reads served" in svg
+
+
 @pytest.mark.parametrize("staleness", ["unknown", "lower bound"])
 def test_uncertain_stale_reads_are_marked(small, tmp_path, staleness):
     def change(row):
@@ -268,6 +276,19 @@ def test_real_trials_become_markers_with_the_counts_of_their_records(tmp_path, n
     assert {it["source"] for it in lines} == {"simulated", source}
     assert svg.count('class="real-') == svg.count('class="line-') == 5
     assert ("busy machine" in svg) == ("too busy" in svg) == (source != "real")
+
+
+@pytest.mark.parametrize(("failures", "end_s"), [(0, 4), (1, 7)])
+def test_the_axis_follows_a_longer_real_trial_until_it_has_recovered(small, failures, end_s):
+    row = small.rows()[0]
+    series = {"side": "all clients", "kind": "read", "total": "1 1 1 1", "bad": "0 0 0 0"}
+    longer = series | {"total": "1 1 1 1 1 1 1 1 1", "bad": f"0 0 0 0 0 {failures} 0 0 0"}
+    counts = row["window_counts"] | {"window_us": S, "since_us": 0}
+    simulated = row | {"window_counts": counts | {"until_us": 4 * S, "series": [series]}}
+    real = row | {"window_counts": counts | {"until_us": 9 * S, "series": [longer]}}
+    curves = build_time_curves([simulated], {"abd": "ABD"}, [real])
+    assert curves.span == (0, end_s * S)
+    assert "The real trials ran longer" in describe_time_curves(curves).text
 
 
 def test_bad_input_is_refused_before_anything_is_written(small, tmp_path):

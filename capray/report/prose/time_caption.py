@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
+from itertools import pairwise
 from typing import NamedTuple
 
 from capray.errors import warn_input
@@ -77,6 +78,8 @@ def _name(names: Sequence[str]) -> str:
 
 def _describe_omissions(curves: TimeCurves) -> Iterator[str]:
     columns = curves.columns
+    if any(a.until_us < b.since_us for line in curves.lines for a, b in pairwise(line.values)):
+        yield "A gap is a window without requests or, for the stale reads, without successful reads."
     if any(column.is_cut_short for column in columns):
         yield "A line ends with its shortest trial."
     if any(share < 1 for column in columns for share in column.partitions.values()):
@@ -88,6 +91,8 @@ def _describe_omissions(curves: TimeCurves) -> Iterator[str]:
     if names := [column.name for column in columns if column.staleness["unknown"]]:
         trials = format_count(sum(it.staleness["unknown"] for it in columns), "trial")
         yield f"Stale reads are unknown in {trials} of {_name(names)}."
+    if 0 < len(names := [it.name for it in columns if not it.partitions]) < len(columns):
+        yield f"The trials of {_name(names)} had no partition, so their time counts from their start."
     if curves.absent:
         yield f"The results have no trial of {_name(curves.absent)} at this point."
 

@@ -2,7 +2,7 @@
 
 Reads and writes often have the same value. Reads are therefore a wide, pale line below the thin line
 of the writes, and on real servers an open marker around the filled marker of the writes. Columns
-that do not fit side by side continue in further bands.
+that do not fit side by side, or whose partitions have other sides, continue in further bands.
 """
 
 from __future__ import annotations
@@ -35,12 +35,13 @@ from capray.report.time_curves import (
     TimeLine,
     WindowValue,
 )
-from capray.sweep.window_counts import Kind, rank_side
+from capray.sweep.window_counts import Kind
 from capray.theme import LIGHT
 
 LEAST_COLUMN = 96  # pixels, including the gap
 MOST_COLUMNS = 5
 TICK_ROOM = 26  # pixels for each label of the time axis
+END_ROOM = 3  # pixels after its last tick
 PARTITION_OPACITY = 0.1
 LINE_NAMES: dict[Kind, str] = {"read": "Reads", "write": "Writes", "stale": "Stale reads"}
 
@@ -74,12 +75,16 @@ class _TimeGrid:
         self.since_us, self.until_us = curves.span
         self.has_markers = any(column.real_rows for column in curves.columns)
         self.has_partition = any(column.partitions for column in curves.columns)
+        groups: dict[tuple[str, ...], list[TimeColumn]] = {}
+        for column in curves.columns:
+            groups.setdefault(column.sides, []).append(column)
+        self.groups = list(groups.values())
         self.across = self._count_columns()
         self.column_width = (figure.width - SCALE_WIDTH) / self.across
         self.height = round(max(64, min(120, 0.36 * self.column_width)))
         self.axis = self._make_axis()
         window_px = (self.column_width - GAP) * curves.window_us / (self.until_us - self.since_us)
-        self.marker_radius = max(1.4, min(2.6, 0.36 * window_px))
+        self.marker_radius = max(1.4, min(3.2, 0.33 * window_px))
         stale = [line for line in curves.lines if line.kind == "stale"]
         highest = max((it.fraction for line in stale for it in self._visible(line)), default=0)
         self.stale_ticks = value_ticks_for(STALE_READS, [Estimate(highest, None, None, 1)], 3)
@@ -87,8 +92,9 @@ class _TimeGrid:
     def draw(self) -> None:
         """Draw the legend, every band and the title of the time axis, and move `y` below them."""
         self._draw_legend()
-        for start in range(0, len(self.curves.columns), self.across):
-            self._draw_band(self.curves.columns[start : start + self.across])
+        for group in self.groups:
+            for start in range(0, len(group), self.across):
+                self._draw_band(group[start : start + self.across])
         self.figure.y += 14
         centre = (SCALE_WIDTH + self.figure.width - GAP) / 2
         is_cramped = self.figure.width < 3 * LEAST_COLUMN
@@ -101,7 +107,8 @@ class _TimeGrid:
         words = [word for column in columns for word in column.name.split()]
         least = max([LEAST_COLUMN, *(BOLD_LETTER * len(word) for word in words)])
         most = max(1, min(MOST_COLUMNS, int((self.figure.width - SCALE_WIDTH) // least)))
-        return math.ceil(len(columns) / math.ceil(len(columns) / most))
+        longest = max(map(len, self.groups))
+        return math.ceil(longest / math.ceil(longest / most))
 
     def _make_axis(self) -> CurveAxis:
         """Return a time axis with round ticks, of which one is at the heal if there is room."""
@@ -111,7 +118,9 @@ class _TimeGrid:
         heal = self.curves.columns[0].rows[0]["duration_us"] / SECOND
         parts = [heal / count for count in range(1, 6) if heal / count > (until - since) / steps]
         step = min((part for part in parts if part.is_integer()), default=step)
-        numbers = range(math.ceil(since / step), math.floor(until / step) + 1)
+        # A label at the very end would touch the first label of the next column.
+        last = until - (until - since) * END_ROOM / self.column_width
+        numbers = range(math.ceil(since / step), math.floor(last / step) + 1)
         ticks = [Tick(number * step, f"{number * step:g}") for number in numbers]
         title = f"Time since the {'partition' if self.has_partition else 'trial'} began (s)"
         return CurveAxis("time", title, (), False, {"": {tick: [] for tick in ticks}})
@@ -120,7 +129,7 @@ class _TimeGrid:
         colour = self.figure.colours["stale" if kind == "stale" else "answered"]
         style = LineStyle(colour, "circle", "solid")
         if kind == "read":
-            return Pen(style, 7 if self.column_width > 150 else 5, 0, opacity=0.36)
+            return Pen(style, 7 if self.column_width > 150 else 5, 0, opacity=0.4)
         return Pen(style, 2.2 if kind == "stale" else 1.6, 0)
 
     def _marker_pen(self, kind: Kind, source: Source, radius: float) -> Pen:
@@ -158,8 +167,7 @@ class _TimeGrid:
     def _draw_band(self, band: Sequence[TimeColumn]) -> None:
         names = [Facet(column.name, "", {}).wrap_name(self.column_width) for column in band]
         write_column_headings(self.figure, names, list(map(self._area, range(len(band)))))
-        sides = {line.side for column in band for line in column.lines if line.kind != "stale"}
-        for side in sorted(sides, key=rank_side):
+        for side in band[0].sides:
             write_row_title(self.figure, f"{AVAILABILITY.title}, {side}", "% of requests")
             self._draw_row(band, side)
         write_row_title(self.figure, STALE_READS.title, STALE_READS.unit)
@@ -178,10 +186,7 @@ class _TimeGrid:
             lines = [it for it in column.lines if side == (None if it.kind == "stale" else it.side)]
             for line in lines:
                 self._draw_line(frame, line)
-            remark = _remark_on_stale_reads(column, lines) if side is None else ""
-            if side and not lines:
-                remark = "no such clients"
-            if remark:
+            if side is None and (remark := _remark_on_stale_reads(column, lines)):
                 centre = frame.area.left + frame.area.width / 2
                 frame.write(centre, frame.top + 13, remark, 10.5, "faint", "middle")
         self.figure.y += self.height + 3
@@ -206,10 +211,10 @@ class _TimeGrid:
         values = self._visible(line)
         if self._is_markers(line):
             pen = self._marker_pen(line.kind, line.source, self.marker_radius)
-            markers = (
-                pen.marker(self._x(frame, (it.since_us + it.until_us) / 2), frame.y(it.fraction))
-                for it in values
-            )
+            markers = []
+            for value in values:
+                middle = (self._x(frame, value.since_us) + self._x(frame, value.until_us)) / 2
+                markers.append(pen.marker(round(middle, 1), frame.y(value.fraction)))
             self.figure.parts.append(pen.group("".join(markers), f"real-{line.kind}"))
             return
         steps = []
