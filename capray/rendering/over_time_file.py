@@ -11,8 +11,6 @@ import plotly.graph_objects as go
 
 from capray.atomic_write import clear_links, write_file
 from capray.errors import InputError, duration_us, invalid_value, warn_unitless_duration
-from capray.measures.inputs.trial_data import trial_data_of
-from capray.measures.measure import WINDOW_COUNTS
 from capray.plain_data import Row
 from capray.record.record import Record
 from capray.record.stored_records import is_real, load_record
@@ -45,7 +43,7 @@ from capray.report.time_curves import (
 from capray.sweep.results import LazyRows, Results, require_coordinate_columns
 from capray.sweep.storage.rows import results_directory
 from capray.sweep.trial_replay import replay, scenario_of_row
-from capray.sweep.window_counts import window_count_columns
+from capray.sweep.window_counts import add_window_counts
 from capray.theme import DARK, LIGHT, join_names
 
 NamedRecords = Mapping[str, Record | Iterable[Record]]
@@ -267,14 +265,13 @@ class _PlottedTrials:
 
     def with_counts(self, row: Row) -> Row:
         """Return a row with its counts, which an older trial gets from its record or a replay."""
-        if WINDOW_COUNTS in row:
+        if has_counts([row]):
             return row
         if is_real(self.manifest):
             record = load_record(self.directory, row["record"])
         else:
             record = replay(self.manifest, row)
-        scenario = scenario_of_row(self.manifest, row)
-        return row | window_count_columns(scenario, trial_data_of(record))
+        return add_window_counts(row, scenario_of_row(self.manifest, row), record)
 
 
 def _open_results(given: Any) -> tuple[_PlottedTrials, list[_PlottedTrials]]:

@@ -22,7 +22,7 @@ from capray.errors import InputError
 from capray.measures.consistency.list_anomalous_operations import stale_read_ages
 from capray.measures.inputs.history_columns import Flags
 from capray.measures.inputs.phases import Span, sides_of
-from capray.measures.inputs.trial_data import TrialData
+from capray.measures.inputs.trial_data import TrialData, trial_data_of
 from capray.measures.measure import WINDOW_COUNTS
 from capray.measures.service.availability import find_boot_ends
 from capray.plain_data import Row
@@ -84,6 +84,11 @@ class TrialCounts(msgspec.Struct):
 def window_count_columns(scenario: Scenario, seen: TrialData) -> Row:
     """Return the column `WINDOW_COUNTS` of a trial, in the form that JSON gives back."""
     return {WINDOW_COUNTS: msgspec.json.decode(msgspec.json.encode(count_trial(scenario, seen)))}
+
+
+def add_window_counts(row: Row, scenario: Scenario, record: Record) -> Row:
+    """Return a copy of an older row with the counts of its trial's record."""
+    return row | window_count_columns(scenario, trial_data_of(record))
 
 
 def parse_counts(stored: object, key: str) -> TrialCounts:
