@@ -24,8 +24,8 @@ MAY_LOAD_BY_NAME = {
 }
 # These files pass `import_module` a name that is computed, so this test cannot read the name.
 COMPUTED_IMPORTS = {
-    "engines/forking/server.py",
     "browser/packaging/bytecode_archives.py",  # It loads modules from outside capray.
+    "engines/forking/server.py",  # It loads the actors' modules before it forks.
     "import_guard.py",  # It loads a user's module, or a policy from the table POLICIES.
     "replica/profile.py",  # It loads the parts of a database.
     "replica/testing.py",

@@ -46,7 +46,7 @@ class MockRay(ExitStack):
     def start(self, imports=""):
         def start_raylet(script):
             self.script = script
-            self.raylet = self.enter_context(subprocess.Popen(["cat"], **PIPES))
+            self.raylet = self.enter_context(subprocess.Popen(["cat"], process_group=0, **PIPES))
             return self.raylet.pid
 
         Path("worker.py").write_text(imports + WORKER)
@@ -84,7 +84,14 @@ def test_a_forked_worker_stands_in_for_its_launcher_and_each_ends_with_the_other
     assert second.is_forked
     second.kill()
     second_process.wait(60)
-    mock_ray.raylet.kill()
+
+
+@pytest.mark.extended
+def test_the_server_ends_with_the_raylet_and_kills_its_agents(mock_ray):
+    mock_ray.start()
+    with subprocess.Popen(["cat"], process_group=mock_ray.raylet.pid, **PIPES) as agent:
+        mock_ray.raylet.kill()
+        assert agent.wait(60) < 0
     assert mock_ray.server.process.wait(60) == 0
 
 

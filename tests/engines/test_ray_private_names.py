@@ -41,6 +41,8 @@ NAMES = {
     f"{NODE_CLASS}.start_raylet": None,
     f"{NODE_CLASS}.start_log_monitor": None,
     "ray._private.utils:set_sigterm_handler": None,
+    "ray._private.utils:detect_fate_sharing_support": None,
+    f"{SERVICES}:ConsolePopen": None,
     "ray._private.utils:read_ray_address": None,
     "ray._private.worker:ensure_token_if_auth_enabled": None,
     "ray._private.worker:_global_node": None,

@@ -41,12 +41,13 @@ class ForkServerHandle:
         return self.process is not None and self.process.poll() is None
 
     def start_with_raylet(
-        self, start_raylet: Callable[[str], int], worker_script: str, session_folder: str
+        self, start_raylet: Callable[[str], int | None], worker_script: str, session_folder: str
     ) -> None:
         """Start a raylet, and a fork server for its workers if that is possible.
 
         Args:
-            start_raylet: Starts a raylet whose workers run the given script, and returns its pid.
+            start_raylet: Starts a raylet whose workers run the given script, and returns its pid
+                if that is known.
             worker_script: The path of Ray's own script for workers.
             session_folder: Ray's temporary folder, which receives the socket and the server's log.
         """
@@ -61,7 +62,8 @@ class ForkServerHandle:
             os.environ[launcher.SCRIPT_VARIABLE] = worker_script
             raylet_pid = start_raylet(launcher.__file__)
             with suppress(OSError):  # The launchers do without a server.
-                self.process = _start_server(listener, raylet_pid)
+                if raylet_pid is not None:
+                    self.process = _start_server(listener, raylet_pid)
 
     def stop(self) -> None:
         """Kill the fork server, if there is one. Its workers keep running."""

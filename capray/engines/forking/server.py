@@ -94,6 +94,9 @@ def _fork_for_each_launcher(raylet_pid: int) -> socket.socket:
                 signal.signal(signal.SIGCHLD, signal.SIG_DFL)
                 return launcher
             launcher.close()
+    # After SIGKILL of the driver, the raylet's agent would try to reach the head for another minute.
+    with suppress(ProcessLookupError):
+        os.killpg(raylet_pid, signal.SIGKILL)
     os._exit(0)
 
 

@@ -132,6 +132,12 @@ def test_each_actor_is_its_own_fork_of_a_server_with_one_thread(fleet: Any) -> N
     assert server.num_threads() == 1
 
 
+@pytest.mark.skipif(not may_fork(), reason="only Linux ends Ray's processes with the driver")
+def test_a_signal_to_the_drivers_process_group_does_not_reach_the_raylet() -> None:
+    [raylet] = ray._private.worker.global_worker.node.all_processes["raylet"]
+    assert os.getpgid(raylet.process.pid) == raylet.process.pid
+
+
 @pytest.mark.extended
 @pytest.mark.skipif("PYTHONHASHSEED" in os.environ, reason="all processes have the same hash seed")
 def test_the_two_runs_of_a_cross_check_have_different_hash_seeds(fleet: Any) -> None:
