@@ -33,9 +33,9 @@ if TYPE_CHECKING:
     from capray.engines.actors.fleets import Fleets
 
 # A cluster runs without actors if its nodes need more actors than this. The cost of a trial on
-# actors grows faster than its cluster, and each actor takes a second to start.
+# actors grows faster than its cluster, and each actor needs a process.
 MOST_NODE_ACTORS = 9
-MOST_LARGE_ACTORS = 100  # The limit with `--on-actors large`. That many actors need 8 GB of memory.
+MOST_LARGE_ACTORS = 100  # The limit with `--on-actors large`. That many actors need 5 to 8 GB.
 # The fractions of each machine's memory that the actors may use, by default and with `large`.
 MEMORY_FRACTION = 0.5
 LARGE_MEMORY_FRACTION = 0.9

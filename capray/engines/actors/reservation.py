@@ -18,7 +18,9 @@ from capray.engines.ray_cluster import workers_are_forked
 # A network actor uses a little less than one CPU, and its node actors together a little more.
 CPUS_PER_FLEET = 2
 ACTOR_BYTES = 80_000_000  # A node actor's process was measured at 60 to 80 MB of private memory.
-FORKED_ACTOR_BYTES = 45_000_000
+# A forked actor shares its imports. A fleet for 21 nodes was measured at 30 MB for each actor with 3
+# trials in flight, and at 38 MB with 54 trials (proportional set size).
+FORKED_ACTOR_BYTES = 50_000_000
 
 
 def bytes_per_actor() -> int:
