@@ -223,16 +223,16 @@ class RecommendationText:
                 yield f"{name} had not recovered at the end of {trials}, because {unsettled[0]}."
             if lossy := [count for count in losses if count]:
                 trials = f"{len(lossy)} of {format_count(len(losses), 'trial')}"
-                more = " or more" if can_grow(list(rows), "lost_writes") else ""
-                yield f"{name} lost acknowledged writes in {trials} (up to {max(lossy):,}{more} in one)."
+                bound = "at least" if can_grow(list(rows), "lost_writes") else "up to"
+                yield f"{name} lost acknowledged writes in {trials} ({bound} {max(lossy):,} in one)."
             elif None in losses:
                 yield f"{name} may lose writes, which capray cannot count for this workload."
             elif any(Anomaly.LOST_WRITES in findings_of(row).unchecked for row in rows):
                 yield f"{name} may lose writes, which not every trial could rule out."
             if not lossy and (discarded := max(row.get("discarded_writes") or 0 for row in rows)):
                 most = format_count(discarded, "acknowledged write")
-                more = " or more" if can_grow(list(rows), "discarded_writes") else ""
-                yield f"{name} let last-write-wins discard up to {most}{more} in a trial."
+                bound = "at least" if can_grow(list(rows), "discarded_writes") else "up to"
+                yield f"{name} let last-write-wins discard {bound} {most} in a trial."
             yield from self._describe_other_anomalies(name, candidate)
         if all(any(findings.losses(it)) for it in range(len(self.settings))):
             yield "Every configuration that was tried lost some writes."

@@ -6,29 +6,17 @@ sides. A database's profile declares its voters, and the sweep's specification h
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Iterator, Sequence
-from typing import NamedTuple
 
-from capray.errors import InputError, InputWarning
 from capray.plain_data import Row
 from capray.policies.profiles import registered_profile
 from capray.report.plot_series import names_by_label
-from capray.scenario.scenario import from_dict
-from capray.sweep.grid import Point, Sweep, build_scenario_dict, points, sweep_from_manifest
+from capray.sweep.grid import points, sweep_from_manifest
 from capray.sweep.storage.manifest import Manifest
+from capray.sweep.voting_nodes import Voters, voters_at
 from capray.theme import bracket_qualifier, format_count, join_names
 
 VOTERS = "voting nodes"  # The column with a row's `Voters`, unless all its nodes vote.
-# A scenario's clients and faults can name a user's modules, which a caption must not import.
-CLUSTER_FIELDS = ("policy", "nodes", "zones", "settings")
-
-
-class Voters(NamedTuple):
-    """The number of nodes that vote, and what the database calls them."""
-
-    number: int
-    role: str
 
 
 def count_voters(manifest: Manifest) -> dict[tuple[str, int, str], Voters]:
@@ -39,26 +27,8 @@ def count_voters(manifest: Manifest) -> dict[tuple[str, int, str], Voters]:
     return {
         (point.variant.label, point.nodes, point.duration): voters
         for point in points(sweep)
-        if (voters := _voters_at(sweep, point))
+        if (voters := voters_at(sweep, point))
     }
-
-
-def _voters_at(sweep: Sweep, point: Point) -> Voters | None:
-    profile = registered_profile(point.variant.policy)
-    if not profile.voting_role:
-        return None
-    scenario = build_scenario_dict(sweep, point, 0)
-    cluster = {name: scenario[name] for name in CLUSTER_FIELDS if name in scenario}
-    try:
-        with warnings.catch_warnings():  # The sweep printed the scenario's notes when it ran.
-            warnings.simplefilter("ignore", InputWarning)
-            settings = from_dict(cluster).policy_settings
-    except InputError:  # Another version of capray stored settings that are unknown here.
-        return None
-    for placement in profile.placements(settings, point.nodes):
-        if placement.role == profile.voting_role and len(placement.nodes) < point.nodes:
-            return Voters(len(placement.nodes), placement.role)
-    return None
 
 
 def describe_voters(rows: Sequence[Row]) -> Iterator[str]:

@@ -13,6 +13,7 @@ from capray.measures.conditions import (
     LOWER_BOUND,
     UNAVAILABLE,
     UNCHECKED,
+    Metrics,
     is_lower_bound,
     never_ended,
     why_unsettled,
@@ -35,7 +36,7 @@ LONGER_TRIALS = "raise the sweep's `after`"
 MOST_NAMED = 3  # More configurations than this are only counted.
 
 
-def can_grow(rows: Sequence[Row], column: str) -> bool:
+def can_grow(rows: Sequence[Metrics], column: str) -> bool:
     """Return whether a value of the metric `column` over these trials is only a lower bound.
 
     Tables, figures and sentences all mark their values by this rule. A configuration that has no
@@ -48,7 +49,7 @@ def can_grow(rows: Sequence[Row], column: str) -> bool:
     return any(row.get("label") in with_value and _may_be_higher(row, column) for row in rows)
 
 
-def _may_be_higher(row: Row, column: str) -> bool:
+def _may_be_higher(row: Metrics, column: str) -> bool:
     if why_unsettled(row, column) or is_lower_bound(row, column):
         return True
     if row.get(column) is not None:

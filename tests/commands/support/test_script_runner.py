@@ -217,7 +217,7 @@ def test_an_answer_comes_first_and_hides_no_anomaly(monkeypatch, capsys):
     assert answer == "All <b>3</b> trials were fine. Really."
     sentence = 'In 1 of 3 trials, the database was not linearizable ("crdt").'
     assert sentence in " ".join(anomalies.split())
-    assert "row 49" not in table
+    assert "row 49" in table
     for page in (results.path / "report.html").read_text(), capray.draw(results).read_text():
         top = page.partition("<section id=answer>")[0]
         assert "All &lt;b&gt;3&lt;/b&gt; trials were fine.</h1>" in top
