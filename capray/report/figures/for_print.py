@@ -56,6 +56,7 @@ from capray.report.plot_series import (
 )
 from capray.report.prose.time_caption import describe_time_curves, note_outdated_counts
 from capray.report.summary_by_database import (
+    PartitionSummary,
     default_size_and_duration,
     durations_by_size,
     summarize_partition,
@@ -126,15 +127,7 @@ def build_print_figures(
     normalized = normalize_rows(add_display_names(sort_rows(rows, names), manifest))
     nodes, length = default_size_and_duration(manifest, normalized)
     summary = summarize_partition(normalized, nodes, length, deadline_us, manifest)
-    svgs = {
-        name.removesuffix(".svg"): svg
-        for name, svg in render_svg_versions(
-            "headline",
-            lambda wide, colours: draw_headline_bars(summary, wide, colours, titled=True),
-        ).items()
-    }
-    if width:  # In a paper, the caption replaces the headline.
-        svgs = {"headline": draw_headline_bars(summary, width >= NARROW_PX)}
+    svgs = _draw_headline(summary, width)
     drawn: dict[str, Any] = {
         name: go.Figure(figure) for name, figure in plot_detail_figures(normalized).items()
     }
@@ -175,6 +168,15 @@ def build_print_figures(
         numbers["over-time"] = time_curves_as_csv([over_time])
         svgs |= _draw_over_time(note_outdated_counts(over_time, shown), width)
     return {**svgs, **drawn}, numbers
+
+
+def _draw_headline(summary: PartitionSummary, width: int) -> dict[str, str]:
+    if width:  # In a paper, the caption replaces the headline.
+        return {"headline": draw_headline_bars(summary, width >= NARROW_PX)}
+    versions = render_svg_versions(
+        "headline", lambda wide, colours: draw_headline_bars(summary, wide, colours, titled=True)
+    )
+    return {name.removesuffix(".svg"): svg for name, svg in versions.items()}
 
 
 def _draw_over_time(curves: TimeCurves, width: int) -> dict[str, str]:
