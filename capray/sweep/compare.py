@@ -319,6 +319,12 @@ def find_decisive_differences(table: Sequence[Line]) -> list[Line]:
     ]
 
 
+def _as_thresholds(given: float | Mapping[str, float] | Thresholds | None) -> Thresholds:
+    if isinstance(given, Mapping):
+        return Thresholds(own=given)
+    return given if isinstance(given, Thresholds) else Thresholds(given)
+
+
 @spell_options_as({"--pair": "pairs"})
 def compare_results(
     first: str | Path | Results | LazyRows | tuple[str, LazyRows],
@@ -358,11 +364,7 @@ def compare_results(
     manifests = [side.manifest() for side in results]
     a: Sequence[Row]
     a, b = (require_coordinate_columns(side.ordered(), side.path) for side in results)
-    if isinstance(threshold, Mapping):
-        threshold = Thresholds(own=threshold)
-    elif not isinstance(threshold, Thresholds):
-        threshold = Thresholds(threshold)
-    named, limits = resolve_metric_column_names(a, b, metrics, threshold)
+    named, limits = resolve_metric_column_names(a, b, metrics, _as_thresholds(threshold))
     wanted = list(dict.fromkeys([*(named or default_metrics_to_compare(a, b)), *limits.own]))
     # Real servers are not deterministic, so two trials with the same seed do not form a pair.
     is_paired = not any(side["kind"] == "recorded" or is_real(side) for side in manifests)

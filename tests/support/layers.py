@@ -29,7 +29,7 @@ MAY_IMPORT = {
     "checkers": "import_guard errors record",
     "measures": "vocabulary errors plain_data record checkers",
     "guarantees": "record replica policies scenario simulation checkers measures",
-    "real": "errors install_advice this_machine atomic_write record replica policies scenario simulation engines measures",
+    "real": "errors install_advice this_machine atomic_write theme record replica policies scenario simulation engines measures",
     "sweep": "import_guard version vocabulary errors this_machine install_advice plain_data text_files atomic_write theme record replica policies scenario simulation user_files engines measures real",
     "report": "vocabulary errors install_advice plain_data display_table text_files atomic_write theme record replica policies checkers measures sweep",
     "studies": "errors plain_data display_table text_files atomic_write theme record replica policies scenario simulation engines checkers measures guarantees real sweep report",
