@@ -13,7 +13,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from generators import front_page, quick_start, screenshots
-from generators.doc_pages import DOCS, PAGES, ROOT
+from generators.doc_pages import DOCS, IMAGES, PAGES, ROOT
 from generators.marked_parts import rewrite_page
 from generators.pictures import COPIED, draw_pictures
 from generators.reference_pages import reference_pages
@@ -63,14 +63,14 @@ def write_pages() -> None:
 
 def write_reference() -> None:
     """Write docs/reference/ from the docstrings and the command line's help."""
-    write_files(reference_pages())
+    write_files(reference_pages(), DOCS)
 
 
 def write_pictures() -> None:
     """Draw the manual's pictures, and copy those that it takes from results/."""
     write_files(draw_pictures())
     for name, source in COPIED.items():
-        shutil.copyfile(source, DOCS / name)
+        shutil.copyfile(source, IMAGES / name)
 
 
 def write_screenshots() -> None:
@@ -79,11 +79,11 @@ def write_screenshots() -> None:
     screenshots.take_screenshots()
 
 
-def write_files(texts: dict[str, str]) -> None:
-    """Write each text to its path below docs/."""
+def write_files(texts: dict[str, str], folder: Path = IMAGES) -> None:
+    """Write each text to its path below `folder`."""
     for name, text in texts.items():
-        (DOCS / name).parent.mkdir(parents=True, exist_ok=True)
-        (DOCS / name).write_text(text)
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (folder / name).write_text(text)
 
 
 # The targets run in this order, because later ones read what earlier ones store.

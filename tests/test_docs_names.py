@@ -85,5 +85,5 @@ def test_index_and_navigation_list_exactly_the_current_pages() -> None:
 
 def test_every_image_file_is_used_by_a_page() -> None:
     text = "".join(page.read_text() for page in PAGES)
-    pictures = [*ROOT.glob("docs/*.svg"), *ROOT.glob("docs/*.png")]
+    pictures = (ROOT / "docs/images").iterdir()
     assert [picture.name for picture in pictures if picture.name not in text] == []

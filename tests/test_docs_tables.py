@@ -5,7 +5,7 @@ import re
 from pathlib import Path
 
 import pytest
-from generators.doc_pages import DOCS, PAGES
+from generators.doc_pages import DOCS, IMAGES, PAGES
 from generators.guide_outputs import OUTPUT
 from generators.marked_parts import BETWEEN, MARKS, generate_part
 from generators.pictures import COPIED, draw_pictures
@@ -46,12 +46,12 @@ def test_every_generated_table_is_used_and_every_output_block_is_generated() -> 
 
 def test_the_drawn_pictures_are_up_to_date() -> None:
     for name, text in draw_pictures().items():
-        assert (DOCS / name).read_text() == text, ANEW
+        assert (IMAGES / name).read_text() == text, ANEW
 
 
 def test_the_copied_figures_equal_the_stored_results() -> None:
     for name, source in COPIED.items():
-        assert (DOCS / name).read_bytes() == source.read_bytes(), ANEW
+        assert (IMAGES / name).read_bytes() == source.read_bytes(), ANEW
 
 
 def test_generated_reference_pages_are_up_to_date() -> None:

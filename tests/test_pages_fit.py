@@ -111,7 +111,7 @@ def pictures() -> str:
     drawn = [
         f"<div style='background: {(DARK if 'dark' in file.stem else LIGHT)['paper']}'>"
         f"{file.read_text(encoding='utf-8')}</div>"
-        for file in sorted((ROOT / "docs").glob("*.svg"))
+        for file in sorted((ROOT / "docs/images").glob("*.svg"))
     ]
     return (
         "<meta name=viewport content='width=device-width'><style>svg { max-width: 100% }</style>"

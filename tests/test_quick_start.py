@@ -1,7 +1,7 @@
 """The README's main command runs on Ray actors, and gives the README's first figure and numbers."""
 
 import pytest
-from generators.doc_pages import DOCS, ROOT
+from generators.doc_pages import IMAGES, ROOT
 from generators.quick_start import describe_examples, draw_examples, run_main_command
 
 pytestmark = [pytest.mark.ray, pytest.mark.extended, pytest.mark.timeout(900)]
@@ -22,4 +22,4 @@ def test_every_trial_has_one_actor_for_each_node(results):
 def test_the_readme_shows_the_numbers_and_the_figure_of_that_run(results):
     assert describe_examples(results) in (ROOT / "README.md").read_text(), ADVICE
     for name, svg in draw_examples(results).items():
-        assert (DOCS / name).read_text() == svg, ADVICE
+        assert (IMAGES / name).read_text() == svg, ADVICE

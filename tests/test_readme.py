@@ -67,7 +67,7 @@ def test_the_generated_sentences_and_tables_are_up_to_date() -> None:
 
 def test_the_figures_are_up_to_date() -> None:
     for name, svg in pictures().items():
-        assert (ROOT / "docs" / name).read_text() == svg, ANEW
+        assert (ROOT / "docs/images" / name).read_text() == svg, ANEW
 
 
 def test_the_readme_has_no_typed_number_but_the_pythons_and_the_measured_memory() -> None:
@@ -202,7 +202,7 @@ def test_the_real_trials_of_the_tradeoff_have_the_scenarios_of_their_lines(direc
 
 def test_the_tradeoff_shows_two_real_trials_of_each_configuration_and_a_warm_cassandra() -> None:
     shown = [row.trial for row in compare_tradeoff_trials()]
-    labels = load_script("cap_tradeoff").CONFIGURATIONS
+    labels = [it.label for it in load_script("cap_tradeoff").CONFIGURATIONS]
     assert Counter(row["label"] for row in shown) == dict.fromkeys(labels, 2)
     warm = {row["record"] for row in Results(WARM_REAL).rows()}
     assert {row["record"] for row in shown if row["policy"] == "cassandra"} == warm

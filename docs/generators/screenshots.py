@@ -20,22 +20,22 @@ from capray.studies.framework.scripts import load_script
 from capray.studies.kafka_unclean_election import draw_outcomes_svg
 from capray.sweep.run import run_sweep
 from generators.chromium import Browser, open_browser
-from generators.doc_pages import DOCS, code_blocks
+from generators.doc_pages import DOCS, IMAGES, code_blocks
 
 
 def draw_kafka_outcomes() -> None:
-    """Run `capray experiment kafka`, and draw the outcomes of 100 messages into docs/."""
+    """Run `capray experiment kafka`, and draw the outcomes of 100 messages into docs/images/."""
     _, sweep, _ = parse_request("kafka", [])
     with TemporaryDirectory() as folder:
         rows = list(run_sweep(sweep, folder, engine="local")[1])
     for name, svg in render_svg_versions(
         "kafka", lambda *style: draw_outcomes_svg(rows, *style)
     ).items():
-        (DOCS / name).write_text(svg, encoding="utf-8")
+        (IMAGES / name).write_text(svg, encoding="utf-8")
 
 
 def draw_textbook_over_time(browser: Browser, page: Path) -> None:
-    """Open the plot over time of experiments/textbook.py as `page`, and save it as SVG in docs/."""
+    """Open the plot over time of experiments/textbook.py as `page`, and save it as SVG in docs/images/."""
     script = load_script("textbook")
     sys.modules[script.__name__] = script  # A scenario finds its policy by the name of the module.
     records = {name: script.simulate_one_partition(store) for name, store in script.STORES.items()}
@@ -56,11 +56,11 @@ def draw_textbook_over_time(browser: Browser, page: Path) -> None:
         return re.sub(r" trace[0-9a-f]{6}\b", "", svg.replace(random_id, "plot"))
 
     for name, svg in render_svg_versions("textbook-over-time", export).items():
-        (DOCS / name).write_text(svg, encoding="utf-8")
+        (IMAGES / name).write_text(svg, encoding="utf-8")
 
 
 def take_screenshots() -> None:
-    """Open a story, the lesson and a plot in Chromium, and save their pictures into docs/."""
+    """Open a story, the lesson and a plot in Chromium, and save their pictures into docs/images/."""
     with TemporaryDirectory() as folder, open_browser() as browser:
         story, story_html, lesson = (
             Path(folder) / name for name in ("bicycle.toml", "bicycle.html", "lesson.html")
@@ -75,12 +75,12 @@ def take_screenshots() -> None:
         height = browser.js(
             "return document.querySelector('.story').getBoundingClientRect().bottom"
         )
-        browser.screenshot(DOCS / "bicycle.png", 0, 0, 1000, height + 12)
+        browser.screenshot(IMAGES / "bicycle.png", 0, 0, 1000, height + 12)
         lesson.write_text(
             render_player_page(build_session_from_file(None, [], [], {}).show()), encoding="utf-8"
         )
         browser.size(1300, 800)
         browser.open(lesson.as_uri())
         browser.js("page.next(); page.go(page._end(4))")  # Ann reads who has the seat.
-        browser.screenshot(DOCS / "play.png", 0, 0, 1300, 800)
+        browser.screenshot(IMAGES / "play.png", 0, 0, 1300, 800)
         draw_textbook_over_time(browser, Path(folder, "over_time.html"))
