@@ -81,7 +81,8 @@ def test_no_module_writes_files_non_atomically():
         for node in ast.walk(ast.parse(text))
         if isinstance(node, ast.Attribute) and node.attr in ("write_text", "write_bytes")
     }
-    assert not writers
+    # That module writes to /proc, whose files cannot be replaced.
+    assert writers == {"engines/forking/server.py"}
 
 
 def test_writing_to_a_descriptor_in_append_mode_keeps_the_existing_content(tmp_path):

@@ -121,11 +121,30 @@ def _read(
     overrides = _parse_overrides(policy, set_options, scenario_settings)
     draft = _start_draft(policy, sections, nodes or 0, overrides)
     others = _complete_draft(policy, draft, loaders)
+    config = _build_config(policy, draft, overrides, others, notes, loaders)
+    return with_source(config, _source(loaders, nodes, draft))
+
+
+def _build_config(
+    policy: str,
+    draft: Draft,
+    overrides: dict[str, Any],
+    others: list[Entry],
+    notes: Sequence[str],
+    loaders: Sequence[Loader],
+) -> ClusterConfig:
+    """Turn a completed draft into the cluster's configuration."""
     stop_settings, unread_stop_keys = read_planned_stops(draft)
     draft.used |= {name.removesuffix("_us"): "override" for name in overrides}
     own = {name: value for name, value in draft.settings.items() if name not in draft.overridden}
     ignored, unlisted = list_other_keys(policy, draft, others)
-    config = ClusterConfig(
+    unsafe_for_outages = [
+        key
+        for key in formats()[policy].affects_outages
+        if key in draft.not_modelled and key not in draft.unsafe
+    ]
+    doubtful = {*draft.unsafe, *unsafe_for_outages}
+    return ClusterConfig(
         policy=policy,
         nodes=draft.nodes,
         settings=own | overrides,
@@ -143,7 +162,7 @@ def _read(
         fixed=draft.fixed,
         external_nodes=draft.external_nodes,
         unlisted=unlisted,
-        reasons={key: reason for key, reason in draft.reasons.items() if key in draft.unsafe},
+        reasons={key: reason for key, reason in draft.reasons.items() if key in doubtful},
         peers=draft.peers,
         version=list(draft.version),
         stop_settings=stop_settings,
@@ -152,18 +171,13 @@ def _read(
         coordinators=draft.coordinators,
         lacks_racks=draft.lacks_racks,
         zones=draft.zones,
-        unsafe_for_outages=[
-            key
-            for key in formats()[policy].affects_outages
-            if key in draft.not_modelled and key not in draft.unsafe
-        ],
+        unsafe_for_outages=unsafe_for_outages,
         unsafe_with_zones=draft.unsafe_with_zones,
         warm_settings=draft.warm_settings,
         unsafe_with_several_faults=draft.unsafe_with_several_faults,
         safe_fault_gaps_us=draft.safe_fault_gaps_us,
         unsafe_with_new_nodes=draft.unsafe_with_new_nodes,
     )
-    return with_source(config, _source(loaders, nodes, draft))
 
 
 def _source(loaders: Sequence[Loader], nodes: int | None, draft: Draft) -> Source:
