@@ -125,3 +125,9 @@ def test_an_unknown_loss_has_the_reason_of_its_trials():
         {"policy": "cassandra", "nodes": 3}, lost_writes=None, unchecked_writes="values expired"
     )
     assert describe.warning(table) == "Whether writes are lost is unknown, because values expired."
+
+
+def test_a_modelled_key_on_which_the_servers_disagree_is_not_called_ignored(tmp_path):
+    files = zoo("maxSessionTimeout=9000") | {"zoo2.cfg": "tickTime=2000\nmaxSessionTimeout=8000"}
+    reason = why_requirements_cannot_pass(read(tmp_path, files), "gap_write_us")
+    assert reason.startswith("the servers do not all have the same maxSessionTimeout")
