@@ -51,9 +51,8 @@ def describe_time_curves(curves: TimeCurves) -> TimeCaption:
     conditions = [*describe_conditions(rows).sentences, describe_workload(rows)]
     if real and (workload := describe_workload(real)) not in ("", conditions[-1]):
         conditions.append(f"In the real trials, {workload[0].lower()}{workload[1:]}")
-    if any(BROKE in row for row in rows):
-        conditions.append("The trials also contain other faults.")
-    caveats = [*_describe_omissions(curves), *(_describe_real_trials(curves) if real else ())]
+    caveats = [*_describe_other_faults(curves), *_describe_omissions(curves)]
+    caveats += _describe_real_trials(curves) if real else ()
     caveats += curves.notes
     return TimeCaption(list(filter(None, opening)), list(filter(None, conditions)), caveats)
 
@@ -74,6 +73,17 @@ def _count_trials(counts: Collection[int], source: str) -> str:
 
 def _name(names: Sequence[str]) -> str:
     return join_names(names) if len(names) <= MOST_NAMED else f"{len(names)} configurations"
+
+
+def _describe_other_faults(curves: TimeCurves) -> Iterator[str]:
+    """Name the faults that the shading does not show, with the configurations that had them."""
+    names: dict[str, list[str]] = {}
+    for column in curves.columns:
+        if faults := column.rows[0].get(BROKE):
+            names.setdefault(faults, []).append(column.name)
+    for faults, own in names.items():
+        whose = "" if len(own) == len(curves.columns) else f" of {_name(own)}"
+        yield f"The trials{whose} ran with {faults}."
 
 
 def _describe_omissions(curves: TimeCurves) -> Iterator[str]:

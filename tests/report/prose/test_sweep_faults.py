@@ -85,4 +85,6 @@ def test_the_summary_mentions_both_the_partition_and_the_other_faults(
     said, page = told(sweep([POWER], "2s", variants=variants), tmp_path, capsys)
     assert "with a 2 s network partition" in said
     assert "Some trials ran with 2 of 3 nodes without power for 2 s" in said
-    assert ">with 2 of 5 nodes without power for 2 s<" in page
+    assert (
+        "The trials of struck ran with 2 of 3 nodes without power for 2\N{NO-BREAK SPACE}s." in page
+    )
