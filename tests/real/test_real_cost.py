@@ -2,6 +2,7 @@
 
 import asyncio
 import re
+from types import SimpleNamespace
 from unittest.mock import AsyncMock
 
 import pytest
@@ -14,6 +15,7 @@ from capray.policies.zookeeper.integration.real_server import ZooKeeper
 from capray.real import cost
 from capray.real.comparison import precision_of
 from capray.real.engine import split_into_batches
+from capray.real.node import Node
 from capray.real.plan import plan_trial, require_supported
 from capray.scenario.scenario import from_dict
 
@@ -115,3 +117,39 @@ def test_a_zookeeper_client_keeps_its_pace_of_reconnecting_in_a_long_outage(monk
     attempts(connect)
     assert min(pauses_s) >= 0.1
     assert max(pauses_s) <= 0.3
+
+
+def test_zookeepers_whole_log_is_read_with_few_requests_in_flight():
+    in_flight = []
+
+    def respond(value):
+        in_flight.append(value)
+        assert len(in_flight) <= 8
+
+        def get():
+            in_flight.clear()
+            return value
+
+        return SimpleNamespace(rawlink=lambda notify: notify(None), get=get)
+
+    database = ZooKeeper(0, 3, from_dict({"policy": "zookeeper"}).policy_settings, {})
+    stat = SimpleNamespace(numChildren=100, czxid=2 << 32)
+    database._session = lambda: SimpleNamespace(
+        exists_async=lambda _: respond(stat),
+        get_async=lambda path: respond((f'["k", "{int(path[-10:])}"]', stat)),
+    )
+    assert asyncio.run(database.read_log(3)) == [("k", str(it), 2) for it in range(3, 100)]
+
+
+def test_a_node_has_sampled_the_simulated_requests_before_the_trial_begins(tmp_path):
+    scenario = from_dict({"policy": "zookeeper", "nodes": 3, "duration": "3s"})
+    plan = SimpleNamespace(
+        extended_scenario=scenario,
+        seed=4,
+        database_on=lambda node: ZooKeeper(node, 3, scenario.policy_settings, {}),
+    )
+    sent = [op for op in capray.simulate(scenario, 4).history if op.node == 1 and not op.final]
+    assert sent
+    assert Node(plan, 1, tmp_path / "node").workload == [
+        (op.invoke, op.f, op.key, op.value) for op in sent
+    ]
