@@ -29,8 +29,13 @@ def isolation(seconds):
     return {"shape": "isolate", "nodes": [2], "at": "1s", "for": f"{seconds}s"}
 
 
-def scenario_of(policy, settings, *faults):
-    fields = {"nodes": 3, "duration": "13s", "quiet": "1s", "workload": {"rate": 0.5, "keys": 1}}
+def scenario_of(policy, settings, *faults, nodes=3):
+    fields = {
+        "nodes": nodes,
+        "duration": "13s",
+        "quiet": "1s",
+        "workload": {"rate": 0.5, "keys": 1},
+    }
     return from_dict({"policy": policy, "settings": settings, "faults": [*faults], **fields})
 
 
@@ -73,3 +78,21 @@ def test_the_table_of_a_configuration_names_a_difference_once_and_a_real_trial_d
     row = FaultRow(UsualFault("a broker is isolated", isolation(3), False), "", trials)
     assert describe.caveats(FaultTable(scenario, [row], None)).count(note) == 1
     assert differences(scenario, mock_real_record(scenario, 0)) == []
+
+
+@pytest.mark.parametrize(
+    ("voters", "fault", "is_affected"),
+    [
+        (3, LEADER_LOST, True),
+        (3, {**PRIMARY_DOWN, "nodes": [2]}, True),
+        (3, {**PRIMARY_DOWN, "nodes": [2], "kind": "crash-process"}, False),
+        (3, PRIMARY_DOWN, False),  # Node 0 is a follower.
+        (5, LEADER_LOST, False),
+    ],
+)
+def test_observers_get_their_note_only_if_the_leader_becomes_unreachable(
+    voters, fault, is_affected
+):
+    scenario = scenario_of("zookeeper", {**QUICK_TICKS, "voters": voters}, fault, nodes=5)
+    notes = differences(scenario, simulate(scenario))
+    assert ["an observer" in note for note in notes] == [True] * is_affected
