@@ -291,6 +291,11 @@ def test_the_axis_follows_a_longer_real_trial_until_it_has_recovered(small, fail
     assert "The real trials ran longer" in describe_time_curves(curves).text
 
 
+def test_the_caption_claims_no_recovery_for_a_real_trial_that_ended_with_stale_reads():
+    figure = capray.plot_over_time([RESULTS / "hinted-handoff", RESULTS / "hinted-handoff-real"])
+    assert f"The real trials of {CASSANDRA} (hinted handoff true) ran longer" in figure.caption
+
+
 def test_bad_input_is_refused_before_anything_is_written(small, tmp_path):
     damaged = edited(small, tmp_path, lambda row: row["window_counts"].update(window_us=0))
     for results, options, message in [

@@ -114,5 +114,11 @@ def _describe_real_trials(curves: TimeCurves) -> Iterator[str]:
     values = [value for line in curves.lines for value in line.values]
     if any(value.until_us <= since_us - curves.window_us for value in values):
         yield "The earlier part of the real trials is not shown."
-    if any(value.since_us >= until_us for value in values):
-        yield "The real trials ran longer, without further failed requests or stale reads."
+    longer = [
+        column.name
+        for column in curves.columns
+        if any(value.since_us >= until_us for line in column.lines for value in line.values)
+    ]
+    if longer:
+        whose = "" if len(longer) == len(curves.columns) else f" of {_name(longer)}"
+        yield f"The real trials{whose} ran longer, without further failed requests or stale reads."
