@@ -10,9 +10,8 @@ import shutil
 import subprocess
 import sys
 from pathlib import Path
-from tempfile import TemporaryDirectory
 
-from generators import front_page, quick_start, screenshots
+from generators import front_page, screenshots
 from generators.doc_pages import DOCS, IMAGES, PAGES, ROOT
 from generators.marked_parts import rewrite_page
 from generators.pictures import COPIED, draw_pictures
@@ -22,10 +21,16 @@ from capray.commands.maintenance import results_index, run_mitigations
 
 
 def rerun_sweeps() -> None:
-    """Rerun results/main-experiment and results/partition-duration, and compress them."""
+    """Rerun the simulated sweeps that the README shows, and compress them."""
+    tradeoff = "experiments/cap_tradeoff.py --engine local --seeds 16"
     for command, folder in (
         ("-m capray sweep", "main-experiment"),
         ("experiments/by_partition_duration.py --seeds 10 --engine tasks", "partition-duration"),
+        (f"{tradeoff} --policy ca,cp,ap --nodes 3,21 --durations 5s,20s,60s", "quick-start"),
+        (
+            f"{tradeoff} --policy ap --nodes 9 --durations 60s --grid hinted_handoff=true,false",
+            "hinted-handoff",
+        ),
     ):
         words = [sys.executable, *command.split(), "--fresh", "--out", f"results/{folder}"]
         subprocess.run(words, cwd=ROOT, check=True)
@@ -44,14 +49,9 @@ def write_indexes() -> None:
 
 
 def write_readme() -> None:
-    """Write the numbers and figures of the README and of docs/main-experiment.md."""
-    with TemporaryDirectory() as folder:
-        results = quick_start.run_main_command(Path(folder), "--engine", "local")
-        examples = quick_start.describe_examples(results)
-        write_files(quick_start.draw_examples(results))
-    parts = {**front_page.PARTS, quick_start.PART: lambda: examples}
+    """Write the numbers and figures of the README and of the pages of its two experiments."""
     for page in (ROOT / "README.md", DOCS / "main-experiment.md"):
-        page.write_text(front_page.fill_generated_parts(page.read_text(), parts))
+        page.write_text(front_page.fill_generated_parts(page.read_text()))
     write_files(front_page.pictures())
 
 

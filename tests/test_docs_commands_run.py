@@ -59,7 +59,7 @@ SHORTENED = {
     r"experiment (loss_probability|planned_restarts)": r"\g<0> --scale ci",
     r"(by_partition_duration|by_cluster_size)\.py[\s\\]+--(seeds 10|scale full)": r"\1.py --scale ci",
     r"^(?!.*--policy)(python (experiments/cap_tradeoff|my_tradeoff)\.py)( --scale \w+)?": r"\1 --scale ci",
-    r"cap_tradeoff_real\.toml": r"\g<0> --policy zookeeper --durations 5s",
+    r"(--engine real .*)ca,cp,ap (--nodes 3) --durations \S+": r"\1cp \2 --durations 5s",
     r"by_cluster_size\.py --engine real": r"\g<0> --scale ci",
     r"--schedules 12 --power$": "--schedules 1 --policy etcd redis",
     r"--for 10min": "--for 5s",
@@ -68,7 +68,7 @@ SHORTENED = {
     r"--trials 100,1000,3000": "--trials 10,30",
 }
 # Real servers are not deterministic, and other tests may keep the machine too busy for a verdict.
-ANSWERS_EITHER = r"differential|(redis-short-outage|by_cluster_size\.py) --engine real|compare results/my-simulated"
+ANSWERS_EITHER = r"differential|(redis-short-outage|by_cluster_size\.py) --engine real|compare results/(my-simulated|quick-start)"
 
 
 class Reader:

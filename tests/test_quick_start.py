@@ -1,16 +1,28 @@
-"""The README's main command runs on Ray actors, and gives the README's first figure and numbers."""
+"""The README's main command runs on Ray actors, and gives trials of the README's figures."""
+
+import shlex
+import subprocess
+import sys
 
 import pytest
-from generators.doc_pages import IMAGES, ROOT
-from generators.quick_start import describe_examples, draw_examples, run_main_command
+from generators.doc_pages import ROOT, code_blocks
+from generators.stored_real_trials import QUICK_START
+
+from capray import Results
 
 pytestmark = [pytest.mark.ray, pytest.mark.extended, pytest.mark.timeout(900)]
-ADVICE = "run: python docs/generate.py readme"
+ADVICE = "run: python docs/generate.py sweeps readme"
 
 
 @pytest.fixture(scope="module")
 def results(tmp_path_factory):
-    return run_main_command(tmp_path_factory.mktemp("quick-start"))
+    """Run the README's main command in an empty folder, without the installation before it."""
+    folder = tmp_path_factory.mktemp("quick-start")
+    command = code_blocks(ROOT / "README.md")[0].text.split("&&")[-1]
+    _, script, *arguments = shlex.split(command.replace("\\\n", ""))
+    subprocess.run([sys.executable, ROOT / script, *arguments], cwd=folder, check=True)
+    [manifest] = folder.glob("results/*/manifest.json")
+    return Results(manifest.parent)
 
 
 def test_every_trial_has_one_actor_for_each_node(results):
@@ -19,7 +31,7 @@ def test_every_trial_has_one_actor_for_each_node(results):
     assert manifest["nodes_per_actor"] == {"3": 1, "21": 1}
 
 
-def test_the_readme_shows_the_numbers_and_the_figure_of_that_run(results):
-    assert describe_examples(results) in (ROOT / "README.md").read_text(), ADVICE
-    for name, svg in draw_examples(results).items():
-        assert (IMAGES / name).read_text() == svg, ADVICE
+def test_the_trials_are_the_first_seeds_of_those_in_the_figures(results):
+    seeds = results.manifest()["spec"]["seeds"]
+    stored = {row["key"]: row for row in Results(QUICK_START).rows() if row["seed"] < seeds}
+    assert {row["key"]: row for row in results.rows()} == stored, ADVICE

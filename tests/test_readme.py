@@ -11,7 +11,6 @@ from collections import Counter
 from pathlib import Path
 
 import pytest
-from generators import quick_start
 from generators.doc_pages import PAGES, ROOT, code_blocks
 from generators.front_page import (
     DURATIONS,
@@ -30,12 +29,12 @@ from generators.front_page import (
 from generators.stored_real_trials import (
     COLUMNS,
     REAL,
+    SCRIPT_RESULTS,
     TRADEOFF,
     TRADEOFF_REAL,
     WARM,
     WARM_REAL,
     compare_readme_rows,
-    compare_tradeoff_trials,
 )
 from msgspec.structs import replace
 
@@ -58,10 +57,7 @@ SHOWN = ("record", "availability_during_minority", "stale_share_ordered_during",
 
 def test_the_generated_sentences_and_tables_are_up_to_date() -> None:
     pages = [page.read_text() for page in (README, MANUAL)]
-    assert {name for page in pages for name in GENERATED.findall(page)} == {
-        *PARTS,
-        quick_start.PART,
-    }
+    assert {name for page in pages for name in GENERATED.findall(page)} == PARTS.keys()
     assert [fill_generated_parts(page) for page in pages] == pages, ANEW
 
 
@@ -79,19 +75,19 @@ def test_the_readme_has_no_typed_number_but_the_pythons_and_the_measured_memory(
     assert re.findall(r"\d+(?:\.\d+)?", prose) == [pythons[0], pythons[-1], memory]
 
 
-def test_the_single_trial_has_the_partition_and_the_workload_of_the_first_figure() -> None:
+def test_the_single_trial_has_the_partition_and_the_workload_of_the_bars() -> None:
     [block] = [
         block.text for block in code_blocks(MANUAL) if block.text.startswith("capray run redis")
     ]
     words = block.replace("\\\n", "").splitlines()[0].split()
     command = [sys.executable, "-m", *words, "--engine", "local"]
     output = " ".join(subprocess.check_output(command, cwd=ROOT, text=True).split())
-    first_figure = summary()
+    bars = summary()
     assert (
-        f"Workload {first_figure.stores[0].workload}" in output
-        and f"{first_figure.nodes} simulated nodes" in output
+        f"Workload {bars.stores[0].workload}" in output
+        and f"{bars.nodes} simulated nodes" in output
     )
-    assert first_figure.length in words and f"minority ({first_figure.sides[0]} nodes)" in output
+    assert bars.length in words and f"minority ({bars.sides[0]} nodes)" in output
 
 
 def test_the_sweep_of_the_readme_plots_its_trials_and_notices_a_change(tmp_path: Path) -> None:
@@ -200,12 +196,10 @@ def test_the_real_trials_of_the_tradeoff_have_the_scenarios_of_their_lines(direc
         assert changed <= {"client_hosts", "past_reads"}
 
 
-def test_the_tradeoff_shows_two_real_trials_of_each_configuration_and_a_warm_cassandra() -> None:
-    shown = [row.trial for row in compare_tradeoff_trials()]
-    labels = [it.label for it in load_script("cap_tradeoff").CONFIGURATIONS]
-    assert Counter(row["label"] for row in shown) == dict.fromkeys(labels, 2)
-    warm = {row["record"] for row in Results(WARM_REAL).rows()}
-    assert {row["record"] for row in shown if row["policy"] == "cassandra"} == warm
+@pytest.mark.parametrize("directory", SCRIPT_RESULTS, ids=lambda path: path.name)
+def test_each_real_trial_of_the_script_has_16_simulated_trials_of_its_scenario(directory) -> None:
+    simulated = Counter(row["scenario"] for row in Results(SCRIPT_RESULTS[directory]).rows())
+    assert {simulated[row["scenario"]] for row in Results(directory).rows()} == {16}
 
 
 def test_the_warm_cassandra_was_simulated_with_the_scenarios_of_its_real_trials() -> None:
@@ -277,7 +271,7 @@ def test_the_curves_by_duration_have_ten_seeds_of_the_trials_that_their_command_
     assert set(Counter((row["label"], row["duration"]) for row in rows).values()) == {10}
 
 
-def test_the_curves_by_duration_end_in_the_trials_of_the_first_figure() -> None:
+def test_the_curves_by_duration_end_in_the_trials_of_the_bars() -> None:
     last = {
         row["record"] for row in Results(DURATIONS).rows() if row["duration"] == summary().length
     }

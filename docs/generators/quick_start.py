@@ -1,72 +1,103 @@
-"""Run the README's main command, and turn its results into the README's first figure and list."""
+"""Turn the stored trials of cap_tradeoff.py into the figures and the list on CA, CP and AP."""
 
-import shlex
-import subprocess
-import sys
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from pathlib import Path
 from textwrap import fill
 
 import polars
 
-from capray import Results, format_mean
+from capray import Results, format_mean, plot_over_time
 from capray.rendering.curves_file import load_curves
-from capray.report.curves import MAJORITY, MINORITY
+from capray.report.curves import MAJORITY, MINORITY, Curves, add_real_trials
 from capray.report.figures.static.canvas import render_svg_versions
 from capray.report.figures.static.curves_svg import draw_curves_svg
-from generators.doc_pages import ROOT, code_blocks
-from generators.front_page import PHONE_WIDTH, README_WIDTH
+from capray.report.plot_series import normalize_rows
+from capray.studies.framework.scripts import load_script
+from generators.stored_real_trials import (
+    HINTS,
+    HINTS_REAL,
+    LARGE_REAL,
+    OBSERVERS_REAL,
+    QUICK_START,
+    SMALL_REAL,
+    TRADEOFF,
+)
 
-PART = "three examples"  # The name of the README's generated list.
 METRICS = (
     "availability_during_minority",
     "availability_during_majority",
     "stale_read_fraction_during",
 )
+WINDOW = "5s"  # In a shorter window, one real trial has too few requests for a steady fraction.
+DrawFigure = Callable[[int, Mapping[str, str]], str]  # The arguments are a width and the colours.
 
 
-def run_main_command(folder: Path, *options: str) -> Results:
-    """Run the README's main command in an empty folder, without the installation before it."""
-    command = code_blocks(ROOT / "README.md")[0].text.split("&&")[-1]
-    _, script, *arguments = shlex.split(command.replace("\\\n", ""))
-    subprocess.run([sys.executable, ROOT / script, *arguments, *options], cwd=folder, check=True)
-    [manifest] = folder.glob("results/*/manifest.json")
-    return Results(manifest.parent)
-
-
-def draw_examples(results: Results) -> dict[str, str]:
-    """Draw the first three rows of the script's plot, and return each version by its file name."""
-    curves = load_curves(results, METRICS, x="duration", by="nodes")
+def load_curves_with_markers(simulated: Path, metrics: Sequence[str], *real: Path) -> Curves:
+    """Return the script's plot against the duration, with a marker for each real trial."""
+    curves = load_curves(simulated, metrics, x="duration", by="nodes")
     # The shorter titles of the sides fit on a phone.
     panels = [
-        [minority._replace(metric=MINORITY), majority._replace(metric=MAJORITY), stale]
-        for minority, majority, stale in curves.panels
+        [minority._replace(metric=MINORITY), majority._replace(metric=MAJORITY), *others]
+        for minority, majority, *others in curves.panels
     ]
-    curves = curves._replace(title="", panels=panels)
-    widths = PHONE_WIDTH, README_WIDTH
-    return render_svg_versions(
-        "three-examples", lambda is_wide, colours: draw_curves_svg(curves, widths[is_wide], colours)
-    )
+    rows = normalize_rows(row for path in real for row in Results(path).ordered())
+    return add_real_trials(curves._replace(title="", panels=panels), rows)
 
 
-def describe_examples(results: Results) -> str:
+def tradeoff_curves() -> Curves:
+    """Return the script's whole plot at the full scale."""
+    curves = load_curves_with_markers(TRADEOFF, load_script("cap_tradeoff").METRICS, SMALL_REAL)
+    best_case = "Cassandra ONE's availability is its best case."
+    return curves._replace(caption=f"{curves.caption} {best_case}")
+
+
+def quick_start_curves() -> Curves:
+    """Return the first three metrics of the quick start's plot."""
+    return load_curves_with_markers(QUICK_START, METRICS, SMALL_REAL, LARGE_REAL, OBSERVERS_REAL)
+
+
+def draw_tradeoff_figures(widths: tuple[int, int]) -> dict[str, str]:
+    """Draw each figure at the narrow and the wide width, and return the versions by file name."""
+
+    def over_time(*results: Path, labels: Sequence[str] = ()) -> DrawFigure:
+        return plot_over_time(results, title="", window=WINDOW, labels=labels).to_svg
+
+    def versions(name: str, draw: DrawFigure) -> dict[str, str]:
+        return render_svg_versions(name, lambda is_wide, colours: draw(widths[is_wide], colours))
+
+    large = list(dict.fromkeys(row["label"] for row in Results(LARGE_REAL).ordered()))
+    return {
+        **versions("over-time", over_time(QUICK_START, SMALL_REAL)),
+        **versions("many-nodes", over_time(QUICK_START, LARGE_REAL, OBSERVERS_REAL, labels=large)),
+        **versions("hinted-handoff", over_time(HINTS, HINTS_REAL)),
+        **versions("three-examples", partial(draw_curves_svg, quick_start_curves())),
+        **versions("cap-tradeoff", partial(draw_curves_svg, tradeoff_curves())),
+    }
+
+
+def describe_examples() -> str:
     """Return a list item for each of CA, CP and AP, after checking its claims against the trials."""
     minority, majority, stale = METRICS
-    trials = results.frame()
+    trials = Results(QUICK_START).frame().filter(nodes=3, duration="60s")
     ca, cp, ap = (trials.filter(policy=it) for it in ("mysql", "zookeeper", "cassandra"))
-    assert (ca["linearizable"] == "valid").all()
-    assert ca[majority].to_numpy().mean() < 0.01
-    assert (cp["lost_writes"] == 0).all()
+    assert (ca["linearizable"] == "valid").all() and (ca[majority] < 0.01).all()
+    assert (cp["lost_writes"] == 0).all() and (cp["leader_changes"] > 0).all()
     assert ap.select(polars.min_horizontal(minority, majority).min()).item() > 0.95
-    short, long = (format_mean(ap.filter(nodes=3, duration=it), stale) for it in ("5s", "60s"))
+    real = Results(SMALL_REAL).frame().filter(policy="cassandra", duration="60s")
+    assert real[minority].item() < ap[minority].min()
     items = (
-        "**CA:** MySQL without failover stays consistent, but serves only its primary's side.",
         (
-            "**CP:** ZooKeeper accepts writes only in the majority, and loses none. Its leader is "
-            "isolated here. With the leader in the majority, the minority serves stale reads."
+            "**CA:** MySQL stays consistent, but serves only its primary's side, where writes stall "
+            "until the primary stops waiting for a replica."
         ),
         (
-            f"**AP:** Cassandra ONE serves both sides. On 3 nodes, {short} of its reads are stale "
-            f"in a 5&nbsp;s partition, and {long} in a 60&nbsp;s partition."
+            "**CP:** ZooKeeper's majority accepts writes again after an election. The minority "
+            "briefly serves reads, which could be stale if the leader were in the majority."
+        ),
+        (
+            f"**AP:** Cassandra ONE serves both sides, but {format_mean(ap, stale)} of its reads are "
+            "stale. The real minority also failed its first reads, which the model misses."
         ),
     )
     return "".join(fill(f"- {item}", 100, subsequent_indent="  ") + "\n" for item in items)

@@ -1,9 +1,11 @@
 """Compare the stored real trials of the README's experiments with their stored simulated trials."""
 
 from functools import cache
+from pathlib import Path
 from typing import NamedTuple
 
 from capray.plain_data import Row
+from capray.real.agreement import NEVER
 from capray.real.comparison import ComparedMetric, compare_with_simulation
 from capray.report.curve_axes import point_of
 from capray.report.prose.curves_caption import name_real_servers
@@ -15,6 +17,16 @@ from generators.doc_pages import ROOT, markdown_table
 SIMULATED, REAL = ROOT / "results/main-experiment", ROOT / "results/main-experiment-real"
 TRADEOFF, TRADEOFF_REAL = ROOT / "results/cap-tradeoff-full", ROOT / "results/cap-tradeoff-real"
 WARM, WARM_REAL = ROOT / "results/cap-tradeoff-warm", ROOT / "results/cap-tradeoff-warm-real"
+QUICK_START, HINTS = ROOT / "results/quick-start", ROOT / "results/hinted-handoff"
+SMALL_REAL, LARGE_REAL = ROOT / "results/quick-start-3-real", ROOT / "results/quick-start-21-real"
+HINTS_REAL, OBSERVERS_REAL = ROOT / "results/hinted-handoff-real", ROOT / "results/observers-real"
+# Each result of `cap_tradeoff.py --engine real` has a simulated result with the same scenarios.
+SCRIPT_RESULTS = {
+    SMALL_REAL: QUICK_START,
+    LARGE_REAL: QUICK_START,
+    OBSERVERS_REAL: QUICK_START,
+    HINTS_REAL: HINTS,
+}
 TABLE_DURATION = "60s"
 # The columns of the README's table that a single trial has.
 COLUMNS = (
@@ -23,6 +35,13 @@ COLUMNS = (
     "stale_share_ordered_during",
     "lost_writes",
 )
+TRADEOFF_TITLES = {
+    "availability_during_minority": "Available, minority",
+    "availability_during_majority": "Available, majority",
+    "stale_share_ordered_during": "Stale reads",
+    "lost_write_time_us": "RPO",
+    "convergence_us": "Time to converge",
+}
 
 
 class RealRow(NamedTuple):
@@ -34,7 +53,7 @@ class RealRow(NamedTuple):
 
 @cache
 def compare_readme_rows() -> dict[str, RealRow]:
-    """Compare each row of the first figure that has a real trial of the same scenario, by label."""
+    """Compare each bar of the nine-database sweep that has a real trial of its scenario, by label."""
     simulated: dict[str, list[Row]] = {}
     for row in Results(SIMULATED).rows():
         simulated.setdefault(row["scenario"], []).append(row)
@@ -48,44 +67,76 @@ def compare_readme_rows() -> dict[str, RealRow]:
 
 
 @cache
-def compare_tradeoff_trials() -> list[RealRow]:
-    """Compare each real trial in the figure of cap_tradeoff.py with its point's simulated trials.
-
-    The figure's Cassandra is warm, so its trials of a warm cluster replace those of a new one.
-    """
-    columns = (*COLUMNS[:3], "lost_write_time_us", "convergence_us")
-    compared = {}
-    for real_path, simulated_path in ((TRADEOFF_REAL, TRADEOFF), (WARM_REAL, WARM)):
-        real, simulated = Results(real_path), Results(simulated_path).rows()
-        for row in real.ordered():
-            own = [it for it in simulated if point_of(it) == point_of(row)]
-            scenario = scenario_of_row(real.manifest(), row)
-            metrics = compare_with_simulation(row, own, scenario, columns)
-            compared[point_of(row)] = RealRow(row, {metric.column: metric for metric in metrics})
-    return list(compared.values())
+def compare_tradeoff_trials(real_path: Path, simulated_path: Path) -> list[RealRow]:
+    """Compare each real trial of a result with the simulated trials of its point."""
+    real, simulated = Results(real_path), Results(simulated_path).rows()
+    compared = []
+    for row in real.ordered():
+        own = [it for it in simulated if point_of(it) == point_of(row)]
+        assert own, f"{simulated_path} has no trial of {point_of(row)}"
+        scenario = scenario_of_row(real.manifest(), row)
+        metrics = compare_with_simulation(row, own, scenario, TRADEOFF_TITLES)
+        compared.append(RealRow(row, {metric.column: metric for metric in metrics}))
+    return compared
 
 
 def tabulate_real_tradeoff() -> str:
     """Return each real trial of cap_tradeoff.py beside the range of its point's simulated trials."""
+    rows = [row for pair in SCRIPT_RESULTS.items() for row in compare_tradeoff_trials(*pair)]
+    rows.sort(key=lambda it: (it.trial["label"], it.trial["nodes"], it.trial["duration_us"]))
     body = [
         (
-            row["label"] + " (machine too busy)" * row["machine_busy"],
+            _name_trial(row),
+            str(row["nodes"]),
             format_duration(row["duration_us"]),
-            *map(_format_metric, metrics.values()),
+            *(_format_metric(metrics.get(column)) for column in TRADEOFF_TITLES),
         )
-        for row, metrics in compare_tradeoff_trials()
+        for row, metrics in rows
     ]
-    heads = ("Available, minority", "Available, majority", "Stale reads", "RPO", "Time to converge")
-    servers = name_real_servers([row.trial for row in compare_tradeoff_trials()])
-    return f"{servers}\n\n" + markdown_table(("Configuration", "Partition", *heads), body)
+    heads = ("Configuration", "Nodes", "Partition", *TRADEOFF_TITLES.values())
+    return f"{name_real_servers([row.trial for row in rows])}\n\n{markdown_table(heads, body)}"
 
 
-def _format_metric(metric: ComparedMetric) -> str:
-    """Return a real value, in bold if it disagrees, with the simulated range in brackets."""
-    if metric.real is None:
-        return "not measured"
-    real, *ends = (
-        f"{value / 1e6:.1f} s" if metric.column.endswith("_us") else percent(value)
-        for value in (metric.real, metric.lowest, metric.highest)
-    )
-    return f"{f'**{real}**' if metric.is_outside else real} ({' to '.join(dict.fromkeys(ends))})"
+def tabulate_further_disagreements() -> str:
+    """Return the values that disagree in the real trials of the two TOML files of that experiment.
+
+    The simulated Cassandra is warm, so the trials of a warm cluster replace those of a new one.
+    """
+    pairs = (TRADEOFF_REAL, TRADEOFF), (WARM_REAL, WARM)
+    rows = {point_of(row.trial): row for pair in pairs for row in compare_tradeoff_trials(*pair)}
+    body = [
+        (
+            _name_trial(row),
+            format_duration(row["duration_us"]),
+            TRADEOFF_TITLES[metric.column],
+            *_format_values(metric),
+        )
+        for row, metrics in rows.values()
+        for metric in metrics.values()
+        if metric.is_outside
+    ]
+    return markdown_table(("Configuration", "Partition", "Metric", "Real", "Simulated"), body)
+
+
+def _name_trial(row: Row) -> str:
+    return f"{row['label']} \N{DAGGER}" if row["machine_busy"] else str(row["label"])
+
+
+def _format_metric(metric: ComparedMetric | None) -> str:
+    """Return a real value, in bold if it disagrees, above the simulated range."""
+    if metric is None or metric.real is None:
+        return "unknown"
+    real, simulated = _format_values(metric)
+    return f"{f'**{real}**' if metric.is_outside else real}<br><sub>{simulated}</sub>"
+
+
+def _format_values(metric: ComparedMetric) -> tuple[str, str]:
+    """Return the real value and the simulated range."""
+
+    def format_value(value: float) -> str:
+        if value == NEVER:
+            return "never"
+        return f"{value / 1e6:.1f} s" if metric.column.endswith("_us") else percent(value)
+
+    real, *ends = map(format_value, (metric.real, metric.lowest, metric.highest))
+    return real, " to ".join(dict.fromkeys(ends))

@@ -13,7 +13,7 @@ from capray.studies.framework.measured_vs_published import group_by
 from capray.studies.framework.scripts import load_script
 from capray.sweep.results import Results
 from generators.doc_pages import ROOT, markdown_table
-from generators.stored_real_trials import tabulate_real_tradeoff
+from generators.stored_real_trials import tabulate_further_disagreements, tabulate_real_tradeoff
 
 # These are the draws of random schedules, with the oldest first.
 DRAWS = (ROOT / "results/accuracy", ROOT / "results/accuracy-2")
@@ -144,6 +144,7 @@ def tabulate_real_cluster_sizes() -> str:
 
 TABLES = {
     "trade-off on real servers": tabulate_real_tradeoff,
+    "further disagreements": tabulate_further_disagreements,
     "cluster sizes on real servers": tabulate_real_cluster_sizes,
     "planned restarts on real servers": tabulate_planned_restarts,
     "accuracy": lambda: _paragraph(accuracy.headline(newest_schedules())),
