@@ -85,7 +85,7 @@ def test_the_table_of_a_configuration_names_a_difference_once_and_a_real_trial_d
     [
         (3, LEADER_LOST, True),
         (3, {**PRIMARY_DOWN, "nodes": [2]}, True),
-        (3, {**PRIMARY_DOWN, "nodes": [2], "kind": "crash-process"}, False),
+        (3, {**PRIMARY_DOWN, "nodes": [2], "kind": "crash-process", "at": "2s"}, False),
         (3, PRIMARY_DOWN, False),  # Node 0 is a follower.
         (5, LEADER_LOST, False),
     ],
