@@ -118,8 +118,10 @@ def test_the_readme_experiment_has_the_same_point_on_real_servers(tmp_path):
     [simulated], [real] = (capray.Results(it).rows() for it in directories)
     assert "real_server" not in simulated
     assert real["real_server"].startswith("Cassandra")
-    for column in ("key", "scenario", "operations"):
+    for column in ("key", "scenario"):
         assert real[column] == simulated[column]
+    # The real trial gets extra time to converge, in which its clients keep sending requests.
+    assert real["operations"] > simulated["operations"]
     assert real["lost_writes_provable"] is None
     assert (directories[1] / "over-time.html").exists()
     comparison = run("-m", "capray", "compare", *directories, "--figure", "both.svg")
