@@ -24,7 +24,12 @@ PIPES = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "text": True}
 WORKER = """
 import json, os, sys
 from pkgutil import resolve_name
-if __name__ == "__main__":
+if __name__ != "__main__":
+    import ray._private.worker
+    ray._private.worker.connect = lambda: "CRASH_IF_FORKED" in os.environ and os._exit(1)
+else:
+    if ray_worker := sys.modules.get("ray._private.worker"):
+        ray_worker.connect()
     for line in sys.stdin:
         print(json.dumps(eval(line)), flush=True)
 """
@@ -47,6 +52,10 @@ class MockRay(ExitStack):
         def start_raylet(script):
             self.script = script
             self.raylet = self.enter_context(subprocess.Popen(["cat"], process_group=0, **PIPES))
+            # /proc shows no variables until the exec has finished, which an echo proves.
+            print(file=self.raylet.stdin, flush=True)
+            self.raylet.stdout.readline()
+            self.variables = psutil.Process(self.raylet.pid).environ()
             return self.raylet.pid
 
         Path("worker.py").write_text(imports + WORKER)
@@ -56,8 +65,7 @@ class MockRay(ExitStack):
 
     def start_worker(self, runtime_env=0, **variables):
         command = [sys.executable, self.script, f"--runtime-env-hash={runtime_env}"]
-        inherited = psutil.Process(self.raylet.pid).environ()
-        return self.enter_context(Worker(command, env=inherited | variables, **PIPES))
+        return self.enter_context(Worker(command, env=self.variables | variables, **PIPES))
 
 
 @pytest.fixture
@@ -103,6 +111,13 @@ def test_workers_survive_the_server_and_later_ones_start_without_it(mock_ray):
     mock_ray.server.process.kill()
     assert not mock_ray.start_worker().is_forked
     assert earlier.is_forked
+
+
+@pytest.mark.extended
+def test_a_worker_that_crashes_before_it_has_connected_starts_again_without_a_fork(mock_ray):
+    mock_ray.start()
+    assert not mock_ray.start_worker(CRASH_IF_FORKED="1").is_forked
+    assert mock_ray.start_worker().is_forked
 
 
 @pytest.mark.extended
@@ -156,8 +171,16 @@ def test_the_raylet_gets_rays_own_script_if_forking_is_ruled_out(mock_ray, monke
     assert not mock_ray.server.is_running
 
 
-@pytest.mark.parametrize("missing", ["", "_ray_params", "worker_path", "get_session_dir_path"])
-def test_a_ray_without_a_private_name_starts_its_raylet_as_usual(monkeypatch, missing):
+@pytest.mark.parametrize(
+    ("version", "missing", "forks"),
+    [
+        *[(version, "", True) for version in ("2.61.0", "2.100.1", "3.0.0.dev0")],
+        *[(version, "", False) for version in ("2.59.0", "2.60.1")],
+        *[("2.61.0", it, False) for it in ("_ray_params", "worker_path", "get_session_dir_path")],
+    ],
+)
+def test_only_a_recent_ray_with_every_private_name_forks(monkeypatch, version, missing, forks):
+    monkeypatch.setattr(ray_internals.ray, "__version__", version)
     node_class = resolve_name(ray_internals.NODE_CLASS)
     monkeypatch.setattr(node_class, "start_raylet", start_raylet := Mock())
     monkeypatch.setattr(ray_internals, "FORK_SERVER", server := Mock())
@@ -169,4 +192,4 @@ def test_a_ray_without_a_private_name_starts_its_raylet_as_usual(monkeypatch, mi
     with ray_internals.fork_workers():
         node_class.start_raylet(node, "an argument")
     start_raylet.assert_called_once_with(node, "an argument")
-    assert server.start_with_raylet.called == (not missing)
+    assert server.start_with_raylet.called == forks

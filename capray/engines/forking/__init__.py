@@ -8,8 +8,9 @@ processes therefore take part in the start of a worker:
        +-------------------------------- fork server (`server.py`) --- worker
 
 The worker runs Ray's own script, so it is an ordinary Ray worker with its own process. If the fork
-server is dead or declines, the launcher runs that script itself.
+server is dead or declines, or the worker ends before it has connected to Ray, the launcher runs that
+script itself.
 
-Ending either a launcher or its worker ends the other. The launchers and the fork server end with
-the raylet. Running workers do not need the fork server.
+Ending either a launcher or its connected worker ends the other. The launchers and the fork server
+end with the raylet. Running workers do not need the fork server.
 """

@@ -25,7 +25,7 @@ def die_with_parent() -> None:
 
 
 def run_forked_worker() -> bool:
-    """Have a worker forked and wait for its end. Return False if no worker was forked."""
+    """Have a worker forked and wait for its end. Return False if no worker connected to Ray."""
     if sys.platform != "linux":
         raise NotImplementedError("Only Linux forks workers")
     with socket.socket(socket.AF_UNIX) as server:
@@ -41,9 +41,13 @@ def run_forked_worker() -> bool:
             server.sendall(marshal.dumps(request))
             if not server.recv(1):
                 return False
+            die_with_parent()
+            # A second byte says that the worker has connected to Ray. If a version of Ray does not
+            # survive the fork, the raylet would otherwise start failing workers forever.
+            if not server.recv(1):
+                return False
         except OSError:
             return False
-        die_with_parent()
         # The worker sends nothing more, and its end closes the connection. Waiting for that in
         # `cat` instead of Python saves 6 MB for each worker.
         os.set_inheritable(own_end, True)

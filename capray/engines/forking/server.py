@@ -59,7 +59,9 @@ def serve(raylet_pid: int, modules: list[str], policies: list[str]) -> None:
     runpy.run_path(script)  # Under another name than `__main__`, the script only does its imports.
     for name in modules:
         import_module(name)
-    from capray.policies import load  # No import of NumPy may precede `ONE_THREAD`.
+    # No import of NumPy may precede `ONE_THREAD`.
+    from capray.engines.ray_internals import call_when_worker_connects
+    from capray.policies import load
 
     for name in policies:
         load(name)  # This also validates the policy, which takes longer than its import.
@@ -68,7 +70,8 @@ def serve(raylet_pid: int, modules: list[str], policies: list[str]) -> None:
     gc.enable()
     with _fork_for_each_launcher(raylet_pid) as launcher:
         request = _take_over_from_launcher(launcher, variables)
-        launcher.detach()  # The connection must stay open while Ray's exit handlers run.
+        connection = launcher.detach()  # It must stay open while Ray's exit handlers run.
+    call_when_worker_connects(lambda: os.write(connection, b"."))
     sys.argv = [script, *request.arguments]
     runpy.run_path(script, run_name="__main__")
 
