@@ -17,7 +17,9 @@ import capray
 from capray.errors import TrialsFailed
 from capray.real.engine import RealTrial, run_plan, run_side_by_side
 from capray.real.plan import plan_trial
+from capray.record.stored_records import load_record
 from capray.scenario.scenario import from_dict
+from capray.sweep.trial_replay import replay
 
 pytestmark = pytest.mark.skipif(
     not os.environ.get("CAPRAY_REAL"),
@@ -121,7 +123,13 @@ def test_the_readme_experiment_has_the_same_point_on_real_servers(tmp_path):
     for column in ("key", "scenario"):
         assert real[column] == simulated[column]
     # The real trial gets extra time to converge, in which its clients keep sending requests.
-    assert real["operations"] > simulated["operations"]
+    expected = replay(capray.Results(directories[0]).manifest(), simulated).history
+    history = load_record(directories[1], real["record"]).history
+    last_us = max(op.invoke for op in expected)
+    assert len(history) > len(expected) == simulated["operations"]
+    assert {(op.intended, op.node, op.f, op.key) for op in history if op.intended <= last_us} == {
+        (op.invoke, op.node, op.f, op.key) for op in expected
+    }
     assert real["lost_writes_provable"] is None
     assert (directories[1] / "over-time.html").exists()
     comparison = run("-m", "capray", "compare", *directories, "--figure", "both.svg")
