@@ -159,6 +159,10 @@ class FaultWindow(msgspec.Struct, kw_only=True):
     step_of: int | msgspec.UnsetType = msgspec.UNSET
     group_names: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
 
+    def is_active_at(self, at_us: int) -> bool:
+        """Return whether the fault had begun and not yet ended at the time `at_us`."""
+        return self.at <= at_us and (self.until is None or at_us < self.until)
+
     def name_of(self, nodes: Iterable[int]) -> str:
         """Return the user's name for the group that consists of `nodes`, or "" if it has none."""
         members = set(nodes)

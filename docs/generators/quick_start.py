@@ -10,7 +10,6 @@ import polars
 from capray import Results, format_mean, plot_over_time
 from capray.rendering.curves_file import load_curves
 from capray.report.curves import MAJORITY, MINORITY, Curves, add_real_trials
-from capray.report.figures.static.canvas import render_svg_versions
 from capray.report.figures.static.curves_svg import draw_curves_svg
 from capray.report.plot_series import normalize_rows
 from capray.studies.framework.scripts import load_script
@@ -57,22 +56,19 @@ def quick_start_curves() -> Curves:
     return load_curves_with_markers(QUICK_START, METRICS, SMALL_REAL, LARGE_REAL, OBSERVERS_REAL)
 
 
-def draw_tradeoff_figures(widths: tuple[int, int]) -> dict[str, str]:
-    """Draw each figure at the narrow and the wide width, and return the versions by file name."""
+def tradeoff_figures() -> dict[str, DrawFigure]:
+    """Return the function that draws each figure, by the figure's name."""
 
     def over_time(*results: Path, labels: Sequence[str] = ()) -> DrawFigure:
         return plot_over_time(results, title="", window=WINDOW, labels=labels).to_svg
 
-    def versions(name: str, draw: DrawFigure) -> dict[str, str]:
-        return render_svg_versions(name, lambda is_wide, colours: draw(widths[is_wide], colours))
-
     large = list(dict.fromkeys(row["label"] for row in Results(LARGE_REAL).ordered()))
     return {
-        **versions("over-time", over_time(QUICK_START, SMALL_REAL)),
-        **versions("many-nodes", over_time(QUICK_START, LARGE_REAL, OBSERVERS_REAL, labels=large)),
-        **versions("hinted-handoff", over_time(HINTS, HINTS_REAL)),
-        **versions("three-examples", partial(draw_curves_svg, quick_start_curves())),
-        **versions("cap-tradeoff", partial(draw_curves_svg, tradeoff_curves())),
+        "over-time": over_time(QUICK_START, SMALL_REAL),
+        "many-nodes": over_time(QUICK_START, LARGE_REAL, OBSERVERS_REAL, labels=large),
+        "hinted-handoff": over_time(HINTS, HINTS_REAL),
+        "three-examples": partial(draw_curves_svg, quick_start_curves()),
+        "cap-tradeoff": partial(draw_curves_svg, tradeoff_curves()),
     }
 
 

@@ -333,7 +333,7 @@ def _partition_side(calendar: FaultTimeline, at: int, node: int | None) -> str:
     text is empty if there is no partition.
     """
     for fault in reversed(calendar.cuts):
-        if fault.at <= at and (fault.until is None or at < fault.until):
+        if fault.is_active_at(at):
             group = next((group for group in fault.groups if node in group), ())
             return ",".join(map(str, group))
     return ""

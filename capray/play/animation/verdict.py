@@ -310,7 +310,7 @@ def _explain_untested_partition(record: Record, names: Sequence[str]) -> str:
 
 
 def _is_during(op: Operation, cut: FaultWindow) -> bool:
-    return cut.at <= op.invoke and (cut.until is None or op.invoke < cut.until)
+    return cut.is_active_at(op.invoke)
 
 
 def _moral(truth: str, answer: str, reach: str, served: bool, locks: bool) -> str:

@@ -140,9 +140,7 @@ def _is_unseen(record: Record, write: Operation, later: Operation) -> bool:
 def partition_active_at(record: Record, at_us: int) -> FaultWindow | None:
     """Return the newest network partition that is active at time `at_us`, or None."""
     cuts = (
-        fault
-        for fault in reversed(record.faults)
-        if fault.groups and fault.at <= at_us and (fault.until is None or at_us < fault.until)
+        fault for fault in reversed(record.faults) if fault.groups and fault.is_active_at(at_us)
     )
     return next(cuts, None)
 

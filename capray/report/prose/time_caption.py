@@ -75,6 +75,11 @@ def _name(names: Sequence[str]) -> str:
     return join_names(names) if len(names) <= MOST_NAMED else f"{len(names)} configurations"
 
 
+def _trials_of(names: Sequence[str], curves: TimeCurves) -> str:
+    """Return "trials of" and the names, or only "trials" if the names cover the whole figure."""
+    return "trials" if len(names) == len(curves.columns) else f"trials of {_name(names)}"
+
+
 def _describe_other_faults(curves: TimeCurves) -> Iterator[str]:
     """Name the faults that the shading does not show, with the configurations that had them."""
     names: dict[str, list[str]] = {}
@@ -82,8 +87,7 @@ def _describe_other_faults(curves: TimeCurves) -> Iterator[str]:
         if faults := column.rows[0].get(BROKE):
             names.setdefault(faults, []).append(column.name)
     for faults, own in names.items():
-        whose = "" if len(own) == len(curves.columns) else f" of {_name(own)}"
-        yield f"The trials{whose} ran with {faults}."
+        yield f"The {_trials_of(own, curves)} ran with {faults}."
 
 
 def _describe_omissions(curves: TimeCurves) -> Iterator[str]:
@@ -120,5 +124,5 @@ def _describe_real_trials(curves: TimeCurves) -> Iterator[str]:
         if any(value.since_us >= until_us for line in column.lines for value in line.values)
     ]
     if longer:
-        whose = "" if len(longer) == len(curves.columns) else f" of {_name(longer)}"
-        yield f"The real trials{whose} ran longer, without further failed requests or stale reads."
+        trials = _trials_of(longer, curves)
+        yield f"The real {trials} ran longer, without further failed requests or stale reads."
