@@ -65,6 +65,7 @@ from capray.sweep.stats import (
 from capray.sweep.storage.manifest import Manifest
 from capray.sweep.storage.rows import LazyRows, results_directory
 from capray.sweep.user_measures import AXIS_PREFIX, NON_METRIC_COLUMNS, is_user_measure_column
+from capray.theme import format_count
 from capray.vocabulary import metric_name
 
 if TYPE_CHECKING:
@@ -415,17 +416,24 @@ def compare_results(
 def _describe_missing_results(
     a: Sequence[Row], b: Sequence[Row], measures: Sequence[str], pairs: Mapping[str, str]
 ) -> list[str]:
-    """Return a caveat if `b` lacks points, seeds or values of `measures` that the baseline has."""
-    missing = [(place, "trials") for place in find_unmatched_points(a, b, pairs)]
-    for place, seeds in find_missing_seeds(a, b, pairs):
-        missing.append((place, f"trials with {len(seeds)} of the seeds"))
-    missing += find_metrics_missing_from_second_table(a, b, measures, pairs)
-    if not missing:
-        return []
-    (label, nodes, duration), what = missing[0]
-    more = f" and {len(missing) - 1} more" if len(missing) > 1 else ""
-    where = f"{label}, {nodes} nodes, {duration}{more}"
-    return [f"the second result has no {what} for {where}, although the first result has"]
+    """Return one caveat each for the points, the seeds and the values of `measures` that `b` lacks."""
+    points = [(place, "trials") for place in find_unmatched_points(a, b, pairs)]
+    seeds = [
+        (place, f"trials with {len(own)} of the seeds")
+        for place, own in find_missing_seeds(a, b, pairs)
+    ]
+    values = find_metrics_missing_from_second_table(a, b, measures, pairs)
+    caveats = []
+    for missing, noun in ((points, "point"), (seeds, "point"), (values, "missing value")):
+        if missing:
+            (label, nodes, duration), what = missing[0]
+            others = len(missing) - 1
+            more = f" (and {format_count(others, f'more {noun}')})" if others else ""
+            where = f"{label}, {nodes} nodes, {duration}{more}"
+            caveats.append(
+                f"the second result has no {what} for {where}, although the first result has"
+            )
+    return caveats
 
 
 def _list_unchecked_damage(rows: Sequence[Row], compared: Sequence[str]) -> list[str]:

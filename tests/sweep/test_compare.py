@@ -269,6 +269,23 @@ def test_the_regression_check_fails_on_missing_trials_or_incomplete_results(
     assert status == 1 and "incomplete" in said
 
 
+def test_missing_points_and_missing_values_are_counted_apart(tmp_path: Path) -> None:
+    def results(name: str, labels: str, latency_us: int | None) -> Path:
+        table = [
+            {**row, "key": f"{label}|{row['key']}", "label": label, "latency_p99_us": latency_us}
+            for label in labels
+            for row in rows([0.9, 0.8, 0.9], measure="availability")
+        ]
+        return directory(tmp_path / name, table)
+
+    both = results("first", "abcde", 900), results("second", "abc", None)
+    points, values = compare_results(*both, ["availability", "latency_p99_us"]).caveats
+    assert "has no trials for d" in points
+    assert "(and 1 more point)" in points
+    assert "has no latency_p99_us for a" in values
+    assert "(and 2 more missing values)" in values
+
+
 def test_the_regression_check_fails_if_the_second_result_lacks_a_latency_metric(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
