@@ -49,6 +49,7 @@ from capray.report.plot_series import Estimate
 from capray.report.prose.curves_caption import (
     describe_missing_values,
     name_real_servers,
+    warn_of_other_scenarios,
 )
 from capray.report.prose.curves_notes import write_caption
 from capray.report.prose.unsettled_trials import GROWTH_MARK, can_grow
@@ -544,8 +545,13 @@ def add_real_trials(curves: Curves, rows: Sequence[Row]) -> Curves:
     of_lines = curves.caption_of_lines or curves.caption
     columns = (panel.metric.column for panel in curves.panels[0])
     missing = describe_missing_values(rows, columns, "on real servers")
-    caption = " ".join([of_lines, name_real_servers(rows), *missing])
     panels = [[with_real_points(panel) for panel in row] for row in curves.panels]
+    points = set(map(point_of, rows))
+    drawn = distinct_trials(row[0].axis for row in curves.panels)
+    simulated = [row for row in drawn if point_of(row) in points]
+    shared = set(map(point_of, simulated))
+    warning = warn_of_other_scenarios(simulated, [row for row in rows if point_of(row) in shared])
+    caption = " ".join(filter(None, [of_lines, name_real_servers(rows), warning, *missing]))
     return curves._replace(panels=panels, caption=caption, caption_of_lines=caption)
 
 

@@ -296,6 +296,25 @@ def test_the_caption_claims_no_recovery_for_a_real_trial_that_ended_with_stale_r
     assert f"The real trials of {CASSANDRA} (hinted handoff true) ran longer" in figure.caption
 
 
+@pytest.mark.parametrize(
+    ("real", "differs"), [("hinted-handoff-real", False), ("cap-tradeoff-real", True)]
+)
+def test_both_plots_warn_if_the_real_trials_ran_another_scenario(tmp_path, real, differs):
+    simulated = RESULTS / "hinted-handoff"
+    if differs:  # The real trial has the same label, size and duration, but three zones.
+        variant = capray.Variant(label=CASSANDRA, policy="cassandra")
+        grid = capray.Grid(nodes=[3], durations=["10s"])
+        spec = capray.Sweep(name="it", variants=[variant], grids=[grid], seeds=1, after="1s")
+        simulated = capray.run_sweep(spec, tmp_path / "simulated", "local")
+    figures = (
+        capray.plot_over_time([simulated, RESULTS / real]),
+        capray.plot_curves(simulated, real=RESULTS / real),
+    )
+    for figure in figures:
+        assert ("the scenario differs" in figure.caption) == differs
+        assert ("In 1 of 1 real trial, the scenario differs" in figure.caption) == differs
+
+
 def test_bad_input_is_refused_before_anything_is_written(small, tmp_path):
     damaged = edited(small, tmp_path, lambda row: row["window_counts"].update(window_us=0))
     for results, options, message in [

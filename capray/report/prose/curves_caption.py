@@ -282,6 +282,22 @@ def describe_real_servers(rows: Sequence[Row]) -> str:
     return f"{name_real_servers(rows)} {_warn_of_busy_machine(rows)}".strip()
 
 
+def warn_of_other_scenarios(simulated: Iterable[Row], real: Sequence[Row]) -> str:
+    """Count the real trials whose scenario none of the simulated trials has, or return "".
+
+    Markers are placed by label, size and duration, which say nothing about settings or faults.
+    Rows that were not stored by a sweep may lack their scenario, and then give no warning.
+    """
+    scenarios = {row["scenario"] for row in simulated if "scenario" in row}
+    others = sum("scenario" in row and row["scenario"] not in scenarios for row in real)
+    if scenarios and others:
+        return (
+            f"In {others} of {format_count(len(real), 'real trial')}, the scenario differs from "
+            "the simulated one. The command capray compare lists the differences."
+        )
+    return ""
+
+
 def _warn_of_busy_machine(rows: Sequence[Row]) -> str:
     if busy := sum(bool(row.get("machine_busy")) for row in rows):
         return f"The machine was too busy in {busy} of {len(rows)} trials, which are unreliable."

@@ -12,7 +12,11 @@ from capray.replica import SECOND
 from capray.report.correction_notes import ShownResult, describe_pending_corrections
 from capray.report.plot_series import BROKE
 from capray.report.prose.conditions import describe_conditions
-from capray.report.prose.curves_caption import describe_real_servers, describe_workload
+from capray.report.prose.curves_caption import (
+    describe_real_servers,
+    describe_workload,
+    warn_of_other_scenarios,
+)
 from capray.report.prose.headline import format_partition_duration
 from capray.report.time_curves import TimeCurves
 from capray.theme import format_count, join_names
@@ -48,6 +52,7 @@ def describe_time_curves(curves: TimeCurves) -> TimeCaption:
         counts = [len(column.real_rows) for column in curves.columns if column.real_rows]
         opening.append(f"The markers count {_count_trials(counts, 'real')} in the same way.")
     opening.append(describe_real_servers(real or rows))
+    opening.append(warn_of_other_scenarios(rows, real) if real else "")
     conditions = [*describe_conditions(rows).sentences, describe_workload(rows)]
     if real and (workload := describe_workload(real)) not in ("", conditions[-1]):
         conditions.append(f"In the real trials, {workload[0].lower()}{workload[1:]}")
