@@ -8,6 +8,7 @@ from capray.plain_data import Row
 from capray.real.agreement import NEVER
 from capray.real.comparison import ComparedMetric, compare_with_simulation
 from capray.report.curve_axes import point_of
+from capray.report.curve_dimensions import describe_swept_values
 from capray.report.prose.curves_caption import name_real_servers
 from capray.sweep.results import Results
 from capray.sweep.trial_replay import scenario_of_row
@@ -119,7 +120,10 @@ def tabulate_further_disagreements() -> str:
 
 
 def _name_trial(row: Row) -> str:
-    return f"{row['label']} \N{DAGGER}" if row["machine_busy"] else str(row["label"])
+    """Name a trial's configuration as the figures do, with a dagger if the machine was too busy."""
+    ending, in_words = describe_swept_values([row]).get(row["label"], ("", ""))
+    name = f"{row['label'].removesuffix(ending)}{in_words}"
+    return f"{name} \N{DAGGER}" if row["machine_busy"] else name
 
 
 def _format_metric(metric: ComparedMetric | None) -> str:
