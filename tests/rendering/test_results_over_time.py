@@ -315,6 +315,15 @@ def test_both_plots_warn_if_the_real_trials_ran_another_scenario(tmp_path, real,
         assert ("In 1 of 1 real trial, the scenario differs" in figure.caption) == differs
 
 
+def test_a_real_trial_with_the_scenario_of_another_configuration_gets_the_warning(small):
+    rows = list({row["label"]: row for row in small.rows()}.values())
+    own, other = rows
+    names = {row["label"]: row["label"] for row in rows}
+    for scenario, differs in ((own["scenario"], False), (other["scenario"], True)):
+        curves = build_time_curves(rows, names, [own | {"scenario": scenario}])
+        assert ("the scenario differs" in describe_time_curves(curves).text) == differs
+
+
 def test_bad_input_is_refused_before_anything_is_written(small, tmp_path):
     damaged = edited(small, tmp_path, lambda row: row["window_counts"].update(window_us=0))
     for results, options, message in [

@@ -283,14 +283,14 @@ def describe_real_servers(rows: Sequence[Row]) -> str:
 
 
 def warn_of_other_scenarios(simulated: Iterable[Row], real: Sequence[Row]) -> str:
-    """Count the real trials whose scenario none of the simulated trials has, or return "".
+    """Count the real trials whose scenario no simulated trial of their label has, or return "".
 
     Markers are placed by label, size and duration, which say nothing about settings or faults.
     Rows that were not stored by a sweep may lack their scenario, and then give no warning.
     """
-    scenarios = {row["scenario"] for row in simulated if "scenario" in row}
-    others = sum("scenario" in row and row["scenario"] not in scenarios for row in real)
-    if scenarios and others:
+    known = {(row["label"], row["scenario"]) for row in simulated if "scenario" in row}
+    others = sum((row["label"], row["scenario"]) not in known for row in real if "scenario" in row)
+    if known and others:
         return (
             f"In {others} of {format_count(len(real), 'real trial')}, the scenario differs from "
             "the simulated one. The command capray compare lists the differences."
