@@ -546,11 +546,9 @@ def add_real_trials(curves: Curves, rows: Sequence[Row]) -> Curves:
     columns = (panel.metric.column for panel in curves.panels[0])
     missing = describe_missing_values(rows, columns, "on real servers")
     panels = [[with_real_points(panel) for panel in row] for row in curves.panels]
-    points = set(map(point_of, rows))
-    drawn = distinct_trials(row[0].axis for row in curves.panels)
-    simulated = [row for row in drawn if point_of(row) in points]
-    shared = set(map(point_of, simulated))
-    warning = warn_of_other_scenarios(simulated, [row for row in rows if point_of(row) in shared])
+    simulated = distinct_trials(row[0].axis for row in curves.panels)
+    plotted = set(map(point_of, simulated))
+    warning = warn_of_other_scenarios(simulated, [row for row in rows if point_of(row) in plotted])
     caption = " ".join(filter(None, [of_lines, name_real_servers(rows), warning, *missing]))
     return curves._replace(panels=panels, caption=caption, caption_of_lines=caption)
 

@@ -8,7 +8,7 @@ from capray.plain_data import Row
 from capray.real.agreement import NEVER
 from capray.real.comparison import ComparedMetric, compare_with_simulation
 from capray.report.curve_axes import point_of
-from capray.report.curve_dimensions import describe_swept_values
+from capray.report.pages.sweep_page import add_display_names
 from capray.report.prose.curves_caption import name_real_servers
 from capray.sweep.results import Results
 from capray.sweep.trial_replay import scenario_of_row
@@ -72,7 +72,7 @@ def compare_tradeoff_trials(real_path: Path, simulated_path: Path) -> list[RealR
     """Compare each real trial of a result with the simulated trials of its point."""
     real, simulated = Results(real_path), Results(simulated_path).rows()
     compared = []
-    for row in real.ordered():
+    for row in add_display_names(real.ordered(), real.manifest()):
         own = [it for it in simulated if point_of(it) == point_of(row)]
         assert own, f"{simulated_path} has no trial of {point_of(row)}"
         scenario = scenario_of_row(real.manifest(), row)
@@ -121,8 +121,7 @@ def tabulate_further_disagreements() -> str:
 
 def _name_trial(row: Row) -> str:
     """Name a trial's configuration as the figures do, with a dagger if the machine was too busy."""
-    ending, in_words = describe_swept_values([row]).get(row["label"], ("", ""))
-    name = f"{row['label'].removesuffix(ending)}{in_words}"
+    name = str(row.get("name") or row["label"])
     return f"{name} \N{DAGGER}" if row["machine_busy"] else name
 
 

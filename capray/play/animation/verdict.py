@@ -30,7 +30,7 @@ from capray.play.animation.write_outcomes import (
 )
 from capray.record.lasting_writes import record_without_lasting_ttls
 from capray.record.operation_kinds import LOCKS
-from capray.record.record import FaultWindow, Operation, Record
+from capray.record.record import Operation, Record
 from capray.theme import format_duration, join_names
 
 YES, NO, OPEN = "yes", "no", "open"
@@ -291,7 +291,7 @@ def _explain_untested_partition(record: Record, names: Sequence[str]) -> str:
     cuts = [fault for fault in record.faults if len(fault.groups) > 1]
     whole = [cut for cut in cuts if is_complete_partition(cut)]
     for cut in whole:
-        contacted_nodes = {op.node for op in record.history if _is_during(op, cut)}
+        contacted_nodes = {op.node for op in record.history if cut.is_active_at(op.invoke)}
         silent = sorted(
             node for side in cut.groups if not contacted_nodes & {*side} for node in side
         )
@@ -301,16 +301,12 @@ def _explain_untested_partition(record: Record, names: Sequence[str]) -> str:
             where = join_names([names[node] for node in silent], "or")
             return f"Nobody asked at {where} while the network was cut."
     for cut in whole:
-        ends = [op.complete or 0 for op in record.history if _is_during(op, cut)]
+        ends = [op.complete or 0 for op in record.history if cut.is_active_at(op.invoke)]
         if cut.until is not None and max(ends) >= cut.until:
             return "Some answers came only after the cut had healed."
     if whole:
         return "No answer had to cross the cut."
     return "Some links between the sides still worked." if cuts else ""
-
-
-def _is_during(op: Operation, cut: FaultWindow) -> bool:
-    return cut.is_active_at(op.invoke)
 
 
 def _moral(truth: str, answer: str, reach: str, served: bool, locks: bool) -> str:

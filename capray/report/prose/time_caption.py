@@ -52,7 +52,7 @@ def describe_time_curves(curves: TimeCurves) -> TimeCaption:
         counts = [len(column.real_rows) for column in curves.columns if column.real_rows]
         opening.append(f"The markers count {_count_trials(counts, 'real')} in the same way.")
     opening.append(describe_real_servers(real or rows))
-    opening.append(warn_of_other_scenarios(rows, real) if real else "")
+    opening.append(warn_of_other_scenarios(rows, real))
     conditions = [*describe_conditions(rows).sentences, describe_workload(rows)]
     if real and (workload := describe_workload(real)) not in ("", conditions[-1]):
         conditions.append(f"In the real trials, {workload[0].lower()}{workload[1:]}")
