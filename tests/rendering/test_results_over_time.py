@@ -324,6 +324,13 @@ def test_a_real_trial_with_the_scenario_of_another_configuration_gets_the_warnin
         assert ("the scenario differs" in describe_time_curves(curves).text) == differs
 
 
+def test_lines_without_a_recorded_scenario_get_no_warning(small):
+    real = small.rows()[0]
+    simulated = {column: value for column, value in real.items() if column != "scenario"}
+    curves = build_time_curves([simulated], {real["label"]: "it"}, [real])
+    assert "the scenario differs" not in describe_time_curves(curves).text
+
+
 def test_bad_input_is_refused_before_anything_is_written(small, tmp_path):
     damaged = edited(small, tmp_path, lambda row: row["window_counts"].update(window_us=0))
     for results, options, message in [
