@@ -89,7 +89,7 @@ def describe_examples() -> str:
         ),
         (
             "**CP:** ZooKeeper's majority accepts writes again after an election. The minority "
-            "briefly serves reads, which could be stale if the leader were in the majority."
+            "briefly serves reads, which can be stale, mainly if the leader is in the majority."
         ),
         (
             f"**AP:** Cassandra ONE serves both sides, but {format_mean(ap, stale)} of its reads are "
