@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 from pathlib import Path
 
-from capray.import_guard import find_untrusted_results
+from capray.common.import_guard import find_untrusted_results
 
 # Python has put the working directory first on the path, where it could replace any module.
 if sys.path[0] == str(Path.cwd()) and find_untrusted_results(Path.cwd()):

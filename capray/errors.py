@@ -23,7 +23,7 @@ from contextvars import ContextVar
 from pathlib import Path
 from typing import Any
 
-from capray.vocabulary import nearest_names
+from capray.common.vocabulary import nearest_names
 
 Place = tuple[str, Any]  # A file name and a line number.
 

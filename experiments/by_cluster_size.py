@@ -26,12 +26,20 @@ from typing import NamedTuple
 import polars as pl
 
 import capray
-from capray.atomic_write import write_file
+from capray.addons.builtin_studies.differential.partition_sides import (
+    SIDES,
+    agrees,
+    compare_sides,
+    tabulate_sides,
+)
+from capray.addons.builtin_studies.differential.predictions import VERDICTS
 from capray.commands.terminal.stdout import print_table
-from capray.report.configuration_styles import COLOURS
-from capray.report.curve_axes import NODES, CurveAxis, Tick
-from capray.report.curve_sides import lacks_majority
-from capray.report.curves import (
+from capray.common.atomic_write import write_file
+from capray.common.theme import bracket_qualifier, format_count, format_duration, join_names
+from capray.plotting.data.configuration_styles import COLOURS
+from capray.plotting.data.curve_axes import NODES, CurveAxis, Tick
+from capray.plotting.data.curve_sides import lacks_majority
+from capray.plotting.data.curves import (
     CurveLine,
     CurvePoint,
     Curves,
@@ -41,16 +49,13 @@ from capray.report.curves import (
     build_panel,
     curves_as_csv,
 )
-from capray.report.figures.interactive.style import LineStyle
-from capray.report.figures.static.curves_svg import draw_curves_svg
-from capray.report.pages.plot_page import write_plot_page
-from capray.report.plot_series import Estimate
-from capray.report.prose.curves_caption import name_real_servers
-from capray.studies.differential.partition_sides import SIDES, agrees, compare_sides, tabulate_sides
-from capray.studies.differential.predictions import VERDICTS
+from capray.plotting.data.plot_series import Estimate
+from capray.plotting.figures.interactive.style import LineStyle
+from capray.plotting.figures.static.curves_svg import draw_curves_svg
+from capray.plotting.pages.plot_page import write_plot_page
+from capray.plotting.prose.curves_caption import name_real_servers
 from capray.sweep.partition_side_sizes import side_sizes
 from capray.sweep.stats import paired_difference
-from capray.theme import bracket_qualifier, format_count, format_duration, join_names
 
 TITLE = "Successful writes during a partition, by cluster size"
 # These four texts end the labels of stored trials, so they never change. See `line_name`.

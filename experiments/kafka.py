@@ -2,7 +2,7 @@
 
     python experiments/kafka.py --scale ci
 
-The experiment is defined in capray/studies/kafka_unclean_election.py.
+The experiment is defined in capray/addons/builtin_studies/kafka_unclean_election.py.
 Run the script with `--help` for its method and its options.
 """
 

@@ -2,7 +2,7 @@
 
     python experiments/kafka_cuts.py --scale ci
 
-The experiment is defined in capray/studies/kafka_cuts/study.py.
+The experiment is defined in capray/addons/builtin_studies/kafka_cuts/study.py.
 Run the script with `--help` for its method and its options.
 """
 

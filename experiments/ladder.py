@@ -2,7 +2,7 @@
 
     python experiments/ladder.py --scale ci
 
-The experiment is defined in capray/studies/ladder/study.py.
+The experiment is defined in capray/addons/builtin_studies/ladder/study.py.
 Run the script with `--help` for its method and its options.
 """
 

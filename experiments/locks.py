@@ -2,7 +2,7 @@
 
     python experiments/locks.py --scale ci
 
-The experiment is defined in capray/studies/locks.py.
+The experiment is defined in capray/addons/builtin_studies/locks.py.
 Run the script with `--help` for its method and its options.
 """
 

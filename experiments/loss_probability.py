@@ -15,20 +15,20 @@ import sys
 from collections.abc import Sequence
 
 import capray
+from capray.addons.builtin_studies.partition_sweep import SET_UPS
+from capray.common.plain_data import Row
+from capray.common.theme import bracket_qualifier, format_count, join_names
 from capray.measures.definition import Anomaly
 from capray.measures.findings import findings_of
-from capray.plain_data import Row
-from capray.report.curves import ALL_LOST_WRITES, Curves, Metric, build_curves
-from capray.report.figures.static.curves_svg import draw_curves_svg
-from capray.report.pages.plot_page import write_plot_page
-from capray.report.pages.stored_answer import digest_stamp
-from capray.report.pages.sweep_page import add_display_names
-from capray.report.plot_series import normalize_rows
-from capray.report.prose.unsettled_trials import GROWTH_NOTE
-from capray.studies.partition_sweep import SET_UPS
+from capray.plotting.data.curves import ALL_LOST_WRITES, Curves, Metric, build_curves
+from capray.plotting.data.plot_series import normalize_rows
+from capray.plotting.figures.static.curves_svg import draw_curves_svg
+from capray.plotting.pages.plot_page import write_plot_page
+from capray.plotting.pages.stored_answer import digest_stamp
+from capray.plotting.pages.sweep_page import add_display_names
+from capray.plotting.prose.unsettled_trials import GROWTH_NOTE
 from capray.sweep.anomalous_trials import has_lost_writes
 from capray.sweep.selection import select_configurations
-from capray.theme import bracket_qualifier, format_count, join_names
 
 TITLE = "Probability that a network partition loses an acknowledged write"
 LOST_A_WRITE = Metric("lost_a_write", "Trials that lost a write", "% of trials", "share")

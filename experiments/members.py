@@ -2,7 +2,7 @@
 
     python experiments/members.py --scale ci
 
-The experiment is defined in capray/studies/replace_member.py.
+The experiment is defined in capray/addons/builtin_studies/replace_member.py.
 Run the script with `--help` for its method and its options.
 """
 

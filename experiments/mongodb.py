@@ -2,7 +2,7 @@
 
     python experiments/mongodb.py --scale ci
 
-The experiment is defined in capray/studies/mongodb/study.py.
+The experiment is defined in capray/addons/builtin_studies/mongodb/study.py.
 Run the script with `--help` for its method and its options.
 """
 

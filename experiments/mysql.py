@@ -2,7 +2,7 @@
 
     python experiments/mysql.py --scale ci
 
-The experiment is defined in capray/studies/mysql/study.py.
+The experiment is defined in capray/addons/builtin_studies/mysql/study.py.
 Run the script with `--help` for its method and its options.
 """
 

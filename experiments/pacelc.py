@@ -2,7 +2,7 @@
 
     python experiments/pacelc.py --scale ci
 
-The experiment is defined in capray/studies/pacelc/study.py.
+The experiment is defined in capray/addons/builtin_studies/pacelc/study.py.
 Run the script with `--help` for its method and its options.
 """
 

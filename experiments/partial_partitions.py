@@ -2,7 +2,7 @@
 
     python experiments/partial_partitions.py --scale ci
 
-The experiment is defined in capray/studies/partial_partitions.py.
+The experiment is defined in capray/addons/builtin_studies/partial_partitions.py.
 Run the script with `--help` for its method and its options.
 """
 

@@ -25,6 +25,16 @@ from pathlib import Path
 
 import msgspec
 
+from capray.addons.builtin_studies.pbs.page import QUESTION, build_page, draw
+from capray.addons.builtin_studies.pbs.study import (
+    Study,
+    all_answers,
+    engine_for_batches,
+    options,
+    published_values,
+    run_study,
+    study_of,
+)
 from capray.commands.reproduce import check_stored_batches
 from capray.commands.support.experiment_script_cli import (
     add_result_options,
@@ -37,19 +47,9 @@ from capray.commands.support.script_axes import FIXED_BY_REPORT
 from capray.commands.support.sweep_directory import SweepRequest, choose_directory
 from capray.commands.sweep_progress_and_report import Progress, print_plot_path
 from capray.commands.terminal.wrap_and_progress import print_wrapped
-from capray.studies.framework.measured_vs_published import print_answers
-from capray.studies.framework.page import as_plain_text, write_main_figure
-from capray.studies.pbs.page import QUESTION, build_page, draw
-from capray.studies.pbs.study import (
-    Study,
-    all_answers,
-    engine_for_batches,
-    options,
-    published_values,
-    run_study,
-    study_of,
-)
+from capray.plotting.study_reports.page import as_plain_text, write_main_figure
 from capray.sweep.results import Results
+from capray.sweep.study_framework.measured_vs_published import print_answers
 
 FIXED = {
     "policy": "the paper's model is one of partial quorums, which --r and --w select",

@@ -17,17 +17,17 @@ from itertools import product
 from typing import Any, NamedTuple
 
 import capray
-from capray.atomic_write import write_file
+from capray.common.atomic_write import write_file
+from capray.common.plain_data import Row
+from capray.common.theme import format_count, format_duration, join_names
 from capray.measures.definition import Anomaly
 from capray.measures.findings import findings_of
-from capray.plain_data import Row
-from capray.report.figures.static.cost_bars import CostRow, draw_cost_bars
-from capray.report.pages.plot_page import write_plot_page
-from capray.report.pages.stored_answer import digest_stamp
-from capray.report.prose.unsettled_trials import can_grow
+from capray.plotting.figures.static.cost_bars import CostRow, draw_cost_bars
+from capray.plotting.pages.plot_page import write_plot_page
+from capray.plotting.pages.stored_answer import digest_stamp
+from capray.plotting.prose.unsettled_trials import can_grow
 from capray.sweep.anomalous_trials import has_lost_writes
 from capray.sweep.selection import select_configurations
-from capray.theme import format_count, format_duration, join_names
 
 
 class Database(NamedTuple):

@@ -2,7 +2,7 @@
 
     python experiments/postgres_failover.py --scale ci
 
-The experiment is defined in capray/studies/postgres_failover/study.py.
+The experiment is defined in capray/addons/builtin_studies/postgres_failover/study.py.
 Run the script with `--help` for its method and its options.
 """
 

@@ -2,7 +2,7 @@
 
     python experiments/production_latency.py --scale ci
 
-The experiment is defined in capray/studies/production_latency.py.
+The experiment is defined in capray/addons/builtin_studies/production_latency.py.
 Run the script with `--help` for its method and its options.
 """
 

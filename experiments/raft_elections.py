@@ -2,7 +2,7 @@
 
     python experiments/raft_elections.py --scale ci
 
-The experiment is defined in capray/studies/raft_elections.py.
+The experiment is defined in capray/addons/builtin_studies/raft_elections.py.
 Run the script with `--help` for its method and its options.
 """
 

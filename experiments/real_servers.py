@@ -2,7 +2,7 @@
 
     python experiments/real_servers.py --scale ci
 
-The experiment is defined in capray/studies/real_server_validation.py.
+The experiment is defined in capray/addons/builtin_studies/real_server_validation.py.
 Run the script with `--help` for its method and its options.
 """
 

@@ -2,7 +2,7 @@
 
     python experiments/redis_failover.py --scale ci
 
-The experiment is defined in capray/studies/redis_failover.py.
+The experiment is defined in capray/addons/builtin_studies/redis_failover.py.
 Run the script with `--help` for its method and its options.
 """
 

@@ -2,7 +2,7 @@
 
     python experiments/repair_ablation.py --scale ci
 
-The experiment is defined in capray/studies/repair_ablation.py.
+The experiment is defined in capray/addons/builtin_studies/repair_ablation.py.
 Run the script with `--help` for its method and its options.
 """
 

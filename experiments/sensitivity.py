@@ -15,22 +15,22 @@ import polars as pl
 from msgspec.structs import replace
 
 import capray
-from capray.rendering.results_directory import store_custom_figures
-from capray.report.applicability import has_few_requests, stale_reads_apply
-from capray.report.figures.interactive.style import apply_common_layout, assign_line_styles
-from capray.report.pages.plot_page import write_plot_page
-from capray.report.prose.mean_text import format_mean_count
-from capray.report.prose.unsettled_trials import (
+from capray.addons.builtin_studies.partition_sweep import SET_UPS
+from capray.common.theme import format_count, percent
+from capray.plotting.data.applicability import has_few_requests, stale_reads_apply
+from capray.plotting.figures.interactive.style import apply_common_layout, assign_line_styles
+from capray.plotting.pages.plot_page import write_plot_page
+from capray.plotting.prose.mean_text import format_mean_count
+from capray.plotting.prose.unsettled_trials import (
     GROWTH_NOTE,
     can_grow,
     describe_unsettled_trials,
     mark_growth,
 )
-from capray.studies.framework.drawing import make_panels, make_scatter
-from capray.studies.framework.study import only_value
-from capray.studies.partition_sweep import SET_UPS
+from capray.plotting.results_directory import store_custom_figures
+from capray.plotting.study_reports.drawing import make_panels, make_scatter
 from capray.sweep.selection import select_configurations
-from capray.theme import format_count, percent
+from capray.sweep.study_framework.study import only_value
 
 NODES = 5
 DATABASES = {  # These are the names of the rows, by their labels in the nine-database sweep.

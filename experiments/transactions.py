@@ -2,7 +2,7 @@
 
     python experiments/transactions.py --scale ci
 
-The experiment is defined in capray/studies/transactions/study.py.
+The experiment is defined in capray/addons/builtin_studies/transactions/study.py.
 Run the script with `--help` for its method and its options.
 """
 

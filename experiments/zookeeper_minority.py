@@ -2,7 +2,7 @@
 
     python experiments/zookeeper_minority.py --scale ci
 
-The experiment is defined in capray/studies/zookeeper_minority.py.
+The experiment is defined in capray/addons/builtin_studies/zookeeper_minority.py.
 Run the script with `--help` for its method and its options.
 """
 

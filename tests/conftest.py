@@ -81,7 +81,7 @@ settings.register_profile("full", UNTIMED, max_examples=1000)
 settings.load_profile("full" if os.environ.get("CAPRAY_FULL") else "quick")
 
 # These parts of `tests/` cover the code that computes the results for CA, CP and AP.
-CORE = ("checkers", "measures", "simulation", "sweep", "policies/test_deletes.py")
+CORE = ("measures", "simulation", "sweep", "policies/test_deletes.py")
 CORE += ("policies/cassandra", "policies/mysql", "policies/zookeeper")
 UNMARKED_RAY_FOLDER = pytest.StashKey[Path]()
 
@@ -118,7 +118,7 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
 
 
 def pytest_xdist_auto_num_workers() -> int:
-    from capray.this_machine import usable_cpus
+    from capray.common.this_machine import usable_cpus
 
     return usable_cpus() + 1
 
@@ -213,7 +213,7 @@ def use_temporary_trial_cache(tmp_path_factory: pytest.TempPathFactory) -> None:
 @pytest.fixture(scope="session")
 def shared_ray() -> None:
     """Start one local Ray cluster for all tests, because a start takes longer than most tests."""
-    from capray.engines.ray_cluster import start_ray
+    from capray.ray_actors.cluster.ray_cluster import start_ray
 
     start_ray()
 

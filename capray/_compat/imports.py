@@ -43,6 +43,29 @@ CURRENT_NAMES = {name for renamed in RENAMED.values() for name in renamed.values
 ALIASES: dict[str, dict[str, str]] = {}
 
 
+# The old paths of each current module, for finding the submodules that it had under those paths.
+FORMER_PATHS: dict[str, list[str]] = {}
+for _old, _current in MOVED.items():
+    FORMER_PATHS.setdefault(_current, []).append(_old)
+
+
+def find_current_path(name: str) -> str:
+    """Replace the longest prefix of `name` that `MOVED` lists. Return "" if it lists none."""
+    prefix = name
+    while prefix and prefix not in MOVED:
+        prefix = prefix.rpartition(".")[0]
+    return MOVED[prefix] + name.removeprefix(prefix) if prefix else ""
+
+
+def find_old_submodule(package: str, name: str) -> str:
+    """Return the listed old path of a submodule that `package` has lost, or else ""."""
+    paths, prefix = [f"{package}.{name}"], package
+    while prefix:
+        paths += [f"{old}{package[len(prefix) :]}.{name}" for old in FORMER_PATHS.get(prefix, ())]
+        prefix = prefix.rpartition(".")[0]
+    return next((path for path in paths if path in OLD_PATHS), "")
+
+
 def install() -> None:
     """Make the old names importable in this process."""
     sys.meta_path.insert(0, CompatFinder)
@@ -58,8 +81,14 @@ class CompatFinder:
     ) -> ModuleSpec | None:
         if not name.startswith("capray."):
             return None
-        if name in OLD_PATHS:
+        if name in SPLIT:
             return ModuleSpec(name, OldPathLoader, is_package=name in PARENTS)  # type: ignore[arg-type]
+        if current := find_current_path(name):
+            from importlib.util import find_spec
+
+            found = find_spec(current)
+            is_package = bool(found and found.submodule_search_locations)
+            return found and ModuleSpec(name, OldPathLoader, is_package=is_package)  # type: ignore[arg-type]
         # The test is for the class's name, because a program that imports capray a second time
         # installs a second class, and the two classes would call each other without end.
         others = (f for f in sys.meta_path if getattr(f, "__name__", "") != "CompatFinder")
@@ -79,9 +108,9 @@ class OldPathLoader:
 
     @staticmethod
     def exec_module(module: ModuleType) -> None:
-        if module.__name__ in MOVED:
+        if module.__name__ not in SPLIT:
             # Both paths give one module object, so a patch under the old path takes effect.
-            sys.modules[module.__name__] = import_module(MOVED[module.__name__])
+            sys.modules[module.__name__] = import_module(find_current_path(module.__name__))
         else:
             add_old_names(module)
 
@@ -89,9 +118,11 @@ class OldPathLoader:
     def get_code(name: str) -> CodeType | None:
         """Return the code that `python -m` runs for an old path, which starts the current
         module."""
-        if name not in MOVED:
+        if name in SPLIT:
             return None
-        source = f"import runpy; runpy.run_module({MOVED[name]!r}, None, '__main__', True)"
+        source = (
+            f"import runpy; runpy.run_module({find_current_path(name)!r}, None, '__main__', True)"
+        )
         return compile(source, name, "exec")
 
 
@@ -147,7 +178,8 @@ def add_old_names(module: ModuleType) -> None:
         if name in namespace:
             add_old_members(namespace[name], members)
     own_getattr = namespace.get("__getattr__")
-    if module.__name__ in FORWARDING and not isinstance(own_getattr, NameForwarder):
+    is_forwarding = module.__name__ in FORWARDING or "__path__" in namespace
+    if is_forwarding and not isinstance(own_getattr, NameForwarder):
         namespace["__getattr__"] = NameForwarder(module.__name__, own_getattr)
 
 
@@ -159,7 +191,7 @@ class ModuleWithAliases(ModuleType):
         name."""
         current = ALIASES.get(self.__name__, {}).get(name)
         if current is not None:
-            if isinstance(value, ModuleType) and f"{self.__name__}.{name}" in OLD_PATHS:
+            if isinstance(value, ModuleType) and find_old_submodule(self.__name__, name):
                 # Python is binding an old submodule to its package. In the release a function of
                 # the same name hid the submodule, as with `capray.checkers.linearizable`.
                 return
@@ -181,8 +213,8 @@ class NameForwarder:
     def __call__(self, name: str) -> Any:
         if name in VALUES.get(self.module_name, ()):
             return VALUES[self.module_name][name]
-        if f"{self.module_name}.{name}" in OLD_PATHS:
-            return import_module(f"{self.module_name}.{name}")
+        if old_path := find_old_submodule(self.module_name, name):
+            return import_module(old_path)
         if not name.startswith("__"):
             for path in SPLIT.get(self.module_name) or GIVEN_AWAY.get(self.module_name, ()):
                 if hasattr(holder := import_module(path), name):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 
-from capray.benchmarks.sweep_cpu_time import _read_cpu_seconds
+from capray.addons.benchmarks.sweep_cpu_time import _read_cpu_seconds
 
 
 def processor_seconds() -> float:

@@ -1,11 +1,11 @@
 """Draw the CAP plane, which plots the measured availability against the measured consistency.
 
 Each configuration has a small marker for the healthy network and a large numbered marker for the
-partition. `capray.report.cap_points` computes the positions (see also docs/measures.md).
+partition. `capray.plotting.data.cap_points` computes the positions (see also docs/measures.md).
 
 The figure has a fixed size, because overlaps between labels can only be avoided in pixel
 coordinates. A narrow version has a legend instead of labels. Only programs for released versions
-still draw it, because `capray.report.metric_paths` has replaced it.
+still draw it, because `capray.plotting.data.metric_paths` has replaced it.
 """
 
 from __future__ import annotations
@@ -15,18 +15,27 @@ from typing import Any, NamedTuple
 
 import plotly.graph_objects as go
 
-from capray.plain_data import Row
-from capray.report.cap_points import CapPoint, estimate_cap_pair
-from capray.report.configuration_styles import assign_configuration_styles
-from capray.report.figures.interactive import style
-from capray.report.figures.interactive.label_placement import (
+from capray.common.plain_data import Row
+from capray.common.theme import LINES
+from capray.plotting.data.cap_points import CapPoint, estimate_cap_pair
+from capray.plotting.data.configuration_styles import assign_configuration_styles
+from capray.plotting.data.plot_series import (
+    healthy_rows,
+    labels,
+    main_size,
+    names_by_label,
+    partitioned_rows,
+    sizes,
+)
+from capray.plotting.figures.interactive import style
+from capray.plotting.figures.interactive.label_placement import (
     Box,
     bounding_box,
     box_around,
     group_overlapping_marks,
     place_label,
 )
-from capray.report.figures.interactive.style import (
+from capray.plotting.figures.interactive.style import (
     FAINT,
     GRID,
     INK,
@@ -43,15 +52,6 @@ from capray.report.figures.interactive.style import (
     scatter,
     with_opacity,
 )
-from capray.report.plot_series import (
-    healthy_rows,
-    labels,
-    main_size,
-    names_by_label,
-    partitioned_rows,
-    sizes,
-)
-from capray.theme import LINES
 
 MARK = 21  # the diameter of a large marker, in pixels
 TITLE = "Consistency and availability during a network partition"

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from capray.checkers.verdict import Evidence
-from capray.checkers.weak.set_consistency_levels import check_set_levels
-from capray.checkers.weak.set_visibility_solver import CommutingHistory, LevelResult
+from capray.measures.checkers.verdict import Evidence
+from capray.measures.checkers.weak.set_consistency_levels import check_set_levels
+from capray.measures.checkers.weak.set_visibility_solver import CommutingHistory, LevelResult
 from capray.record.record import Operation
 
 

@@ -6,16 +6,16 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from capray.checkers.linearizability.check import DEFAULT_BUDGET
-from capray.checkers.transactions.level_names import translate_level_name
+from capray.addons.play.animation import anomalies as judging
+from capray.addons.play.animation.remote_clients import without_lock_notifications
+from capray.addons.play.animation.verdict import verdict_of
 from capray.commands.check import CheckOptions, CheckReport, check, check_loaded_history
 from capray.errors import InputError
-from capray.play.animation import anomalies as judging
-from capray.play.animation.remote_clients import without_lock_notifications
-from capray.play.animation.verdict import verdict_of
+from capray.measures.checkers.linearizability.check import DEFAULT_BUDGET
+from capray.measures.checkers.transactions.level_names import translate_level_name
+from capray.plotting.results_directory import save_figures
 from capray.record.history_files import read_file
 from capray.record.record import Operation, Record
-from capray.rendering.results_directory import save_figures
 from capray.scenario.stories.story import Story
 from capray.sweep.study_registry import STUDIES
 

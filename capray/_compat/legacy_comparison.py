@@ -6,15 +6,15 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from capray.commands.terminal.stdout import print_table
+from capray.common.plain_data import Row
 from capray.errors import show_us
-from capray.plain_data import Row
-from capray.policies.profiles import registered_profile
-from capray.report.comparison_table import list_compared_values, pair_points
-from capray.report.prose.comparison import (
+from capray.plotting.data.comparison_table import list_compared_values, pair_points
+from capray.plotting.prose.comparison import (
     NarratedComparison,
     count_differences,
     describe_comparison,
 )
+from capray.policies.profiles import registered_profile
 from capray.sweep.compare import name_point
 from capray.sweep.comparison.point_differences import SIDES, Line, is_significant
 from capray.sweep.storage.manifest import Manifest

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from capray.configs.entries import Section
-from capray.configs.parsing.loader import Loader
-from capray.configs.parsing.parse_file import parse_files
+from capray.addons.configs.entries import Section
+from capray.addons.configs.parsing.loader import Loader
+from capray.addons.configs.parsing.parse_file import parse_files
 
 
 def parse_file(loader: Loader) -> list[Section]:

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Any, Protocol
 
-from capray.engines.actors.fleet_run import Demand
-from capray.engines.actors.fleets import Fleets
-from capray.engines.cross_check import merge_results_of_repeated_jobs
-from capray.engines.mixed_cross_check import run_in_tasks_and_on_actors
-from capray.engines.mixed_sample import pick_cross_checked_jobs
-from capray.engines.trial_jobs import (
+from capray.ray_actors.engines.mixed_cross_check import run_in_tasks_and_on_actors
+from capray.ray_actors.engines.mixed_sample import pick_cross_checked_jobs
+from capray.ray_actors.fleet.fleet_run import Demand
+from capray.ray_actors.fleet.fleets import Fleets
+from capray.ray_actors.jobs.cross_check import merge_results_of_repeated_jobs
+from capray.ray_actors.jobs.trial_jobs import (
     LOCAL,
     Job,
     JobResult,

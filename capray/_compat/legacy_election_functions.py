@@ -9,20 +9,20 @@ from typing import Any
 from msgspec.structs import replace
 
 from capray._compat.variant_labels import with_coordinates
-from capray.engines.engine import EngineConfig
-from capray.plain_data import Row
-from capray.studies import raft_elections
-from capray.studies.framework.measured_vs_published import answers_table
-from capray.studies.raft_elections import (
+from capray.addons.builtin_studies import raft_elections
+from capray.addons.builtin_studies.raft_elections import (
     COLUMNS,
     UNPUBLISHED,
     add_pilot_stage,
     answer_for_split_vote,
     answers_for_range,
 )
+from capray.common.plain_data import Row
+from capray.ray_actors.engines.engine import EngineConfig
 from capray.sweep.grid import Grid, Sweep, Variant, sweep_from_manifest
 from capray.sweep.run import run_sweep
 from capray.sweep.storage.manifest import Manifest
+from capray.sweep.study_framework.measured_vs_published import answers_table
 
 
 def run_elections(

@@ -1,6 +1,6 @@
 """Let released programs pass engine options as separate arguments instead of an `EngineConfig`.
 
-The module also keeps the arguments with which `capray.choose.trials` offered the process pool.
+The module also keeps the arguments with which `capray.addons.choose.trials` offered the process pool.
 """
 
 from __future__ import annotations
@@ -12,9 +12,9 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from capray.engines import process_pool
-from capray.engines.engine import EngineConfig
-from capray.engines.trial_jobs import JobResult, JobTuple, Then
+from capray.ray_actors.engines import process_pool
+from capray.ray_actors.engines.engine import EngineConfig
+from capray.ray_actors.jobs.trial_jobs import JobResult, JobTuple, Then
 
 T = TypeVar("T")
 
@@ -49,6 +49,6 @@ def parts_too(*places: str) -> Callable[[Callable[..., T]], Callable[..., T]]:
 
 def spread(jobs: Sequence[JobTuple], reduce: Then | None = None) -> Iterator[JobResult]:
     """Run jobs on all CPU cores. By default, `reduce` computes the metrics of `capray choose`."""
-    from capray.choose.trials import measure_candidate_trial
+    from capray.addons.choose.trials import measure_candidate_trial
 
     return process_pool.run_in_process_pool(jobs, reduce or measure_candidate_trial)

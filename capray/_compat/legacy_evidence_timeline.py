@@ -7,7 +7,7 @@ from typing import Any
 
 import plotly.graph_objects as go
 
-from capray.checkers.linearizability.evidence import (
+from capray.measures.checkers.linearizability.evidence import (
     NO_NAMES,
     Names,
     format_call,
@@ -16,10 +16,10 @@ from capray.checkers.linearizability.evidence import (
     shown_operations,
     substitute_process_names,
 )
-from capray.checkers.verdict import Evidence, end_of
+from capray.measures.checkers.verdict import Evidence, end_of
+from capray.plotting.data.record_violation import find_register_violation
+from capray.plotting.figures.interactive.style import apply_common_layout, escape_for_plotly
 from capray.record.record import Operation, Record
-from capray.report.figures.interactive.style import apply_common_layout, escape_for_plotly
-from capray.report.record_violation import find_register_violation
 
 _LOOKS = {  # the legend text and the colour of each kind of operation
     "prefix": ("in the longest linearizable prefix", "#56B4E9"),

@@ -14,24 +14,9 @@ import plotly.graph_objects as go
 
 from capray._compat.legacy_cap_plane import STILL, frame_of, plot_cap_plane
 from capray._compat.legacy_triangle_figure import triangle
-from capray.atomic_write import clear_links
-from capray.plain_data import Row
-from capray.record.record import Record
-from capray.report.figures.files import SCALE, to_static_dict, write_pictures
-from capray.report.figures.interactive.measure_vs_axis import plot_measures_vs_axis
-from capray.report.figures.interactive.style import (
-    MenuChoice,
-    add_choice_menu,
-    escape_for_plotly,
-    format_figure_title,
-    format_trial_coverage,
-    page_layout,
-    show_value,
-)
-from capray.report.figures.interactive.sweep_figures import length_axis, plot_detail_figures
-from capray.report.figures.interactive.timeline import timeline
-from capray.report.pages.labels_and_captions import MeasureColumn
-from capray.report.plot_series import (
+from capray.common.atomic_write import clear_links
+from capray.common.plain_data import Row
+from capray.plotting.data.plot_series import (
     DEFAULT_DEADLINE_US,
     Estimate,
     Point,
@@ -42,7 +27,22 @@ from capray.report.plot_series import (
     normalize_rows,
     sort_rows,
 )
-from capray.report.prose.story_formatting import NarratedStory
+from capray.plotting.figures.files import SCALE, to_static_dict, write_pictures
+from capray.plotting.figures.interactive.measure_vs_axis import plot_measures_vs_axis
+from capray.plotting.figures.interactive.style import (
+    MenuChoice,
+    add_choice_menu,
+    escape_for_plotly,
+    format_figure_title,
+    format_trial_coverage,
+    page_layout,
+    show_value,
+)
+from capray.plotting.figures.interactive.sweep_figures import length_axis, plot_detail_figures
+from capray.plotting.figures.interactive.timeline import timeline
+from capray.plotting.pages.labels_and_captions import MeasureColumn
+from capray.plotting.prose.story_formatting import NarratedStory
+from capray.record.record import Record
 
 __all__ = ["SCALE", "to_static_dict", "triangle"]
 Plain = dict[str, Any]

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from capray.engines.actors.placement import machines
-from capray.engines.actors.reservation import CPUS_PER_FLEET
+from capray.ray_actors.cluster.placement import machines
+from capray.ray_actors.fleet.reservation import CPUS_PER_FLEET
 
 
 def choose_machines_for_fleets(number: int = 0) -> list[str]:

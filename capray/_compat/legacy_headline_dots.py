@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from capray.report.figures.static.headline_dots import GAP, NARROW, WIDE, DotsDrawing
-from capray.report.prose.headline import format_partition_duration, headline
-from capray.report.summary_by_database import HEADINGS, PartitionSummary
-from capray.theme import LIGHT
+from capray.common.theme import LIGHT
+from capray.plotting.data.summary_by_database import HEADINGS, PartitionSummary
+from capray.plotting.figures.static.headline_dots import GAP, NARROW, WIDE, DotsDrawing
+from capray.plotting.prose.headline import format_partition_duration, headline
 
 FEW = 4  # configurations on the first screen of a phone
 TITLE_WITHOUT_PARTITION = "Outcomes of requests"

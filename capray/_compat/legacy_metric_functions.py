@@ -8,8 +8,9 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
-from capray.checkers.linearizability.zones import find_zone_conflict
-from capray.checkers.value_equality import canonical
+from capray.common.plain_data import Row
+from capray.measures.checkers.linearizability.zones import find_zone_conflict
+from capray.measures.checkers.value_equality import canonical
 from capray.measures.consistency.commuting import BUDGET, _measure
 from capray.measures.consistency.stale_by_write_order import (
     Order,
@@ -24,7 +25,6 @@ from capray.measures.inputs.phases import FaultTimeline
 from capray.measures.inputs.replica_version_intervals import KeyVersions
 from capray.measures.inputs.trial_data import TrialData
 from capray.measures.measure import _ALL, AliasedRow, Measurement, count_nodes
-from capray.plain_data import Row
 from capray.record.record import FaultWindow, Operation, Record
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from capray.studies.framework.measured_vs_published import Answer
+from capray.sweep.study_framework.measured_vs_published import Answer
 
 
 def span(values: Sequence[float], shown: Callable[[float], str] = "{:.3g}".format) -> str:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from capray.play.animation.recorder import AnimatedOperation, Animation
+from capray.addons.play.animation.recorder import AnimatedOperation, Animation
 
 _WORDS = {
     r"\bnode": "machine",

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from capray.choose.constraints import Constraint
+from capray.addons.choose.constraints import Constraint
 from capray.errors import warn_input
 
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from capray.studies.partition_sweep import GRIDS, NOTES, VARIANTS, _script
-from capray.studies.policy_presets import ONE, QUORUM
+from capray.addons.builtin_studies.partition_sweep import GRIDS, NOTES, VARIANTS, _script
+from capray.addons.builtin_studies.policy_presets import ONE, QUORUM
 from capray.sweep.adaptive_seeds import SeedStoppingRule
 from capray.sweep.grid import Variant
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from capray.report.prose.trial import TrialSummary, _count_anomalies
+from capray.plotting.prose.trial import TrialSummary, _count_anomalies
 
 
 # ---- linearizability -----------------------------------------------------------------------------

@@ -13,9 +13,19 @@ from typing import Any, NamedTuple
 
 import plotly.graph_objects as go
 
-from capray.plain_data import Row
-from capray.report.cap_points import LARGEST, estimate_cap_point
-from capray.report.figures.interactive.style import (
+from capray.common.plain_data import Row
+from capray.common.theme import percent
+from capray.plotting.data.cap_points import LARGEST, estimate_cap_point
+from capray.plotting.data.plot_series import (
+    by_seed,
+    estimate,
+    first_measured_column,
+    main_size,
+    names_by_label,
+    partitioned_rows,
+    result_by_label,
+)
+from capray.plotting.figures.interactive.style import (
     FAINT,
     INK,
     LineStyle,
@@ -28,16 +38,6 @@ from capray.report.figures.interactive.style import (
     page_layout,
     scatter,
 )
-from capray.report.plot_series import (
-    by_seed,
-    estimate,
-    first_measured_column,
-    main_size,
-    names_by_label,
-    partitioned_rows,
-    result_by_label,
-)
-from capray.theme import percent
 
 HEIGHT = 3**0.5 / 2
 CORNERS = {"C": (0.5, HEIGHT), "A": (0.0, 0.0), "P": (1.0, 0.0)}

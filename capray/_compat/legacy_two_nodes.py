@@ -1,10 +1,10 @@
-"""The names that released versions had in `studies/two_nodes.py`, and that its script now holds."""
+"""The names that released versions had in `addons/builtin_studies/two_nodes.py`, and that its script now holds."""
 
 from __future__ import annotations
 
 from argparse import ArgumentParser, Namespace
 
-from capray.studies.two_nodes import _script
+from capray.addons.builtin_studies.two_nodes import _script
 from capray.sweep.grid import Sweep
 
 NAMES = _script.NAMES

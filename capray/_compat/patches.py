@@ -59,7 +59,7 @@ def restore_duration_section(module: ModuleType) -> None:
         partitions = [summary for (size, _), summary in self.cuts.items() if size == nodes]
         if len(partitions) < 2:
             return ""
-        draw = import_module("capray.report.figures.static.by_duration").draw_duration_panels
+        draw = import_module("capray.plotting.figures.static.by_duration").draw_duration_panels
         return (
             "<section id=longer><h2>Results by partition duration</h2>"
             f"<div class=panels id=panels>{''.join(draw(partitions))}</div></section>"
@@ -115,11 +115,11 @@ def restore_study(module: ModuleType) -> None:
 
 
 PATCHES = {
-    "capray.engines.actors.fleets": restore_started_fleets,
+    "capray.ray_actors.fleet.fleets": restore_started_fleets,
     "capray.sweep.results": restore_writer_methods,
     **dict.fromkeys(RENAMED_ARGUMENTS, accept_old_arguments),
     **dict.fromkeys(OLD_STUDY_OPTIONS, restore_study),
-    "capray.theme": restore_display_name_tables,
-    "capray.report.pages.first_screen": restore_duration_section,
+    "capray.common.theme": restore_display_name_tables,
+    "capray.plotting.pages.first_screen": restore_duration_section,
     "capray.measures.definition": accept_both_definition_orders,
 }

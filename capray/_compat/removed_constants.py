@@ -49,8 +49,8 @@ _DIRECTIONS: dict[str, object] = {
     ),
 }
 VALUES: dict[str, dict[str, object]] = {
-    "capray.benchmarks.bench": {"PARTS": ("main_job", "curves", "checking")},
-    "capray.choose.setting_advice_and_safety": {
+    "capray.addons.benchmarks.bench": {"PARTS": ("main_job", "curves", "checking")},
+    "capray.addons.choose.setting_advice_and_safety": {
         "STANDBY": lambda value, _: (
             "confirm only what a standby has"
             if value.lower() in ("true", "1")
@@ -65,7 +65,7 @@ VALUES: dict[str, dict[str, object]] = {
             "min_replicas_max_lag": "min_replicas_to_write",
         },
     },
-    "capray.choose.recommended_settings": {
+    "capray.addons.choose.recommended_settings": {
         "CUT_WISH": "Everybody answered, and one truth: no setting.",
         "CUT_WHY": "Who is cut off cannot ask the others. It answers alone and may be wrong, or it does not answer. That is the CAP theorem.",
         "WAIT_WISH": "Never wait, and never vote in vain: no setting.",
@@ -92,7 +92,7 @@ VALUES: dict[str, dict[str, object]] = {
     "capray.commands.terminal.trial_text": {
         "PRIMARY_POLICIES": ("redis", "postgres", "patroni", "mongodb", "mysql")
     },
-    "capray.commands.terminal.sweep_table": {"SIDE": 5, "NO_LOSS": "none"},
+    "capray.commands.terminal.nine_database_table": {"SIDE": 5, "NO_LOSS": "none"},
     "capray.commands.terminal.wrap_and_progress": {"LONGEST": 100, "WIPE": "\r\033[K"},
     "capray.commands.terminal.single_trial_table": {
         "LONG_US": 1_000_000,
@@ -106,18 +106,18 @@ VALUES: dict[str, dict[str, object]] = {
         "KINDS": ("writes", "reads"),
         "DOTS": 10,
     },
-    "capray.policies.mysql.integration.config_format": {"ORCHESTRATOR_DELAY": "10s"},
-    "capray.report.pages.comparison_page": {
+    "capray.addons.databases.mysql.config_format": {"ORCHESTRATOR_DELAY": "10s"},
+    "capray.plotting.pages.comparison_page": {
         "ANSWER": "\n<section id=answer><p class=lead>{said}</p>{apart}</section>"
     },
-    "capray.engines.actors.channels": {"TAKEN_AT_ONCE": 65_536},
-    "capray.engines.mixed_cross_check": {"LONGEST_US": 33_000_000},
-    "capray.engines.actors.network_actor": {
+    "capray.ray_actors.channels": {"TAKEN_AT_ONCE": 65_536},
+    "capray.ray_actors.engines.mixed_cross_check": {"LONGEST_US": 33_000_000},
+    "capray.ray_actors.network_actor": {
         "COHORTS": 2,
         "CLOSING": 2,
         "PLACED": {"num_cpus": 0, "memory": 1},
     },
-    "capray.engines.actors.node_actor": {"BUFFER_BYTES": 16_000_000, "PART_BYTES": 4_000_000},
+    "capray.ray_actors.node_actor": {"BUFFER_BYTES": 16_000_000, "PART_BYTES": 4_000_000},
     "capray.lanes": {"CALL": 2, "DRAWN_AT_LEAST": 48},
     "capray.measures.consistency.lost_writes": {"LATER": 1 << 62},
     "capray.measures.consistency.divergence": {"MOST_CELLS": 1_048_576},
@@ -128,7 +128,7 @@ VALUES: dict[str, dict[str, object]] = {
     },
     "capray.measures.consistency.stale_by_write_order": {"NEVER": 1 << 62},
     "capray.measures.consistency.staleness": {"INITIAL": -1, "UNORDERED": -2, "NEVER": 1 << 62},
-    "capray.play.animation.select_compared_policies": {
+    "capray.addons.play.animation.select_compared_policies": {
         "TITLES": {
             "zookeeper": "ZooKeeper",
             "cassandra": "Cassandra",
@@ -138,7 +138,7 @@ VALUES: dict[str, dict[str, object]] = {
             "omnipaxos": "Omni-Paxos",
         }
     },
-    "capray.play.site.story_events": {"MANY": 60},
+    "capray.addons.play.site.story_events": {"MANY": 60},
     "capray.policies.cassandra.reads": {
         "READ_TIMEOUT": 0,
         "SPECULATE": 1,
@@ -176,7 +176,7 @@ VALUES: dict[str, dict[str, object]] = {
     "capray.policies.postgres.settings": _POSTGRES,
     "capray.policies.redis.node_connections": {"NEVER": -(1 << 62), "ABORT_US": 900_000},
     "capray.policies.redis.shutdown": {"SHUTDOWN_TIMEOUT_US": 10_000_000},
-    "capray.policies.redis.integration.advice": {"NO_FAILOVER_US": 86_400_000_000},
+    "capray.addons.databases.redis.advice": {"NO_FAILOVER_US": 86_400_000_000},
     "capray.policies.redis.settings": {
         "TIMES": (
             "down_after_us",
@@ -200,8 +200,8 @@ VALUES: dict[str, dict[str, object]] = {
     "capray.record.importers.jepsen_events": {
         "TRANSACTIONS": "these are transactions (Jepsen's append and wr), and no built-in model judges them: Jepsen's Elle does"
     },
-    "capray.report": {"TRIAL_BYTES": 4_000_000},
-    "capray.report.pages.labels_and_captions": {
+    "capray.plotting.data": {"TRIAL_BYTES": 4_000_000},
+    "capray.plotting.pages.labels_and_captions": {
         "NEARLY": 0.03,
         "MISFITS": 0.2,
         "SIDES": ("minority", "majority"),
@@ -221,17 +221,17 @@ VALUES: dict[str, dict[str, object]] = {
         "ENDED": {"partition": "healed", "crash-process": "up again", "crash-host": "up again"},
         "ACROSS": 2.7,
     },
-    "capray.report.figures.static.by_duration": {"LABEL": 34.0},
-    "capray.report.figures.static.headline_dots": {
+    "capray.plotting.figures.static.by_duration": {"LABEL": 34.0},
+    "capray.plotting.figures.static.headline_dots": {
         "NO_BREAK": "\xa0",
         "HALF": 50,
         "TWO": "Some were told something out of date",
         "ONE": "One truth, but some got no answer",
     },
-    "capray.report.figures.static.request_strips": {
+    "capray.plotting.figures.static.request_strips": {
         "DOWN": {"crash-process": "down", "crash-host": "down", "pause": "stands still"}
     },
-    "capray.report.figures.interactive.sweep_figures": {
+    "capray.plotting.figures.interactive.sweep_figures": {
         "CIVIDIS": (
             "#00224e",
             "#123570",
@@ -246,8 +246,8 @@ VALUES: dict[str, dict[str, object]] = {
         )
     },
     "capray.policies.postgres.repmgr": {"PING_US": 2_000_000},
-    "capray.report.prose.headline": {"PARTS": {2: " in two", 3: " in three"}, "NONE": 0.02},
-    "capray.report.pages.first_screen": {
+    "capray.plotting.prose.headline": {"PARTS": {2: " in two", 3: " in three"}, "NONE": 0.02},
+    "capray.plotting.pages.first_screen": {
         "DOTS_HEADING": "<h2>Outcomes of the requests in one partition</h2>",
         "OTHERS": "<details class=fold><summary>The other configurations</summary>{others}</details>",
         "LONGER": (
@@ -261,22 +261,22 @@ VALUES: dict[str, dict[str, object]] = {
     },
     "capray.sweep.compare": _DIRECTIONS,
     "capray.sweep.comparison.point_differences": _DIRECTIONS,
-    "capray.report.prose.comparison": {"NOBODY": 0.02},
-    "capray.report.pages.sweep_page": {
+    "capray.plotting.prose.comparison": {"NOBODY": 0.02},
+    "capray.plotting.pages.sweep_page": {
         "USUAL": "What each policy gives up while the network is cut"
     },
-    "capray.report.pages.trial_section": {
+    "capray.plotting.pages.trial_section": {
         "NOT_LINEARIZABLE": ", and why it was not linearizable",
         "NOT_ONE_TRUTH": ", and why no single copy could have answered so",
     },
-    "capray.report.prose.policy_explanations": {"MINUTE_US": 60000000},
-    "capray.report.plot_series": {"MINUTE_US": 60_000_000, "SHOWN_US": 20_000_000},
+    "capray.plotting.prose.policy_explanations": {"MINUTE_US": 60000000},
+    "capray.plotting.data.plot_series": {"MINUTE_US": 60_000_000, "SHOWN_US": 20_000_000},
     "capray.report.study": {"SHORT_LEGEND": 1000},
-    "capray.report.pages.theory_section": {
+    "capray.plotting.pages.theory_section": {
         "HEADING": "What theory expects, and what was measured",
         "MOST_OPEN": 4,
     },
-    "capray.report.prose.trial": {
+    "capray.plotting.prose.trial": {
         "MOST_GROUPS": 4,
         "TOLD": {
             "stale": "was told something out of date{}",
@@ -299,7 +299,7 @@ VALUES: dict[str, dict[str, object]] = {
     "capray.scenario.transaction_clients": {
         "STORES": "a policy that supports transactions: rdbms, postgres, patroni or mysql"
     },
-    "capray.searching.counterexample": {
+    "capray.addons.searching.counterexample": {
         "ENOUGH": 8,
         "WINDOWS_US": (20_000, 100_000, 500_000, 5_000_000),
         "OF_LAST_READS": ("eventual", "fresh-in-the-end", "answers", "runs"),
@@ -311,7 +311,7 @@ VALUES: dict[str, dict[str, object]] = {
             "fresh-in-the-end": "stale_reads_final = 0",
         },
     },
-    "capray.searching.evaluate": {"LOOK_US": 20000},
+    "capray.addons.searching.evaluate": {"LOOK_US": 20000},
     "capray.simulation.batched_random": {"WIDE": 5120, "LEAST": 8, "OUTPUTS": 32},
     "capray.simulation.events": {"CALL": 2, "ASKED": 3},
     "capray.simulation.fake_link": {"TIMER": 1},
@@ -322,8 +322,8 @@ VALUES: dict[str, dict[str, object]] = {
     "capray.studies.elections_page": {
         "TITLES": {"elections": "Time without a leader", "splits": "Split votes"}
     },
-    "capray.studies.framework.measured_vs_published": {"MANY": 100},
-    "capray.studies.pacelc.study": {
+    "capray.sweep.study_framework.measured_vs_published": {"MANY": 100},
+    "capray.addons.builtin_studies.pacelc.study": {
         "EXACTLY": (
             "\n<br><span class='faint caption'>A request pays the network delay once for "
             "each consecutive\nmessage. {close} of {all} measured slopes are within "
@@ -338,7 +338,7 @@ VALUES: dict[str, dict[str, object]] = {
             "ms</b> to a write, even\nin a healthy network."
         ),
     },
-    "capray.studies.postgres_failover.study": {
+    "capray.addons.builtin_studies.postgres_failover.study": {
         "SAID": {
             "Patroni": (
                 "With <b>Patroni</b>, the write outage lasts <b>{silent:.0f} s</b>, and "
@@ -351,8 +351,8 @@ VALUES: dict[str, dict[str, object]] = {
             "Patroni, synchronous_mode": "With Patroni's synchronous_mode, <b>{lost:.0f}</b> writes are lost",
         }
     },
-    "capray.studies.pbs.study": {"RECALLED": "checked against the paper"},
-    "capray.studies.replace_member": {
+    "capray.addons.builtin_studies.pbs.study": {"RECALLED": "checked against the paper"},
+    "capray.addons.builtin_studies.replace_member": {
         "ANSWER": (
             "Remove the failed server first. If you add the new server first, it counts "
             "towards the quorum before it is running. In that case, {stopping} accepted no "
@@ -366,15 +366,15 @@ VALUES: dict[str, dict[str, object]] = {
         "SECOND_STEP": 70,
         "BETWEEN": " | ",
     },
-    "capray.studies.pacelc": _PACELC,
+    "capray.addons.builtin_studies.pacelc": _PACELC,
     "capray.studies.pacelc.page": {
         "HEADS": {"delay": "Latency against delay", "plane": "The PACELC plane"}
     },
-    "capray.studies.pacelc.trials": _PACELC,
+    "capray.addons.builtin_studies.pacelc.trials": _PACELC,
     "capray.studies.pacelc_page": {
         "HEADS": {"slopes": "Slopes", "delay": "Latency against delay", "plane": "The PACELC plane"}
     },
-    "capray.studies.partial_partitions": {
+    "capray.addons.builtin_studies.partial_partitions": {
         "Q": "quorum-loss",
         "C": "constrained-election",
         "CHAIN": "chain",
@@ -382,12 +382,12 @@ VALUES: dict[str, dict[str, object]] = {
         "FOLLOWERS": "hanging-followers",
         "BETWEEN": " | ",
     },
-    "capray.studies.pbs": {"ASK_WRITE": 0, "ASK_READ": 1},
-    "capray.studies.pbs.batch": {"ASK_WRITE": 0, "ASK_READ": 1},
-    "capray.studies.pbs.page": {
+    "capray.addons.builtin_studies.pbs": {"ASK_WRITE": 0, "ASK_READ": 1},
+    "capray.addons.builtin_studies.pbs.batch": {"ASK_WRITE": 0, "ASK_READ": 1},
+    "capray.addons.builtin_studies.pbs.page": {
         "TITLES": {"curves": "P(fresh)", "latencies": "Latencies", "versions": "Versions behind"}
     },
-    "capray.studies.redis_failover": {
+    "capray.addons.builtin_studies.redis_failover": {
         "MEASURED_FAILOVER_S": 6.694,
         "MEASURED_LOSSES": {
             ("beside", 0, 10): (192, 194, 197, 199, 204),
@@ -402,7 +402,7 @@ VALUES: dict[str, dict[str, object]] = {
             ("outside", 0, 30): (864,),
         },
     },
-    "capray.studies.zookeeper_minority": {
+    "capray.addons.builtin_studies.zookeeper_minority": {
         "ANSWER": (
             "\nZooKeeper needs <b>{limit:g} seconds</b> with {whose} settings. Until then, "
             "the partitioned\nservers keep serving reads, which are up to <b>{stale}</b> "
@@ -427,7 +427,7 @@ VALUES: dict[str, dict[str, object]] = {
         "OUTCOME_TERMS": {"refused": "rejected", "and lost": "later lost", "out of date": "stale"},
     },
     "capray.measures.story_expectations": {"UNKNOWN": "unknown, because "},
-    "capray.studies.repair_ablation": {
+    "capray.addons.builtin_studies.repair_ablation": {
         "ANSWER": (
             "\nAfter a network partition of {cut}, the replicas converged in every trial "
             "with <b>{enough}</b>.\n{others}"
@@ -435,15 +435,18 @@ VALUES: dict[str, dict[str, object]] = {
         "WINDOW": "hint window ",
     },
     "capray.sweep": {
-        "MEASURED_BY": {"ladder": "capray.studies.ladder", "pacelc": "capray.studies.pacelc"}
+        "MEASURED_BY": {
+            "ladder": "capray.addons.builtin_studies.ladder",
+            "pacelc": "capray.addons.builtin_studies.pacelc",
+        }
     },
     "capray.sweep.adaptive_seeds": {
         "USUAL": ("availability", "stale_share_during", "failover_write_us")
     },
     "capray.sweep.grid": {
         "MEASURED_BY": {
-            "ladder": "capray.studies.ladder.verdict_table",
-            "pacelc": "capray.studies.pacelc.trials",
+            "ladder": "capray.addons.builtin_studies.ladder.verdict_table",
+            "pacelc": "capray.addons.builtin_studies.pacelc.trials",
             "partial": "capray.studies.partial.trials",
         }
     },

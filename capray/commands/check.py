@@ -1,7 +1,7 @@
 """`capray check`: check recorded histories against a consistency model.
 
 For each file, this module chooses the data model and the initial value, runs a checker from
-capray.checkers and prints the verdict. The exit code is 0 if all histories are valid, 1 if any
+capray.measures.checkers and prints the verdict. The exit code is 0 if all histories are valid, 1 if any
 verdict is invalid or unknown, and 2 if an option or a file is invalid.
 
 A file without operations is rejected. An empty history is formally linearizable, as Porcupine and
@@ -24,8 +24,12 @@ from unicodedata import normalize
 
 import msgspec
 
-from capray.checkers.append_only_logs import ONE_LOG
-from capray.checkers.check import (
+from capray.commands.support.split_history import SplitHistoryDetector
+from capray.commands.terminal.check_output import as_json, format_proof, print_answer
+from capray.common.text_files import read_text
+from capray.errors import InputError, invalid_value
+from capray.measures.checkers.append_only_logs import ONE_LOG
+from capray.measures.checkers.check import (
     CONSISTENCIES,
     LADDER,
     ONLY_UPDATES,
@@ -39,31 +43,31 @@ from capray.checkers.check import (
     level_for,
     validate_consistency_level,
 )
-from capray.checkers.consistency_levels import Ladder
-from capray.checkers.linearizability.check import DEFAULT_BUDGET
-from capray.checkers.linearizability.evidence import explain
-from capray.checkers.specs.base import Call, Model
-from capray.checkers.specs.builtin import MODELS, model_named
-from capray.checkers.specs.infer import infer_model
-from capray.checkers.specs.interpret_update_results import (
+from capray.measures.checkers.consistency_levels import Ladder
+from capray.measures.checkers.linearizability.check import DEFAULT_BUDGET
+from capray.measures.checkers.linearizability.evidence import explain
+from capray.measures.checkers.specs.base import Call, Model
+from capray.measures.checkers.specs.builtin import MODELS, model_named
+from capray.measures.checkers.specs.infer import infer_model
+from capray.measures.checkers.specs.interpret_update_results import (
     describe_error_results,
     describe_update_results,
     interpret_transaction_results,
     interpret_update_results,
     model_with_totals,
 )
-from capray.checkers.suggest_history_fixes import (
+from capray.measures.checkers.suggest_history_fixes import (
     suggest_history_fixes,
     suggest_transaction_fixes,
     without_nil,
 )
-from capray.checkers.transactions import LEVELS, isolation
-from capray.checkers.transactions.level_names import translate_level_name
-from capray.checkers.transactions.micro_ops import BadStep
-from capray.checkers.verdict import GARBAGE_READ, Evidence, Verdict
-from capray.commands.support.split_history import SplitHistoryDetector
-from capray.commands.terminal.check_output import as_json, format_proof, print_answer
-from capray.errors import InputError, invalid_value
+from capray.measures.checkers.transactions import LEVELS, isolation
+from capray.measures.checkers.transactions.level_names import translate_level_name
+from capray.measures.checkers.transactions.micro_ops import BadStep
+from capray.measures.checkers.verdict import GARBAGE_READ, Evidence, Verdict
+from capray.plotting.prose.isolation_violation import narrate_isolation_violation
+from capray.plotting.prose.log_violation import narrate_log_violation
+from capray.plotting.prose.violation import NarratedRequest, narrate_violation
 from capray.record.history_files import HistoryFile, read_file, read_merged_history
 from capray.record.importers.column_mapping import parse_columns
 from capray.record.importers.operation_aliases import normalize_operation_names, rename_for_model
@@ -71,10 +75,6 @@ from capray.record.lasting_writes import without_lasting_ttls
 from capray.record.memory_guard import IN_PARTS
 from capray.record.operation_kinds import BLIND_UPDATES
 from capray.record.record import Operation
-from capray.report.prose.isolation_violation import narrate_isolation_violation
-from capray.report.prose.log_violation import narrate_log_violation
-from capray.report.prose.violation import NarratedRequest, narrate_violation
-from capray.text_files import read_text
 
 # The state budget of each additional check that helps to explain an invalid history.
 _EXCUSE_BUDGET = 20_000
@@ -230,7 +230,7 @@ def _check_each(
         if checked.anomalies is None:
             logs.take(name, ops, checked.evidence)
         if figure is not None and violation is not None:
-            from capray.report.figures.violation import write_violation_figure
+            from capray.plotting.figures.violation import write_violation_figure
 
             write_violation_figure(
                 violation, " ".join(Path(file).name for file in group), len(ops), Path(figure)

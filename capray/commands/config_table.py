@@ -9,9 +9,11 @@ import sys
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
-from capray.atomic_write import (
-    replace_generated_file,
-)
+from capray.addons.configs import describe
+from capray.addons.configs.cluster import ClusterConfig
+from capray.addons.configs.fault_table import FaultTable, build_fault_table
+from capray.addons.configs.fault_trials import FaultRow, with_worst_lengths
+from capray.addons.configs.requirements import unmodelled_keys
 from capray.commands.run import RunRequest
 from capray.commands.terminal.config_snippet import format_bullets, format_snippet
 from capray.commands.terminal.wrap_and_progress import (
@@ -20,18 +22,16 @@ from capray.commands.terminal.wrap_and_progress import (
     show_progress_line,
     wrap_line,
 )
-from capray.configs import describe
-from capray.configs.cluster import ClusterConfig
-from capray.configs.fault_table import FaultTable, build_fault_table
-from capray.configs.fault_trials import FaultRow, with_worst_lengths
-from capray.configs.requirements import unmodelled_keys
-from capray.display_table import DisplayTable
-from capray.engines.engine import REAL, Engine
+from capray.common.atomic_write import (
+    replace_generated_file,
+)
+from capray.common.display_table import DisplayTable
+from capray.common.this_machine import has_escape_codes
 from capray.errors import TrialsFailed, invalid_value
-from capray.this_machine import has_escape_codes
+from capray.ray_actors.engines.engine import REAL, Engine
 
 if TYPE_CHECKING:
-    from capray.configs.real_faults import RealFaultTable
+    from capray.addons.configs.real_faults import RealFaultTable
 
 PAGE = "config.html"
 WIDTH = 100
@@ -60,7 +60,7 @@ def run_fault_table(
     table, real = _run_faults(request, config, raw, with_advice)
     violations = table.violations(constraints) + (real.violations(constraints) if real else [])
     if out is not None:
-        from capray.configs.page import render_page
+        from capray.addons.configs.page import render_page
 
         out.mkdir(parents=True, exist_ok=True)
         replace_generated_file(out / PAGE, render_page(config, table, violations, real))
@@ -95,7 +95,7 @@ def _run_faults(
     if request.where.engine != REAL:
         with Engine(request.where, "config") as engine:
             return build(engine), None
-    from capray.configs.real_faults import RealFaultRun
+    from capray.addons.configs.real_faults import RealFaultRun
 
     real = RealFaultRun(raw, config, request.seed, request.where, request.out, _show_progress)
     return build(real.runner.engine), real.run()

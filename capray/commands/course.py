@@ -1,6 +1,6 @@
 """`capray course`: check programming exercises, write their web page, and grade answers.
 
-This module reads the options and prints the results. `capray.browser.course` generates the checks
+This module reads the options and prints the results. `capray.addons.browser.course` generates the checks
 and computes the grades.
 """
 
@@ -15,15 +15,15 @@ from typing import TYPE_CHECKING, Annotated, NamedTuple
 
 import typer
 
-from capray.atomic_write import make_write_error, replace_generated_file
 from capray.commands.support import options
 from capray.commands.terminal.wrap_and_progress import columns, show_progress_line, wrap_line
-from capray.display_table import DisplayTable
+from capray.common.atomic_write import make_write_error, replace_generated_file
+from capray.common.display_table import DisplayTable
 from capray.errors import InputError, TrialsFailed, invalid_value, warn_input
 
 if TYPE_CHECKING:
-    from capray.browser.course.exercise import Exercise
-    from capray.browser.course.submissions import StudentAnswer
+    from capray.addons.browser.course.exercise import Exercise
+    from capray.addons.browser.course.submissions import StudentAnswer
 
 SCHEDULES = 100
 
@@ -125,7 +125,7 @@ def _count(number: int, noun: str) -> str:
 def _begin(folder: Path) -> None:
     from shutil import copytree, ignore_patterns
 
-    from capray.browser.course.exercise import OURS
+    from capray.addons.browser.course.exercise import OURS
 
     try:
         copytree(OURS, folder, ignore=ignore_patterns("__pycache__", "sample.py", "ruff.toml"))
@@ -137,7 +137,7 @@ def _begin(folder: Path) -> None:
 
 
 def _read(folder: Path) -> list[Exercise]:
-    from capray.browser.course.exercise import folders_in, name_of, read_exercise
+    from capray.addons.browser.course.exercise import folders_in, name_of, read_exercise
 
     def made(file: Path) -> None:
         print(f"Wrote the check {file}, because a wrong answer passed the others.", file=sys.stderr)
@@ -155,9 +155,9 @@ def _read(folder: Path) -> list[Exercise]:
 
 
 def _write_page(exercises: Sequence[Exercise], out: Path) -> Path:
-    from capray.browser.packaging.engine_bundle import engine_files
-    from capray.browser.packaging.pinned_packages import EngineBuildError
-    from capray.browser.pages import render_editor_page
+    from capray.addons.browser.packaging.engine_bundle import engine_files
+    from capray.addons.browser.packaging.pinned_packages import EngineBuildError
+    from capray.addons.browser.pages import render_editor_page
 
     try:
         engine = engine_files(show_progress_line)
@@ -172,9 +172,9 @@ def write_interactive_pages(out: Path) -> bool:
 
     If the browser engine cannot be built, the reason is printed to standard error.
     """
-    from capray.browser.packaging.engine_bundle import engine_files
-    from capray.browser.packaging.pinned_packages import EngineBuildError
-    from capray.browser.pages import gallery_pages
+    from capray.addons.browser.packaging.engine_bundle import engine_files
+    from capray.addons.browser.packaging.pinned_packages import EngineBuildError
+    from capray.addons.browser.pages import gallery_pages
 
     try:
         engine = engine_files(show_progress_line)
@@ -205,8 +205,8 @@ def _grade(
     """Grade the answers and print a row for each. Raises TrialsFailed if any answer failed."""
     from secrets import randbelow
 
-    from capray.browser.course.submissions import collect_answers
-    from capray.text_files import format_csv
+    from capray.addons.browser.course.submissions import collect_answers
+    from capray.common.text_files import format_csv
 
     answers = collect_answers(exercises, sources, skip=csv)
     seed = randbelow(10**9) if seed is None else seed
@@ -227,7 +227,7 @@ def _grade(
 
 
 def _grade_answer(answer: StudentAnswer, seed: int, schedules: int) -> GradeRow:
-    from capray.browser.course.grading import Grade, grade
+    from capray.addons.browser.course.grading import Grade, grade
 
     exercise = answer.exercise
     result = (

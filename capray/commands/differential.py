@@ -9,10 +9,19 @@ from argparse import Namespace
 from collections.abc import Sequence
 from pathlib import Path
 
-from capray.atomic_write import (
-    clear_links,
-    replace_generated_file,
+from capray.addons.builtin_studies.differential import accuracy
+from capray.addons.builtin_studies.differential.judge import (
+    ScheduleVerdict,
+    count_verdicts,
+    judge_schedules,
 )
+from capray.addons.builtin_studies.differential.predictions import (
+    VERDICTS,
+    describe_differences,
+    read_judged_schedules,
+    summarize_verdicts,
+)
+from capray.addons.builtin_studies.differential.schedules import SETTINGS, build_sweep
 from capray.commands.support.experiment_script_cli import parser as script_parser
 from capray.commands.support.options import command_line
 from capray.commands.support.script_axes import FIXED_BY_REPORT
@@ -20,23 +29,24 @@ from capray.commands.support.sweep_axes import split_at_commas
 from capray.commands.sweep_progress_and_report import RealProgress
 from capray.commands.terminal.stdout import print_table
 from capray.commands.terminal.wrap_and_progress import print_wrapped
-from capray.engines.engine import IGNORED_OPTIONS, REAL, Engine, EngineConfig, parse_fleet_count
-from capray.errors import TrialsFailed, invalid_value, print_note
-from capray.plain_data import Row
-from capray.record.stored_records import is_real
-from capray.studies.differential import accuracy
-from capray.studies.differential.judge import ScheduleVerdict, count_verdicts, judge_schedules
-from capray.studies.differential.predictions import (
-    VERDICTS,
-    describe_differences,
-    read_judged_schedules,
-    summarize_verdicts,
+from capray.common.atomic_write import (
+    clear_links,
+    replace_generated_file,
 )
-from capray.studies.differential.schedules import SETTINGS, build_sweep
-from capray.studies.framework.study import select_names
+from capray.common.plain_data import Row
+from capray.errors import TrialsFailed, invalid_value, print_note
+from capray.ray_actors.engines.engine import (
+    IGNORED_OPTIONS,
+    REAL,
+    Engine,
+    EngineConfig,
+    parse_fleet_count,
+)
+from capray.record.stored_records import is_real
 from capray.sweep.results import Results
 from capray.sweep.run import run_sweep
 from capray.sweep.storage.manifest import Manifest
+from capray.sweep.study_framework.study import select_names
 from capray.sweep.trial_replay import scenario_toml
 
 MOST_SCHEDULES = 1000  # Real trials of so many schedules of one database take about ten hours.

@@ -16,9 +16,9 @@ from pathlib import Path
 from capray.commands.support.experiment_script_cli import TYPED_COMMAND, main
 from capray.commands.support.script_runner import parse_study_options, run_parsed_study
 from capray.errors import invalid_value, unknown_name
-from capray.studies.framework.scripts import PACKAGE, import_name_of_study, is_script, scripts
-from capray.studies.framework.study import Study, study_named
 from capray.sweep.grid import Sweep
+from capray.sweep.study_framework.scripts import PACKAGE, import_name_of_study, is_script, scripts
+from capray.sweep.study_framework.study import Study, study_named
 from capray.sweep.study_registry import STUDIES, import_study_module
 
 # The experiments that answer capray's basic questions. Lists of experiments begin with them.

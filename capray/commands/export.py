@@ -10,9 +10,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from pathlib import Path
 
-from capray import atomic_write
+from capray.common import atomic_write
+from capray.common.plain_data import Row
 from capray.errors import InputError, duration_us, invalid_value
-from capray.plain_data import Row
 from capray.record.history_files import write_history
 from capray.record.record import Record
 from capray.record.shiviz import format_shiviz_log

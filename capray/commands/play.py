@@ -1,7 +1,7 @@
 """`capray play`: explore a simulated cluster interactively in a browser.
 
 The command either serves the page from a local web server or writes it to a file. The page itself
-is implemented in capray.play, which is imported only when the command runs.
+is implemented in capray.addons.play, which is imported only when the command runs.
 """
 
 from __future__ import annotations
@@ -12,11 +12,11 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from capray.atomic_write import replace_file
+from capray.common.atomic_write import replace_file
 from capray.errors import require_writable
 
 if TYPE_CHECKING:
-    from capray.play.animation.player_session import PlayerSession
+    from capray.addons.play.animation.player_session import PlayerSession
 
 StoryFile = Annotated[
     Path | None,
@@ -61,11 +61,11 @@ def play(
     ] = False,
 ) -> None:
     """Explore a simulated cluster in your browser by writing, reading and partitioning it."""
+    from capray.addons.play.animation.select_compared_policies import build_session_from_file
+    from capray.addons.play.player_page import render_player_page
+    from capray.addons.play.site.incidents import incidents, story_file
     from capray.commands.support.policy_file import resolve_policy_file
     from capray.commands.support.trial_options import policy_named_by
-    from capray.play.animation.select_compared_policies import build_session_from_file
-    from capray.play.player_page import render_player_page
-    from capray.play.site.incidents import incidents, story_file
 
     require_writable(page=page)
     overrides = {"nodes": nodes, "seed": seed, "link": link}
@@ -93,7 +93,7 @@ def _serve(stage: PlayerSession, port: int, browser: bool) -> None:
     import webbrowser
     from threading import Thread
 
-    from capray.play.server import Server
+    from capray.addons.play.server import Server
 
     with Server(stage, port) as server:
         print(f"{server.url}\nPress Ctrl-C to stop the server.", file=sys.stderr)

@@ -24,9 +24,11 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from capray.commands.terminal.rerun_differences import print_differences
-from capray.engines.engine import EngineConfig
+from capray.common.plain_data import Row
 from capray.errors import InputError, invalid_value
-from capray.plain_data import Row
+from capray.ray_actors.engines.engine import EngineConfig
+from capray.ray_actors.user_files.changed_files import find_changed_files
+from capray.ray_actors.user_files.source_notes import temporary_results
 from capray.record.stored_records import is_real
 from capray.sweep.extend_seeds import keep_stored_fixed_seed_count
 from capray.sweep.grid import Sweep, inline_sweep_sample_files, sweep_from_manifest
@@ -52,11 +54,9 @@ from capray.sweep.validity.row_comparison import (
     has_custom_metrics,
     note_last_digits,
 )
-from capray.user_files.changed_files import find_changed_files
-from capray.user_files.source_notes import temporary_results
 
 if TYPE_CHECKING:
-    from capray.studies.pbs.study import Study as PbsStudy
+    from capray.addons.builtin_studies.pbs.study import Study as PbsStudy
 
 MOST_SHOWN = 100  # the most differences that --json lists
 SETTLING_CORRECTION = (
@@ -297,7 +297,7 @@ def rerun(
 
         yield remeasure_runs(manifest, directory)
     elif manifest["kind"] == "pbs":
-        from capray.studies.pbs.study import rerun as rerun_batches
+        from capray.addons.builtin_studies.pbs.study import rerun as rerun_batches
 
         yield sort_rows_by_key(rerun_batches(manifest, engine, address))
     else:

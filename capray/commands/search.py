@@ -1,6 +1,6 @@
 """The output of `capray search`: a progress line, each counterexample and a final summary.
 
-`capray.searching` generates, checks and minimizes the schedules.
+`capray.addons.searching` generates, checks and minimizes the schedules.
 """
 
 from __future__ import annotations
@@ -14,21 +14,21 @@ from typing import Any
 
 import msgspec
 
+from capray.addons.searching.api import search
+from capray.addons.searching.claims import claim_named, stored_claim
+from capray.addons.searching.counterexample import Counterexample, recheck_counterexamples
+from capray.addons.searching.evaluate import RUNS, run
+from capray.addons.searching.generate import parse_scenario_quietly
+from capray.addons.searching.guided_search import Search
+from capray.addons.searching.setting_notes import ignore_unused_setting_notes
+from capray.addons.searching.story_conversion import search_base_from_story
 from capray.commands.terminal.wrap_and_progress import show_progress_line
-from capray.engines.engine import EngineConfig
+from capray.common.vocabulary import claim_name
 from capray.errors import TrialsFailed
 from capray.policies import load
+from capray.ray_actors.engines.engine import EngineConfig
 from capray.scenario.scenario import Scenario
 from capray.scenario.stories.story import story_from_dict
-from capray.searching.api import search
-from capray.searching.claims import claim_named, stored_claim
-from capray.searching.counterexample import Counterexample, recheck_counterexamples
-from capray.searching.evaluate import RUNS, run
-from capray.searching.generate import parse_scenario_quietly
-from capray.searching.guided_search import Search
-from capray.searching.setting_notes import ignore_unused_setting_notes
-from capray.searching.story_conversion import search_base_from_story
-from capray.vocabulary import claim_name
 
 STRONGEST = ("linearizable", "no-lost-writes")  # Users tend to assume these properties.
 EVERY_S = 0.2  # The seconds between updates of the progress line.
@@ -142,7 +142,7 @@ def _describe(find: Counterexample) -> str:
 
 def _has_explainable_failure(find: Counterexample) -> bool:
     """Return whether a counterexample has a kind of failure that `capray why` can explain."""
-    from capray.why.bad_outcomes import count_bad_outcomes
+    from capray.addons.why.bad_outcomes import count_bad_outcomes
 
     return find.claim != RUNS and bool(
         count_bad_outcomes(run(parse_scenario_quietly(find.scenario), find.seed).record)

@@ -15,8 +15,8 @@ from capray.commands.terminal.wrap_and_progress import show_progress_line
 from capray.errors import invalid_value, print_note, unknown_name
 
 if TYPE_CHECKING:
-    from capray.real.database import Database
-    from capray.real.installation import FoundServer
+    from capray.addons.real_servers.database import Database
+    from capray.addons.real_servers.installation import FoundServer
 
 
 def servers(
@@ -32,8 +32,8 @@ def servers(
 ) -> None:
     """List the real servers that --engine real finds. `capray servers install` installs the missing
     ones from conda-forge and Maven Central without root, and exits with code 1 if that fails."""
-    from capray.real import requirements
-    from capray.real.database_lookup import registered_databases
+    from capray.addons.real_servers import requirements
+    from capray.addons.real_servers.database_lookup import registered_databases
 
     action, *names = words or [""]
     known = registered_databases()
@@ -52,7 +52,7 @@ def list_or_install(
     chosen: Mapping[str, type[Database]], server_path: Sequence[str], install: bool, as_json: bool
 ) -> None:
     """Print the servers of the chosen policies, after installing the missing ones if `install`."""
-    from capray.real.installation import look_for_server
+    from capray.addons.real_servers.installation import look_for_server
 
     found = {name: look_for_server(database, server_path) for name, database in chosen.items()}
     if install:
@@ -66,7 +66,7 @@ def list_or_install(
 
 def _install(database: type[Database], server_path: Sequence[str], count: str) -> FoundServer:
     """Install one server while showing progress, and return the server or why it is unusable."""
-    from capray.real import installation, requirements
+    from capray.addons.real_servers import installation, requirements
 
     directory = requirements.installation_directory(database)
     print(f"Installing {database.name} ({count}) into {directory}", file=sys.stderr, flush=True)
@@ -86,7 +86,7 @@ def _print_servers(
     after_installing: bool,
 ) -> None:
     """Print the table of servers, and then a line on standard error for whatever is lacking."""
-    from capray.real.installation import find_other_problems
+    from capray.addons.real_servers.installation import find_other_problems
 
     rows = [("Policy", "Server", "Version", "Directory")]
     for name, server in found.items():

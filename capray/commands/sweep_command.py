@@ -24,7 +24,7 @@ from capray.errors import ClusterSizeWarning, refused_because, warn_input
 if TYPE_CHECKING:
     from capray.commands.support.sweep_axes import SweepAxes
     from capray.commands.support.sweep_changes import SweepChanges
-    from capray.engines.engine import EngineConfig
+    from capray.ray_actors.engines.engine import EngineConfig
     from capray.sweep.grid import Sweep
 
 CHECK_HELP = (
@@ -177,7 +177,7 @@ def _load_sweep(
 
     if spec is None and not config:
         # This import executes a script in experiments/, which no other sweep may depend on.
-        from capray.studies.partition_sweep import build_partition_sweep
+        from capray.addons.builtin_studies.partition_sweep import build_partition_sweep
 
         if not axes.nodes:  # The built-in sweep has large clusters on purpose.
             warnings.simplefilter("ignore", ClusterSizeWarning)

@@ -17,17 +17,17 @@ from typing import Any, NamedTuple
 
 from capray.commands.support.live_page import LivePage, show_page
 from capray.commands.terminal.wrap_and_progress import print_wrapped, show_progress_line
-from capray.engines.engine import EngineConfig
+from capray.common.plain_data import Row
+from capray.common.this_machine import can_poll_pipes
 from capray.errors import InputError, warn_input
-from capray.plain_data import Row
+from capray.ray_actors.engines.engine import EngineConfig
 from capray.sweep.extend_seeds import keep_stored_fixed_seed_count, reuse_trials_of_fewer_seeds
 from capray.sweep.grid import Sweep, inline_sweep_sample_files
 from capray.sweep.progress import ProgressLine
-from capray.sweep.ran_on import describe_where_trials_ran, summarize_where_trials_ran
 from capray.sweep.results import LazyRows, Results
 from capray.sweep.run import build_sweep_manifest, run_sweep
 from capray.sweep.study_registry import load_study
-from capray.this_machine import can_poll_pipes
+from capray.sweep.trial_locations import describe_where_trials_ran, summarize_where_trials_ran
 
 PLAIN_EVERY_S = 10.0
 PLACE = ("label", "policy", "shape", "nodes", "duration")  # the columns that identify a point
@@ -211,12 +211,12 @@ def _take_fewer_seeds(sweep: Sweep, directory: Path, where: EngineConfig) -> Non
 
 def leave_cluster() -> None:
     """Start to disconnect from the Ray cluster, if the sweep used one."""
-    if "capray.engines.ray_cluster" in sys.modules:  # avoid importing Ray needlessly
+    if "capray.ray_actors.cluster.ray_cluster" in sys.modules:  # avoid importing Ray needlessly
         # Importing polars, which the tables need, sets an environment variable. That can crash the
         # process if Ray's shutdown reads the environment in another thread, so the import is first.
         import polars  # noqa: F401
 
-        from capray.engines.ray_cluster import disconnect_from_ray
+        from capray.ray_actors.cluster.ray_cluster import disconnect_from_ray
 
         disconnect_from_ray()
 
@@ -279,7 +279,7 @@ def sweep_and_report(
 
 def _store_answer(results: Results, extra: ExtraOutput) -> None:
     """Compute a script's answer and table, and store them for the report and the terminal."""
-    from capray.report.pages.stored_answer import ScriptAnswer, store_script_answer
+    from capray.plotting.pages.stored_answer import ScriptAnswer, store_script_answer
 
     text = extra.answer(results) if extra.answer else ""
     if not isinstance(text, str):
@@ -294,8 +294,8 @@ def _store_answer(results: Results, extra: ExtraOutput) -> None:
 
 def _write_plot(directory: Path) -> Path | None:
     """Write the standard curves as plot.html and return that path, or say why there are none."""
-    from capray.atomic_write import clear_links
-    from capray.rendering.curves_file import plot_curves
+    from capray.common.atomic_write import clear_links
+    from capray.plotting.curves_file import plot_curves
 
     try:
         return plot_curves(directory, clear_links(directory, "plot.html"))
@@ -321,9 +321,9 @@ def _print_findings(
         print_own_answer,
         print_own_table,
     )
-    from capray.rendering.placements import describe_sweep_placements
-    from capray.report.pages.stored_answer import load_script_answer
-    from capray.report.pages.sweep_page import load_report_rows, summarize_default_partition
+    from capray.plotting.pages.stored_answer import load_script_answer
+    from capray.plotting.pages.sweep_page import load_report_rows, summarize_default_partition
+    from capray.plotting.placements import describe_sweep_placements
 
     manifest = Results(directory).manifest()
     own = load_script_answer(directory, manifest)
@@ -354,7 +354,7 @@ def _has_usual_rows(sweep: Sweep) -> bool:
 
 
 def _draw(directory: Path) -> Path:
-    from capray.rendering.results_directory import write_report
+    from capray.plotting.results_directory import write_report
 
     return write_report(directory)
 

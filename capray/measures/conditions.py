@@ -21,7 +21,7 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-from capray.vocabulary import metric_name
+from capray.common.vocabulary import metric_name
 
 Metrics = Mapping[str, Any]
 NEVER = math.inf

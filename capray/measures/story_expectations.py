@@ -18,11 +18,12 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from capray.checkers import CHECKERS
-from capray.checkers.check import check
-from capray.checkers.verdict import describe_unknown, negated_level, require_success
-from capray.checkers.weak.eventual import DOWN, check_eventual
+from capray.common.vocabulary import NO_ANSWER, NOT_OK, metric_name
 from capray.errors import duration_us, invalid_value, show_us
+from capray.measures.checkers import CHECKERS
+from capray.measures.checkers.check import check
+from capray.measures.checkers.verdict import describe_unknown, negated_level, require_success
+from capray.measures.checkers.weak.eventual import DOWN, check_eventual
 from capray.measures.conditions import (
     NEVER,
     PROVABLY_STALE,
@@ -46,7 +47,6 @@ from capray.measures.service.leaders import leaderless_spans
 from capray.record.lasting_writes import record_without_lasting_ttls
 from capray.record.operation_kinds import EXPIRING
 from capray.record.record import Operation, Record
-from capray.vocabulary import NO_ANSWER, NOT_OK, metric_name
 
 COMPARED = {
     "=": operator.eq,

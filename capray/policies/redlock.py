@@ -2,7 +2,7 @@
 documentation).
 
 Each server grants a lock from its own memory and by its own clock, and never talks to the other
-servers. The client in redis/integration/client_redlock.py collects the majority. Without
+servers. The client in redis/client_redlock.py collects the majority. Without
 `appendonly`, a crashed server restarts empty and can grant a lock that another client still holds.
 
 These servers are not a replicated database, so the table of policies does not list them. Use

@@ -5,9 +5,9 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
+from capray.common.text_files import format_size
+from capray.common.this_machine import free_bytes
 from capray.errors import InputError
-from capray.text_files import format_size
-from capray.this_machine import free_bytes
 
 # Measured peak memory of reading and checking, in addition to the text: for a line in capray's own
 # format, for a line in any other format, and for each read or write inside a transaction.

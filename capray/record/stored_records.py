@@ -14,7 +14,7 @@ from typing import Any
 
 import msgspec
 
-from capray.atomic_write import (
+from capray.common.atomic_write import (
     make_generated_folder,
     replace_generated_file,
 )

@@ -2,7 +2,7 @@
 
 A client sees a bug only if one chain of faults damages a replica's state and a second chain exposes
 the damage. An invariant reports the damage itself. `capray search` checks a policy's invariants by
-default (`capray/searching/invariant_monitor.py`), and no other trial pays for them.
+default (`capray/addons/searching/invariant_monitor.py`), and no other trial pays for them.
 """
 
 from __future__ import annotations

@@ -11,7 +11,7 @@ only re-exports them, and it imports each name on first use.
 from importlib import import_module
 from typing import Any
 
-_HOMES = ("capray.simulation.fake_link", "capray.searching.api")
+_HOMES = ("capray.simulation.fake_link", "capray.addons.searching.api")
 
 
 def __getattr__(name: str) -> Any:

@@ -2,7 +2,7 @@
 
 A scenario's `[[clients]]` tables are `ClientGroup`s. This module expands them into one `ClientHost`
 for each client, and works out how a network partition between servers affects the clients. The
-client libraries, which choose among the servers, are in `capray.clients`.
+client libraries, which choose among the servers, are in `capray.policies.clients`.
 """
 
 from __future__ import annotations
@@ -13,9 +13,9 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from capray.clients import default_library, load_library
-from capray.clients.base import Library
 from capray.errors import describe_failed_checks
+from capray.policies.clients import default_library, load_library
+from capray.policies.clients.base import Library
 from capray.replica.messages import Settings
 from capray.scenario.parse_settings import cap_durations, fields_of, settings_of
 from capray.scenario.partition_shapes import Pairs, ResolvedPartition

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from capray.clients import default_library
+from capray.policies.clients import default_library
 from capray.policies.profiles import built_in_parent
 from capray.replica import Replica
 from capray.scenario.transaction_clients import with_transaction_libraries

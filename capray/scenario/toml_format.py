@@ -13,14 +13,14 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from capray.errors import duration_us, invalid_value, refused_because, warn_unitless_duration
-from capray.import_guard import (
+from capray.common.import_guard import (
     add_import_folder,
 )
+from capray.common.text_files import UnreadableFile, file_extension, normalize_typography, read_text
+from capray.errors import duration_us, invalid_value, refused_because, warn_unitless_duration
 from capray.scenario.latency.regions import OPTIONS, read_regions
 from capray.scenario.named_groups import groups_to_shape
 from capray.scenario.partition_shapes import links_to_shape
-from capray.text_files import UnreadableFile, file_extension, normalize_typography, read_text
 
 _DURATION = re.compile(
     "rto|duration|quiet|service|at|for|period|delay|deadline|ttl|floor|value|low|high|mean|median"

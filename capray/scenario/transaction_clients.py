@@ -13,11 +13,11 @@ from typing import TYPE_CHECKING, Any, get_args
 
 from msgspec.structs import replace
 
-from capray.clients import default_library
-from capray.clients.transactions.programs import PROGRAM_OF_WORK, why_unused
-from capray.clients.transactions.settings import ApplicationSettings
 from capray.errors import Check, describe_failed_checks, invalid_value
 from capray.policies import POLICIES, load
+from capray.policies.clients import default_library
+from capray.policies.clients.transactions.programs import PROGRAM_OF_WORK, why_unused
+from capray.policies.clients.transactions.settings import ApplicationSettings
 from capray.policies.common.transactions.settings import Isolation, SessionSettings
 from capray.scenario.remote_clients import MOST, ClientGroup
 from capray.scenario.workload import ROWS_PER_TRANSACTION

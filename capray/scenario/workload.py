@@ -42,7 +42,7 @@ LEADER_ZONE = -3  # In the nodes of a fault, this stands for all nodes in the le
 LOG_OPERATIONS = {"write": "append", "read": "poll"}  # The operations used if keys are logs.
 _OPERATIONS_WITHOUT_VALUE = ("read", "delete", "acquire", "release", "leave", "count", "check")
 REMOTE_ONLY_OPERATIONS = ("cas", "acquire", "release", "increment", "write-for")
-# The number of rows that each transaction (capray/clients/transactions/programs.py) names, where 0
+# The number of rows that each transaction (capray/policies/clients/transactions/programs.py) names, where 0
 # means any number.
 ROWS_PER_TRANSACTION = {"pay": 2, "leave": 2, "count": 1, "check": 0}
 

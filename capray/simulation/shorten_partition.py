@@ -2,7 +2,7 @@
 
 Two trials that differ only in the duration of their partition are identical until the shorter
 partition heals, because no replica or client can see the fault schedule. A copy of the longer trial
-can therefore continue as the shorter trial (`engines/shared_prefix.py`), with the same record as if
+can therefore continue as the shorter trial (`ray_actors/jobs/shared_prefix.py`), with the same record as if
 the shorter trial had run from its beginning.
 
 `shorten_partition` must update everything that a trial derives from the partition's duration, from

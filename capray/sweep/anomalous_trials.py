@@ -13,12 +13,18 @@ from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
+from capray.common.plain_data import Row
+from capray.common.theme import (
+    bracket_qualifier,
+    format_count,
+    format_duration,
+    join_names,
+    with_article,
+)
 from capray.measures.definition import Anomaly
 from capray.measures.findings import findings_of
-from capray.plain_data import Row
 from capray.record.stored_records import is_real
 from capray.sweep.trial_replay import replay_command, scenario_toml
-from capray.theme import bracket_qualifier, format_count, format_duration, join_names, with_article
 
 if TYPE_CHECKING:
     from capray.sweep.storage.manifest import Manifest

@@ -10,9 +10,9 @@ from collections.abc import Iterator, Sized
 from contextlib import contextmanager
 from pathlib import Path
 
-from capray.engines.ray_job import is_in_uploaded_folder, is_ray_job
-from capray.engines.ray_session import RaySession
 from capray.errors import print_note, quote
+from capray.ray_actors.cluster.ray_job import is_in_uploaded_folder, is_ray_job
+from capray.ray_actors.engines.ray_session import RaySession
 
 
 @contextmanager

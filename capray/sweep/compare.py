@@ -13,12 +13,14 @@ from html import escape
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from capray.common.plain_data import Row
+from capray.common.theme import format_count
+from capray.common.vocabulary import metric_name
 from capray.errors import UNITS_US, InputError, duration_us, invalid_value, spell_options_as
 from capray.measures.conditions import why_unsettled
 from capray.measures.directions import DECLARATION_SUFFIX, is_anomaly_total
 from capray.measures.findings import unit_of
 from capray.measures.measure import find_column
-from capray.plain_data import Row
 from capray.record.stored_records import is_real
 from capray.sweep.adaptive_seeds import standard_metric_names
 from capray.sweep.comparison.code_differences import (
@@ -65,8 +67,6 @@ from capray.sweep.stats import (
 from capray.sweep.storage.manifest import Manifest
 from capray.sweep.storage.rows import LazyRows, results_directory
 from capray.sweep.user_measures import AXIS_PREFIX, NON_METRIC_COLUMNS, is_user_measure_column
-from capray.theme import format_count
-from capray.vocabulary import metric_name
 
 if TYPE_CHECKING:
     import polars

@@ -14,8 +14,10 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import asdict
 
-from capray.engines.pickle_by_value import discard_outdated_pickles
-from capray.engines.trial_jobs import (
+from capray.errors import InputError, TrialFailure
+from capray.ray_actors.cluster.pickle_by_value import discard_outdated_pickles
+from capray.ray_actors.cluster.worker_bootstrap import FILES_REMEDY
+from capray.ray_actors.jobs.trial_jobs import (
     Job,
     JobResult,
     Outcome,
@@ -24,8 +26,6 @@ from capray.engines.trial_jobs import (
     estimate_trial_cost,
     run_local,
 )
-from capray.engines.worker_bootstrap import FILES_REMEDY
-from capray.errors import InputError, TrialFailure
 from capray.record.first_difference import describe_first_record_difference
 from capray.record.record import Record
 from capray.scenario.fault_kinds import KINDS
@@ -38,8 +38,7 @@ from capray.sweep.validity.row_comparison import (
 )
 
 if TYPE_CHECKING:
-    from capray.engines.engine import Engine
-    from capray.real.engine import RealEngine
+    from capray.sweep.sweep_engine import SweepEngine
 
 ON_CLUSTER = "on the cluster"
 ON_DRIVER = "on the driver"
@@ -79,7 +78,7 @@ class DriverCheck:
         places: Sequence[Sequence[Point]],
         jobs: Sequence[Job],
         results: Iterator[PlacedResult],
-        engine: Engine | RealEngine,
+        engine: SweepEngine,
     ) -> Iterator[PlacedResult]:
         """Pass on the `results` of `jobs`, each as soon as its configuration has been confirmed.
 
@@ -128,7 +127,7 @@ class DriverCheck:
             yield from released
 
     def _compare(
-        self, job: Job, there: Outcome, results: Iterator[PlacedResult], engine: Engine | RealEngine
+        self, job: Job, there: Outcome, results: Iterator[PlacedResult], engine: SweepEngine
     ) -> str:
         """Run `job` on the driver, and say how its outcome differs from `there`, or return "".
 
@@ -172,6 +171,6 @@ def _has_run_on_cluster(site: Site) -> bool:
     ray = sys.modules.get("ray")
     if site.kind not in ("tasks", "actors") or ray is None or not ray.is_initialized():
         return False
-    from capray.engines.ray_cluster import cluster_can_grow
+    from capray.ray_actors.cluster.ray_cluster import cluster_can_grow
 
     return cluster_can_grow()

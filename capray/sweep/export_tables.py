@@ -15,15 +15,15 @@ from itertools import chain, groupby, islice
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from capray.atomic_write import temporary_folder
-from capray.plain_data import Row
+from capray.common.atomic_write import temporary_folder
+from capray.common.plain_data import Row
+from capray.common.text_files import FORMULA_START, escape_formula
+from capray.common.vocabulary import metric_name
 from capray.replica import majority
 from capray.sweep.stats import summarize_metric
 from capray.sweep.storage.compact_rows import Names
 from capray.sweep.storage.manifest import NO_MANIFEST, Manifest
 from capray.sweep.user_measures import AXIS_PREFIX
-from capray.text_files import FORMULA_START, escape_formula
-from capray.vocabulary import metric_name
 
 if TYPE_CHECKING:
     import polars

@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
+from capray.common.plain_data import Row
 from capray.errors import (
     InputError,
     duration_us,
@@ -26,7 +27,6 @@ from capray.errors import (
     warn_input,
     warn_unitless_duration,
 )
-from capray.plain_data import Row
 from capray.policies import name_of_policy
 from capray.scenario.faults import FIELD_DURATIONS, draw_duration
 from capray.scenario.links import inline_sample_files

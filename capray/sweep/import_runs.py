@@ -36,10 +36,12 @@ from typing import Any
 
 import msgspec
 
-from capray.atomic_write import (
+from capray.common.atomic_write import (
     make_generated_folder,
     replace_generated_file,
 )
+from capray.common.plain_data import Row
+from capray.common.text_files import file_extension, read_text
 from capray.errors import (
     InputError,
     describe_error,
@@ -52,7 +54,6 @@ from capray.measures.inputs.phases import Groups
 from capray.measures.inputs.register_view import as_registers, initial_of
 from capray.measures.measure import count_nodes, measure
 from capray.measures.service.availability_bound import Placement
-from capray.plain_data import Row
 from capray.record.history_files import HistoryFile, read_file, read_history
 from capray.record.importers.timestamps import DAY_NS, is_time_of_day, parse_times_ns
 from capray.record.record import FaultWindow, Operation, Record
@@ -61,7 +62,6 @@ from capray.scenario.partition_shapes import named_shape, resolve
 from capray.scenario.toml_format import convert_units, read_toml
 from capray.sweep.results import ResultsWriter, new_manifest
 from capray.sweep.storage.manifest import Manifest
-from capray.text_files import file_extension, read_text
 
 FOLDER = "histories"
 EPOCH_US = 1_000_000_000_000_000  # later times (from 2001) are treated as Unix timestamps

@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
+from capray.common.theme import bracket_qualifier, format_count, join_names
 from capray.measures.service.never_worked import LATE_RESPONSES, NO_LEADER
 from capray.policies.profiles import NO_PROFILE, registered_profile
-from capray.theme import bracket_qualifier, format_count, join_names
 
 Metrics = Mapping[str, Any]
 MOST_NAMED = 3  # More configurations than this are only counted.

@@ -12,8 +12,8 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
-from capray.plain_data import Row
-from capray.this_machine import line_eraser
+from capray.common.plain_data import Row
+from capray.common.this_machine import line_eraser
 
 BAR = 10  # the width of the progress bar in characters
 

@@ -18,15 +18,12 @@ from contextlib import ExitStack
 from functools import partial
 from math import ceil
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 
 import msgspec
 
-from capray.engines.engine import REAL, Engine, EngineConfig, make_engine_config
-from capray.engines.job_ledger import JobLedger
-from capray.engines.trial_cost import warn_about_large_trials
-from capray.engines.trial_jobs import FirstJob, Job, Outcome, Site, run_local
-from capray.engines.worker_bootstrap import MISSING_FILE_REMEDY
+from capray.common.addon_hooks import AddonHook
+from capray.common.plain_data import Row
 from capray.errors import (
     InputError,
     TrialFailure,
@@ -37,7 +34,11 @@ from capray.errors import (
 )
 from capray.measures.inputs.trial_data import trial_data_of
 from capray.measures.measure import find_column, measure_trial
-from capray.plain_data import Row
+from capray.ray_actors.cluster.worker_bootstrap import MISSING_FILE_REMEDY
+from capray.ray_actors.engines.engine import REAL, Engine, EngineConfig, make_engine_config
+from capray.ray_actors.jobs.job_ledger import JobLedger
+from capray.ray_actors.jobs.trial_cost import warn_about_large_trials
+from capray.ray_actors.jobs.trial_jobs import FirstJob, Job, Outcome, Site, run_local
 from capray.record.record import Record
 from capray.record.stored_records import (
     is_real,
@@ -63,7 +64,6 @@ from capray.sweep.grid import (
 from capray.sweep.hidden_points import warn_about_hidden_points
 from capray.sweep.progress import progress_or_default
 from capray.sweep.provenance import build_provenance
-from capray.sweep.ran_on import RanOnLog
 from capray.sweep.results import FinishedSweep, LazyRows, ResultsWriter, new_manifest
 from capray.sweep.size_limit import note_many_points
 from capray.sweep.storage.manifest import Manifest, read_manifest
@@ -71,7 +71,9 @@ from capray.sweep.storage.old_files import SUPERSEDED_FILE
 from capray.sweep.storage.rows import digest as digest_rows
 from capray.sweep.storage.trials_file import stored_file
 from capray.sweep.study_registry import load_study
+from capray.sweep.sweep_engine import RealServersEngine, SweepEngine
 from capray.sweep.trial_conditions import condition_columns
+from capray.sweep.trial_locations import RanOnLog
 from capray.sweep.trial_replay import replay_command
 from capray.sweep.user_measures import (
     Function,
@@ -85,9 +87,6 @@ from capray.sweep.validity.superseded_rows import note_digests, note_superseded_
 from capray.sweep.validity.sweep_reruns import SweepRerunner, row_of_rerun
 from capray.sweep.validity.verification import TrialRerunner
 from capray.sweep.window_counts import window_count_columns
-
-if TYPE_CHECKING:
-    from capray.real.engine import RealEngine
 
 TRACED_US = (300_000, 900_000)  # the traced time before and after the first fault starts
 # A sweep with more trials takes long to plan, so its cost is first estimated from its first seeds.
@@ -311,7 +310,7 @@ def _create_sweep_engine(
     stage: Stage,
     results: ResultsWriter,
     progress: Progress | None,
-) -> Engine | RealEngine:
+) -> SweepEngine:
     """Create the engine that runs a sweep's trials, either as simulations or on real servers.
 
     The engine for real servers first checks that it can run every trial of `stage`.
@@ -319,15 +318,16 @@ def _create_sweep_engine(
     show_status = getattr(progress, "show_status", lambda _: None)
     if where.engine != REAL:
         return Engine(where, ray_dashboard_actor_name(sweep), show_status)
-    from capray.real.engine import RealEngine
-
     if sweep.study:
         raise invalid_value("study", sweep.study, "a simulated engine")
-    return RealEngine(where, results.path, stage.jobs, show_status, sweep.until_settled)
+    engine: RealServersEngine = AddonHook.REAL_ENGINE.load()(
+        where, results.path, stage.jobs, show_status, sweep.until_settled
+    )
+    return engine
 
 
 def _create_rerunner(
-    sweep: Sweep, results: ResultsWriter, engine: Engine | RealEngine, progress: Progress | None
+    sweep: Sweep, results: ResultsWriter, engine: SweepEngine, progress: Progress | None
 ) -> TrialRerunner:
     """Choose how stored trials are verified. Real servers are not started again for that."""
     if not isinstance(engine, Engine):
@@ -488,7 +488,7 @@ class _RunningSweep:
             self.append_row(row)
         return old_digest
 
-    def run_and_add_seeds_until_precise(self, stage: Stage, engine: Engine | RealEngine) -> None:
+    def run_and_add_seeds_until_precise(self, stage: Stage, engine: SweepEngine) -> None:
         """Run the trials of `stage`, and add seeds wherever a confidence interval is too wide.
 
         Seeds are added only if the sweep sets a target width for the interval in `Sweep.until`.
@@ -517,7 +517,7 @@ class _RunningSweep:
             )
             supersede_rows(self.results, self.index, list(surplus), self.manifest)
 
-    def run_missing_trials_of_stage(self, stage: Stage, engine: Engine | RealEngine) -> None:
+    def run_missing_trials_of_stage(self, stage: Stage, engine: SweepEngine) -> None:
         """Run the trials of `stage` that the directory lacks, and append their rows.
 
         Raises TrialsFailed if the engine loses a trial or returns one twice.
@@ -558,7 +558,7 @@ class _RunningSweep:
         ledger.require_all_results()
 
     def select_jobs_still_to_run(
-        self, stage: Stage, engine: Engine | RealEngine
+        self, stage: Stage, engine: SweepEngine
     ) -> tuple[list[Job], list[Job]]:
         """Return the trials of `stage` that must run, and those of them to repeat on Ray actors.
 

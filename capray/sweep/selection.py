@@ -10,10 +10,10 @@ from collections.abc import Iterable, Mapping, Sequence
 
 from msgspec.structs import replace
 
+from capray.common.vocabulary import nearest_names
 from capray.errors import InputError, ask_if_meant, invalid_value
 from capray.policies import POLICIES, entry_point_policies
 from capray.sweep.grid import Sweep, Variant
-from capray.vocabulary import nearest_names
 
 CAP_CLASSES = ("ca", "cp", "ap")
 

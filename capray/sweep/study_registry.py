@@ -3,7 +3,7 @@
 A study is a plug-in of a sweep, as a policy is a plug-in of a scenario. `STUDIES` maps the name of
 each built-in study to its module, and `module:STUDY` names a study of the user's own. A module is
 imported only when a sweep names it, so the code that runs sweeps does not depend on the package
-`capray.studies`.
+`capray.addons.builtin_studies`.
 """
 
 from __future__ import annotations
@@ -15,35 +15,35 @@ from types import ModuleType
 from typing import Any, Protocol, cast
 
 from capray._compat.manifests import RENAMED
-from capray.errors import InputError, TrialsFailed, describe_user_exception, invalid_value
-from capray.import_guard import (
+from capray.common.import_guard import (
     StoredCodeRefused,
     import_named_module,
 )
+from capray.errors import InputError, TrialsFailed, describe_user_exception, invalid_value
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
 
 # The module that defines the value `STUDY` of each built-in study.
 STUDIES = {
-    "kafka": "capray.studies.kafka_unclean_election",
-    "kafka_cuts": "capray.studies.kafka_cuts.study",
-    "ladder": "capray.studies.ladder.study",
-    "members": "capray.studies.replace_member",
-    "mongodb": "capray.studies.mongodb.study",
-    "mysql": "capray.studies.mysql.study",
-    "locks": "capray.studies.locks",
-    "pacelc": "capray.studies.pacelc.study",
-    "partial_partitions": "capray.studies.partial_partitions",
-    "partition_sweep": "capray.studies.partition_sweep",
-    "postgres_failover": "capray.studies.postgres_failover.study",
-    "production_latency": "capray.studies.production_latency",
-    "raft_elections": "capray.studies.raft_elections",
-    "real_servers": "capray.studies.real_server_validation",
-    "redis_failover": "capray.studies.redis_failover",
-    "repair_ablation": "capray.studies.repair_ablation",
-    "transactions": "capray.studies.transactions.study",
-    "two_nodes": "capray.studies.two_nodes",
-    "zookeeper_minority": "capray.studies.zookeeper_minority",
+    "kafka": "capray.addons.builtin_studies.kafka_unclean_election",
+    "kafka_cuts": "capray.addons.builtin_studies.kafka_cuts.study",
+    "ladder": "capray.addons.builtin_studies.ladder.study",
+    "members": "capray.addons.builtin_studies.replace_member",
+    "mongodb": "capray.addons.builtin_studies.mongodb.study",
+    "mysql": "capray.addons.builtin_studies.mysql.study",
+    "locks": "capray.addons.builtin_studies.locks",
+    "pacelc": "capray.addons.builtin_studies.pacelc.study",
+    "partial_partitions": "capray.addons.builtin_studies.partial_partitions",
+    "partition_sweep": "capray.addons.builtin_studies.partition_sweep",
+    "postgres_failover": "capray.addons.builtin_studies.postgres_failover.study",
+    "production_latency": "capray.addons.builtin_studies.production_latency",
+    "raft_elections": "capray.addons.builtin_studies.raft_elections",
+    "real_servers": "capray.addons.builtin_studies.real_server_validation",
+    "redis_failover": "capray.addons.builtin_studies.redis_failover",
+    "repair_ablation": "capray.addons.builtin_studies.repair_ablation",
+    "transactions": "capray.addons.builtin_studies.transactions.study",
+    "two_nodes": "capray.addons.builtin_studies.two_nodes",
+    "zookeeper_minority": "capray.addons.builtin_studies.zookeeper_minority",
 }
 # A file that is imported for its study must not start a sweep with another command's arguments.
 IS_IMPORTING_STUDY = ContextVar("IS_IMPORTING_STUDY", default=False)

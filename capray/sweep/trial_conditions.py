@@ -10,8 +10,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from capray.common.plain_data import Row
 from capray.measures.consistency.divergence import observed_after_heal_us
-from capray.plain_data import Row
 from capray.policies.profiles import registered_profile
 from capray.record.record import Record
 from capray.replica.profile import SweepNote

@@ -19,8 +19,8 @@ from typing import Any
 import msgspec
 import tomli_w
 
+from capray.common.plain_data import Row
 from capray.errors import InputError, invalid_value
-from capray.plain_data import Row
 from capray.record.record import Record
 from capray.record.stored_records import is_real
 from capray.replica.user_modules import KEPT_MAIN, MAIN

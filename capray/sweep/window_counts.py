@@ -18,6 +18,7 @@ from typing import Annotated, Literal
 import msgspec
 import numpy as np
 
+from capray.common.plain_data import Row
 from capray.errors import InputError
 from capray.measures.consistency.list_anomalous_operations import stale_read_ages
 from capray.measures.inputs.history_columns import Flags
@@ -25,7 +26,6 @@ from capray.measures.inputs.phases import Span, sides_of
 from capray.measures.inputs.trial_data import TrialData, trial_data_of
 from capray.measures.measure import WINDOW_COUNTS
 from capray.measures.service.availability import find_boot_ends
-from capray.plain_data import Row
 from capray.record.record import FaultWindow, Record
 from capray.replica import SECOND
 from capray.scenario.scenario import Scenario

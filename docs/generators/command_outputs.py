@@ -10,8 +10,8 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from unittest.mock import patch
 
+from capray.addons.play.site.incidents import chapters, file_of
 from capray.commands import cli
-from capray.play.site.incidents import chapters, file_of
 from generators.doc_pages import code_blocks, markdown_table, unload_page_modules
 
 # The manual omits the long replay commands of `capray choose` and the wall-clock time of a check.

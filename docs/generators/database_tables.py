@@ -4,9 +4,9 @@ import json
 import textwrap
 from pathlib import Path
 
-from capray.plain_data import Row
-from capray.report.applicability import stale_reads_apply
-from capray.theme import format_duration, percent
+from capray.common.plain_data import Row
+from capray.common.theme import format_duration, percent
+from capray.plotting.data.applicability import stale_reads_apply
 from generators.command_outputs import run
 from generators.doc_pages import markdown_table
 

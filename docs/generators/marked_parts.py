@@ -28,7 +28,6 @@ MARKS: dict[str, Callable[[], str]] = {
     **{heading: partial(tables.tabulate_metrics, heading) for heading in DEFINED},
     "add or remove first": tables.tabulate_replacement_orders,
     "incidents": incidents,
-    "folders": tables.tabulate_folders,
     "public names": tables.list_public_names,
     "policies": tables.tabulate_policies,
     "link presets": tables.tabulate_links,

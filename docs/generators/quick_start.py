@@ -8,11 +8,11 @@ from textwrap import fill
 import polars
 
 from capray import Results, format_mean, plot_over_time
-from capray.rendering.curves_file import load_curves
-from capray.report.curves import MAJORITY, MINORITY, Curves, add_real_trials
-from capray.report.figures.static.curves_svg import draw_curves_svg
-from capray.report.plot_series import normalize_rows
-from capray.studies.framework.scripts import load_script
+from capray.plotting.curves_file import load_curves
+from capray.plotting.data.curves import MAJORITY, MINORITY, Curves, add_real_trials
+from capray.plotting.data.plot_series import normalize_rows
+from capray.plotting.figures.static.curves_svg import draw_curves_svg
+from capray.sweep.study_framework.scripts import load_script
 from generators.stored_real_trials import (
     HINTS,
     HINTS_REAL,

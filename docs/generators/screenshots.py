@@ -8,17 +8,17 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from capray import plot_over_time
+from capray.addons.builtin_studies.kafka_unclean_election import draw_outcomes_svg
+from capray.addons.play.animation.select_compared_policies import build_session_from_file
+from capray.addons.play.player_page import render_player_page
+from capray.addons.play.site.story_page import story_page
+from capray.addons.play.site.story_presentation import load_presentation
 from capray.commands.experiment import parse_request
-from capray.play.animation.select_compared_policies import build_session_from_file
-from capray.play.player_page import render_player_page
-from capray.play.site.story_page import story_page
-from capray.play.site.story_presentation import load_presentation
-from capray.report.figures.static.canvas import render_svg_versions
-from capray.report.figures.static.curves_svg import NARROW
-from capray.report.pages.curves_html import OWN_PAGE
-from capray.studies.framework.scripts import load_script
-from capray.studies.kafka_unclean_election import draw_outcomes_svg
+from capray.plotting.figures.static.canvas import render_svg_versions
+from capray.plotting.figures.static.curves_svg import NARROW
+from capray.plotting.pages.curves_html import OWN_PAGE
 from capray.sweep.run import run_sweep
+from capray.sweep.study_framework.scripts import load_script
 from generators.chromium import Browser, open_browser
 from generators.doc_pages import DOCS, IMAGES, code_blocks
 

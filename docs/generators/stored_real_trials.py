@@ -4,15 +4,15 @@ from functools import cache
 from pathlib import Path
 from typing import NamedTuple
 
-from capray.plain_data import Row
-from capray.real.agreement import NEVER
-from capray.real.comparison import ComparedMetric, compare_with_simulation
-from capray.report.curve_axes import point_of
-from capray.report.pages.sweep_page import add_display_names
-from capray.report.prose.curves_caption import name_real_servers
+from capray.addons.real_servers.agreement import NEVER
+from capray.addons.real_servers.comparison import ComparedMetric, compare_with_simulation
+from capray.common.plain_data import Row
+from capray.common.theme import format_duration, percent
+from capray.plotting.data.curve_axes import point_of
+from capray.plotting.pages.sweep_page import add_display_names
+from capray.plotting.prose.curves_caption import name_real_servers
 from capray.sweep.results import Results
 from capray.sweep.trial_replay import scenario_of_row
-from capray.theme import format_duration, percent
 from generators.doc_pages import ROOT, markdown_table
 
 SIMULATED, REAL = ROOT / "results/main-experiment", ROOT / "results/main-experiment-real"

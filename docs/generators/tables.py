@@ -1,13 +1,13 @@
 """Generate the manual's tables of metrics, packages, policies, presets and faults."""
 
-import ast
 import re
-import runpy
 import sys
 import textwrap
 from inspect import getdoc
 
 import capray
+from capray.addons.builtin_studies import replace_member
+from capray.common.vocabulary import metric_column, metric_names
 from capray.errors import show_us
 from capray.measures.measure import DEFINED
 from capray.policies import POLICIES, load
@@ -16,10 +16,8 @@ from capray.scenario.latency.distributions import AnyDistribution, inverse_cdf_t
 from capray.scenario.links import DISKS, PRESETS
 from capray.scenario.membership_changes import CHANGES
 from capray.scenario.partition_shapes import NAMED, complete_partition, resolve
-from capray.studies import replace_member
-from capray.studies.framework.measured_vs_published import group_by
-from capray.studies.framework.study import read_study_results
-from capray.vocabulary import metric_column, metric_names
+from capray.sweep.study_framework.measured_vs_published import group_by
+from capray.sweep.study_framework.study import read_study_results
 from generators.doc_pages import ROOT, markdown_table
 
 PACKAGE = ROOT / "capray"
@@ -37,24 +35,6 @@ def tabulate_metrics(heading: str) -> str:
         )
         found.append((names, one.text, one.worse.capitalize(), READ_FROM[one.of], one.source))
     return markdown_table(("Metric", "Definition", "Worse", "Computed from", "Source"), found)
-
-
-def tabulate_folders() -> str:
-    """Tabulate the packages in the order in which they may import.
-
-    The shared top-level modules need a docstring too, but get no row.
-    """
-    found = []
-    for name in runpy.run_path(str(ROOT / "tests/support/layers.py"))["MAY_IMPORT"]:
-        path = PACKAGE / f"{name}.py"
-        is_file = path.exists()
-        words = ast.get_docstring(
-            ast.parse((path if is_file else PACKAGE / name / "__init__.py").read_text())
-        )
-        assert words and len(words) > len(name) + 10, f"{name}/__init__.py says nothing"
-        if not is_file:
-            found.append((f"`{name}/`", " ".join(words.split("\n\n")[0].split())))
-    return markdown_table(("Folder", "What it holds"), found)
 
 
 def list_public_names() -> str:

@@ -4,14 +4,14 @@ import textwrap
 from pathlib import Path
 from statistics import median
 
-from capray.plain_data import Row
+from capray.addons.builtin_studies.differential import accuracy
+from capray.addons.builtin_studies.differential.predictions import read_judged_schedules
+from capray.common.plain_data import Row
+from capray.plotting.data.applicability import is_loss_measurable
 from capray.policies.profiles import all_profiles
-from capray.report.applicability import is_loss_measurable
-from capray.studies.differential import accuracy
-from capray.studies.differential.predictions import read_judged_schedules
-from capray.studies.framework.measured_vs_published import group_by
-from capray.studies.framework.scripts import load_script
 from capray.sweep.results import Results
+from capray.sweep.study_framework.measured_vs_published import group_by
+from capray.sweep.study_framework.scripts import load_script
 from generators.doc_pages import ROOT, markdown_table
 from generators.stored_real_trials import tabulate_further_disagreements, tabulate_real_tradeoff
 

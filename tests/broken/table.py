@@ -22,7 +22,7 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from capray.checkers import CHECKERS, DEFAULT_BUDGET, MODELS
+from capray.measures.checkers import CHECKERS, DEFAULT_BUDGET, MODELS
 from capray.measures.consistency.inconsistency import linearizability_status
 from capray.measures.measure import measure
 from capray.record.record import Operation, Record

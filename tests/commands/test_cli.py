@@ -15,8 +15,8 @@ import capray
 from capray.commands import cli
 from capray.commands.support import experiment_script_cli as experiment
 from capray.commands.terminal.stdout import MainThreadStdout
+from capray.common.theme import percent
 from capray.errors import TrialFailure, trial_failure
-from capray.theme import percent
 
 RUN = (
     "run",
@@ -526,7 +526,7 @@ def test_ray_thread_output_goes_to_stderr_and_harmless_warnings_are_hidden(capsy
     import re
     import threading
 
-    from capray.engines.engine import HIDDEN_RAY_WARNINGS
+    from capray.ray_actors.engines.engine import HIDDEN_RAY_WARNINGS
 
     with contextlib.redirect_stdout(MainThreadStdout()):
         print("an answer")

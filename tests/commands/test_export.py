@@ -12,8 +12,8 @@ import pytest
 
 from capray.commands.export import export_trial, trace_window
 from capray.commands.sweep_progress_and_report import run_sweep_with_progress
-from capray.engines.engine import EngineConfig
 from capray.errors import InputError
+from capray.ray_actors.engines.engine import EngineConfig
 from capray.record.history_files import read_history
 from capray.record.record import Record
 from capray.record.shiviz import REGEX, format_shiviz_log

@@ -8,21 +8,25 @@ import pytest
 from support.command_line import run_cli
 
 import capray
-from capray import vocabulary
-from capray.choose.constraints import parse_constraint
+from capray.addons.choose.constraints import parse_constraint
+from capray.addons.searching import claims
+from capray.addons.searching.counterexample import make_counterexample
+from capray.addons.searching.generate import (
+    build_search_space,
+    generate_schedule,
+    parse_fault_kinds,
+)
+from capray.addons.searching.invariant_monitor import invariants_of
 from capray.commands import cli
 from capray.commands.choose import question_of
 from capray.commands.support.help_examples import OVERVIEW, run_examples
+from capray.common import vocabulary
 from capray.errors import InputError
 from capray.measures.measure import DEFINITIONS, definition_of, find_column
 from capray.measures.story_expectations import MeasuredRecord, judge
 from capray.policies import POLICIES, load
 from capray.replica.random_streams import Stream
 from capray.scenario.stories.steps import format_step_action, read_step
-from capray.searching import claims
-from capray.searching.counterexample import make_counterexample
-from capray.searching.generate import build_search_space, generate_schedule, parse_fault_kinds
-from capray.searching.invariant_monitor import invariants_of
 from capray.sweep.adaptive_seeds import parse_stopping_rule
 from capray.sweep.compare import parse_thresholds
 
@@ -251,8 +255,8 @@ def test_new_invariant_names_do_not_collide_and_resolve_to_the_stored_names():
 @pytest.mark.parametrize("name", ["keeps-acknowledged", "no-lost-acknowledged-writes"])
 def test_counterexample_uses_the_invariant_name_that_the_user_gave(name, tmp_path, monkeypatch):
     monkeypatch.setitem(claims.CLAIMS, "keeps-acknowledged", lambda ended: "a write is lost")
-    monkeypatch.setattr("capray.searching.api.minimize_counterexample", _without_minimizing)
-    monkeypatch.setattr("capray.searching.counterexample._draw", lambda *_: False)
+    monkeypatch.setattr("capray.addons.searching.api.minimize_counterexample", _without_minimizing)
+    monkeypatch.setattr("capray.addons.searching.counterexample._draw", lambda *_: False)
     [find] = capray.search("abd", name, schedules=1, nodes=1, faults=["pause"], out=tmp_path)
     assert find.claim == name and find.story.endswith("1-no-lost-acknowledged-writes.toml")
 

@@ -9,8 +9,8 @@ import sys
 import pytest
 
 from capray.commands.sweep_progress_and_report import Progress, point_table
+from capray.common.this_machine import WIPE
 from capray.sweep.progress import format_time_left
-from capray.this_machine import WIPE
 
 ROWS = [
     (0, 8, 0, None, 0),

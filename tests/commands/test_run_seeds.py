@@ -7,7 +7,7 @@ from statistics import median
 import pytest
 from support.command_line import run_cli
 
-from capray.choose.constraints import parse_constraint
+from capray.addons.choose.constraints import parse_constraint
 from capray.commands.terminal.seeds_summary import (
     SeededTrial,
     format_seeds_summary,

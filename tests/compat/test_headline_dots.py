@@ -5,12 +5,12 @@ from __future__ import annotations
 import re
 
 import pytest
-from support.headline_rows import EAGER, MAGIC, NEITHER, SERVER, SLOW, S, cut_of, row, uncut
-
-from capray._compat.legacy_headline_dots import draw_headline_dots, draw_narrow
 from capray.report.prose.headline import headline
 from capray.report.summary_by_database import BOTH, NONE_DID, ONE, TWO, OutcomeShares
 from capray.theme import LIGHT
+from support.headline_rows import EAGER, MAGIC, NEITHER, SERVER, SLOW, S, cut_of, row, uncut
+
+from capray._compat.legacy_headline_dots import draw_headline_dots, draw_narrow
 
 
 def test_configurations_are_grouped_by_cap_tradeoff_with_the_stalest_first() -> None:

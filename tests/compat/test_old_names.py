@@ -8,6 +8,7 @@ from importlib import import_module
 from unittest import mock
 
 import pytest
+from capray.report.pages.first_screen import build_sweep_overview
 from generators.doc_pages import PAGES, ROOT, code_blocks
 
 import capray
@@ -17,7 +18,6 @@ from capray._compat.moved_modules import MOVED, SPLIT
 from capray._compat.removed_constants import VALUES
 from capray._compat.renamed import RENAMED
 from capray.measures.definition import Definition
-from capray.report.pages.first_screen import build_sweep_overview
 
 pytestmark = pytest.mark.extended
 
@@ -30,7 +30,9 @@ def run_python(*arguments):
 
 
 def test_an_old_module_path_imports_the_same_module_as_the_current_path():
-    assert import_module("capray.cluster").__name__ == "capray.engines.interactive_cluster"
+    assert (
+        import_module("capray.cluster").__name__ == "capray.ray_actors.engines.interactive_cluster"
+    )
     for old, current in MOVED.items():
         assert import_module(old) is import_module(current), old
         assert import_module(old).__name__ == current
@@ -163,6 +165,7 @@ def test_the_repository_itself_imports_no_old_name():
         if isinstance(node, ast.ImportFrom)
         for alias in node.names
         if {node.module, f"{node.module}.{alias.name}"} & imports.OLD_PATHS
+        or imports.find_current_path(f"{node.module}.{alias.name}")
         or alias.name in RENAMED.get(node.module, ())
     ]
     assert not old

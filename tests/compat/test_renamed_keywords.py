@@ -2,10 +2,11 @@
 
 from importlib import import_module
 
-from capray._compat.renamed.arguments import RENAMED_ARGUMENTS
-from capray._compat.renamed.methods import RENAMED_MEMBERS
 from capray.report.pages.html import Status
 from capray.searching.story_conversion import name_nodes_by_letter
+
+from capray._compat.renamed.arguments import RENAMED_ARGUMENTS
+from capray._compat.renamed.methods import RENAMED_MEMBERS
 
 
 def test_function_takes_an_old_keyword():

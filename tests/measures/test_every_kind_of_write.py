@@ -9,18 +9,18 @@ import pytest
 from msgspec.structs import replace
 from support.operations import operation
 
-from capray.checkers.check import check
-from capray.checkers.specs.builtin import MODELS
-from capray.choose.constraints import parse_constraint
+from capray.addons.choose.constraints import parse_constraint
+from capray.addons.play.animation.anomalies import find_trial_anomalies
+from capray.addons.play.animation.verdict import NO, YES, verdict_of
 from capray.commands.terminal.story_outcome_text import summarize_verdict
+from capray.measures.checkers.check import check
+from capray.measures.checkers.specs.builtin import MODELS
 from capray.measures.findings import findings_of
 from capray.measures.measure import measure
-from capray.play.animation.anomalies import find_trial_anomalies
-from capray.play.animation.verdict import NO, YES, verdict_of
+from capray.plotting.prose.trial import summarize_trial
+from capray.plotting.prose.trial_headline import describe_trial_outcome
 from capray.policies import POLICIES
 from capray.record.operation_kinds import OPERATION_KINDS, Effect
-from capray.report.prose.trial import summarize_trial
-from capray.report.prose.trial_headline import describe_trial_outcome
 from capray.scenario.scenario import from_dict
 from capray.scenario.workload import ROWS_PER_TRANSACTION, ScheduledRequest
 from capray.simulation.trial import simulate

@@ -5,7 +5,7 @@ from support.command_line import run_cli
 from support.record_builders import S, measure_history, partition_window, write
 
 from capray import measure, simulate
-from capray.choose.constraints import parse_constraint
+from capray.addons.choose.constraints import parse_constraint
 from capray.measures.story_expectations import MeasuredRecord, judge
 
 CUT = [partition_window(10 * S, 20 * S, (0,), (1, 2))]

@@ -8,8 +8,8 @@ import os
 import pytest
 from support.record_builders import record
 
-from capray.checkers.linearizability.check import linearizable_register
-from capray.checkers.weak.sessions import session_violations
+from capray.measures.checkers.linearizability.check import linearizable_register
+from capray.measures.checkers.weak.sessions import session_violations
 from capray.measures.consistency import inconsistency, lost_writes
 from capray.measures.consistency.staleness import gamma_us, lost_writes_provable, stale_reads
 from capray.measures.inputs.phases import FaultTimeline

@@ -9,17 +9,20 @@ from support.command_line import run_cli
 from support.extended import extended
 
 from capray import Results, measure, simulate
-from capray.choose.comparison_metrics import WHILE_CUT, WHOLE
-from capray.choose.constraints import parse_constraint
+from capray.addons.choose.comparison_metrics import WHILE_CUT, WHOLE
+from capray.addons.choose.constraints import parse_constraint
+from capray.addons.real_servers.comparison import value_or_never
+from capray.addons.why.bad_outcomes import ENDS
 from capray.commands.terminal.trial_summary import format_measure_value, format_whole_trial_rows
 from capray.commands.terminal.trial_text import list_key_metrics
+from capray.common.theme import format_duration
+from capray.common.vocabulary import metric_name
 from capray.measures.conditions import NEVER, contradicting_column, missing_success, why_unsettled
 from capray.measures.measure import DEFINITIONS, censoring_of, find_column
 from capray.measures.story_expectations import MeasuredRecord, judge
+from capray.plotting.curves_file import load_curves
+from capray.plotting.prose.trial import summarize_trial
 from capray.policies import POLICIES
-from capray.real.comparison import value_or_never
-from capray.rendering.curves_file import load_curves
-from capray.report.prose.trial import summarize_trial
 from capray.sweep.adaptive_seeds import standard_metric_names
 from capray.sweep.compare import (
     Thresholds,
@@ -28,9 +31,6 @@ from capray.sweep.compare import (
     resolve_metric_column_names,
 )
 from capray.sweep.stats import summarize_metric
-from capray.theme import format_duration
-from capray.vocabulary import metric_name
-from capray.why.bad_outcomes import ENDS
 
 COORDINATES = {"key": "k", "label": "a", "nodes": 3, "duration": "8s", "duration_us": 8, "seed": 0}
 LINES = {column: label for it in DEFINITIONS for label, column in it.lines.items()}

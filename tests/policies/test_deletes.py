@@ -12,15 +12,15 @@ from support.record_builders import S, applied, applied_everywhere, partition_wi
 from support.record_builders import write as told
 from support.register_histories import op as operation
 
-from capray.benchmarks.history_generators import random_history
-from capray.checkers import MODELS
-from capray.checkers.linearizability.check import check_linearizable
-from capray.engines.interactive_cluster import Cluster
+from capray.addons.benchmarks.history_generators import random_history
 from capray.errors import InputError
+from capray.measures.checkers import MODELS
+from capray.measures.checkers.linearizability.check import check_linearizable
 from capray.measures.consistency.staleness import lost_writes_provable, stale_reads
 from capray.measures.inputs.replica_version_intervals import build_key_versions
 from capray.measures.measure import measure
 from capray.policies import POLICIES
+from capray.ray_actors.engines.interactive_cluster import Cluster
 from capray.record.history_files import read_history, write_history
 from capray.record.record import Operation, Version
 from capray.replica.random_streams import Stream

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from capray.addons.searching.evaluate import run
+from capray.addons.searching.invariant_monitor import invariants_of
 from capray.scenario.scenario import from_dict
-from capray.searching.evaluate import run
-from capray.searching.invariant_monitor import invariants_of
 
 
 def run_checked(invariant: str, seed: int, **fields):

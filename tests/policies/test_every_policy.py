@@ -1,5 +1,5 @@
 """Every policy of the table, with its strictest setting of the disk, withstands a search: it keeps
-what its documentation promises (capray/searching/default_claims.py), loses nothing that was read,
+what its documentation promises (capray/addons/searching/default_claims.py), loses nothing that was read,
 tells the record what it holds, and answers again. With CAPRAY_FULL=1 more schedules are tried."""
 
 from __future__ import annotations
@@ -12,10 +12,10 @@ import pytest
 from support.extended import first_of_each
 from support.policy_rules import always_available, replicas_agree, writes_are_totally_ordered
 
+from capray.addons.builtin_studies.ladder.configurations import RUNGS
 from capray.policies import POLICIES, load
 from capray.replica.testing import withstands
 from capray.simulation.trial import Trial
-from capray.studies.ladder.configurations import RUNGS
 
 FULL = bool(os.environ.get("CAPRAY_FULL"))
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(1800 if FULL else 300)]

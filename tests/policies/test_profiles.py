@@ -9,18 +9,18 @@ import pytest
 from support.layers import PACKAGE
 
 import capray
+from capray.addons.real_servers.database_lookup import find_database
+from capray.addons.searching.default_claims import Promises
 from capray.errors import InputError, InputWarning
+from capray.plotting.data.configuration_styles import preferred_styles
 from capray.policies import POLICIES, load
+from capray.policies.display_names import policy_name
 from capray.policies.profiles import NO_PROFILE, all_profiles, profile_of, registered_profile
 from capray.policies.redis import profile as redis_profile
 from capray.policies.redis.replica import Redis
-from capray.real.database_lookup import find_database
-from capray.report.configuration_styles import preferred_styles
 from capray.scenario.parse_settings import field_name, fields_of, settings_of
 from capray.scenario.remote_clients import ClientGroup
 from capray.scenario.scenario import from_dict
-from capray.searching.default_claims import Promises
-from capray.theme import policy_name
 
 
 class Same(Redis):
@@ -162,8 +162,12 @@ def test_mongodb_explains_clusters_with_members_that_do_not_vote():
 
 # ---- shared code names no database ---------------------------------------------------------------
 SHARED = (
-    *("configs", "searching", "guarantees", "choose", "scenario"),
-    *("clients", "real", "report", "play", "theme"),
+    *(
+        f"addons/{it}/"
+        for it in ("configs", "searching", "guarantees", "choose", "real_servers", "play")
+    ),
+    *(f"plotting/{it}/" for it in ("data", "figures", "pages", "prose")),
+    *("scenario/", "policies/clients/", "policies/display_names", "common/theme"),
 )
 DATABASE = re.compile(
     "(?<![a-z])(" + "|".join(name.replace("-", ".?") for name in POLICIES) + "|mongo|redlock)",
@@ -172,17 +176,17 @@ DATABASE = re.compile(
 # The examples and defaults in shared code: a file, and a pattern for the lines that name a database.
 EXCEPTIONS = {
     "scenario/scenario.py": 'policy: str = "zookeeper"',  # the default policy
-    "play/animation/select_compared_policies.py": r'get\("policy", "zookeeper"\)',
-    "report/configuration_styles.py": r'^ +"[^"]+",$',  # the built-in sweep's first labels
+    "addons/play/animation/select_compared_policies.py": r'get\("policy", "zookeeper"\)',
+    "plotting/data/configuration_styles.py": r'^ +"[^"]+",$',  # the built-in sweep's first labels
     "scenario/partition_shapes.py": "like wan-3dc or cassandra",  # an example in a message
     "scenario/latency/benchmark_output.py": "cassandra-stress|redis-cli",  # benchmark tools
     # The site's demonstration, the lesson and the catalogue of incidents are examples.
-    "play/site/front_demo.py": "",
-    "play/site/front_demo.toml": "",
-    "play/site/gallery.py": "",
-    "play/site/incidents.toml": "",
-    "play/lesson.toml": "",
-    "play/web/banner.js": "(?i)redis",
+    "addons/play/site/front_demo.py": "",
+    "addons/play/site/front_demo.toml": "",
+    "addons/play/site/gallery.py": "",
+    "addons/play/site/incidents.toml": "",
+    "addons/play/lesson.toml": "",
+    "addons/play/web/banner.js": "(?i)redis",
 }
 
 
@@ -209,7 +213,8 @@ def test_shared_code_names_no_database():
         (path.relative_to(PACKAGE).as_posix(), line)
         for path in PACKAGE.rglob("*.*")
         if path.suffix in (".py", ".toml", ".js", ".css", ".html")
-        and path.relative_to(PACKAGE).parts[0].partition(".")[0] in SHARED
+        and path.relative_to(PACKAGE).as_posix().startswith(SHARED)
+        and "database_rules" not in path.parts
         for line in lines_that_name_a_database(path)
     ]
     assert [it for it in found if not re.search(EXCEPTIONS.get(it[0], "(?!)"), it[1])] == []

@@ -7,8 +7,8 @@ from collections.abc import Iterable
 
 import pytest
 
-from capray.configs.advice import advice_of
-from capray.guarantees.database_guarantees import guarantees_of
+from capray.addons.configs.advice import advice_of
+from capray.addons.guarantees.database_guarantees import guarantees_of
 from capray.policies import POLICIES, load
 from capray.policies.common.render_config_files import config_files
 from capray.policies.profiles import profile_of

@@ -6,8 +6,8 @@ import re
 
 import pytest
 
-from capray.engines.interactive_cluster import Cluster, LocalInteractiveTrial
 from capray.policies import POLICIES
+from capray.ray_actors.engines.interactive_cluster import Cluster, LocalInteractiveTrial
 from capray.replica import Doing, Replica, Stream
 
 # policy: what node 0 says while all is well; cut off from 1 and 2, while its client's write waits;

@@ -13,9 +13,9 @@ import pytest
 from support.operations import operation
 from support.recordings import REAL_SERVERS, outside_histories
 
-from capray.benchmarks.history_generators import KINDS, random_history, register_history
-from capray.checkers.specs.builtin import MODELS
+from capray.addons.benchmarks.history_generators import KINDS, random_history, register_history
 from capray.errors import InputError
+from capray.measures.checkers.specs.builtin import MODELS
 from capray.record.history_files import read_history, write_history
 
 FULL = bool(os.environ.get("CAPRAY_FULL"))

@@ -9,9 +9,9 @@ import msgspec
 import pytest
 from msgspec import Meta
 
-from capray.engines.trial_jobs import run_trial_catching_failure
 from capray.errors import InputError
 from capray.policies import POLICIES, load
+from capray.ray_actors.jobs.trial_jobs import run_trial_catching_failure
 from capray.replica import Message, Replica, Request, Settings
 from capray.replica.validation import check
 from capray.scenario.scenario import from_dict

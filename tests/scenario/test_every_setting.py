@@ -16,8 +16,8 @@ import msgspec
 import pytest
 from support.setting_witnesses import Baseline, Raw, resolve_with_notes, with_changes
 
-from capray.clients import all_libraries, default_library, load_library
 from capray.policies import POLICIES, load
+from capray.policies.clients import all_libraries, default_library, load_library
 from capray.policies.profiles import NO_PROFILE, profile_of
 from capray.scenario.parse_settings import fields_of
 from capray.scenario.unused_settings import WORKLOAD_RULES, library_rules, policy_rules

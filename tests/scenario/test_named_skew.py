@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from capray import InputError
-from capray.choose.yearly_cost import A_YEAR, add_yearly_cost
+from capray.addons.choose.yearly_cost import A_YEAR, add_yearly_cost
 from capray.replica import MINUTE, SECOND
 from capray.scenario.named_faults import parse_fault_profile
 

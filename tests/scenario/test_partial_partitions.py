@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from capray.engines.interactive_cluster import Cluster
 from capray.errors import InputError
+from capray.ray_actors.engines.interactive_cluster import Cluster
 from capray.scenario.partition_shapes import (
     LAG_US,
     NAMED,

@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from capray import InputError, measure, simulate
-from capray.real.relay import PacketPath
+from capray.addons.real_servers.relay import PacketPath
 from capray.replica import Settings
 from capray.scenario.partition_shapes import resolve
 from capray.scenario.scenario import from_dict

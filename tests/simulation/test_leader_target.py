@@ -4,7 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from capray import simulate
-from capray.real.struck_nodes import faults_as_they_struck
+from capray.addons.real_servers.struck_nodes import faults_as_they_struck
 from capray.replica import SECOND, Replica
 from capray.scenario.scenario import from_dict
 from capray.scenario.workload import LEADER

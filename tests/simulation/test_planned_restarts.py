@@ -3,14 +3,14 @@
 import pytest
 
 import capray
-from capray.choose.constraints import parse_constraint
+from capray.addons.choose.constraints import parse_constraint
 from capray.commands.terminal.trial_text import list_key_metrics, list_setup
 from capray.errors import InputError, InputWarning
+from capray.plotting.data.summary_by_database import rows_of_point
+from capray.plotting.prose.trial import summarize_trial
+from capray.plotting.prose.trial_headline import describe_trial_outcome
 from capray.record.record import Record
 from capray.replica import SECOND, Message, Replica
-from capray.report.prose.trial import summarize_trial
-from capray.report.prose.trial_headline import describe_trial_outcome
-from capray.report.summary_by_database import rows_of_point
 from capray.scenario.faults import Fault
 from capray.scenario.named_faults import apply_fault_profiles, parse_fault_profile
 from capray.scenario.scenario import from_dict

@@ -7,12 +7,12 @@ import pytest
 from msgspec.structs import replace
 
 from capray import InputError, measure, simulate
-from capray.choose.constraints import parse_constraint
-from capray.engines.shared_prefix import run_jobs_with_shared_prefix
-from capray.engines.trial_jobs import Job
+from capray.addons.choose.constraints import parse_constraint
+from capray.plotting.prose.trial_headline import describe_unsettled_end
 from capray.policies import POLICIES
+from capray.ray_actors.jobs.shared_prefix import run_jobs_with_shared_prefix
+from capray.ray_actors.jobs.trial_jobs import Job
 from capray.replica import MINUTE, SECOND, PendingWork, Replica
-from capray.report.prose.trial_headline import describe_unsettled_end
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import Trial
 from capray.simulation.windowed import simulate_in_windows

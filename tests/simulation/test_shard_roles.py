@@ -4,8 +4,8 @@ import pytest
 
 import capray
 from capray.measures.measure import measure
+from capray.plotting.prose.outage import describe_writes_on_both_sides
 from capray.replica import Replica
-from capray.report.prose.outage import describe_writes_on_both_sides
 from capray.scenario.partition_shapes import NOBODY_LED
 
 

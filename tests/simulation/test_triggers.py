@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from capray.errors import InputError
+from capray.plotting.fault_caveats import fault_notes
 from capray.record.record import Record
-from capray.rendering.fault_caveats import fault_notes
 from capray.scenario.scenario import Scenario, from_dict
 from capray.simulation.trial import Trial, simulate
 from capray.simulation.windowed import simulate_in_windows

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from capray.browser.course.exercise import OURS
+from capray.addons.browser.course.exercise import OURS
 
 SAMPLE = (OURS / "sample.py").read_text(encoding="utf-8")
 REQUEST_HANDLER_LINE = "self.waiting.add(request.id)"  # Every request executes this line.

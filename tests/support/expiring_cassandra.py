@@ -4,7 +4,7 @@
 write, but not since its expiry. Each read is at least 20 s away from a time that would change it.
 """
 
-from capray.policies.cassandra.integration.real_server import Cassandra
+from capray.addons.databases.cassandra.real_server import Cassandra
 
 GC_GRACE_S = 90
 TTL_S = {"x": 90, "y": 5}

@@ -5,10 +5,10 @@ from __future__ import annotations
 from typing import Any
 
 from capray.commands.terminal.point_summary import format_sweep_summary
-from capray.report.pages.sweep_page import prepare_summary_rows
-from capray.report.plot_series import normalize_rows
-from capray.report.summary_by_database import PartitionSummary, summarize_partition
-from capray.report.sweep_summary import summarize_sweep
+from capray.plotting.data.plot_series import normalize_rows
+from capray.plotting.data.summary_by_database import PartitionSummary, summarize_partition
+from capray.plotting.data.sweep_summary import summarize_sweep
+from capray.plotting.pages.sweep_page import prepare_summary_rows
 
 S = 1_000_000
 

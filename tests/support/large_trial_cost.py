@@ -17,8 +17,8 @@ from pathlib import Path
 from msgspec.structs import replace
 
 import capray
-from capray.engines.trial_jobs import run_local
 from capray.errors import TrialFailure, TrialsFailed
+from capray.ray_actors.jobs.trial_jobs import run_local
 from capray.sweep.grid import build_trial_scenario, points
 from capray.sweep.run import make_row_builder
 

@@ -1,61 +1,83 @@
-"""The layers of the package: which top-level module or folder may import which."""
+"""The layers of the package: which folder may import which. docs/architecture.md has the map."""
 
+from fnmatch import fnmatchcase
+from functools import cache
 from pathlib import Path
 
 PACKAGE = Path(__file__).parents[2] / "capray"
-# The layers that each top-level folder or module may import. The rule applies to every import,
-# including those inside functions and under TYPE_CHECKING.
-MAY_IMPORT = {
-    "version": "",
-    "vocabulary": "",
-    "errors": "vocabulary",
-    "this_machine": "",
-    "install_advice": "this_machine",
-    "text_files": "errors this_machine",
-    "atomic_write": "errors",
-    "import_guard": "",
-    "plain_data": "",
-    "display_table": "",
-    "record": "errors this_machine text_files atomic_write",
-    "replica": "import_guard errors record",
-    "policies": "errors replica",
-    "theme": "policies",
-    "html_page": "theme",
-    "clients": "errors replica policies",
-    "scenario": "import_guard vocabulary errors this_machine plain_data text_files atomic_write replica policies theme clients",
-    "simulation": "errors record replica clients scenario",
-    "user_files": "import_guard errors replica policies",
-    "engines": "errors install_advice this_machine record policies scenario simulation user_files",
-    "checkers": "import_guard errors record",
-    "measures": "vocabulary errors plain_data record checkers",
-    "guarantees": "record replica policies scenario simulation checkers measures",
-    "real": "errors install_advice this_machine atomic_write theme record replica policies scenario simulation engines measures",
-    "sweep": "import_guard version vocabulary errors this_machine install_advice plain_data text_files atomic_write theme record replica policies scenario simulation user_files engines measures real",
-    "report": "vocabulary errors install_advice plain_data display_table text_files atomic_write theme record replica policies checkers measures sweep",
-    "studies": "errors plain_data display_table text_files atomic_write theme record replica policies scenario simulation engines checkers measures guarantees real sweep report",
-    "benchmarks": "errors this_machine atomic_write record replica scenario simulation engines checkers sweep report studies",
-    "why": "vocabulary errors this_machine atomic_write theme record replica scenario simulation measures sweep report",
-    "searching": "vocabulary errors plain_data atomic_write record replica policies scenario simulation user_files engines checkers measures guarantees sweep report",
-    "play": "errors display_table atomic_write theme html_page record replica policies scenario simulation engines checkers measures",
-    "rendering": "errors this_machine plain_data atomic_write theme record replica policies scenario sweep report studies why play",
-    "choose": "vocabulary errors plain_data display_table atomic_write theme html_page record replica policies scenario engines measures sweep report",
-    "configs": "errors plain_data display_table text_files theme html_page record replica policies scenario simulation engines measures real choose",
-    "browser": "vocabulary errors install_advice text_files atomic_write theme record replica policies scenario engines measures searching play",
-    "commands": "import_guard version vocabulary errors this_machine install_advice plain_data display_table text_files atomic_write theme record replica policies scenario user_files engines checkers measures real sweep report studies benchmarks why searching play rendering choose configs browser",
-}
-# The only part of `scenario` that `measures` and `report` may import, for a fault's description.
-FAULT_KINDS = "capray.scenario.fault_kinds"
-# A module or folder in `policies/NAME/integration/` belongs to the layer that uses it, which the
-# beginning of its name selects. The rest of `policies/NAME/` is the model and its profile.
-PART_LAYERS = {
-    "config_keys": "policies",
-    "client": "clients",
-    "unused_settings": "scenario",
-    "guarantees": "guarantees",
-    "real_server": "real",
-    "search": "searching",
-    "invariants": "searching",
-    "config": "configs",
-    "advice": "configs",
-}
 FILES = sorted(PACKAGE.rglob("*.py"))
+# Each top-level folder may import only those before it.
+CORE = [
+    *("common", "record", "replica", "policies", "scenario", "simulation"),
+    *("ray_actors", "measures", "sweep", "plotting"),
+]
+FOLDERS = [*CORE, "addons", "commands"]
+# The finer rules: each layer with the other layers that it may import, in addition to `common`. They
+# apply to every import, including those inside functions and under TYPE_CHECKING.
+MAY_IMPORT = {
+    "common": "",
+    "record": "",
+    "replica": "record",
+    "policies": "replica",
+    "policies/clients": "replica policies",
+    "scenario": "replica policies policies/clients",
+    "simulation": "record replica policies/clients scenario",
+    "ray_actors/user_files": "replica policies",
+    "ray_actors": "record policies scenario simulation ray_actors/user_files",
+    "measures/checkers": "record",
+    "measures": "record measures/checkers",
+    "sweep": "record replica policies scenario simulation ray_actors/user_files ray_actors measures",
+    "sweep/study_framework": "record replica policies scenario measures sweep",
+    "plotting/data": "record replica policies measures/checkers measures sweep",
+    "plotting/study_reports": "policies sweep sweep/study_framework plotting/data",
+    "plotting": "record replica policies scenario sweep sweep/study_framework plotting/data plotting/study_reports",
+    "addons": "",
+    "addons/html_page": "",
+    "addons/guarantees": "record replica policies scenario simulation measures/checkers measures",
+    "addons/real_servers": "record replica policies scenario simulation ray_actors measures",
+    "addons/builtin_studies": "record replica policies scenario simulation ray_actors measures/checkers measures sweep sweep/study_framework plotting/data plotting/study_reports addons/guarantees addons/real_servers",
+    "addons/benchmarks": "record replica scenario simulation ray_actors measures/checkers sweep sweep/study_framework plotting/data plotting/study_reports addons/builtin_studies",
+    "addons/why": "record replica policies scenario simulation measures sweep plotting/data",
+    "addons/searching": "record replica policies scenario simulation ray_actors/user_files ray_actors measures/checkers measures sweep plotting/data addons/guarantees",
+    "addons/play": "record replica policies scenario simulation ray_actors measures/checkers measures addons/html_page",
+    "addons/play/report_sections": "sweep plotting/data addons/play",
+    "addons/choose": "record replica policies scenario ray_actors measures sweep plotting/data addons/html_page",
+    "addons/configs": "record replica policies scenario simulation ray_actors measures addons/html_page addons/real_servers addons/choose",
+    "addons/browser": "record replica policies scenario ray_actors measures addons/searching addons/play",
+    "commands": "record replica policies scenario ray_actors/user_files ray_actors measures/checkers measures sweep sweep/study_framework plotting/data plotting/study_reports plotting addons/real_servers addons/builtin_studies addons/benchmarks addons/why addons/searching addons/play addons/choose addons/configs addons/browser",
+}
+# The files that belong to another layer than their path says. A database's part belongs to the layer
+# that uses it, and the four folders that build reports are one layer.
+OTHER_LAYERS = {
+    "errors.py": "common",
+    "version.py": "common",
+    "policies/*/client_library.py": "policies/clients",
+    "policies/redis/client_redlock.py": "policies/clients",
+    "plotting/figures/*": "plotting/data",
+    "plotting/pages/*": "plotting/data",
+    "plotting/prose/*": "plotting/data",
+    "addons/databases/*/guarantees.py": "addons/guarantees",
+    "addons/databases/*/real_server*": "addons/real_servers",
+    "addons/databases/*/search*": "addons/searching",
+    "addons/databases/*/invariants.py": "addons/searching",
+    "addons/databases/*/config*": "addons/configs",
+    "addons/databases/*/advice.py": "addons/configs",
+}
+# The only part of `scenario` that `measures` and `plotting/data` may import, for a fault's description.
+FAULT_KINDS = "capray.scenario.fault_kinds"
+
+
+@cache
+def place(path: Path) -> str:
+    return path.relative_to(PACKAGE).as_posix()
+
+
+@cache
+def layer(path: Path) -> str:
+    """Return the layer of a file, such as `policies` for `capray/policies/common/ring.py`."""
+    for pattern, name in OTHER_LAYERS.items():
+        if fnmatchcase(place(path), pattern):
+            return name
+    parts = place(path).removesuffix(".py").split("/")
+    prefixes = ("/".join(parts[:end]) for end in range(len(parts), 1, -1))
+    return next((prefix for prefix in prefixes if prefix in MAY_IMPORT), parts[0])

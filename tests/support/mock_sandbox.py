@@ -5,8 +5,8 @@ from types import SimpleNamespace
 import msgspec
 
 import capray
-from capray.real import engine
-from capray.real.plan import TrialPlan
+from capray.addons.real_servers import engine
+from capray.addons.real_servers.plan import TrialPlan
 from capray.record.record import RealRun
 from support.stub_servers import InMemory
 
@@ -48,6 +48,6 @@ def replace_sandbox(tmp_path, monkeypatch):
     monkeypatch.setattr(engine, "plan_trial", plan_trial)
     monkeypatch.setattr("capray.commands.support.real_trial.plan_trial", plan_trial)
     monkeypatch.setattr(engine, "run_side_by_side", run_side_by_side)
-    monkeypatch.setattr("capray.rendering.results_directory.keep_lesson", lambda _: None)
+    monkeypatch.setattr("capray.plotting.results_directory.keep_lesson", lambda _: None)
     monkeypatch.chdir(tmp_path)
     return state

@@ -15,7 +15,7 @@ from ray.autoscaler.v2.sdk import get_cluster_status
 from ray.cluster_utils import Cluster
 
 from capray import Results
-from capray.engines.ray_internals import omit_unused_ray_processes
+from capray.ray_actors.cluster.ray_internals import omit_unused_ray_processes
 
 PATIENCE_S = 240
 OBJECT_STORE = {"object_store_memory": 100_000_000}

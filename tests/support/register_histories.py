@@ -5,9 +5,9 @@ from __future__ import annotations
 import os
 from typing import Any
 
-from capray.benchmarks import history_generators as generate
-from capray.benchmarks.history_generators import random_history
-from capray.checkers.specs.builtin import MODELS
+from capray.addons.benchmarks import history_generators as generate
+from capray.addons.benchmarks.history_generators import random_history
+from capray.measures.checkers.specs.builtin import MODELS
 from capray.record.record import Operation
 from support.operations import operation
 

@@ -10,7 +10,7 @@ from importlib.util import find_spec
 from pathlib import Path
 
 import capray
-from capray.engines.worker_code import UNSENT_FILES
+from capray.ray_actors.cluster.worker_code import UNSENT_FILES
 from support.host_lab import (
     HEAD_ADDRESS,
     HostLab,

@@ -9,8 +9,8 @@ from __future__ import annotations
 
 import warnings
 
+from capray.common.plain_data import Raw
 from capray.errors import InputWarning
-from capray.plain_data import Raw
 from capray.record.record import Operation
 from capray.scenario.scenario import Scenario, from_dict
 from capray.scenario.workload import override_workload

@@ -25,7 +25,7 @@ ROWS = {
 DRIVER = """
 import sys
 from capray import simulate
-from capray.engines.engine import Engine, EngineConfig
+from capray.ray_actors.engines.engine import Engine, EngineConfig
 from capray.scenario.scenario import from_dict
 
 engine, placement = sys.argv[1:]

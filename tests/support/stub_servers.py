@@ -3,7 +3,7 @@
 import asyncio
 import sys
 
-from capray.real import Database, LogDatabase, LogEntry
+from capray.addons.real_servers import Database, LogDatabase, LogEntry
 
 # Like PostgreSQL under Patroni, the server detaches itself from the process that started it.
 DETACHED_SERVER = """

@@ -85,7 +85,7 @@ def test_killing_and_resuming_changes_neither_seeds_nor_digest(done, tmp_path):
 
 @pytest.mark.extended
 def test_the_completion_order_of_trials_does_not_change_the_digest(done, tmp_path, monkeypatch):
-    from capray.engines import engine as engines
+    from capray.ray_actors.engines import engine as engines
 
     monkeypatch.setattr(
         engines, "run_local", lambda jobs, then, plain=engines.run_local: plain(jobs[::-1], then)

@@ -5,9 +5,9 @@ import os
 import pytest
 
 from capray import Grid, InputError, Sweep, Variant
-from capray.engines.trial_jobs import JobResult, Site, run_local
 from capray.errors import TrialFailure
 from capray.policies import load
+from capray.ray_actors.jobs.trial_jobs import JobResult, Site, run_local
 from capray.sweep import driver_check
 from capray.sweep.grid import points
 from capray.sweep.run import Stage, make_row_builder

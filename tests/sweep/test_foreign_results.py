@@ -9,7 +9,7 @@ import pytest
 
 CODE = """
 import capray
-from capray.clients.balancer import Balancer
+from capray.policies.clients.balancer import Balancer
 from capray.policies.abd.replica import Abd
 from capray.scenario.fault_kinds import FaultKind
 

@@ -13,10 +13,10 @@ from support.recordings import REAL_SERVERS
 from capray.commands.compare import compare_directories
 from capray.commands.reproduce import reproduce_directory
 from capray.errors import InputError
+from capray.plotting.pages.html import extract_embedded_data
+from capray.plotting.results_directory import write_report
 from capray.record.history_files import write_history
 from capray.record.record import Operation
-from capray.rendering.results_directory import write_report
-from capray.report.pages.html import extract_embedded_data
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
 from capray.sweep.import_runs import import_runs, remeasure_runs
@@ -155,7 +155,7 @@ def test_the_report_omits_the_timeline_of_a_trial_whose_digest_no_longer_matches
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     from capray.commands.sweep_progress_and_report import run_sweep_with_progress
-    from capray.engines.engine import EngineConfig
+    from capray.ray_actors.engines.engine import EngineConfig
     from capray.sweep.grid import sweep_from_dict
 
     spec = {

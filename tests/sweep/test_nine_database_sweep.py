@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from capray import Results
-from capray.report.declared_facts import is_nine_database_sweep
-from capray.studies.partition_sweep import GRIDS, VARIANTS, build_partition_sweep
+from capray.addons.builtin_studies.partition_sweep import GRIDS, VARIANTS, build_partition_sweep
+from capray.plotting.data.declared_facts import is_nine_database_sweep
 from capray.sweep.nine_database_sweep import NAMED_AFTER_PARTITION, NAMES, POINT_HASHES, hash_points
 
 ROOT = Path(__file__).parents[2]

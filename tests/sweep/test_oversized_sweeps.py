@@ -7,8 +7,8 @@ from msgspec.structs import replace
 from support.command_line import run_cli
 
 from capray import Grid, InputError, Sweep, Variant, run_sweep
-from capray.engines import trial_cost
 from capray.errors import InputWarning, refusing_options
+from capray.ray_actors.jobs import trial_cost
 from capray.sweep import run
 from capray.sweep.adaptive_seeds import SeedStoppingRule
 from capray.sweep.grid import build_trial_scenario, points

@@ -13,22 +13,26 @@ from typing import Any
 import msgspec
 import pytest
 
-from capray.engines import engine, ray_session
-from capray.engines.cross_check import hash_record, outcome_or_failure_if_runs_differ
-from capray.engines.mixed_engine import MixedEngine
-from capray.engines.mixed_sample import pick_cross_checked_jobs
-from capray.engines.trial_jobs import (
+from capray.errors import InputError, TrialFailure, TrialsFailed
+from capray.ray_actors.engines import engine, ray_session
+from capray.ray_actors.engines.mixed_engine import MixedEngine
+from capray.ray_actors.engines.mixed_sample import pick_cross_checked_jobs
+from capray.ray_actors.jobs.cross_check import hash_record, outcome_or_failure_if_runs_differ
+from capray.ray_actors.jobs.trial_jobs import (
     JobResult,
     Site,
     run_local,
     toggle_actor_copy_key,
 )
-from capray.errors import InputError, TrialFailure, TrialsFailed
 from capray.scenario.scenario import Scenario
 from capray.sweep.grid import Grid, Sweep, Variant
-from capray.sweep.ran_on import RAN_ON_FILE, describe_default_engine, describe_where_trials_ran
 from capray.sweep.results import Results
 from capray.sweep.run import run_sweep
+from capray.sweep.trial_locations import (
+    RAN_ON_FILE,
+    describe_default_engine,
+    describe_where_trials_ran,
+)
 
 
 def small(seeds: int = 3, nodes: tuple[int, ...] = (3,)) -> Sweep:
@@ -66,7 +70,7 @@ def fake_ray(
     monkeypatch.setattr(ray_session.RaySession, "join_running_cluster", lambda _: None)
     monkeypatch.setattr(MixedEngine, "_run_on_ray", run_on_ray)
     monkeypatch.setattr(
-        "capray.engines.tasks.run_tasks",
+        "capray.ray_actors.jobs.tasks.run_tasks",
         lambda jobs, _, then, sites, __: run_on_ray(None, jobs, [], then, sites, None),
     )
     return seeds
@@ -183,7 +187,7 @@ def test_a_failed_check_on_actors_names_the_first_operation_that_differs(
 def test_a_sweep_finishes_locally_if_ray_does_not_start_in_time(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    from capray.engines import ray_cluster
+    from capray.ray_actors.cluster import ray_cluster
 
     def time_out(*_: Any) -> None:
         raise ray_cluster.RayStartTimeout("timed out")

@@ -8,14 +8,20 @@ import msgspec
 import pytest
 from support.tiny_sweep import TINY_SWEEP
 
+from capray.addons.builtin_studies.partition_sweep import (
+    CORE,
+    GRIDS,
+    SET_UPS,
+    build_partition_sweep,
+)
 from capray.commands.support.sweep_options import resolve_name_and_directory
 from capray.errors import InputError, TrialsFailed, duration_us
-from capray.report.summary_by_database import pick_size_and_duration
+from capray.plotting.data.summary_by_database import pick_size_and_duration
+from capray.policies.display_names import database_name
 from capray.scenario.faults import draw_duration
 from capray.simulation.host_turn_scheduler import TrialBatch, run_turn_on_node_host
 from capray.simulation.trial import simulate
 from capray.simulation.windowed import NodeHost, WindowedTrial, decode_reports, encode
-from capray.studies.partition_sweep import CORE, GRIDS, SET_UPS, build_partition_sweep
 from capray.sweep.grid import (
     Grid,
     Sweep,
@@ -30,7 +36,6 @@ from capray.sweep.grid import (
 )
 from capray.sweep.results import Results
 from capray.sweep.run import run_sweep
-from capray.theme import database_name
 
 TESTS = str(Path(__file__).parents[1])
 

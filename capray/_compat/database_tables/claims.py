@@ -6,14 +6,14 @@ from collections.abc import Callable
 from typing import Any
 
 from capray._compat.database_tables.documented_claims import RUNGS, SOURCES
-from capray.guarantees.database_guarantees import (
+from capray.addons.databases.mysql.guarantees import SHORT_TIMEOUTS
+from capray.addons.guarantees.database_guarantees import (
     CONVERGENCE_CLAIMS,
     STRICTEST,
     PromiseEntry,
     guarantees_of,
     may_lose_writes,
 )
-from capray.policies.mysql.integration.guarantees import SHORT_TIMEOUTS
 from capray.policies.profiles import all_profiles
 
 LESS = {

@@ -1,13 +1,13 @@
 """The tables of client libraries that releases had, built from the databases' profiles.
 
-Python asks the package `capray.clients` for every submodule before it imports the submodule. The
+Python asks the package `capray.policies.clients` for every submodule before it imports the submodule. The
 tables are therefore built only on request.
 """
 
 from __future__ import annotations
 
-from capray.clients import all_libraries, default_library
 from capray.policies import POLICIES
+from capray.policies.clients import all_libraries, default_library
 
 
 def __getattr__(name: str) -> dict[str, str]:

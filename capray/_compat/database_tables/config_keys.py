@@ -1,11 +1,11 @@
 """Released parts of the configuration reader that the databases' formats have replaced."""
 
-from capray.configs.entries import Section
-from capray.configs.parsing.helm import values_sections
-from capray.configs.parsing.kubernetes import read_resources
-from capray.configs.parsing.loader import Loader
-from capray.configs.parsing.yaml_cursor import Cursor
-from capray.configs.parsing.yaml_files import Tree
+from capray.addons.configs.entries import Section
+from capray.addons.configs.parsing.helm import values_sections
+from capray.addons.configs.parsing.kubernetes import read_resources
+from capray.addons.configs.parsing.loader import Loader
+from capray.addons.configs.parsing.yaml_cursor import Cursor
+from capray.addons.configs.parsing.yaml_files import Tree
 from capray.policies import POLICIES
 from capray.policies.common.render_config_files import config_files
 

@@ -6,10 +6,10 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from capray.configs.cluster import Draft
-from capray.configs.entries import Entry, Section
-from capray.configs.products import formats
-from capray.configs.topology import complete_plain
+from capray.addons.configs.cluster import Draft
+from capray.addons.configs.entries import Entry, Section
+from capray.addons.configs.products import formats
+from capray.addons.configs.topology import complete_plain
 
 
 @dataclass(frozen=True)

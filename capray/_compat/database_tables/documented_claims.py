@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from capray.policies.crdt.integration.guarantees import TAKES_AWAY
+from capray.addons.builtin_studies.ladder.configurations import COMPARED_POLICIES, RUNGS
+from capray.addons.databases.crdt.guarantees import TAKES_AWAY
 from capray.policies.profiles import profile_of
-from capray.studies.ladder.configurations import COMPARED_POLICIES, RUNGS
 
 __all__ = ["RUNGS", "SOURCES", "TAKES_AWAY"]
 

@@ -1,11 +1,11 @@
 """The tables that described the kinds of faults before each kind described itself."""
 
-from capray.html_page import PAGE, POLICY
+from capray.addons.html_page import PAGE, POLICY
+from capray.addons.searching.generate import FAULTS as _SEARCHED
+from capray.addons.searching.generate import _of_kind
 from capray.replica import SECOND
 from capray.scenario.fault_kinds import KINDS, FaultKind
 from capray.scenario.named_faults import KINDS as _NAMED
-from capray.searching.generate import FAULTS as _SEARCHED
-from capray.searching.generate import _of_kind
 
 __all__ = ["PAGE", "POLICY"]
 

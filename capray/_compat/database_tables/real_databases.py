@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from capray.policies.etcd.integration.real_server import Etcd
-from capray.policies.rdbms.integration.real_server import Postgres
-from capray.policies.redis.integration.real_server import Redis
-from capray.policies.zookeeper.integration.real_server import ZooKeeper
+from capray.addons.databases.etcd.real_server import Etcd
+from capray.addons.databases.rdbms.real_server import Postgres
+from capray.addons.databases.redis.real_server import Redis
+from capray.addons.databases.zookeeper.real_server import ZooKeeper
 
 DATABASES = (Redis, Etcd, ZooKeeper, Postgres)

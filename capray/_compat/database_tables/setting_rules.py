@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from capray.clients import all_libraries
-from capray.policies.postgres.integration.unused_settings import SERVER_RULES
+from capray.policies.clients import all_libraries
 from capray.policies.profiles import NO_PROFILE, all_profiles
+from capray.scenario.database_rules.postgres import SERVER_RULES
 from capray.scenario.unused_settings import library_rules, policy_rules
 
 POLICY_RULES = {name: rules for name, it in all_profiles().items() if (rules := policy_rules(it))}

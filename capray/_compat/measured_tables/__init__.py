@@ -5,7 +5,7 @@ capray itself uses none of these names. `plain_tables.py` holds the parsers of t
 
 from __future__ import annotations
 
-from capray.studies.framework.real_measurements import MeasurementFile
+from capray.addons.builtin_studies.real_measurements import MeasurementFile
 
 
 def list_causes(stored: MeasurementFile) -> dict[tuple[str, str], str]:

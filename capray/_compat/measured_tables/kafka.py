@@ -1,7 +1,7 @@
 """The constants that the study `kafka_cuts` had in releases."""
 
 from capray._compat.measured_tables import list_causes
-from capray.studies.kafka_cuts.real_data import MEASUREMENTS
+from capray.addons.builtin_studies.kafka_cuts.real_data import MEASUREMENTS
 
 EXACT_S, COUNTED = 0.1, 0.01
 WHY = {

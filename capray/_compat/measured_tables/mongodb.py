@@ -1,7 +1,7 @@
 """The constants that the study `mongodb` had in releases."""
 
 from capray._compat.measured_tables import list_causes
-from capray.studies.mongodb.real_data import MEASUREMENTS
+from capray.addons.builtin_studies.mongodb.real_data import MEASUREMENTS
 
 WHY = {
     f"{real.source} {real.scenario['fault']}": cause

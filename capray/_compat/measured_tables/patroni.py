@@ -1,7 +1,7 @@
 """The constants that the study `postgres_failover` had in releases."""
 
 from capray._compat.measured_tables import list_causes
-from capray.studies.postgres_failover.real_data import MEASUREMENTS, REWIND
+from capray.addons.builtin_studies.postgres_failover.real_data import MEASUREMENTS, REWIND
 
 APART_REWIND = {**REWIND, "standbys": [1, 2], "etcd": [3, 4, 5]}
 SYNCHRONOUS = {"synchronous_mode": True}

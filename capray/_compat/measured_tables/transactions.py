@@ -3,8 +3,8 @@
 import math
 
 from capray._compat.measured_tables import list_causes
-from capray.studies.framework.real_measurements import Measurement
-from capray.studies.transactions.real_data import MEASUREMENTS
+from capray.addons.builtin_studies.real_measurements import Measurement
+from capray.addons.builtin_studies.transactions.real_data import MEASUREMENTS
 
 NEVER = "never"
 

@@ -1,95 +1,98 @@
 """Renamed definitions of checkers, metrics and sweeps."""
 
 RENAMED: dict[str, dict[str, str]] = {
-    "capray.checkers.append_only_logs": {
+    "capray.measures.checkers.append_only_logs": {
         "Fault": "LogAnomaly",
         "Judged": "LogViolation",
         "Reading": "PolledRecord",
         "worst_of": "find_worst_violation",
     },
-    "capray.checkers.check": {"refuse_level": "validate_consistency_level"},
-    "capray.checkers.consistency_levels": {
+    "capray.measures.checkers.check": {"refuse_level": "validate_consistency_level"},
+    "capray.measures.checkers.consistency_levels": {
         "ladder": "check_all_levels",
         "strongest": "strongest_valid_level",
     },
-    "capray.checkers.linearizability.check": {"linearizable": "check_linearizable"},
-    "capray.checkers.linearizability.counter_total_bounds": {
+    "capray.measures.checkers.linearizability.check": {"linearizable": "check_linearizable"},
+    "capray.measures.checkers.linearizability.counter_total_bounds": {
         "doubted": "downgrade_unproven",
         "refuted": "refute_by_totals",
         "searched": "search_linearization",
         "show": "describe_commuting_op",
     },
-    "capray.checkers.linearizability.evidence": {
+    "capray.measures.checkers.linearizability.evidence": {
         "named": "substitute_process_names",
         "say_operation": "format_operation",
         "text": "format_evidence",
     },
-    "capray.checkers.linearizability.unique_ids": {"distinct": "check_unique_ids"},
-    "capray.checkers.linearizability.wing_gong": {
+    "capray.measures.checkers.linearizability.unique_ids": {"distinct": "check_unique_ids"},
+    "capray.measures.checkers.linearizability.wing_gong": {
         "Classes": "TransitionTable",
         "Row": "TransitionRow",
         "search_plainly": "search_without_reductions",
     },
-    "capray.checkers.linearizability.zones": {
+    "capray.measures.checkers.linearizability.zones": {
         "Clusters": "ValueClusters",
         "Columns": "ClusterArrays",
         "clusters": "build_value_clusters",
         "conflict": "find_zone_conflict",
         "verdict_of": "check_zones",
     },
-    "capray.checkers.specs.base": {
+    "capray.measures.checkers.specs.base": {
         "Shape": "CallTransition",
         "as_it_is": "keep_call_unchanged",
         "unsearched": "reject_every_call",
     },
-    "capray.checkers.specs.interpret_update_results": {
+    "capray.measures.checkers.specs.interpret_update_results": {
         "passed_over": "updates_with_ignored_results",
         "telling": "model_with_totals",
         "understood": "interpret_update_results",
     },
-    "capray.checkers.suggest_history_fixes": {
+    "capray.measures.checkers.suggest_history_fixes": {
         "excuses": "suggest_history_fixes",
         "widened": "widen_intervals",
     },
-    "capray.checkers.transactions.anomalies": {
+    "capray.measures.checkers.transactions.anomalies": {
         "Facts": "DependencyFacts",
         "Finding": "NonCycleAnomaly",
         "Run": "WriteChain",
         "name_of": "classify_cycle",
     },
-    "capray.checkers.transactions.check_isolation_levels": {"Judged": "IsolationChecker"},
-    "capray.checkers.transactions.cycles": {"Finder": "CycleFinder", "Graph": "DependencyGraph"},
-    "capray.checkers.transactions.registers": {"mark_of": "write_identity"},
-    "capray.checkers.transactions.strict_serializable": {
+    "capray.measures.checkers.transactions.check_isolation_levels": {"Judged": "IsolationChecker"},
+    "capray.measures.checkers.transactions.cycles": {
+        "Finder": "CycleFinder",
+        "Graph": "DependencyGraph",
+    },
+    "capray.measures.checkers.transactions.registers": {"mark_of": "write_identity"},
+    "capray.measures.checkers.transactions.strict_serializable": {
         "in_real_time": "check_strict_serializable"
     },
-    "capray.checkers.transactions.version_order_search": {
+    "capray.measures.checkers.transactions.version_order_search": {
         "Pair": "WriteChainPair",
         "Search": "VersionOrderSearch",
     },
-    "capray.checkers.verdict": {"NEVER": "NEVER_US"},
-    "capray.checkers.weak.causal": {
+    "capray.measures.checkers.verdict": {"NEVER": "NEVER_US"},
+    "capray.measures.checkers.weak.causal": {
         "causal": "check_causal",
         "causal_all": "check_causal_levels",
         "happened_before": "find_happens_before_violation",
         "pram": "check_pram",
     },
-    "capray.checkers.weak.commuting": {
+    "capray.measures.checkers.weak.commuting": {
         "merged_levels": "check_commuting_levels",
         "merged_linearizable": "check_commuting_linearizable",
         "what_was_seen": "visible_updates_by_read",
     },
-    "capray.checkers.weak.jepsen_checks": {"asked_elsewhere": "weaker_guarantee_met"},
-    "capray.checkers.weak.precedence": {
+    "capray.measures.checkers.weak.jepsen_checks": {"asked_elsewhere": "weaker_guarantee_met"},
+    "capray.measures.checkers.weak.precedence": {
         "in_time": "positions_by_invocation",
         "pairs_in_time": "real_time_edges",
     },
-    "capray.checkers.weak.sequential": {"sequential": "check_sequential"},
-    "capray.checkers.weak.sequential_by_write_order": {
+    "capray.measures.checkers.weak.sequential": {"sequential": "check_sequential"},
+    "capray.measures.checkers.weak.sequential_by_write_order": {
         "refutation": "refute_by_write_order",
         "write_order": "can_complete_write_order",
     },
-    "capray.checkers.weak.set_consistency_levels": {
+    "capray.measures.checkers.weak.set_consistency_levels": {
         "Causal": "CausalRule",
         "Followed": "WritesFollowReadsRule",
         "Monotonic": "MonotonicReadsRule",
@@ -103,7 +106,7 @@ RENAMED: dict[str, dict[str, str]] = {
         "pasts": "compute_predecessors",
         "regular": "check_regular",
     },
-    "capray.checkers.weak.set_visibility_solver": {
+    "capray.measures.checkers.weak.set_visibility_solver": {
         "Broken": "Contradiction",
         "Judged": "LevelResult",
         "Rule": "VisibilityRule",
@@ -113,8 +116,8 @@ RENAMED: dict[str, dict[str, str]] = {
         "settled": "is_satisfiable",
         "wants": "candidate_removes",
     },
-    "capray.guarantees.documented": {"Rung": "LadderConfig"},
-    "capray.guarantees.trial_levels": {
+    "capray.addons.guarantees.documented": {"Rung": "LadderConfig"},
+    "capray.addons.guarantees.trial_levels": {
         "commutes": "has_merge_versions",
         "eventual": "check_eventual",
         "levels": "check_trial_levels",
@@ -382,7 +385,7 @@ RENAMED: dict[str, dict[str, str]] = {
         "numbers_of": "evaluate_user_measures",
         "with_own": "row_builder_with_user_measures",
     },
-    "capray.user_files.user_sources": {
+    "capray.ray_actors.user_files.user_sources": {
         "PLAIN": "IGNORED_TOKENS",
         "sources_from": "read_module_and_local_import_sources",
         "sources_of_main": "extract_definitions_from_main_script",

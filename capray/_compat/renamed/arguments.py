@@ -29,35 +29,38 @@ RENAMED_ARGUMENTS: dict[str, dict[str, dict[str, str]]] = {
     "capray.policies.zookeeper.zab_messages": {"is_majority_mask": {"voters": "server_mask"}},
     "capray.policies.zookeeper.replica": {"ZooKeeper.is_quorum": {"voters": "server_mask"}},
     "capray.commands.terminal.compare_output": {"print_versus": _TOLD},
-    "capray.report.pages.comparison_page": {"comparison_section": _TOLD, "write_comparison": _TOLD},
-    "capray.report.prose.comparison": {
+    "capray.plotting.pages.comparison_page": {
+        "comparison_section": _TOLD,
+        "write_comparison": _TOLD,
+    },
+    "capray.plotting.prose.comparison": {
         "NarratedComparison.__new__": {"cut": "partition", "ran": "scope", "said": "headline"}
     },
-    "capray.browser.runtime.worker": {"Worker.ask": {"cast": "spec"}},
-    "capray.play.animation.bank_accounts": {
+    "capray.addons.browser.runtime.worker": {"Worker.ask": {"cast": "spec"}},
+    "capray.addons.play.animation.bank_accounts": {
         "accounts_snapshot_time_us": _FILM,
         "add_transactions_to_animation": _FILM,
     },
-    "capray.play.animation.player_session": {"with_steps": _SETUP},
-    "capray.play.animation.remote_clients": {
+    "capray.addons.play.animation.player_session": {"with_steps": _SETUP},
+    "capray.addons.play.animation.remote_clients": {
         "AnimatedClient.__init__": {"stands": "servers_used", "ails": "outages"},
         "build_animated_clients": {"stands": "servers_used"},
     },
-    "capray.play.animation.select_compared_policies": {"build_session_from_file": _SETUP},
-    "capray.play.animation.snapshot": {"Instant.__init__": _FILM, "has_locks": _FILM},
-    "capray.play.player_requests": {"handle_page_request": _STAGE},
-    "capray.choose.question": {
+    "capray.addons.play.animation.select_compared_policies": {"build_session_from_file": _SETUP},
+    "capray.addons.play.animation.snapshot": {"Instant.__init__": _FILM, "has_locks": _FILM},
+    "capray.addons.play.player_requests": {"handle_page_request": _STAGE},
+    "capray.addons.choose.question": {
         "enumerate_candidates": _ASKED,
         "fill_question_defaults": _ASKED,
         "format_run_command": _ASKED,
         "split_by_cluster": _ASKED,
         "Candidate.__new__": _ASKED,
     },
-    "capray.report.figures.violation": {
+    "capray.plotting.figures.violation": {
         "draw_violation": {"told": "explanation"},
         "write_violation_figure": {"told": "explanation"},
     },
-    "capray.play.prose.explain_response": {
+    "capray.addons.play.prose.explain_response": {
         "describe_node_status": _DOING,
         "describe_suspected_nodes": _DOING,
         "explain_failure": _SAYS | _DOING,
@@ -65,40 +68,40 @@ RENAMED_ARGUMENTS: dict[str, dict[str, dict[str, str]]] = {
         "explain_missing_quorum": _DOING,
         "explain_success": _SAYS | _DOING,
     },
-    "capray.play.server": {"Server.__init__": _STAGE},
-    "capray.play.site.machines_svg": {
+    "capray.addons.play.server": {"Server.__init__": _STAGE},
+    "capray.addons.play.site.machines_svg": {
         "MachinesDrawing.__init__": _CAST,
         "draw_machines": _FILM | _CAST,
         "machines_svg": _FILM | _CAST,
         "MachinesDrawing.text": {"said": "content"},
     },
-    "capray.play.site.share_card": {
+    "capray.addons.play.site.share_card": {
         "Card.draw_event": _MOMENT,
         "pick_key_events": _MOMENTS,
         "worst_event_index": _MOMENTS,
         "render_share_card": _TOLD_PRESENTATION,
         "Card.text": {"said": "content"},
     },
-    "capray.play.site.story_events": {
+    "capray.addons.play.site.story_events": {
         "is_busy": _FILM,
         "verdict_cell": _FILM,
         "EventOutcome.__new__": {"told": "summary"},
         "StoryEvent.__new__": {"says": "description"},
         "SpontaneousEvent.__new__": {"says": "description"},
     },
-    "capray.play.site.story_page": {
+    "capray.addons.play.site.story_page": {
         "render_event_row": _MOMENT,
         "story_page": _TOLD_PRESENTATION,
         "render_story_tables": _TOLD_PRESENTATION,
     },
-    "capray.why.reseeded_trial_forks": {
+    "capray.addons.why.reseeded_trial_forks": {
         "ForkRunner.run_forks": {"moment": "at", "lucks": "fork_seeds"}
     },
-    "capray.why.root_cause_search": {"RootCauseSearch.__init__": {"branches": "forks"}},
-    "capray.browser.runtime.loop_guard": {"EndlessLoop.__init__": {"says": "message"}},
-    "capray.browser.runtime.user_policy": {"UserCodeError.__init__": {"says": "message"}},
-    "capray.choose.jitter": {"with_jitter": _ASKED},
-    "capray.choose.trials": {
+    "capray.addons.why.root_cause_search": {"RootCauseSearch.__init__": {"branches": "forks"}},
+    "capray.addons.browser.runtime.loop_guard": {"EndlessLoop.__init__": {"says": "message"}},
+    "capray.addons.browser.runtime.user_policy": {"UserCodeError.__init__": {"says": "message"}},
+    "capray.addons.choose.jitter": {"with_jitter": _ASKED},
+    "capray.addons.choose.trials": {
         "CandidateTrials.__init__": _ASKED,
         "CandidateTrials.race": {"told": "report_standing"},
     },
@@ -117,18 +120,18 @@ RENAMED_ARGUMENTS: dict[str, dict[str, dict[str, str]]] = {
     "capray.commands.terminal.transaction_lines": {
         "with_transactions": {"asked": "first_attempts"}
     },
-    "capray.play.animation.anomalies": {"snapshot_time_us": {"asked": "invoked_us"}},
-    "capray.play.site.export_story": {"render_story_for_path": _TOLD_PRESENTATION},
-    "capray.play.site.front_demo": {
+    "capray.addons.play.animation.anomalies": {"snapshot_time_us": {"asked": "invoked_us"}},
+    "capray.addons.play.site.export_story": {"render_story_for_path": _TOLD_PRESENTATION},
+    "capray.addons.play.site.front_demo": {
         "render_front_demo": _TOLD_PRESENTATION,
         "Step.__new__": {"says": "caption"},
     },
-    "capray.play.site.gallery": {"incident_card": _TOLD_PRESENTATION},
-    "capray.play.site.incident_page": {
+    "capray.addons.play.site.gallery": {"incident_card": _TOLD_PRESENTATION},
+    "capray.addons.play.site.incident_page": {
         "incident_page": _TOLD_PRESENTATION,
         "player_page": _TOLD_PRESENTATION,
     },
-    "capray.play.site.story_presentation": {
+    "capray.addons.play.site.story_presentation": {
         "StoryPresentation.__new__": {
             "line": "summary",
             "sides": "groups",
@@ -145,74 +148,82 @@ RENAMED_ARGUMENTS: dict[str, dict[str, dict[str, str]]] = {
     "capray.record.importers.reject_unused_columns": {
         "check_unused_columns": {"told": "column_mapping"}
     },
-    "capray.report.figures.static.canvas": {
+    "capray.plotting.figures.static.canvas": {
         "wrap_evenly": {"said": "text"},
         "Drawing.title": {"said": "content"},
         "Drawing.text": {"said": "content"},
         "Drawing.go_on": {"said": "content"},
     },
-    "capray.report.figures.static.transaction_cycle": {
+    "capray.plotting.figures.static.transaction_cycle": {
         "draw_transaction_cycle": {"told": "explanation"}
     },
-    "capray.report.pages.run_page": {"write_run": {"asked": "fault_details"}},
-    "capray.report.pages.trial_section": {"trial_section": {"asked": "fault_details"}},
-    "capray.report.prose.story_formatting": {"print_story": _TOLD},
-    "capray.report.prose.trial": {"summarize_trial": {"asked": "fault_details"}},
-    "capray.report.prose.trial_faults": {"describe_trial_faults": {"asked": "fault_details"}},
-    "capray.searching.counterexample": {
+    "capray.plotting.pages.run_page": {"write_run": {"asked": "fault_details"}},
+    "capray.plotting.pages.trial_section": {"trial_section": {"asked": "fault_details"}},
+    "capray.plotting.prose.story_formatting": {"print_story": _TOLD},
+    "capray.plotting.prose.trial": {"summarize_trial": {"asked": "fault_details"}},
+    "capray.plotting.prose.trial_faults": {"describe_trial_faults": {"asked": "fault_details"}},
+    "capray.addons.searching.counterexample": {
         "make_counterexample": {"said": "complaint"},
         "minimize_counterexample": {"said": "original_complaint"},
     },
-    "capray.searching.story_conversion": {
+    "capray.addons.searching.story_conversion": {
         "story_of": {"said": "description"},
         "name_nodes_by_letter": {"said": "text"},
     },
-    "capray.studies.framework.drawing": {"plot_cell_table": {"said": "subtitle"}},
-    "capray.studies.framework.study": {"select_names": {"asked": "requested"}},
-    "capray.studies.pbs.study": {
+    "capray.plotting.study_reports.drawing": {"plot_cell_table": {"said": "subtitle"}},
+    "capray.sweep.study_framework.study": {"select_names": {"asked": "requested"}},
+    "capray.addons.builtin_studies.pbs.study": {
         "add_read_times": {"asked": "requested_times"},
         "setups": {"asked": "requested_times"},
     },
-    "capray.studies.real_server_validation": {"pad_partition_duration": {"asked": "duration"}},
-    "capray.browser.runtime.counterexample_story": {
+    "capray.addons.builtin_studies.real_server_validation": {
+        "pad_partition_duration": {"asked": "duration"}
+    },
+    "capray.addons.browser.runtime.counterexample_story": {
         "CounterexampleStory.__new__": {"says": "complaint"}
     },
-    "capray.choose.recommended_settings": {"Recommendation.__new__": {"said": "advice"}},
+    "capray.addons.choose.recommended_settings": {"Recommendation.__new__": {"said": "advice"}},
     "capray.commands.maintenance.lesson_animation_svg": {
         "LessonFrame.__new__": {"told": "responses"}
     },
-    "capray.play.animation.verdict": {
+    "capray.addons.play.animation.verdict": {
         "ConsistencyViolation.__new__": {"said": "description"},
         "WriteConflict.__new__": {"said": "description"},
     },
-    "capray.play.prose.transaction_outcomes": {"TransactionOutcome.__new__": {"told": "summary"}},
-    "capray.play.site.mitigations": {
+    "capray.addons.play.prose.transaction_outcomes": {
+        "TransactionOutcome.__new__": {"told": "summary"}
+    },
+    "capray.addons.play.site.mitigations": {
         "MitigationCell.__new__": {"said": "result"},
         "MitigationTable.__new__": {"says": "summary"},
     },
-    "capray.report.figures.static.by_duration": {"PanelLine.__new__": {"said": "tooltip"}},
-    "capray.report.pages.html": {
+    "capray.plotting.figures.static.by_duration": {"PanelLine.__new__": {"said": "tooltip"}},
+    "capray.plotting.pages.html": {
         "Status.__new__": {"said": "message"},
         "page_text": {"said": "overline"},
     },
-    "capray.report.prose.requests": {
+    "capray.plotting.prose.requests": {
         "RequestLine.__new__": {"asked": "invocation"},
         "NarratedRequest.__new__": {"guilty": "highlighted"},
     },
-    "capray.report.prose.violation": {"Explanation.__new__": {"guilty": "highlighted"}},
-    "capray.report.request_tallies": {"OutcomeRow.__new__": {"asked": "requests"}},
-    "capray.report.summary_by_database": {"OutcomeShares.__new__": {"asked": "has_requests"}},
+    "capray.plotting.prose.violation": {"Explanation.__new__": {"guilty": "highlighted"}},
+    "capray.plotting.data.request_tallies": {"OutcomeRow.__new__": {"asked": "requests"}},
+    "capray.plotting.data.summary_by_database": {
+        "OutcomeShares.__new__": {"asked": "has_requests"}
+    },
     "capray.scenario.fault_kinds.base": {
         "FaultWording.__new__": {"said": "clause"},
         "FaultTemplate.__new__": {"said": "description"},
     },
-    "capray.studies.kafka_cuts.real_data": {
+    "capray.addons.builtin_studies.kafka_cuts.real_data": {
         "FaultCase.__new__": {"says": "description"},
         "ClientTopicConfig.__new__": {"says": "description"},
     },
-    "capray.studies.mongodb.real_data": {"MeasurementSource.__new__": {"says": "description"}},
-    "capray.studies.partial_partitions": {"Shape.__new__": {"said": "source_name"}},
-    "capray.why.narrate_events": {"NarratedEvent.__new__": {"said": "description"}},
+    "capray.addons.builtin_studies.mongodb.real_data": {
+        "MeasurementSource.__new__": {"says": "description"}
+    },
+    "capray.addons.builtin_studies.partial_partitions": {"Shape.__new__": {"said": "source_name"}},
+    "capray.addons.why.narrate_events": {"NarratedEvent.__new__": {"said": "description"}},
 }
 
 

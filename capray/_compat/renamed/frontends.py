@@ -8,39 +8,39 @@ RENAMED: dict[str, dict[str, str]] = {
         "narrow": "project_columns",
         "thinned": "thin_ticks",
     },
-    "capray.browser.course.exercise": {
+    "capray.addons.browser.course.exercise": {
         "Answers": "AnswerKey",
         "Wrong": "WrongAnswer",
         "filled": "fill_in_answer",
     },
-    "capray.browser.course.grading": {"grade_here": "grade_in_process"},
-    "capray.browser.course.submissions": {
+    "capray.addons.browser.course.grading": {"grade_here": "grade_in_process"},
+    "capray.addons.browser.course.submissions": {
         "HandedIn": "Submission",
         "handed_in": "read_submission",
     },
-    "capray.browser.packaging.pinned_packages": {
+    "capray.addons.browser.packaging.pinned_packages": {
         "NoEngine": "EngineBuildError",
         "fetched": "fetch_package",
         "program": "find_program",
     },
-    "capray.browser.pages": {"own_page": "render_editor_page"},
-    "capray.browser.runtime.counterexample_story": {
+    "capray.addons.browser.pages": {"own_page": "render_editor_page"},
+    "capray.addons.browser.runtime.counterexample_story": {
         "Breach": "CounterexampleStory",
         "fails": "first_complaint",
         "search_for": "search_counterexample",
     },
-    "capray.browser.runtime.loop_guard": {
+    "capray.addons.browser.runtime.loop_guard": {
         "Loops": "LoopGuard",
         "Stopped": "EndlessLoop",
         "reporting": "instrument_module",
     },
-    "capray.browser.runtime.user_policy": {
+    "capray.addons.browser.runtime.user_policy": {
         "Slip": "UserCodeError",
         "guarded": "guard_user_code",
         "policy_in": "load_policy_from_code",
         "slip_of": "parse_user_code_error",
     },
-    "capray.browser.runtime.worker": {"Asked": "WorkerRequest", "Cast": "SessionSpec"},
+    "capray.addons.browser.runtime.worker": {"Asked": "WorkerRequest", "Cast": "SessionSpec"},
     "capray.commands.check": {
         "Checked": "CheckReport",
         "Logs": "SplitHistoryDetector",
@@ -122,7 +122,7 @@ RENAMED: dict[str, dict[str, str]] = {
         "print_end": "print_story_summary",
         "refuse_unexpected": "raise_if_unexpected",
     },
-    "capray.commands.terminal.sweep_table": {"lines_of": "format_sweep_table"},
+    "capray.commands.terminal.nine_database_table": {"lines_of": "format_sweep_table"},
     "capray.commands.terminal.trial_summary": {
         "describe": "print_trial_summary",
         "faults": "describe_fault_windows",
@@ -138,7 +138,7 @@ RENAMED: dict[str, dict[str, str]] = {
     "capray.commands.why": {
         "turns_of": "find_failure_causes",
     },
-    "capray.play.animation.anomalies": {
+    "capray.addons.play.animation.anomalies": {
         "Broken": "LinearizabilityViolation",
         "Findings": "TrialAnomalies",
         "Judged": "LinearizabilityResult",
@@ -147,13 +147,13 @@ RENAMED: dict[str, dict[str, str]] = {
         "looked_at": "snapshot_time_us",
         "one_copy": "linearizable_read_values",
     },
-    "capray.play.animation.bank_accounts": {
+    "capray.addons.play.animation.bank_accounts": {
         "Sheet": "AccountsSnapshot",
         "peeked": "account_keys_to_peek",
         "shown_at": "accounts_snapshot_time_us",
         "with_money": "add_transactions_to_animation",
     },
-    "capray.play.animation.recorder": {
+    "capray.addons.play.animation.recorder": {
         "Film": "Animation",
         "Asked": "AnimatedOperation",
         "Camera": "AnimationRecorder",
@@ -164,18 +164,18 @@ RENAMED: dict[str, dict[str, str]] = {
         "operation_shown": "make_animated_operation",
         "shown_messages": "select_animated_messages",
     },
-    "capray.play.animation.remote_clients": {
+    "capray.addons.play.animation.remote_clients": {
         "STANDS_STILL": "PAUSED",
         "Person": "AnimatedClient",
         "is_news": "is_lock_notification",
         "people_of": "build_animated_clients",
         "without_news": "without_lock_notifications",
     },
-    "capray.play.animation.select_compared_policies": {
+    "capray.addons.play.animation.select_compared_policies": {
         "stage_of": "build_session_from_file",
         "stage_of_raw": "build_session_from_dict",
     },
-    "capray.play.animation.player_session": {
+    "capray.addons.play.animation.player_session": {
         "Stage": "PlayerSession",
         "Saved": "ExportedStory",
         "Shown": "PlayerData",
@@ -184,24 +184,24 @@ RENAMED: dict[str, dict[str, str]] = {
         "unexpecting": "without_expectation",
         "written": "format_scene_lines",
     },
-    "capray.play.animation.verdict": {
+    "capray.addons.play.animation.verdict": {
         "Doubt": "WriteConflict",
         "Fault": "ConsistencyViolation",
         "NOBODY_ASKED": "NO_REQUESTS_YET",
     },
-    "capray.play.animation.write_outcomes": {
+    "capray.addons.play.animation.write_outcomes": {
         "WRITES_OVER": "OVERWRITES",
         "both_told_yes": "find_conflicting_writes",
         "cut_at": "partition_active_at",
         "is_whole": "is_complete_partition",
     },
-    "capray.play.player_page": {"page": "render_player_page", "web": "read_web_asset"},
-    "capray.play.player_requests": {
+    "capray.addons.play.player_page": {"page": "render_player_page", "web": "read_web_asset"},
+    "capray.addons.play.player_requests": {
         "Answer": "PageResponse",
         "Wanted": "PlayerRequest",
         "answer": "handle_page_request",
     },
-    "capray.play.prose.explain_response": {
+    "capray.addons.play.prose.explain_response": {
         "before": "explain_from_prior_status",
         "refusal": "explain_failure",
         "shortage": "explain_missing_quorum",
@@ -209,19 +209,25 @@ RENAMED: dict[str, dict[str, str]] = {
         "taken_for_down": "describe_suspected_nodes",
         "whole": "describe_node_status",
     },
-    "capray.play.prose.step_text": {"sentence": "describe_step"},
-    "capray.play.prose.transaction_outcomes": {
+    "capray.addons.play.prose.step_text": {"sentence": "describe_step"},
+    "capray.addons.play.prose.transaction_outcomes": {
         "Fate": "TransactionOutcome",
         "fates": "outcomes_by_attempt",
         "in_the_end": "combine_attempt_outcomes",
         "orders": "outcomes_by_transaction",
         "remarks": "summarize_transactions",
     },
-    "capray.play.site.export_story": {"drawn_as": "render_story_for_path"},
-    "capray.play.site.front_demo": {"clicks": "render_front_demo", "story": "load_demo_story"},
-    "capray.play.site.gallery": {"Measured": "HeadlineFigure"},
-    "capray.play.site.incidents": {"Table": "IncidentCatalog", "first_shown": "featured_incidents"},
-    "capray.play.site.story_events": {
+    "capray.addons.play.site.export_story": {"drawn_as": "render_story_for_path"},
+    "capray.addons.play.site.front_demo": {
+        "clicks": "render_front_demo",
+        "story": "load_demo_story",
+    },
+    "capray.addons.play.site.gallery": {"Measured": "HeadlineFigure"},
+    "capray.addons.play.site.incidents": {
+        "Table": "IncidentCatalog",
+        "first_shown": "featured_incidents",
+    },
+    "capray.addons.play.site.story_events": {
         "Moment": "StoryEvent",
         "films_of": "animations_of",
         "moments_of": "list_story_events",
@@ -230,12 +236,12 @@ RENAMED: dict[str, dict[str, str]] = {
         "verdict": "verdict_cell",
         "MENDED_US": "CONVERGENCE_US",
     },
-    "capray.play.site.machines_svg": {
+    "capray.addons.play.site.machines_svg": {
         "Picture": "MachinesDrawing",
         "in_page": "css_colour_variable",
         "written_out": "make_literal_colours",
     },
-    "capray.play.site.mitigations": {
+    "capray.addons.play.site.mitigations": {
         "Cell": "MitigationCell",
         "Helps": "MitigationSpec",
         "Outage": "PartitionImpact",
@@ -247,18 +253,18 @@ RENAMED: dict[str, dict[str, str]] = {
         "kept_file": "mitigation_results_path",
         "table_of": "build_mitigation_table",
     },
-    "capray.play.site.share_card": {
+    "capray.addons.play.site.share_card": {
         "card": "render_share_card",
         "three": "pick_key_events",
         "worst": "worst_event_index",
     },
-    "capray.play.site.story_page": {
+    "capray.addons.play.site.story_page": {
         "event": "render_event_row",
         "table": "render_story_table",
         "tables": "render_story_tables",
         "TOLD": "STORY_BODY",
     },
-    "capray.play.site.story_presentation": {
+    "capray.addons.play.site.story_presentation": {
         "Side": "VariantGroup",
         "Telling": "StoryPresentation",
         "for_player": "build_player_data",

@@ -3,23 +3,23 @@
 RENAMED: dict[str, dict[str, str]] = {
     "capray._compat.legacy_headline_dots": {"draw_cut": "draw_headline_dots"},
     "capray._compat.legacy_trial_prose": {"one_truth": "describe_linearizability"},
-    "capray.rendering.fault_caveats": {
+    "capray.plotting.fault_caveats": {
         "asked_of": "extract_fault_details",
         "never_begun": "describe_untriggered_faults",
     },
-    "capray.rendering.results_directory": {
+    "capray.plotting.results_directory": {
         "chosen_trials": "replay_featured_trials",
         "distance": "distance_from_featured",
         "draw": "write_report",
         "keep_figures": "store_custom_figures",
         "kept_figures": "load_custom_figures",
     },
-    "capray.report.cap_points": {
+    "capray.plotting.data.cap_points": {
         "Place": "CapPoint",
         "pair": "estimate_cap_pair",
         "place": "estimate_cap_point",
     },
-    "capray.report.figures.files": {
+    "capray.plotting.figures.files": {
         "Look": "PictureFormat",
         "can_picture": "has_kaleido",
         "ending": "resolve_file_format",
@@ -27,31 +27,31 @@ RENAMED: dict[str, dict[str, str]] = {
         "still": "to_static_dict",
         "write_drawn": "write_svg_or_html",
     },
-    "capray.report.figures.for_print": {"printed_figures": "build_print_figures"},
+    "capray.plotting.figures.for_print": {"printed_figures": "build_print_figures"},
     "capray._compat.legacy_cap_plane": {
         "plane": "build_cap_plane_dict",
         "signature": "plot_cap_plane",
     },
-    "capray.report.figures.interactive.label_placement": {
+    "capray.plotting.figures.interactive.label_placement": {
         "Spot": "LabelPosition",
         "box_of": "bounding_box",
         "groups_of": "group_overlapping_marks",
         "put": "place_label",
         "side_by_side": "spread_marks",
     },
-    "capray.report.figures.interactive.measure_vs_axis": {
+    "capray.plotting.figures.interactive.measure_vs_axis": {
         "measures_against": "plot_measures_vs_axis"
     },
-    "capray.report.figures.interactive.measure_vs_setting": {
+    "capray.plotting.figures.interactive.measure_vs_setting": {
         "against_settings": "plot_measures_vs_settings",
         "swept": "swept_settings",
     },
-    "capray.report.figures.interactive.outage_vs_timeout": {
+    "capray.plotting.figures.interactive.outage_vs_timeout": {
         "asks_for_times": "is_timeout_sweep",
         "times_figure": "plot_outage_vs_timeout",
     },
-    "capray.report.figures.interactive.spacetime": {"plain_spacetime": "build_spacetime_dict"},
-    "capray.report.figures.interactive.style": {
+    "capray.plotting.figures.interactive.spacetime": {"plain_spacetime": "build_spacetime_dict"},
+    "capray.plotting.figures.interactive.style": {
         "Choice": "MenuChoice",
         "Look": "LineStyle",
         "as_text": "escape_for_plotly",
@@ -71,18 +71,18 @@ RENAMED: dict[str, dict[str, str]] = {
         "washed": "with_opacity",
         "written": "make_annotation",
     },
-    "capray.report.figures.interactive.sweep_figures": {
+    "capray.plotting.figures.interactive.sweep_figures": {
         "by_length": "plot_by_duration",
         "by_size": "plot_by_cluster_size",
         "further_figures": "plot_detail_figures",
     },
-    "capray.report.figures.interactive.timeline": {
+    "capray.plotting.figures.interactive.timeline": {
         "Tick": "OutcomeStyle",
         "lanes": "lane_order",
         "plain_timeline": "build_timeline_dict",
         "sides": "side_names_by_node",
     },
-    "capray.report.figures.static.by_duration": {
+    "capray.plotting.figures.static.by_duration": {
         "Line": "PanelLine",
         "Place": "PanelSubject",
         "by_length": "draw_duration_panels",
@@ -90,52 +90,52 @@ RENAMED: dict[str, dict[str, str]] = {
         "sheet": "tile_panels",
         "what_copies_allow": "draw_bound_panels",
     },
-    "capray.report.figures.static.canvas": {
+    "capray.plotting.figures.static.canvas": {
         "even_lines": "wrap_evenly",
         "for_any_window": "render_responsive",
         "four_looks": "render_svg_versions",
     },
-    "capray.report.figures.static.headline_dots": {
+    "capray.plotting.figures.static.headline_dots": {
         "Block": "DotBlock",
         "Dots": "DotsDrawing",
         "Form": "DotLayout",
         "outcomes": "assign_dot_outcomes",
         "SAID": "AVAILABLE_LABEL_PX",
     },
-    "capray.report.figures.static.message_outcomes_by_config": {
+    "capray.plotting.figures.static.message_outcomes_by_config": {
         "Fate": "MessageOutcomes",
         "Messages": "MessagesDrawing",
     },
-    "capray.report.figures.static.request_strips": {
+    "capray.plotting.figures.static.request_strips": {
         "Strips": "StripsDrawing",
         "SAID": "OUTCOME_LABELS",
     },
-    "capray.report.figures.static.settings_side_by_side": {
+    "capray.plotting.figures.static.settings_side_by_side": {
         "Choice": "SettingsGridDrawing",
         "Column": "MeasureBars",
         "Settings": "SettingsGrid",
         "draw_choice": "draw_settings_grid",
     },
-    "capray.report.figures.static.transaction_cycle": {"draw_circle": "draw_transaction_cycle"},
+    "capray.plotting.figures.static.transaction_cycle": {"draw_circle": "draw_transaction_cycle"},
     "capray._compat.legacy_evidence_timeline": {"evidence_of": "plot_record_violation"},
-    "capray.report.record_violation": {"told_of": "explain_record_violation"},
-    "capray.report.figures.violation": {
+    "capray.plotting.data.record_violation": {"told_of": "explain_record_violation"},
+    "capray.plotting.figures.violation": {
         "draw_told": "draw_violation",
         "write_told": "write_violation_figure",
     },
-    "capray.report.pages.comparison_page": {"versus_section": "comparison_section"},
-    "capray.report.pages.figure_html": {
+    "capray.plotting.pages.comparison_page": {"versus_section": "comparison_section"},
+    "capray.plotting.pages.figure_html": {
         "alone": "figure_to_standalone_html",
         "narrowed": "adapt_for_phone",
         "plain": "strip_markup",
         "untitled": "split_off_title",
     },
-    "capray.report.pages.first_screen": {
+    "capray.plotting.pages.first_screen": {
         "Answer": "SweepOverview",
         "answer": "build_sweep_overview",
         "in_order": "merge_durations",
     },
-    "capray.report.pages.html": {
+    "capray.plotting.pages.html": {
         "data_of": "figure_to_dict",
         "embedded": "embed_json",
         "folded": "collapsible_section",
@@ -143,23 +143,23 @@ RENAMED: dict[str, dict[str, str]] = {
         "plot": "embed_plot",
         "unpacked": "extract_embedded_data",
     },
-    "capray.report.pages.labels_and_captions": {
+    "capray.plotting.pages.labels_and_captions": {
         "Measured": "MeasureColumn",
         "numbers_of": "select_measure_columns",
     },
-    "capray.report.pages.run_page": {"ToldStory": "StorySection"},
-    "capray.report.pages.summary_table": {"numbers": "render_summary_table"},
-    "capray.report.pages.sweep_page": {
+    "capray.plotting.pages.run_page": {"ToldStory": "StorySection"},
+    "capray.plotting.pages.summary_table": {"numbers": "render_summary_table"},
+    "capray.plotting.pages.sweep_page": {
         "shown_cut": "summarize_default_partition",
         "shown_cuts": "summarize_default_and_sizes",
         "with_names": "add_display_names",
     },
-    "capray.report.pages.theory_section": {
+    "capray.plotting.pages.theory_section": {
         "expectations": "render_expectations",
         "some_of": "format_coverage_note",
         "theorem": "render_theorem_verdict",
     },
-    "capray.report.pages.trial_section": {
+    "capray.plotting.pages.trial_section": {
         "Figure": "SerializedFigure",
         "Shown": "DisplayedTrial",
         "closer_look": "plot_trial_details",
@@ -168,8 +168,8 @@ RENAMED: dict[str, dict[str, str]] = {
         "strips_of": "draw_request_strips",
         "variety": "outcome_entropy",
     },
-    "capray.report.pages.trial_table": {"points": "average_rows_by_point"},
-    "capray.report.plot_series": {
+    "capray.plotting.pages.trial_table": {"points": "average_rows_by_point"},
+    "capray.plotting.data.plot_series": {
         "LogLike": "SymlogScale",
         "by_history": "history_only_column",
         "called": "names_by_label",
@@ -187,24 +187,26 @@ RENAMED: dict[str, dict[str, str]] = {
         "value": "measure_value",
         "within": "clamp_interval",
     },
-    "capray.report.prose.comparison": {"Versus": "NarratedComparison"},
+    "capray.plotting.prose.comparison": {"Versus": "NarratedComparison"},
     "capray._compat.legacy_comparison": {
         "TOLD": "SUMMARY_METRICS",
         "names_of": "name_compared_results",
         "tell": "narrate_comparison",
     },
-    "capray.report.prose.headline": {
+    "capray.plotting.prose.headline": {
         "in_words": "spell_out_duration",
         "what_broke": "describe_summarized_faults",
     },
-    "capray.report.prose.isolation_violation": {"tell_transactions": "narrate_isolation_violation"},
-    "capray.report.prose.log_violation": {"tell_log": "narrate_log_violation"},
-    "capray.report.prose.outage": {"unserved": "describe_outage"},
-    "capray.report.prose.policy_explanations": {
+    "capray.plotting.prose.isolation_violation": {
+        "tell_transactions": "narrate_isolation_violation"
+    },
+    "capray.plotting.prose.log_violation": {"tell_log": "narrate_log_violation"},
+    "capray.plotting.prose.outage": {"unserved": "describe_outage"},
+    "capray.plotting.prose.policy_explanations": {
         "Facts": "PartitionFacts",
         "reason": "explain_behaviour",
     },
-    "capray.report.prose.requests": {
+    "capray.plotting.prose.requests": {
         "Request": "RequestLine",
         "Told": "NarratedRequest",
         "answered": "describe_response",
@@ -215,7 +217,7 @@ RENAMED: dict[str, dict[str, str]] = {
         "shown": "describe_value",
         "who": "process_name",
     },
-    "capray.report.prose.story_formatting": {
+    "capray.plotting.prose.story_formatting": {
         "Line": "StoryLine",
         "Told": "NarratedStory",
         "cut_words": "format_partition",
@@ -223,38 +225,38 @@ RENAMED: dict[str, dict[str, str]] = {
         "show_nodes": "format_node_values",
         "wrong_words": "format_anomaly_suffix",
     },
-    "capray.report.prose.sweep_faults": {
+    "capray.plotting.prose.sweep_faults": {
         "in_words": "describe_faults",
         "own_faults": "describe_sweep_faults",
         "parted": "describe_partition",
     },
-    "capray.report.prose.trial": {
+    "capray.plotting.prose.trial": {
         "Met": "OutcomePhase",
         "Trial": "TrialSummary",
         "in_words": "describe_trial",
         "phases_of": "find_outcome_phases",
         "trial_of": "summarize_trial",
     },
-    "capray.report.prose.trial_faults": {
+    "capray.plotting.prose.trial_faults": {
         "Asked": "FaultDetails",
         "Broke": "FaultWording",
         "what_broke": "describe_trial_faults",
         "words_of": "fault_wording",
         "UNASKED": "NO_FAULT_DETAILS",
     },
-    "capray.report.prose.violation": {
+    "capray.plotting.prose.violation": {
         "Case": "ViolationContext",
         "Found": "Explanation",
         "as_known": "operation_as_of",
         "tell": "narrate_violation",
     },
-    "capray.report.request_tallies": {
+    "capray.plotting.data.request_tallies": {
         "Request": "RequestOutcome",
         "Row": "OutcomeRow",
         "Rows": "TrialRows",
         "row_of": "tally_requests",
     },
-    "capray.report.summary_by_database": {
+    "capray.plotting.data.summary_by_database": {
         "Cut": "PartitionSummary",
         "Served": "OutcomeShares",
         "Side": "SideSummary",
@@ -264,19 +266,19 @@ RENAMED: dict[str, dict[str, str]] = {
         "every_cut": "durations_by_size",
         "opens_with": "default_size_and_duration",
     },
-    "capray.why.bad_outcomes": {"End": "BadOutcome", "ends_of": "count_bad_outcomes"},
-    "capray.why.reseeded_trial_forks": {"Branches": "ForkRunner"},
-    "capray.why.root_cause_search": {
+    "capray.addons.why.bad_outcomes": {"End": "BadOutcome", "ends_of": "count_bad_outcomes"},
+    "capray.addons.why.reseeded_trial_forks": {"Branches": "ForkRunner"},
+    "capray.addons.why.root_cause_search": {
         "LUCK": "SYSTEMATIC_FRACTION",
         "Line": "RootCauseSearch",
         "Point": "ForkResult",
     },
-    "capray.why.describe_findings": {
+    "capray.addons.why.describe_findings": {
         "in_sentences": "explain_bad_outcome",
         "show_at": "format_event_time",
     },
-    "capray.why.failure_probability_plot": {"WithLine": "ProbabilityDrawing"},
-    "capray.why.narrate_events": {
+    "capray.addons.why.failure_probability_plot": {"WithLine": "ProbabilityDrawing"},
+    "capray.addons.why.narrate_events": {
         "Happened": "NarratedEvent",
         "fault_in_words": "describe_fault_at_index",
         "happened": "narrate_events_until",

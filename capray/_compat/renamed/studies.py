@@ -2,17 +2,17 @@
 
 RENAMED: dict[str, dict[str, str]] = {
     "capray._compat.measured_tables.plain_tables": {"entries": "parse_named_entries"},
-    "capray.benchmarks.bench": {
+    "capray.addons.benchmarks.bench": {
         "carried": "count_outcome_messages",
         "show": "print_bench_result",
         "sizes": "parse_sizes",
     },
-    "capray.benchmarks.checkers": {"checker_figures": "bench"},
-    "capray.benchmarks.simpy_ray_baselines": {
+    "capray.addons.benchmarks.checkers": {"checker_figures": "bench"},
+    "capray.addons.benchmarks.simpy_ray_baselines": {
         "figure": "make_bench_result",
         "growth": "make_growth_results",
     },
-    "capray.benchmarks.time_memory_growth": {
+    "capray.addons.benchmarks.time_memory_growth": {
         "carried": "count_trial_messages",
         "curves": "measure_scaling_curves",
         "measured": "measure_scaling_point",
@@ -21,23 +21,23 @@ RENAMED: dict[str, dict[str, str]] = {
         "passed": "time_trials",
         "started": "start_warm_trials",
     },
-    "capray.benchmarks.timing": {"alternating": "measure_interleaved"},
-    "capray.choose.comparison_metrics": {
+    "capray.addons.benchmarks.timing": {"alternating": "measure_interleaved"},
+    "capray.addons.choose.comparison_metrics": {
         "Count": "Criterion",
         "counts_of": "select_criteria",
         "is_cut": "is_single_partition",
         "right": "correct_answer_share",
         "wrong": "wrong_answer_share",
     },
-    "capray.choose.constraints": {
+    "capray.addons.choose.constraints": {
         "Wish": "Constraint",
         "excluded": "find_conflicting_constraints",
         "is_dilemma": "is_cap_tradeoff",
         "parse_wish": "parse_constraint",
     },
-    "capray.choose.elimination_race": {"place": "ranking_key"},
-    "capray.choose.jitter": {"what_changes": "describe_jitter_effect"},
-    "capray.real.network_actor": {"NetworkActor": "RealNetworkActor"},
+    "capray.addons.choose.elimination_race": {"place": "ranking_key"},
+    "capray.addons.choose.jitter": {"what_changes": "describe_jitter_effect"},
+    "capray.addons.real_servers.network_actor": {"NetworkActor": "RealNetworkActor"},
     "capray.scenario.named_faults": {
         "Fear": "FaultProfile",
         "Kind": "FaultTemplate",
@@ -45,11 +45,11 @@ RENAMED: dict[str, dict[str, str]] = {
         "parse_fear": "parse_fault_profile",
         "usual_fears": "default_fault_profiles",
     },
-    "capray.choose.prose": {
+    "capray.addons.choose.prose": {
         "Sentences": "RecommendationText",
         "values_of": "format_setting_values",
     },
-    "capray.choose.question": {
+    "capray.addons.choose.question": {
         "Question": "TuningQuestion",
         "Setting": "Candidate",
         "clusters_of": "split_by_cluster",
@@ -61,35 +61,38 @@ RENAMED: dict[str, dict[str, str]] = {
         "usual_of": "default_settings_to_vary",
         "with_usual": "fill_question_defaults",
     },
-    "capray.choose.recommended_settings": {
+    "capray.addons.choose.recommended_settings": {
         "Answer": "Recommendation",
         "Line": "SettingRow",
         "ToCopy": "ConfigSnippet",
         "answer_of": "build_recommendation",
     },
-    "capray.choose.setting_advice_and_safety": {"advice": "phrase_advice", "Said": "ValuePhraser"},
-    "capray.choose.transaction_comparison_metrics": {
+    "capray.addons.choose.setting_advice_and_safety": {
+        "advice": "phrase_advice",
+        "Said": "ValuePhraser",
+    },
+    "capray.addons.choose.transaction_comparison_metrics": {
         "money_counts": "select_transaction_criteria",
         "usual_with": "default_transaction_settings",
         "with_money": "add_money_wrong_column",
     },
-    "capray.choose.trials": {
+    "capray.addons.choose.trials": {
         "Trials": "CandidateTrials",
         "measured": "measure_candidate_trial",
     },
-    "capray.choose.yearly_cost": {
+    "capray.addons.choose.yearly_cost": {
         "refuse_some": "validate_frequencies",
         "with_year": "add_yearly_cost",
     },
-    "capray.searching.api": {"Broken": "ClaimViolation"},
-    "capray.searching.lock_and_transaction_checks": {
+    "capray.addons.searching.api": {"Broken": "ClaimViolation"},
+    "capray.addons.searching.lock_and_transaction_checks": {
         "fenced": "check_fencing_tokens",
         "isolated": "check_isolation_level",
         "keeps_the_money": "check_total_balance",
         "lost_transactions": "check_lost_transactions",
         "one_holder": "check_mutual_exclusion",
     },
-    "capray.searching.claims": {
+    "capray.addons.searching.claims": {
         "Unmeasured": "MissingMeasureError",
         "asked": "call_user_claim",
         "away": "excluded_nodes",
@@ -98,7 +101,7 @@ RENAMED: dict[str, dict[str, str]] = {
         "judged": "checkable_history",
         "not_as_expected": "check_expectation",
     },
-    "capray.searching.counterexample": {
+    "capray.addons.searching.counterexample": {
         "Find": "Counterexample",
         "Smaller": "ShrinkPredicate",
         "as_found": "make_counterexample",
@@ -107,19 +110,19 @@ RENAMED: dict[str, dict[str, str]] = {
         "make_small": "minimize_counterexample",
         "write": "write_counterexample",
     },
-    "capray.searching.default_claims": {"Line": "PromiseEntry"},
-    "capray.searching.evaluate": {
+    "capray.addons.searching.default_claims": {"Line": "PromiseEntry"},
+    "capray.addons.searching.evaluate": {
         "Judge": "ClaimChecker",
         "complaint_of": "run_and_check_claim",
         "is_late": "has_fault_after_load",
         "run_to_rest": "run_until_quiescent",
     },
-    "capray.searching.finished_trial": {
+    "capray.addons.searching.finished_trial": {
         "Ended": "FinishedTrial",
         "with_last_reads": "mark_final_reads",
         "with_what_was_read": "confirm_observed_writes",
     },
-    "capray.searching.generate": {
+    "capray.addons.searching.generate": {
         "Moment": "FaultOpportunity",
         "Plan": "SearchSpace",
         "draw": "generate_schedule",
@@ -127,9 +130,9 @@ RENAMED: dict[str, dict[str, str]] = {
         "read": "parse_scenario_quietly",
         "vary": "mutate_schedule",
     },
-    "capray.searching.guided_search": {"Lead": "CorpusEntry"},
-    "capray.searching.short_timeouts": {"shortened": "short_timeout_settings"},
-    "capray.searching.story_conversion": {
+    "capray.addons.searching.guided_search": {"Lead": "CorpusEntry"},
+    "capray.addons.searching.short_timeouts": {"shortened": "short_timeout_settings"},
+    "capray.addons.searching.story_conversion": {
         "as_requests": "make_requests_explicit",
         "fewer": "drop_request_chunks",
         "given_by": "search_base_from_story",
@@ -138,13 +141,13 @@ RENAMED: dict[str, dict[str, str]] = {
         "ASKED_AGAIN": "REPLAYABLE_OPERATIONS",
         "SAID": "EXPRESSIBLE_FAULT_FIELDS",
     },
-    "capray.searching.workloads": {
+    "capray.addons.searching.workloads": {
         "locks": "generate_lock_load",
         "one_of": "pick_random",
         "transactions": "generate_transfer_load",
         "written_once": "generate_write_once_load",
     },
-    "capray.studies.framework.drawing": {
+    "capray.plotting.study_reports.drawing": {
         "Box": "ColouredCell",
         "against": "plot_against_setting",
         "cells": "plot_cell_table",
@@ -152,7 +155,7 @@ RENAMED: dict[str, dict[str, str]] = {
         "panels": "make_panels",
         "trials_told": "describe_trial_count",
     },
-    "capray.studies.framework.measured_vs_published": {
+    "capray.sweep.study_framework.measured_vs_published": {
         "agreement": "describe_agreement",
         "agrees": "intervals_overlap",
         "answer_of": "answer_from_summary",
@@ -163,30 +166,29 @@ RENAMED: dict[str, dict[str, str]] = {
         "say": "print_answers",
         "table": "render_html_table",
     },
-    "capray.studies.framework.study": {
+    "capray.sweep.study_framework.study": {
         "Studied": "StudyResults",
-        "draw_read": "write_study_report",
         "every_answer": "all_answers_section",
         "measured_again": "backfill_study_columns",
         "one_of": "select_names",
         "read": "read_study_results",
         "what_differs": "build_mismatch_section",
     },
-    "capray.studies.kafka_cuts.comparison_table": {
+    "capray.addons.builtin_studies.kafka_cuts.comparison_table": {
         "differences": "format_mismatch_table",
         "table": "format_comparison_table",
     },
-    "capray.studies.kafka_cuts.real_data": {
+    "capray.addons.builtin_studies.kafka_cuts.real_data": {
         "Event": "FaultCase",
         "Real": "RealMeasurement",
         "Setting": "ClientTopicConfig",
     },
-    "capray.studies.kafka_cuts.study": {"differences": "mismatch_section"},
-    "capray.studies.kafka_unclean_election": {
+    "capray.addons.builtin_studies.kafka_cuts.study": {"differences": "mismatch_section"},
+    "capray.addons.builtin_studies.kafka_unclean_election": {
         "Choice": "TopicConfig",
         "drawn": "draw_outcomes_svg",
     },
-    "capray.studies.ladder.study": {
+    "capray.addons.builtin_studies.ladder.study": {
         "answer": "summarize_ladder",
         "code": "cell_label",
         "deviations": "render_deviations",
@@ -198,7 +200,7 @@ RENAMED: dict[str, dict[str, str]] = {
         "reading": "render_reading_guide",
         "silent": "is_mostly_unavailable",
     },
-    "capray.studies.ladder.verdict_table": {
+    "capray.addons.builtin_studies.ladder.verdict_table": {
         "Cell": "LadderCell",
         "cells": "build_ladder_cells",
         "reordered": "count_reordered_writes",
@@ -207,16 +209,19 @@ RENAMED: dict[str, dict[str, str]] = {
         "weakest": "worst_status_by_level",
         "words": "describe_evidence",
     },
-    "capray.studies.locks": {"Store": "LockConfig"},
-    "capray.studies.mongodb.real_data": {"Real": "RealMeasurement", "Source": "MeasurementSource"},
-    "capray.studies.mongodb.study": {
+    "capray.addons.builtin_studies.locks": {"Store": "LockConfig"},
+    "capray.addons.builtin_studies.mongodb.real_data": {
+        "Real": "RealMeasurement",
+        "Source": "MeasurementSource",
+    },
+    "capray.addons.builtin_studies.mongodb.study": {
         "Choice": "ConcernConfig",
         "answer_table": "tabulate_concerns",
         "beside_table": "tabulate_real_vs_simulated",
         "ASKED": "COMPARED_METRICS",
     },
-    "capray.studies.pacelc.study": {"answer": "summarize_pacelc", "page_of": "page"},
-    "capray.studies.pacelc.trials": {
+    "capray.addons.builtin_studies.pacelc.study": {"answer": "summarize_pacelc", "page_of": "page"},
+    "capray.addons.builtin_studies.pacelc.trials": {
         "Pattern": "MessagePattern",
         "Place": "PacelcPoint",
         "answer_rows": "answers",
@@ -224,7 +229,7 @@ RENAMED: dict[str, dict[str, str]] = {
         "places": "build_pacelc_points",
         "told": "answers_as_json",
     },
-    "capray.studies.partial_partitions": {
+    "capray.addons.builtin_studies.partial_partitions": {
         "Cell": "OutcomeCell",
         "Frame": "TableLayout",
         "answer": "summarize_outcomes",
@@ -232,23 +237,23 @@ RENAMED: dict[str, dict[str, str]] = {
         "page_of": "page",
         "said": "format_outcome_cell",
     },
-    "capray.studies.partition_sweep": {"main_job": "build_partition_sweep"},
-    "capray.studies.pbs.cluster_setup": {
+    "capray.addons.builtin_studies.partition_sweep": {"main_job": "build_partition_sweep"},
+    "capray.addons.builtin_studies.pbs.cluster_setup": {
         "beyond": "miss_probability",
         "level": "consistency_level_for",
     },
-    "capray.studies.pbs.latency_histogram": {
+    "capray.addons.builtin_studies.pbs.latency_histogram": {
         "bounds": "bucket_bounds_us",
         "bucket": "latency_bucket",
     },
-    "capray.studies.pbs.page": {
+    "capray.addons.builtin_studies.pbs.page": {
         "answers": "load_pools_and_published",
         "at_once": "describe_immediate_reads",
         "curves": "plot_freshness_curves",
         "latencies": "plot_tail_latencies",
         "versions": "plot_k_staleness",
     },
-    "capray.studies.pbs.study": {
+    "capray.addons.builtin_studies.pbs.study": {
         "Anchor": "PublishedValue",
         "Found": "SampledEstimate",
         "Pool": "PooledBatches",
@@ -257,12 +262,12 @@ RENAMED: dict[str, dict[str, str]] = {
         "published": "published_values",
         "setup_of": "add_read_times",
     },
-    "capray.studies.postgres_failover.real_data": {"Real": "RealMeasurement"},
-    "capray.studies.postgres_failover.study": {
+    "capray.addons.builtin_studies.postgres_failover.real_data": {"Real": "RealMeasurement"},
+    "capray.addons.builtin_studies.postgres_failover.study": {
         "back": "rejoin_time_s",
         "differences": "mismatch_section",
     },
-    "capray.studies.raft_elections": {
+    "capray.addons.builtin_studies.raft_elections": {
         "answer_rows": "answers",
         "answer_time": "vote_reply_latency",
         "as_published": "is_published_setup",
@@ -281,7 +286,7 @@ RENAMED: dict[str, dict[str, str]] = {
         "staged": "make_staged_variant",
         "times": "rows_with_label",
     },
-    "capray.studies.real_server_validation": {
+    "capray.addons.builtin_studies.real_server_validation": {
         "as_published": "comparable_measurements",
         "as_set_up": "recorded_configuration",
         "further_runs": "repeat_run_columns",
@@ -292,23 +297,23 @@ RENAMED: dict[str, dict[str, str]] = {
         "page_of": "page",
         "system": "resolve_system",
     },
-    "capray.studies.real_servers_data": {"measured_again": "repeat_measurement"},
-    "capray.studies.real_servers_figure": {"Kind": "MarkerKind"},
-    "capray.studies.redis_failover": {
+    "capray.addons.builtin_studies.real_servers_data": {"measured_again": "repeat_measurement"},
+    "capray.addons.builtin_studies.real_servers_figure": {"Kind": "MarkerKind"},
+    "capray.addons.builtin_studies.redis_failover": {
         "Split": "SplitBrainModel",
         "of_cut": "answers_for_duration",
         "split_of": "build_split_brain_model",
     },
-    "capray.studies.replace_member": {
+    "capray.addons.builtin_studies.replace_member": {
         "Case": "ReplacementCase",
         "Store": "StoreConfig",
         "cell": "format_case_cell",
     },
-    "capray.studies.transactions.configurations": {
+    "capray.addons.builtin_studies.transactions.configurations": {
         "SETUPS": "CONFIGURATIONS",
         "Setup": "Configuration",
     },
-    "capray.studies.transactions.trial_metrics": {
+    "capray.addons.builtin_studies.transactions.trial_metrics": {
         "at_commit": "measure_commit_retries",
         "bank": "measure_bank",
         "failover": "measure_failover",
@@ -322,12 +327,15 @@ RENAMED: dict[str, dict[str, str]] = {
         "seen_by_a_client": "record_client_view",
         "tell_stories": "print_stories",
     },
-    "capray.studies.zookeeper_minority": {
+    "capray.addons.builtin_studies.zookeeper_minority": {
         "chosen": "tick_and_limit_pairs",
         "cuts": "partition_durations",
         "of_point": "answers_for_point",
         "serves": "minority_serving_time_s",
     },
-    "capray.guarantees.database_guarantees": {"MENDED": "CONVERGENCE_CLAIMS"},
-    "capray.studies.framework.page": {"TOLD": "RUN_DETAIL_FIELDS"},
+    "capray.addons.guarantees.database_guarantees": {"MENDED": "CONVERGENCE_CLAIMS"},
+    "capray.plotting.study_reports.page": {
+        "TOLD": "RUN_DETAIL_FIELDS",
+        "draw_read": "write_study_report",
+    },
 }

@@ -17,20 +17,24 @@ _CUT = ("durations", "--cut", {"dest": "cut", "nargs": "+"})
 _FOR = ("durations", "--for", {"dest": "cut", "nargs": "+"})
 # Each option has its axis, its flag and the keywords of `add_argument`.
 OLD_STUDY_OPTIONS: dict[str, list[tuple[str, str, dict[str, Any]]]] = {
-    "capray.studies.ladder.study": [_POLICY],
-    "capray.studies.locks": [("durations", "--lasts", {"dest": "lasts"})],
-    "capray.studies.pacelc.study": [_POLICY],
-    "capray.studies.partial_partitions": [_POLICY],
-    "capray.studies.postgres_failover.study": [_CUT],
-    "capray.studies.production_latency": [
+    "capray.addons.builtin_studies.ladder.study": [_POLICY],
+    "capray.addons.builtin_studies.locks": [("durations", "--lasts", {"dest": "lasts"})],
+    "capray.addons.builtin_studies.pacelc.study": [_POLICY],
+    "capray.addons.builtin_studies.partial_partitions": [_POLICY],
+    "capray.addons.builtin_studies.postgres_failover.study": [_CUT],
+    "capray.addons.builtin_studies.production_latency": [
         ("durations", "--durations", {"dest": "durations", "nargs": "+"}),
         _NODES,
     ],
-    "capray.studies.real_server_validation": [_FOR],
-    "capray.studies.redis_failover": [_CUT, _NODES],
-    "capray.studies.repair_ablation": [("durations", "--cut", {"dest": "cut", "action": "append"})],
-    "capray.studies.replace_member": [("policy", "--store", {"dest": "store", "nargs": "+"})],
-    "capray.studies.zookeeper_minority": [_FOR],
+    "capray.addons.builtin_studies.real_server_validation": [_FOR],
+    "capray.addons.builtin_studies.redis_failover": [_CUT, _NODES],
+    "capray.addons.builtin_studies.repair_ablation": [
+        ("durations", "--cut", {"dest": "cut", "action": "append"})
+    ],
+    "capray.addons.builtin_studies.replace_member": [
+        ("policy", "--store", {"dest": "store", "nargs": "+"})
+    ],
+    "capray.addons.builtin_studies.zookeeper_minority": [_FOR],
 }
 
 

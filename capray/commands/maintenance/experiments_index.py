@@ -7,8 +7,8 @@ from typing import Any
 
 from capray.commands.experiment import questions
 from capray.commands.support.script_axes import AXES
-from capray.studies.framework.scripts import load_script
-from capray.studies.framework.study import study_named
+from capray.sweep.study_framework.scripts import load_script
+from capray.sweep.study_framework.study import study_named
 from capray.sweep.study_registry import STUDIES
 
 # These scripts use only the public API, which a test checks.

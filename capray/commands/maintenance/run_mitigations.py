@@ -20,19 +20,9 @@ from typing import Any
 
 import msgspec
 
-from capray.atomic_write import replace_file
-from capray.commands.support.narrate_story import narrate_story, simulate_in_process
-from capray.errors import InputError, duration_us, invalid_value
-from capray.measures.consistency.list_anomalous_operations import LOST, OLD
-from capray.measures.definition import Anomaly
-from capray.measures.findings import findings_of, unit_of
-from capray.measures.inputs.phases import is_ok
-from capray.measures.measure import find_column, measure
-from capray.measures.story_expectations import MeasuredRecord, judge
-from capray.plain_data import Row
-from capray.play.animation.verdict import NO_REQUESTS_YET
-from capray.play.site.incidents import file_of, incidents
-from capray.play.site.mitigations import (
+from capray.addons.play.animation.verdict import NO_REQUESTS_YET
+from capray.addons.play.site.incidents import file_of, incidents
+from capray.addons.play.site.mitigations import (
     ACKNOWLEDGED_AND_LOST,
     SEEDS,
     WAITED_US,
@@ -45,14 +35,24 @@ from capray.play.site.mitigations import (
     parse_mitigation_spec,
     settings_of,
 )
+from capray.commands.support.narrate_story import narrate_story, simulate_in_process
+from capray.common.atomic_write import replace_file
+from capray.common.plain_data import Row
+from capray.common.theme import format_duration, percent
+from capray.errors import InputError, duration_us, invalid_value
+from capray.measures.consistency.list_anomalous_operations import LOST, OLD
+from capray.measures.definition import Anomaly
+from capray.measures.findings import findings_of, unit_of
+from capray.measures.inputs.phases import is_ok
+from capray.measures.measure import find_column, measure
+from capray.measures.story_expectations import MeasuredRecord, judge
+from capray.plotting.prose.story_formatting import NarratedStory, StoryLine
 from capray.policies import load
 from capray.record.record import Record
-from capray.report.prose.story_formatting import NarratedStory, StoryLine
 from capray.scenario.parse_settings import fields_of
 from capray.scenario.scenario import from_dict
 from capray.scenario.stories.story import Story, story_from_dict
 from capray.scenario.toml_format import read_toml
-from capray.theme import format_duration, percent
 
 # An outage begins at this time or at the story's first step, whichever is later.
 SETTLED_US = 10_000_000

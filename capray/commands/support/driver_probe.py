@@ -22,8 +22,8 @@ from msgspec.structs import replace
 
 from capray.commands.support import live_page
 from capray.commands.sweep_progress_and_report import sweep_and_report
-from capray.engines.engine import EngineConfig
-from capray.engines.ray_cluster import start_ray
+from capray.ray_actors.cluster.ray_cluster import start_ray
+from capray.ray_actors.engines.engine import EngineConfig
 from capray.record.record import Record
 from capray.sweep.grid import Grid, Sweep, Variant, points
 from capray.sweep.results import Results

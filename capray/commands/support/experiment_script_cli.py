@@ -35,12 +35,12 @@ from capray.commands.sweep_progress_and_report import (
     sweep_and_report,
 )
 from capray.commands.terminal.exit_status import run_to_end
-from capray.engines.engine import ENGINES, REAL, EngineConfig
+from capray.common.theme import join_names
 from capray.errors import InputError, refused_because, refusing_options, unknown_name, warn_input
+from capray.ray_actors.engines.engine import ENGINES, REAL, EngineConfig
+from capray.ray_actors.user_files.private_inputs import script_options_as_inputs
 from capray.sweep.grid import Sweep, apply_seed_stopping_options
 from capray.sweep.results import LazyRows
-from capray.theme import join_names
-from capray.user_files.private_inputs import script_options_as_inputs
 
 SCALES = ("ci", "default", "full")
 CHOICES = {"engine": ENGINES, "scale": SCALES}

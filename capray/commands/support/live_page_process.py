@@ -31,24 +31,24 @@ from pathlib import Path
 from select import select
 from typing import Any
 
-from capray.atomic_write import (
+from capray.commands.support.live_page import PAGE, PARENT_VARIABLE, show_page
+from capray.common.atomic_write import (
     clear_links,
 )
-from capray.commands.support.live_page import PAGE, PARENT_VARIABLE, show_page
-from capray.engines.trial_jobs import reduce_gc_frequency
 from capray.errors import duration_us
 from capray.measures.measure import upgrade_column_names
-from capray.rendering.results_directory import (
+from capray.plotting.data.summary_by_database import default_size_and_duration
+from capray.plotting.pages.html import Status
+from capray.plotting.pages.live_status import mark_page_as_stopped, status_words
+from capray.plotting.pages.sweep_page import write_early_report
+from capray.plotting.pages.trial_section import trial_section
+from capray.plotting.results_directory import (
     distance_from_featured,
     keep_lesson,
     replay_featured_trials,
     write_report,
 )
-from capray.report.pages.html import Status
-from capray.report.pages.live_status import mark_page_as_stopped, status_words
-from capray.report.pages.sweep_page import write_early_report
-from capray.report.pages.trial_section import trial_section
-from capray.report.summary_by_database import default_size_and_duration
+from capray.ray_actors.jobs.trial_jobs import reduce_gc_frequency
 from capray.scenario.faults import FIELD_DURATIONS
 from capray.sweep.grid import Point, points, sweep_from_manifest, trial_key
 from capray.sweep.results import Results, parse_json_line

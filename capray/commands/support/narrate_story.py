@@ -1,7 +1,7 @@
 """The construction of a story's timeline from the record of its trial.
 
 The timeline has lines for scripted requests, faults, leader changes and rollbacks, and it includes
-the results of the story's expectations. `capray.report.prose.story_formatting` prints it.
+the results of the story's expectations. `capray.plotting.prose.story_formatting` prints it.
 """
 
 from __future__ import annotations
@@ -12,7 +12,9 @@ from typing import Any
 
 import msgspec
 
-from capray.checkers.verdict import negated_level
+from capray.addons.play.animation import anomalies as judging
+from capray.addons.play.animation.remote_clients import without_lock_notifications
+from capray.addons.play.animation.verdict import verdict_of
 from capray.commands.terminal.story_outcome_text import (
     classify_failure,
     describe_failure,
@@ -21,8 +23,8 @@ from capray.commands.terminal.story_outcome_text import (
 )
 from capray.commands.terminal.transaction_lines import with_transactions
 from capray.commands.terminal.trial_text import leader_title
-from capray.engines.trial_jobs import run_local
 from capray.errors import TrialsFailed
+from capray.measures.checkers.verdict import negated_level
 from capray.measures.consistency.list_anomalous_operations import LOST, OLD
 from capray.measures.inputs.leadership_spans import (
     EXITED,
@@ -43,19 +45,17 @@ from capray.measures.story_expectations import (
     judge,
     judge_answer,
 )
-from capray.play.animation import anomalies as judging
-from capray.play.animation.remote_clients import without_lock_notifications
-from capray.play.animation.verdict import verdict_of
-from capray.record.operation_kinds import LOCKS
-from capray.record.record import FaultWindow, Operation, Record, Version
-from capray.report.prose.story_formatting import (
+from capray.plotting.prose.story_formatting import (
     NarratedStory,
     StoryLine,
     format_partition,
     format_story_time,
 )
-from capray.report.prose.trial_faults import fault_wording
-from capray.report.prose.trial_violation import describe_trial_violation, name_nodes
+from capray.plotting.prose.trial_faults import fault_wording
+from capray.plotting.prose.trial_violation import describe_trial_violation, name_nodes
+from capray.ray_actors.jobs.trial_jobs import run_local
+from capray.record.operation_kinds import LOCKS
+from capray.record.record import FaultWindow, Operation, Record, Version
 from capray.scenario.fault_kinds import kind_named
 from capray.scenario.partition_shapes import NOBODY_LED, SHAPES
 from capray.scenario.scenario import Scenario
@@ -99,7 +99,7 @@ def narrate_story(story: Story, record: Record, measurement: Mapping[str, Any]) 
     verdict = verdict_of(record, anomalies, seen.names)
     expect = [_judge_and_explain(sentence, seen) for sentence in story.expect]
     if story.claim:
-        from capray.searching.counterexample import judge_story_claim
+        from capray.addons.searching.counterexample import judge_story_claim
 
         expect.append(judge_story_claim(story, record.seed))
     return NarratedStory(

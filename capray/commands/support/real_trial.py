@@ -14,12 +14,7 @@ from typing import Any
 
 import msgspec
 
-from capray.commands.terminal.stdout import print_table
-from capray.commands.terminal.wrap_and_progress import show_progress_line
-from capray.engines.engine import EngineConfig
-from capray.errors import InputError, invalid_value
-from capray.measures.inputs.leadership_spans import leaders_at
-from capray.real.comparison import (
+from capray.addons.real_servers.comparison import (
     SIMULATED_SEEDS,
     TITLES,
     ComparedMetric,
@@ -28,8 +23,13 @@ from capray.real.comparison import (
     format_comparison,
     simulate_rows,
 )
-from capray.real.engine import RealTrial, describe_unread_replicas, run_plan
-from capray.real.plan import plan_trial
+from capray.addons.real_servers.engine import RealTrial, describe_unread_replicas, run_plan
+from capray.addons.real_servers.plan import plan_trial
+from capray.commands.terminal.stdout import print_table
+from capray.commands.terminal.wrap_and_progress import show_progress_line
+from capray.errors import InputError, invalid_value
+from capray.measures.inputs.leadership_spans import leaders_at
+from capray.ray_actors.engines.engine import EngineConfig
 from capray.record.record import Record
 from capray.record.stored_records import store_record, store_server_logs
 from capray.scenario.scenario import Scenario

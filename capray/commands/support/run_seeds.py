@@ -12,7 +12,8 @@ from functools import partial
 
 import msgspec
 
-from capray.choose.constraints import Constraint, parse_constraint
+from capray.addons.choose.constraints import Constraint, parse_constraint
+from capray.addons.configs.requirements import describe_unsafe_keys, why_requirements_cannot_pass
 from capray.commands.run import (
     RunRequest,
     check_assumed_roles,
@@ -29,12 +30,11 @@ from capray.commands.terminal.seeds_summary import (
 from capray.commands.terminal.story_summary import incident_of, raise_if_unexpected
 from capray.commands.terminal.trial_text import list_setup
 from capray.commands.terminal.wrap_and_progress import print_wrapped, show_progress_line
-from capray.configs.requirements import describe_unsafe_keys, why_requirements_cannot_pass
-from capray.engines.engine import REAL, Engine
 from capray.errors import InputError, TrialFailure, TrialsFailed, invalid_value, refused_because
 from capray.measures.measure import measure
+from capray.plotting.fault_caveats import describe_lasting_effects, fault_notes
+from capray.ray_actors.engines.engine import REAL, Engine
 from capray.record.record import Record
-from capray.rendering.fault_caveats import describe_lasting_effects, fault_notes
 from capray.scenario.scenario import Scenario
 
 MOST_SEEDS = 10_000  # Every trial's metrics stay in memory. A sweep stores more on disk.

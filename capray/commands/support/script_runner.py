@@ -37,14 +37,14 @@ from capray.commands.sweep_progress_and_report import ExtraOutput, print_plot_pa
 from capray.commands.terminal.script_answer import print_study_answer
 from capray.commands.terminal.uncaught_errors import shorten_uncaught_errors
 from capray.errors import InputError
-from capray.rendering.results_directory import draw_study, store_custom_figures
-from capray.studies.framework.page import write_main_figure
-from capray.studies.framework.scripts import name_of_study
-from capray.studies.framework.study import Study, read_study_results
+from capray.plotting.results_directory import draw_study, store_custom_figures
+from capray.plotting.study_reports.page import write_main_figure
 from capray.sweep.grid import Omitted, Sweep
-from capray.sweep.ran_on import summarize_where_trials_ran
 from capray.sweep.results import Results
+from capray.sweep.study_framework.scripts import name_of_study
+from capray.sweep.study_framework.study import Study, read_study_results
 from capray.sweep.study_registry import IS_IMPORTING_STUDY, convert_study_errors_to_input_errors
+from capray.sweep.trial_locations import summarize_where_trials_ran
 
 
 def run_sweep_script(

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from capray.checkers.value_equality import canonical
-from capray.checkers.verdict import Evidence
+from capray.measures.checkers.value_equality import canonical
+from capray.measures.checkers.verdict import Evidence
 from capray.record.record import Operation
 
 _MOST_LOGGED = 100_000  # larger files are not tested for being one client's part of a run

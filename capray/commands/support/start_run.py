@@ -7,7 +7,8 @@ from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
-from capray.choose.constraints import parse_constraint
+from capray.addons.choose.constraints import parse_constraint
+from capray.addons.configs.requirements import accept_unmodelled_keys, with_risks_of_schedule
 from capray.commands import run
 from capray.commands.support.options import command_line
 from capray.commands.support.trial_options import (
@@ -16,9 +17,8 @@ from capray.commands.support.trial_options import (
     require_parent_option,
     trial_from_options,
 )
-from capray.configs.requirements import accept_unmodelled_keys, with_risks_of_schedule
-from capray.engines.engine import EngineConfig
 from capray.errors import InputError, duration_us, refused_because, require_writable
+from capray.ray_actors.engines.engine import EngineConfig
 from capray.scenario.faults import FIELD_DURATIONS
 from capray.scenario.toml_format import read_toml
 

@@ -17,13 +17,13 @@ from capray.commands.support.options import drop_unset_options
 from capray.commands.support.policy_file import resolve_policy_file
 from capray.errors import duration_us, invalid_value
 from capray.policies import entry_point_policies, load
+from capray.policies.display_names import policy_name
 from capray.scenario.faults import FIELD_DURATIONS
 from capray.scenario.validation import MAX_NODES
 from capray.scenario.workload import RATE_FIELDS, override_workload
 from capray.scenario.zones import nodes_in_zones, parse_zones
 from capray.sweep.grid import Grid, Sweep, Variant, points
 from capray.sweep.selection import CAP_CLASSES, select_configurations
-from capray.theme import policy_name
 
 NODES = 5
 SEEDS = 3

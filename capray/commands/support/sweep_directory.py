@@ -28,8 +28,8 @@ from msgspec.structs import replace
 
 from capray.commands.support.sweep_changes import add_topology_axis, has_only_topology
 from capray.commands.support.sweep_options import resolve_name_and_directory
-from capray.engines.engine import REAL
 from capray.errors import InputError, InputWarning, print_note
+from capray.ray_actors.engines.engine import REAL
 from capray.record.stored_records import is_real, is_simulated
 from capray.sweep.comparable_spec import DISPLAY_FIELDS
 from capray.sweep.extend_seeds import keep_stored_fixed_seed_count

@@ -13,8 +13,8 @@ from typing import Any
 
 import msgspec
 
-from capray.engines.engine import EngineConfig, parse_fleet_count
-from capray.engines.trial_jobs import DEFAULT_IN_FLIGHT
+from capray.ray_actors.engines.engine import EngineConfig, parse_fleet_count
+from capray.ray_actors.jobs.trial_jobs import DEFAULT_IN_FLIGHT
 from capray.sweep.grid import Sweep, spec_without_display_names_and_unused_fields
 
 

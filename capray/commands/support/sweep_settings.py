@@ -15,6 +15,7 @@ from msgspec.structs import replace
 
 from capray.commands.support.configuration_names import rename_changed_configurations
 from capray.commands.support.sweep_hints import suggest_sweep_option
+from capray.common.theme import join_names
 from capray.errors import InputError, invalid_value, refused_because, warn_input
 from capray.policies import load
 from capray.scenario.parse_settings import field_name, fields_of, settings_of, unknown_setting
@@ -25,7 +26,6 @@ from capray.sweep.axes import (
     parse_grid_axis_options,
 )
 from capray.sweep.grid import Sweep, Variant
-from capray.theme import join_names
 
 
 def parse_grid_options(sweep: Sweep, texts: Sequence[str]) -> dict[str, tuple[Any, ...]]:
@@ -53,7 +53,7 @@ def parse_grid_options(sweep: Sweep, texts: Sequence[str]) -> dict[str, tuple[An
 
 def _translate_axis(policy: str, text: str) -> tuple[str, tuple[Any, ...]] | None:
     """Return the setting and the values that `--grid` means to a policy, or None if it has none."""
-    from capray.configs.set_options import translate_set_options
+    from capray.addons.configs.set_options import translate_set_options
 
     typed, _, listed = (part.strip() for part in text.partition("="))
     # A policy's own setting, such as a lease's ttl, takes precedence over a field of the workload.
@@ -122,8 +122,8 @@ def replaces_own_setting(sweep: Sweep, pair: str) -> bool:
 
 def _settings_for(policy: str, pairs: Sequence[str]) -> dict[str, Any]:
     """Return the settings among `KEY=VALUE` pairs that a policy has, in capray's terms."""
+    from capray.addons.configs.set_options import translate_set_options
     from capray.commands.support.trial_options import parse_settings
-    from capray.configs.set_options import translate_set_options
 
     struct = load(policy).Settings
     settings = parse_settings(translate_set_options(policy, pairs))

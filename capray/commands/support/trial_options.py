@@ -16,10 +16,12 @@ from typing import Any
 
 import msgspec
 
+from capray.addons.configs.cluster import ClusterConfig
+from capray.addons.configs.set_options import translate_set_options
+from capray.addons.play.site.incidents import incidents, story_file
 from capray.commands.support.options import AT, FOR, drop_unset_options
 from capray.commands.support.policy_file import is_policy_file, resolve_policy_file
-from capray.configs.cluster import ClusterConfig
-from capray.configs.set_options import translate_set_options
+from capray.common.vocabulary import nearest_names
 from capray.errors import (
     InputError,
     InputWarning,
@@ -30,7 +32,6 @@ from capray.errors import (
     unknown_name,
     warn_input,
 )
-from capray.play.site.incidents import incidents, story_file
 from capray.policies import POLICIES, entry_point_policies
 from capray.scenario.faults import FIELD_DURATIONS, draw_duration
 from capray.scenario.named_faults import (
@@ -45,7 +46,6 @@ from capray.scenario.transaction_clients import apply_setting_overrides
 from capray.scenario.unused_settings import describe_hidden_settings
 from capray.scenario.workload import override_workload
 from capray.scenario.zones import nodes_in_zones, parse_zones
-from capray.vocabulary import nearest_names
 
 _CONFIG_NAME = re.compile(r"(?i)\.(?:ya?ml|conf|cfg|cnf|properties|service|env|cql)$")
 
@@ -171,8 +171,8 @@ def _refuse_cap_classes(typed: str) -> None:
     """Raise InputError with the example databases if a policy is given as `ca`, `cp` or `ap`."""
     if not re.fullmatch(r"\w\w(,\w\w)*", typed) or Path(typed).is_file():
         return  # Most commands need not import the sweeps.
+    from capray.addons.builtin_studies.partition_sweep import build_partition_sweep
     from capray.commands.support.sweep_axes import is_cap_class
-    from capray.studies.partition_sweep import build_partition_sweep
     from capray.sweep.selection import select_configurations
 
     words = typed.split(",")
@@ -298,7 +298,7 @@ def _length_us(length: str, seed: int) -> int:
 
 def _require_regions(raw: dict[str, Any], fault: str) -> None:
     """Raise InputError if the cluster has no regions for a fault of a region."""
-    from capray.searching.generate import parse_scenario_quietly
+    from capray.addons.searching.generate import parse_scenario_quietly
 
     cluster = {name: raw[name] for name in raw if name in ("policy", "settings", "nodes", "link")}
     try:

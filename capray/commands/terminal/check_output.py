@@ -1,6 +1,6 @@
 """Format the output of `capray check`: the verdict, the violating operations and hints.
 
-capray.report.prose.violation selects and describes the operations of a violation. This module lays
+capray.plotting.prose.violation selects and describes the operations of a violation. This module lays
 them out for a terminal, and also formats the `--proof` and `--json` output.
 """
 
@@ -15,19 +15,19 @@ import msgspec
 from rich.console import Console
 from rich.text import Text
 
-from capray.checkers.append_only_logs import ONE_LOG
-from capray.checkers.linearizability.check import DEFAULT_BUDGET
-from capray.checkers.linearizability.evidence import format_evidence
-from capray.checkers.transactions.anomalies import SESSION_SNAPSHOT, SNAPSHOT
-from capray.checkers.transactions.micro_ops import steps_of
-from capray.checkers.verdict import BUDGET_NOTE, KEY_NOTE, Evidence
-from capray.display_table import DisplayTable, TableCell, TableRow
+from capray.common.display_table import DisplayTable, TableCell, TableRow
+from capray.common.theme import TERMINAL, can_encode, format_duration
+from capray.measures.checkers.append_only_logs import ONE_LOG
+from capray.measures.checkers.linearizability.check import DEFAULT_BUDGET
+from capray.measures.checkers.linearizability.evidence import format_evidence
+from capray.measures.checkers.transactions.anomalies import SESSION_SNAPSHOT, SNAPSHOT
+from capray.measures.checkers.transactions.micro_ops import steps_of
+from capray.measures.checkers.verdict import BUDGET_NOTE, KEY_NOTE, Evidence
+from capray.plotting.prose.log_violation import describe_log_problem
+from capray.plotting.prose.proof import describe_evidence, describe_note
+from capray.plotting.prose.violation import NarratedRequest
+from capray.plotting.prose.weak_violation import describe_weak_violation
 from capray.record.record import Operation
-from capray.report.prose.log_violation import describe_log_problem
-from capray.report.prose.proof import describe_evidence, describe_note
-from capray.report.prose.violation import NarratedRequest
-from capray.report.prose.weak_violation import describe_weak_violation
-from capray.theme import TERMINAL, can_encode, format_duration
 
 VIOLATION_MARK = "\u25b6"
 _VALID = {

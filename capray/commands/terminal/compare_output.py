@@ -11,10 +11,10 @@ from rich.console import Console
 from rich.text import Text
 
 from capray.commands.terminal.wrap_and_progress import columns, wrap_line
-from capray.display_table import DisplayTable, text_width
-from capray.report.prose.comparison import NarratedComparison
+from capray.common.display_table import DisplayTable, text_width
+from capray.common.theme import TERMINAL
+from capray.plotting.prose.comparison import NarratedComparison
 from capray.sweep.comparison.point_differences import SIDES
-from capray.theme import TERMINAL
 
 LONGEST_HEADING = 10  # The columns of results with longer names are called first and second.
 INDENT = "  "

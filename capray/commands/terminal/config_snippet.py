@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from capray.commands.terminal.wrap_and_progress import columns, wrap_line
 
 if TYPE_CHECKING:
-    from capray.choose.recommended_settings import ConfigSnippet
+    from capray.addons.choose.recommended_settings import ConfigSnippet
 
 
 def format_snippet(snippet: ConfigSnippet, width: int) -> list[str]:

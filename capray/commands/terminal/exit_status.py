@@ -17,6 +17,7 @@ from typing import NoReturn
 from capray.commands.terminal.interrupts import INTERRUPTED, describe_interrupt, exit_on_interrupt
 from capray.commands.terminal.stdout import MainThreadStdout
 from capray.commands.terminal.wrap_and_progress import fit_output_to_terminal
+from capray.common.install_advice import command_to_install_extra
 from capray.errors import (
     NOTED,
     InputError,
@@ -25,7 +26,6 @@ from capray.errors import (
     install_warning_printer,
     spell_options_as,
 )
-from capray.install_advice import command_to_install_extra
 
 EXTRAS = {"simpy": "bench", "kaleido": "png"}  # The extra that installs each optional module.
 

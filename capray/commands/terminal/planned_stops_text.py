@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from capray.common.theme import format_count, join_names
+from capray.plotting.prose.trial_faults import format_seconds, unfinished_restart_outcome
+from capray.plotting.prose.trial_headline import Measurement, Pair
 from capray.record.record import FaultWindow, NodeStop, Record
 from capray.replica import Replica
-from capray.report.prose.trial_faults import format_seconds, unfinished_restart_outcome
-from capray.report.prose.trial_headline import Measurement, Pair
 from capray.scenario.fault_kinds import kind_named
 from capray.scenario.scenario import Scenario
-from capray.theme import format_count, join_names
 
 MOST_STOPS = 5  # Further stops are only counted.
 

@@ -9,16 +9,20 @@ from itertools import groupby
 from rich.console import Console
 from rich.text import Text
 
-from capray.commands.terminal.sweep_table import format_paragraph, format_replays, print_answer
+from capray.commands.terminal.nine_database_table import (
+    format_paragraph,
+    format_replays,
+    print_answer,
+)
 from capray.commands.terminal.wrap_and_progress import columns
-from capray.display_table import DEFAULT_GAP, DisplayTable, TableCell, text_width
-from capray.plain_data import Row
-from capray.report.declared_facts import is_nine_database_sweep
-from capray.report.pages.sweep_page import prepare_summary_rows, summarize_default_partition
-from capray.report.point_table import PointCell, PointColumn, PointTable
-from capray.report.sweep_summary import SweepSummary, summarize_sweep
+from capray.common.display_table import DEFAULT_GAP, DisplayTable, TableCell, text_width
+from capray.common.plain_data import Row
+from capray.common.theme import TERMINAL
+from capray.plotting.data.declared_facts import is_nine_database_sweep
+from capray.plotting.data.point_table import PointCell, PointColumn, PointTable
+from capray.plotting.data.sweep_summary import SweepSummary, summarize_sweep
+from capray.plotting.pages.sweep_page import prepare_summary_rows, summarize_default_partition
 from capray.sweep.storage.manifest import Manifest
-from capray.theme import TERMINAL
 
 
 def print_sweep_summary(

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 from capray.commands.terminal.wrap_and_progress import print_wrapped
-from capray.plain_data import Row
+from capray.common.plain_data import Row
 
 Difference = Mapping[str, Any]
 # The columns that an example shows first, in this order.

@@ -2,7 +2,7 @@
 
 It consists of a headline, the setup, a table of request outcomes by phase and side, and the metrics
 that an operator looks for first. It is laid out for one screen of LINES lines and WIDTH columns.
-The counts come from capray.report.request_tallies, and the sentences from `trial_text`.
+The counts come from capray.plotting.data.request_tallies, and the sentences from `trial_text`.
 """
 
 from __future__ import annotations
@@ -18,14 +18,14 @@ from capray.commands.terminal.trial_text import (
     list_setup,
 )
 from capray.commands.terminal.wrap_and_progress import wrap_line
-from capray.display_table import DisplayTable, TableCell
+from capray.common.display_table import DisplayTable, TableCell
+from capray.common.theme import TERMINAL, allocate_dots, format_duration, percent, terminal_symbol
+from capray.plotting.data.request_tallies import OutcomeRow
+from capray.plotting.fault_caveats import describe_disk_stalls
+from capray.plotting.prose.trial import TrialSummary
+from capray.plotting.prose.trial_headline import describe_trial_outcome
 from capray.record.record import Record
-from capray.rendering.fault_caveats import describe_disk_stalls
-from capray.report.prose.trial import TrialSummary
-from capray.report.prose.trial_headline import describe_trial_outcome
-from capray.report.request_tallies import OutcomeRow
 from capray.scenario.scenario import Scenario
-from capray.theme import TERMINAL, allocate_dots, format_duration, percent, terminal_symbol
 
 LINES, WIDTH = 30, 80
 DOTS = (10, 5, 0)  # The dots for each kind of request. The first number that fits is used.

@@ -14,7 +14,7 @@ import sys
 import threading
 from collections.abc import Sequence
 
-from capray.display_table import DisplayTable
+from capray.common.display_table import DisplayTable
 
 # The commands whose exit code is a verdict, which a closed pipe must not turn into 0.
 JUDGES = {"check", "compare", "course", "reproduce", "run", "search"}

@@ -1,6 +1,6 @@
 """The result of each request and the verdict of a story, in standard terms for the terminal.
 
-The play pages describe the same facts in plain words (`capray.play.animation.verdict`), and the story
+The play pages describe the same facts in plain words (`capray.addons.play.animation.verdict`), and the story
 language has its own words for `expect`, such as "refused" and "no answer". The terminal is more
 precise: it distinguishes a rejected request, a timeout and an error with an unknown outcome.
 """
@@ -10,6 +10,18 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Sequence
 
+from capray.addons.play.animation.anomalies import TrialAnomalies
+from capray.addons.play.animation.remote_clients import without_lock_notifications
+from capray.addons.play.animation.verdict import (
+    HARMLESS_ANOMALY,
+    NO,
+    NO_REQUESTS_YET,
+    OPEN,
+    Verdict,
+    name_unchecked_keys,
+)
+from capray.addons.play.animation.write_outcomes import is_complete_partition
+from capray.common.theme import format_duration, join_names
 from capray.measures.applications import bank_anomalies
 from capray.measures.applications.locks import find_lock_holds, overlapping_holds
 from capray.measures.conditions import Metrics, why_loss_is_unknown
@@ -18,22 +30,10 @@ from capray.measures.inputs.phases import is_ok
 from capray.measures.inputs.transaction_ledger import BUSY
 from capray.measures.measure import measure
 from capray.measures.story_expectations import UNSENT
-from capray.play.animation.anomalies import TrialAnomalies
-from capray.play.animation.remote_clients import without_lock_notifications
-from capray.play.animation.verdict import (
-    HARMLESS_ANOMALY,
-    NO,
-    NO_REQUESTS_YET,
-    OPEN,
-    Verdict,
-    name_unchecked_keys,
-)
-from capray.play.animation.write_outcomes import is_complete_partition
+from capray.plotting.prose.trial_violation import describe_trial_violation, name_nodes
 from capray.policies.common.sql_driver import READ_ONLY
 from capray.record.operation_kinds import LOCKS
 from capray.record.record import Operation, Record
-from capray.report.prose.trial_violation import describe_trial_violation, name_nodes
-from capray.theme import format_duration, join_names
 
 REJECTED, TIMED_OUT, UNKNOWN = "rejected", "timed out", "outcome unknown"
 TIMEOUT_ERRORS = ("timeout", "client_timeout", "connect-timeout", UNSENT)

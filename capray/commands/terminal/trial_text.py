@@ -9,17 +9,17 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from capray.commands.terminal.planned_stops_text import list_stop_assumptions, list_stop_results
+from capray.common.theme import format_count, format_duration
 from capray.errors import show_us
 from capray.measures.conditions import never_ended
 from capray.measures.inputs.leadership_spans import leaders_at
-from capray.policies.profiles import profile_of, registered_profile
-from capray.record.record import FaultWindow, Record
-from capray.rendering.fault_caveats import describe_disk_stalls, extract_fault_details
-from capray.rendering.placements import describe_placements, name_nodes, name_zones
-from capray.report.prose.outage import describe_outage
-from capray.report.prose.trial import TrialSummary
-from capray.report.prose.trial_faults import FaultDetails, format_seconds
-from capray.report.prose.trial_headline import (
+from capray.plotting.data.request_tallies import OutcomeRow
+from capray.plotting.fault_caveats import describe_disk_stalls, extract_fault_details
+from capray.plotting.placements import describe_placements, name_nodes, name_zones
+from capray.plotting.prose.outage import describe_outage
+from capray.plotting.prose.trial import TrialSummary
+from capray.plotting.prose.trial_faults import FaultDetails, format_seconds
+from capray.plotting.prose.trial_headline import (
     Measurement,
     Pair,
     is_partial_partition,
@@ -27,13 +27,13 @@ from capray.report.prose.trial_headline import (
     list_verdicts,
     name_fault,
 )
-from capray.report.prose.workload import describe_workload
-from capray.report.request_tallies import OutcomeRow
+from capray.plotting.prose.workload import describe_workload
+from capray.policies.profiles import profile_of, registered_profile
+from capray.record.record import FaultWindow, Record
 from capray.scenario.fault_kinds import KindsWith
 from capray.scenario.scenario import Scenario
 from capray.sweep.partition_side_sizes import describe_zones
 from capray.sweep.workload_and_fault_spec import build_offered_load
-from capray.theme import format_count, format_duration
 
 LONG_US = 1_000_000  # A shorter outage or lag is not worth a line.
 STOPPING = KindsWith("is_node_down")

@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from typing import Any
 
 from capray.commands.terminal.welcome import no_such_command
+from capray.common.vocabulary import nearest_names
 from capray.errors import ask_if_meant, invalid_value
-from capray.vocabulary import nearest_names
 
 TAKE_NAMED_FAULTS = ("run", "why", "choose")
 

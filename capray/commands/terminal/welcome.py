@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from capray.common.vocabulary import nearest_names
 from capray.errors import InputError, ask_if_meant
-from capray.vocabulary import nearest_names
 
 WAYS_IN = """\
 capray simulates the replication protocols of real databases under network

@@ -15,7 +15,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager, redirect_stderr, redirect_stdout, suppress
 from typing import Any, TextIO
 
-from capray.this_machine import has_posix_shell, line_eraser
+from capray.common.this_machine import has_posix_shell, line_eraser
 
 USUAL = 80  # The width in columns if the terminal's width is unknown.
 ROOM = 24  # A table's last cell wraps within its own column if that column is at least this wide.

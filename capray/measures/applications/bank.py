@@ -36,13 +36,13 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from capray.checkers.transactions import isolation
+from capray.common.plain_data import Row
 from capray.measures.applications import bank_anomalies
+from capray.measures.checkers.transactions import isolation
 from capray.measures.definition import Anomaly, Definition, definitions_from_docstring
 from capray.measures.inputs.transaction_ledger import BUSY, transaction_attempts
 from capray.measures.inputs.trial_data import TrialData
 from capray.measures.service.availability import share
-from capray.plain_data import Row
 from capray.record.record import Operation, Record
 
 DEFINITIONS = definitions_from_docstring(

@@ -13,7 +13,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from capray.checkers.transactions import isolation
+from capray.measures.checkers.transactions import isolation
 from capray.measures.inputs.transaction_ledger import (
     ServerLedger,
     final_ledger,

@@ -24,9 +24,9 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
+from capray.common.plain_data import Row
 from capray.measures.definition import Anomaly, Definition, definitions_from_docstring
 from capray.measures.inputs.trial_data import TrialData
-from capray.plain_data import Row
 from capray.record.operation_kinds import LOCKS
 from capray.record.record import Operation
 

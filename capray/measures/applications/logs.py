@@ -1,7 +1,7 @@
 """Metrics of append-only logs: lost and duplicated records, write outages and consumer lag.
 
 These metrics apply to any history whose keys are logs. Other histories do not have these columns,
-and most consistency metrics of registers are null for logs. capray.checkers.append_only_logs
+and most consistency metrics of registers are null for logs. capray.measures.checkers.append_only_logs
 determines what a log contains at the end.
 
 The metrics of lost writes and of stale reads by write order apply to logs too. `lost_writes` counts
@@ -30,15 +30,15 @@ from bisect import bisect_right
 from collections.abc import Iterator
 from itertools import accumulate
 
-from capray.checkers.append_only_logs import TWICE, Partition
-from capray.checkers.verdict import NEVER_US, end_of
+from capray.common.plain_data import Row
+from capray.measures.checkers.append_only_logs import TWICE, Partition
+from capray.measures.checkers.verdict import NEVER_US, end_of
 from capray.measures.consistency.loss_periods import lost_write_time_us
 from capray.measures.consistency.lost_writes import lost_by_side, mark_unavailable_writes
 from capray.measures.consistency.stale_by_write_order import stale_by_version_columns
 from capray.measures.definition import Anomaly, Definition, definitions_from_docstring
 from capray.measures.inputs.trial_data import TrialData
 from capray.measures.service.outages import OutageFinder
-from capray.plain_data import Row
 from capray.record.record import Operation
 
 DEFINITIONS = definitions_from_docstring(

@@ -5,7 +5,7 @@ that was acknowledged before the read was invoked. Its age is measured from the 
 acknowledgement, and it is one version behind for each missing update.
 
 A read of a set shows which updates it saw. For a counter, this module reconstructs those updates
-from the replica versions, and capray.checkers.weak.commuting verifies the reconstruction. The
+from the replica versions, and capray.measures.checkers.weak.commuting verifies the reconstruction. The
 stale-read columns are null if the updates that a read saw are unknown. Gamma and the counts of
 session violations are always null, because they are defined only for registers.
 """
@@ -16,22 +16,22 @@ from bisect import bisect_right
 from collections.abc import Mapping
 from typing import Any
 
-from capray.checkers.linearizability.counter_total_bounds import is_update
-from capray.checkers.value_equality import canonical
-from capray.checkers.verdict import Verdict
-from capray.checkers.weak.commuting import (
+from capray.common.plain_data import Row
+from capray.measures.checkers.linearizability.counter_total_bounds import is_update
+from capray.measures.checkers.value_equality import canonical
+from capray.measures.checkers.verdict import Verdict
+from capray.measures.checkers.weak.commuting import (
     check_commuting_levels,
     check_commuting_linearizable,
     visible_updates_by_read,
 )
-from capray.checkers.weak.sessions import GUARANTEES
+from capray.measures.checkers.weak.sessions import GUARANTEES
 from capray.measures.consistency.inconsistency import staleness_columns
 from capray.measures.consistency.stale_by_write_order import stale_by_version_columns
 from capray.measures.consistency.staleness import StaleRead
 from capray.measures.inputs.phases import FaultTimeline
 from capray.measures.inputs.replica_version_intervals import KeyVersions, restarts_of
 from capray.measures.inputs.trial_data import TrialData
-from capray.plain_data import Row
 from capray.record.record import Operation, Record
 
 BUDGET = 20_000
@@ -104,7 +104,7 @@ class _Line:
 def build_visibility_witness(record: Record) -> dict[int, list[int]]:
     """Return, for each successful counter read, the updates that its replica had applied.
 
-    capray.checkers.weak.commuting verifies this witness. Reads whose result matches no state of the
+    capray.measures.checkers.weak.commuting verifies this witness. Reads whose result matches no state of the
     replica are omitted.
     """
     requests = {

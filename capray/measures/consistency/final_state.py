@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from functools import cached_property
 
-from capray.checkers.verdict import NEVER_US
+from capray.measures.checkers.verdict import NEVER_US
 from capray.measures.consistency.divergence import convergence_columns
 from capray.measures.consistency.lost_writes import can_hide_losses
 from capray.measures.inputs.final_reads import SETTLED_US

@@ -48,10 +48,11 @@ from typing import Any
 
 import numpy as np
 
-from capray.checkers.linearizability.check import check_linearizable, linearizable_register
-from capray.checkers.specs.builtin import MODELS
-from capray.checkers.verdict import Verdict
-from capray.checkers.weak.sessions import GUARANTEES, session_violations
+from capray.common.plain_data import Row
+from capray.measures.checkers.linearizability.check import check_linearizable, linearizable_register
+from capray.measures.checkers.specs.builtin import MODELS
+from capray.measures.checkers.verdict import Verdict
+from capray.measures.checkers.weak.sessions import GUARANTEES, session_violations
 from capray.measures.consistency.final_state import FinalState
 from capray.measures.consistency.staleness import (
     StaleRead,
@@ -64,7 +65,6 @@ from capray.measures.inputs.history_columns import tally_reads_by_phase_and_side
 from capray.measures.inputs.phases import FaultTimeline, metric_column_name
 from capray.measures.inputs.trial_data import TrialData
 from capray.measures.service.availability import share
-from capray.plain_data import Row
 from capray.record.record import Operation
 
 DEFINITIONS = definitions_from_docstring(

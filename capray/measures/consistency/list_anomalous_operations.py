@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from capray.checkers.weak.commuting import check_commuting_linearizable
 from capray.measures.applications.bank_anomalies import find_bank_anomalies
 from capray.measures.applications.logs import stale_polls
+from capray.measures.checkers.weak.commuting import check_commuting_linearizable
 from capray.measures.consistency.commuting import (
     BUDGET,
     has_commuting_updates,

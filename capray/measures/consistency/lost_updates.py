@@ -26,11 +26,11 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Sequence
 
-from capray.checkers.value_equality import canonical
+from capray.common.plain_data import Row
+from capray.measures.checkers.value_equality import canonical
 from capray.measures.definition import Anomaly, Definition, definitions_from_docstring
 from capray.measures.inputs.replica_version_intervals import KeyVersions
 from capray.measures.inputs.trial_data import TrialData
-from capray.plain_data import Row
 from capray.record.operation_kinds import COUNTS
 from capray.record.record import Operation
 

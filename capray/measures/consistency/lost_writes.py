@@ -56,7 +56,8 @@ from itertools import chain, combinations_with_replacement, pairwise
 
 import numpy as np
 
-from capray.checkers.verdict import NEVER_US
+from capray.common.plain_data import Row
+from capray.measures.checkers.verdict import NEVER_US
 from capray.measures.conditions import LOWER_BOUND, UNAVAILABLE, UNCHECKED, is_lower_bound
 from capray.measures.consistency.loss_periods import lost_write_time_us
 from capray.measures.definition import Anomaly, Definition, definitions_from_docstring
@@ -64,7 +65,6 @@ from capray.measures.inputs.history_columns import Flags, Times
 from capray.measures.inputs.phases import FaultTimeline, metric_column_name
 from capray.measures.inputs.replica_version_intervals import KeyVersions
 from capray.measures.inputs.trial_data import TrialData
-from capray.plain_data import Row
 from capray.record.operation_kinds import COUNTS, EXPIRING, WRITES
 from capray.record.record import Record
 

@@ -20,12 +20,12 @@ from collections import defaultdict
 from collections.abc import Hashable, Iterator, Mapping
 from itertools import accumulate
 
-from capray.checkers.value_equality import canonical
-from capray.checkers.verdict import NEVER_US, end_of
+from capray.common.plain_data import Row
+from capray.measures.checkers.value_equality import canonical
+from capray.measures.checkers.verdict import NEVER_US, end_of
 from capray.measures.definition import Anomaly, Definition, definitions_from_docstring
 from capray.measures.inputs.replica_version_intervals import written_value
 from capray.measures.inputs.trial_data import TrialData
-from capray.plain_data import Row
 from capray.record.operation_kinds import DELETES, EXPIRING, OVERWRITES, READS, WRITES
 from capray.record.record import Operation
 from capray.scenario.fault_kinds import KindsWith

@@ -13,8 +13,8 @@ from typing import Any, Generic, NamedTuple, TypeVar
 import numpy as np
 import numpy.typing as npt
 
-from capray.checkers.linearizability.zones import ValueClusters, build_value_clusters
-from capray.checkers.verdict import NEVER_US
+from capray.measures.checkers.linearizability.zones import ValueClusters, build_value_clusters
+from capray.measures.checkers.verdict import NEVER_US
 from capray.measures.inputs.phases import FaultTimeline, is_ok, is_unanswered, kind_of
 from capray.record.operation_kinds import READS
 from capray.record.record import ClientPlacement, Operation
@@ -105,7 +105,7 @@ class HistoryColumns(list[Operation]):
 
     def clusters(self, initial: Any) -> ValueClusters | None:
         """Group the operations by the value that they wrote or read, and cache the result (see
-        capray.checkers.linearizability.zones).
+        capray.measures.checkers.linearizability.zones).
         """
         if self._clusters is None or self._clusters[0] is not initial:
             self._clusters = initial, build_value_clusters(self, initial)

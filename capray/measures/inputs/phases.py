@@ -24,7 +24,7 @@ from functools import lru_cache
 from itertools import accumulate
 from typing import NamedTuple
 
-from capray.checkers.verdict import NEVER_US
+from capray.measures.checkers.verdict import NEVER_US
 from capray.record.operation_kinds import CONDITIONAL, READS
 from capray.record.record import FaultWindow, Operation
 from capray.scenario.fault_kinds import KindsWith

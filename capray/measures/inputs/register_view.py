@@ -11,10 +11,10 @@ from typing import Any
 
 import msgspec
 
-from capray.checkers.check import infer_initial
-from capray.checkers.specs.builtin import MODELS
-from capray.checkers.specs.infer import infer_model
 from capray.errors import InputError
+from capray.measures.checkers.check import infer_initial
+from capray.measures.checkers.specs.builtin import MODELS
+from capray.measures.checkers.specs.infer import infer_model
 from capray.record.importers.operation_aliases import normalize_operation_names
 from capray.record.record import Operation
 

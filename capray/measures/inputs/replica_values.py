@@ -11,7 +11,7 @@ from typing import Any
 
 import msgspec
 
-from capray.checkers.value_equality import canonical
+from capray.measures.checkers.value_equality import canonical
 from capray.measures.inputs.leadership_spans import (
     leaders_at,
     newest_leader_at,

@@ -28,8 +28,8 @@ from typing import Any
 import msgspec
 import numpy as np
 
-from capray.checkers.value_equality import canonical
-from capray.checkers.verdict import NEVER_US, end_of
+from capray.measures.checkers.value_equality import canonical
+from capray.measures.checkers.verdict import NEVER_US, end_of
 from capray.measures.inputs.history_columns import Times
 from capray.measures.inputs.phases import CRASHES, fault_spans_by_node
 from capray.record.operation_kinds import DELETES, OVERWRITES, WRITES

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import numpy as np
 
-from capray.checkers.verdict import NEVER_US
+from capray.measures.checkers.verdict import NEVER_US
 from capray.measures.inputs.history_columns import HistoryColumns, Times
 
 JITTER_US = 200_000  # This is TCP's minimum retransmission timeout.

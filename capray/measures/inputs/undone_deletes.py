@@ -11,8 +11,8 @@ from collections import defaultdict
 from collections.abc import Collection, Mapping, Sequence
 from typing import NamedTuple
 
-from capray.checkers.value_equality import canonical
-from capray.checkers.verdict import NEVER_US, end_of
+from capray.measures.checkers.value_equality import canonical
+from capray.measures.checkers.verdict import NEVER_US, end_of
 from capray.measures.inputs.phases import FAILED_KINDS, nodes_without_data
 from capray.measures.inputs.replica_version_intervals import KeyVersions
 from capray.measures.inputs.surviving_writes import replicas_that_may_return

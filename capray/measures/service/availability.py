@@ -57,7 +57,8 @@ from typing import NamedTuple
 import msgspec
 import numpy as np
 
-from capray.checkers.verdict import NEVER_US
+from capray.common.plain_data import Row
+from capray.measures.checkers.verdict import NEVER_US
 from capray.measures.definition import Definition, definitions_from_docstring
 from capray.measures.inputs.history_columns import Flags, HistoryColumns, Times, with_columns
 from capray.measures.inputs.phases import KINDS, FaultTimeline, metric_column_name
@@ -66,7 +67,6 @@ from capray.measures.inputs.request_waits import prompt_latency_us
 from capray.measures.inputs.trial_data import TrialData
 from capray.measures.service.outages import OutageFinder
 from capray.measures.service.recovery import recovery_times_us
-from capray.plain_data import Row
 from capray.record.record import Operation
 
 DEFINITIONS = definitions_from_docstring(

@@ -27,15 +27,15 @@ from collections import defaultdict
 from collections.abc import Iterable, Mapping
 from itertools import accumulate, pairwise
 
-from capray.checkers.value_equality import canonical
-from capray.checkers.verdict import NEVER_US
+from capray.common.plain_data import Row
+from capray.measures.checkers.value_equality import canonical
+from capray.measures.checkers.verdict import NEVER_US
 from capray.measures.consistency.commuting import has_commuting_updates
 from capray.measures.definition import Anomaly, Definition, definitions_from_docstring
 from capray.measures.inputs.phases import FaultTimeline, is_ok, kind_of, metric_column_name
 from capray.measures.inputs.replica_version_intervals import KeyVersions, written_value
 from capray.measures.inputs.trial_data import TrialData
 from capray.measures.service.availability import quantile, share
-from capray.plain_data import Row
 from capray.record.operation_kinds import COUNTS, DELETES, EXPIRING, READS
 from capray.record.record import Operation
 

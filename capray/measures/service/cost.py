@@ -15,10 +15,10 @@ fault_touched_nothing: True if some fault affected no message, timer or stored r
 
 from __future__ import annotations
 
+from capray.common.plain_data import Row
 from capray.measures.definition import Definition, definitions_from_docstring
 from capray.measures.inputs.trial_data import TrialData
 from capray.measures.service.availability import share
-from capray.plain_data import Row
 from capray.record.record import Record
 
 DEFINITIONS = definitions_from_docstring(

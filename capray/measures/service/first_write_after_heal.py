@@ -10,11 +10,11 @@ from __future__ import annotations
 
 import numpy as np
 
-from capray.checkers.verdict import NEVER_US
+from capray.common.plain_data import Row
+from capray.measures.checkers.verdict import NEVER_US
 from capray.measures.definition import Definition, definitions_from_docstring
 from capray.measures.inputs.request_waits import prompt_latency_us, time_to_first_success_us
 from capray.measures.inputs.trial_data import TrialData
-from capray.plain_data import Row
 
 DEFINITIONS = definitions_from_docstring(
     __doc__,

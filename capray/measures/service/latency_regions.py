@@ -13,12 +13,12 @@ from collections.abc import Sequence
 
 import numpy as np
 
+from capray.common.plain_data import Row
 from capray.measures.definition import Definition, definitions_from_docstring
 from capray.measures.inputs.history_columns import HistoryColumns, Times, with_columns
 from capray.measures.inputs.phases import metric_column_name
 from capray.measures.inputs.trial_data import TrialData
 from capray.measures.service.availability import drop_boot_operations, find_boot_ends, quantile
-from capray.plain_data import Row
 from capray.record.record import ClientPlacement
 
 DEFINITIONS = definitions_from_docstring(

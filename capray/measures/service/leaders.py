@@ -19,6 +19,7 @@ from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterator
 from itertools import accumulate, pairwise
 
+from capray.common.plain_data import Row
 from capray.measures.definition import Definition, definitions_from_docstring
 from capray.measures.inputs.leadership_spans import leadership_spans, records_by_shard
 from capray.measures.inputs.phases import (
@@ -31,7 +32,6 @@ from capray.measures.inputs.phases import (
     span_of,
 )
 from capray.measures.inputs.trial_data import TrialData
-from capray.plain_data import Row
 from capray.record.record import Record
 
 DEFINITIONS = definitions_from_docstring(

@@ -24,14 +24,14 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from capray.checkers.value_equality import canonical
-from capray.checkers.verdict import NEVER_US
+from capray.common.plain_data import Row
+from capray.measures.checkers.value_equality import canonical
+from capray.measures.checkers.verdict import NEVER_US
 from capray.measures.consistency.lost_writes import lost_operations
 from capray.measures.definition import Anomaly, Definition, definitions_from_docstring
 from capray.measures.inputs.phases import FAILED_KINDS, Span, fault_spans_by_node
 from capray.measures.inputs.replica_version_intervals import written_value
 from capray.measures.inputs.trial_data import TrialData
-from capray.plain_data import Row
 from capray.record.record import Record
 from capray.scenario.fault_kinds import kind_named
 

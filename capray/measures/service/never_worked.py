@@ -10,12 +10,12 @@ from __future__ import annotations
 
 from collections import Counter
 
-from capray.checkers.verdict import NEVER_US
+from capray.common.plain_data import Row
+from capray.measures.checkers.verdict import NEVER_US
 from capray.measures.definition import Definition, definitions_from_docstring
 from capray.measures.inputs.history_columns import Flags
 from capray.measures.inputs.leadership_spans import leadership_spans
 from capray.measures.inputs.trial_data import TrialData
-from capray.plain_data import Row
 from capray.record.record import Record
 
 DEFINITIONS = definitions_from_docstring(

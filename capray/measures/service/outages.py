@@ -26,7 +26,7 @@ from typing import NamedTuple
 
 import numpy as np
 
-from capray.checkers.weak.eventual import DOWN
+from capray.measures.checkers.weak.eventual import DOWN
 from capray.measures.inputs.history_columns import OUTSIDE, Flags, Times, node_beside
 from capray.measures.inputs.leadership_spans import leaders_at
 from capray.measures.inputs.phases import Span, span_of

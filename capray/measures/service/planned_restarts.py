@@ -11,9 +11,9 @@ from __future__ import annotations
 
 import numpy as np
 
+from capray.common.plain_data import Row
 from capray.measures.definition import Definition, definitions_from_docstring
 from capray.measures.inputs.trial_data import TrialData
-from capray.plain_data import Row
 from capray.scenario.fault_kinds import kind_named
 
 DEFINITIONS = definitions_from_docstring(

@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 import numpy as np
 
-from capray.checkers.verdict import NEVER_US
+from capray.measures.checkers.verdict import NEVER_US
 from capray.measures.inputs.history_columns import Flags, Times
 from capray.measures.inputs.phases import Span, span_of, with_latest_ends
 from capray.measures.inputs.request_units import RequestUnits

@@ -9,9 +9,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from capray.common.plain_data import Row
 from capray.measures.definition import Definition, definitions_from_docstring
 from capray.measures.inputs.trial_data import TrialData
-from capray.plain_data import Row
 from capray.record.record import Unsettled
 
 DEFINITIONS = definitions_from_docstring(

@@ -1,4 +1,4 @@
-"""The profile of the ABD quorum register, whose parts are in `integration/`."""
+"""The profile of the ABD quorum register."""
 
 from __future__ import annotations
 

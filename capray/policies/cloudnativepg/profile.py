@@ -1,4 +1,4 @@
-"""The profile of PostgreSQL with CloudNativePG, whose parts are in `integration/`."""
+"""The profile of PostgreSQL with CloudNativePG."""
 
 from __future__ import annotations
 

@@ -1,8 +1,8 @@
 """Map capray's settings to lines in the products' configuration files.
 
-Each database has a table `FILES` in its part `integration/config_keys.py`, and the table serves both
+Each database has a table `FILES` in its part `config_keys.py`, and the table serves both
 directions. `render_config_files` writes the lines that `capray choose` recommends, and
-`capray.configs` uses `config_keys` to read a user's files and the products' own names in `--set`.
+`capray.addons.configs` uses `config_keys` to read a user's files and the products' own names in `--set`.
 To support a new key, add its line to the table. The key's name and unit are taken from that line.
 
 A setting that describes the topology (such as which node is the primary) or the simulation has no

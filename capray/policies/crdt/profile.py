@@ -1,4 +1,4 @@
-"""The profile of the CRDT store, whose parts are in `integration/`."""
+"""The profile of the CRDT store."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The profile of Dynamo, whose parts are in `integration/`."""
+"""The profile of Dynamo."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 """etcd's compare-and-set transactions, leases and locks, which remote clients use.
 
 The sources are session.go and mutex.go in clientv3/concurrency, and etcdserver/apply.go, of etcd
-3.4. The client's side is in integration/client.py.
+3.4. The client's side is in client_library.py.
 
 - A command is replicated like a write whose value is a list, so every member executes the command
   on the same state.

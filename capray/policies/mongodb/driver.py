@@ -1,6 +1,6 @@
 """A MongoDB driver, which sends each request to a suitable member and retries it once.
 
-The clients on the nodes (replica.py) and the remote clients (integration/client.py) both use
+The clients on the nodes (replica.py) and the remote clients (client_library.py) both use
 this driver. It knows the primary only from what the members report (driver_server_selection.py).
 
 - Each request has a connection to itself, and has no timeout unless `socket_timeout` is set. If the

@@ -1,4 +1,4 @@
-"""The profile of Omni-Paxos, whose parts are in `integration/`."""
+"""The profile of Omni-Paxos."""
 
 from __future__ import annotations
 

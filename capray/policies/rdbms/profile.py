@@ -1,4 +1,4 @@
-"""The profile of a single SQL server, whose parts are in `integration/`."""
+"""The profile of a single SQL server."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The profile of Redis with Sentinel, whose parts are in `integration/`."""
+"""The profile of Redis with Sentinel."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The profile of read-one/write-all replication, whose parts are in `integration/`."""
+"""The profile of read-one/write-all replication."""
 
 from __future__ import annotations
 

@@ -25,7 +25,7 @@ The client on a server's own node talks only to that server:
 - The client sends no heartbeats. While it is connected, its server reports the session as alive in
   each response to the leader's ping. The difference is smaller than the rounding of expiry times.
 
-A remote client (integration/client.py) starts with a `connect` request. The response is the
+A remote client (client_library.py) starts with a `connect` request. The response is the
 session id, or 0 if the session has expired. A client that sends [session, timeout] also receives
 the granted timeout (processConnectRequest). If a client sends [session, timeout, last zxid], the
 value of each later response comes together with the server's zxid, as in the real ReplyHeader. A

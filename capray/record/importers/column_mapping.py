@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
+from capray.common.text_files import bare_column_name, unit_in
 from capray.errors import InputError, invalid_value, warn_input
 from capray.record.importers.field_aliases import (
     ENDS,
@@ -39,7 +40,6 @@ from capray.record.importers.outcome_aliases import (
     translate_outcome_codes,
 )
 from capray.record.importers.reject_unused_columns import check_unused_columns
-from capray.text_files import bare_column_name, unit_in
 
 _ASKS = frozenset(USUAL["f"])
 _ID_COLUMNS = frozenset(("transaction", *USUAL["transaction"]))

@@ -11,12 +11,12 @@ from collections.abc import Mapping
 from functools import lru_cache
 from typing import Any
 
+from capray.common.text_files import bare_column_name
 from capray.errors import warn_input
 from capray.record.importers.field_aliases import USUAL
 from capray.record.importers.history_columns import ColumnTable
 from capray.record.importers.operation_aliases import canonical_operation_name
 from capray.record.importers.outcome_aliases import parse_outcome
-from capray.text_files import bare_column_name
 
 _VERBS = frozenset(("r", "w", "append", "read", "write"))
 STEP_VERBS: Mapping[str, str] = {

@@ -25,6 +25,7 @@ import numpy as np
 import numpy.typing as npt
 from msgspec import UNSET, UnsetType
 
+from capray.common.text_files import coerce_integer
 from capray.errors import InputError, invalid_value, warn_input
 from capray.record.importers.edn import dumps, key_text
 from capray.record.importers.field_aliases import EXTRAS
@@ -34,7 +35,6 @@ from capray.record.importers.operation_aliases import ASK_NOTHING, expand_spelli
 from capray.record.importers.outcome_aliases import parse_outcome
 from capray.record.importers.timestamps import read_times
 from capray.record.record import Operation
-from capray.text_files import coerce_integer
 
 # If the invocation of these operations has no value, the completion has the value that was written.
 WRITE_A_VALUE = expand_spellings(("write", "append", "enqueue", "add"))

@@ -11,10 +11,10 @@ from typing import Any
 
 import msgspec
 
+from capray.common.text_files import bare_column_name
 from capray.errors import InputError
 from capray.record.importers.field_aliases import USUAL
 from capray.record.importers.history_columns import Row
-from capray.text_files import bare_column_name
 
 _LISTS = ("history", "operations", "ops", "events", "data")  # names of the array, most likely first
 _OPERATION_FIELDS = frozenset(("f", "type", "input", *USUAL["f"]))

@@ -13,8 +13,8 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from capray.common.text_files import bare_column_name, coerce_integer
 from capray.record.importers.field_aliases import LOG_LEVELS
-from capray.text_files import bare_column_name, coerce_integer
 
 _WORDS: Mapping[str, tuple[str, ...]] = {
     "invoke": ("invoke", "invocation", "call", "request", "start", "begin", "req"),

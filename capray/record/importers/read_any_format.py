@@ -22,18 +22,18 @@ from typing import Any
 import msgspec
 import numpy as np
 
-from capray.errors import InputError, warn_input
-from capray.record.importers.edn import EdnError, forms
-from capray.record.importers.edn_fast import read_lines
-from capray.record.importers.history_columns import Column, ColumnTable, Row
-from capray.record.importers.json_documents import rows_of_array, rows_of_object
-from capray.text_files import (
+from capray.common.text_files import (
     file_extension,
     is_title,
     normalize_typography,
     separator_of,
     strip_table_borders,
 )
+from capray.errors import InputError, warn_input
+from capray.record.importers.edn import EdnError, forms
+from capray.record.importers.edn_fast import read_lines
+from capray.record.importers.history_columns import Column, ColumnTable, Row
+from capray.record.importers.json_documents import rows_of_array, rows_of_object
 
 READS = (
     "capray reads JSON Lines, tables (CSV), Jepsen's history.edn and the formats of "

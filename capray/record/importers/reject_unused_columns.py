@@ -16,6 +16,7 @@ import numpy as np
 import numpy.typing as npt
 from msgspec import UNSET
 
+from capray.common.text_files import bare_column_name, unit_in
 from capray.errors import InputError, InputWarning
 from capray.record.importers.field_aliases import (
     ANSWERS,
@@ -32,7 +33,6 @@ from capray.record.importers.outcome_aliases import (
     translate_outcome_codes,
 )
 from capray.record.importers.timestamps import parse_times_ns
-from capray.text_files import bare_column_name, unit_in
 
 # Columns that are ignored without a note, such as row numbers and Jepsen's bookkeeping.
 IDLE = frozenset(("index", "", "id", "metadata", "opindex", "n", "no", "row", "line", "seq"))

@@ -14,15 +14,15 @@ from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime
 from typing import Any
 
-from capray.errors import InputError, invalid_value, warn_input
-from capray.record.importers.history_columns import ColumnTable
-from capray.text_files import (
+from capray.common.text_files import (
     coerce_integer,
     has_decimal_commas,
     replace_decimal_comma,
     split_unit,
     unit_in,
 )
+from capray.errors import InputError, invalid_value, warn_input
+from capray.record.importers.history_columns import ColumnTable
 
 NS = {"ns": 1, "us": 1_000, "ms": 1_000_000, "s": 1_000_000_000}
 _FIRST_S, _LAST_S = 1_200_000_000, 2_500_000_000

@@ -125,7 +125,7 @@ class WorseLinks(FaultKind, frozen=True):
 
     @classmethod
     def describe_strength(cls, fault: Fault) -> str:
-        from capray.theme import format_duration, percent  # A trial does not need the theme.
+        from capray.common.theme import format_duration, percent  # A trial does not need the theme.
 
         ways = {
             f"took {format_duration(fault.delay_us)} longer": fault.delay_us,

@@ -211,7 +211,7 @@ class Skew(_OfNodes, frozen=True):
 
     @classmethod
     def describe_strength(cls, fault: Fault) -> str:
-        from capray.theme import format_duration  # A trial does not need the theme.
+        from capray.common.theme import format_duration  # A trial does not need the theme.
 
         return (
             f"{format_duration(abs(fault.offset_us))} {'fast' if fault.offset_us > 0 else 'slow'}"

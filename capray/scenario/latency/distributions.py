@@ -18,6 +18,7 @@ from typing import Any
 import msgspec
 import numpy as np
 
+from capray.common.text_files import unit_in
 from capray.errors import InputError, invalid_value, warn_input
 from capray.scenario.latency.benchmark_output import ROUND_TRIP, SampleTable
 from capray.scenario.latency.inverse_cdf import BINS, InverseCdf
@@ -34,7 +35,6 @@ from capray.scenario.latency.sample_files import (
     unit_us,
     warn_round_trip_column,
 )
-from capray.text_files import unit_in
 
 CEILING_US = 1 << 50  # The longest possible sample, about 36 years.
 # Importing scipy's erfc would take as long as building hundreds of tables.

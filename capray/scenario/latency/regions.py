@@ -18,6 +18,7 @@ from typing import Any
 
 import msgspec
 
+from capray.common.text_files import bare_column_name, unit_in
 from capray.errors import InputError, invalid_value
 from capray.scenario.latency.benchmark_output import SampleTable
 from capray.scenario.latency.distributions import Samples, read_samples
@@ -30,7 +31,6 @@ from capray.scenario.latency.sample_files import (
     split_common_unit,
     unit_us,
 )
-from capray.text_files import bare_column_name, unit_in
 
 _PLACE = "(?:region|zone|site|city|host|node|dc|datacenter|location)?"
 _FROM = re.compile(f"{_PLACE}(?:from|src|source|origin|client|sending|sender){_PLACE}")

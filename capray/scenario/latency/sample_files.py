@@ -19,14 +19,7 @@ from contextlib import suppress
 from itertools import pairwise, zip_longest
 from unicodedata import normalize
 
-from capray.errors import UNITS_US, InputError, invalid_value, warn_input
-from capray.scenario.latency.benchmark_output import (
-    Cells,
-    SampleTable,
-    identify_summary_output,
-    parse_tool_output,
-)
-from capray.text_files import (
+from capray.common.text_files import (
     UnreadableFile,
     bare_column_name,
     format_size,
@@ -39,7 +32,14 @@ from capray.text_files import (
     strip_table_borders,
     unit_in,
 )
-from capray.this_machine import free_bytes
+from capray.common.this_machine import free_bytes
+from capray.errors import UNITS_US, InputError, invalid_value, warn_input
+from capray.scenario.latency.benchmark_output import (
+    Cells,
+    SampleTable,
+    identify_summary_output,
+    parse_tool_output,
+)
 
 UNITS = {"ns": 0.001, **UNITS_US}
 # Matches a comment, but not a spreadsheet error such as #N/A.

@@ -24,9 +24,9 @@ from typing import Any
 
 import msgspec
 
+from capray.common.vocabulary import STEPS
 from capray.errors import UNITS_US, InputError, duration_us, invalid_value, show_us, unknown_name
 from capray.scenario.fault_kinds import KINDS, StoryStep, kind_named, kinds_offering
-from capray.vocabulary import STEPS
 
 TRANSACTIONS = ("pay", "leave", "check")  # Their `key` lists rows, separated by commas.
 NAMED = ("lock", "unlock", "increment", *TRANSACTIONS)  # These need a named client.

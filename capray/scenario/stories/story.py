@@ -14,7 +14,8 @@ from typing import Any
 
 import msgspec
 
-from capray.atomic_write import write_file
+from capray.common.atomic_write import write_file
+from capray.common.vocabulary import NO_ANSWER, NOT_OK, nearest_names
 from capray.errors import InputError, describe_names, invalid_value
 from capray.scenario.fault_kinds import StoryStep, kind_named
 from capray.scenario.partition_shapes import REST, SHAPES, WHO_LEADS, shape_problems
@@ -33,7 +34,6 @@ from capray.scenario.stories.steps import (
 from capray.scenario.toml_format import read_toml
 from capray.scenario.validation import MAX_NODES
 from capray.scenario.workload import LEADER, override_workload
-from capray.vocabulary import NO_ANSWER, NOT_OK, nearest_names
 
 OWN = ("story", "source", "names", "seed", "steps", "expect", "claim", "variants", "helps")
 AFTER_US = 1_000_000  # A story without load ends this long after its last step.

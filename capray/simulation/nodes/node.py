@@ -13,7 +13,7 @@ from typing import Any, Final, cast
 
 from msgspec.structs import replace
 
-from capray.clients.base import Library
+from capray.policies.clients.base import Library
 from capray.replica.actions import Action
 from capray.replica.membership import Change
 from capray.replica.messages import Notice, Request

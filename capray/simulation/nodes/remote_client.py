@@ -1,7 +1,7 @@
 """The workload and history of a remote client, which runs on its own host.
 
 A remote client generates the same requests as a node's own client, but a client library
-(`capray.clients`) chooses the server. Each operation in the history names the last server that was
+(`capray.policies.clients`) chooses the server. Each operation in the history names the last server that was
 tried. Each attempt of a transaction is a separate operation, and the library decides whether the
 deadline ends an attempt.
 """
@@ -11,10 +11,13 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from capray.clients.base import Library
-from capray.clients.transactions.application import Application, TransactionAttempt
-from capray.clients.transactions.programs import parse_transaction_request
-from capray.clients.transactions.workload import generate_on_call_rounds, generate_transactions
+from capray.policies.clients.base import Library
+from capray.policies.clients.transactions.application import Application, TransactionAttempt
+from capray.policies.clients.transactions.programs import parse_transaction_request
+from capray.policies.clients.transactions.workload import (
+    generate_on_call_rounds,
+    generate_transactions,
+)
 from capray.record.record import Operation
 from capray.replica.monotonic_clock import NEVER_US
 from capray.scenario.latency.distributions import Exponential, inverse_cdf_table

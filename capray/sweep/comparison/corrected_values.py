@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 
+from capray.common.plain_data import Row
 from capray.errors import InputError
-from capray.plain_data import Row
 from capray.record.stored_records import is_simulated
 from capray.scenario.scenario import Scenario
 from capray.sweep.comparison.point_differences import Line, is_significant, point_coordinate_columns

@@ -12,12 +12,12 @@ import json
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import NamedTuple
 
+from capray.common.plain_data import Row
+from capray.common.theme import format_count
 from capray.measures.corrections import is_known_at_revision
-from capray.plain_data import Row
 from capray.sweep.comparison.code_differences import join_first_names
 from capray.sweep.comparison.point_matching import Place, group_by_point, match_points, place_of
 from capray.sweep.user_measures import AXIS_PREFIX, NON_METRIC_COLUMNS
-from capray.theme import format_count
 
 
 class PairedTrials(NamedTuple):

@@ -30,11 +30,11 @@ from dataclasses import replace
 from itertools import product
 from typing import Any, NamedTuple
 
+from capray.common.plain_data import Row
 from capray.errors import InputError
 from capray.measures.definition import Anomaly, Direction
 from capray.measures.directions import flawless_value, worse_direction
 from capray.measures.findings import anomaly_kind_of, unit_of
-from capray.plain_data import Row
 from capray.sweep.comparison.configuration_tests import pool_points
 from capray.sweep.comparison.multiple_testing import Hypothesis, reject_hypotheses
 from capray.sweep.comparison.point_matching import (

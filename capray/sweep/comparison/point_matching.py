@@ -16,9 +16,9 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import product
 from typing import Any, NamedTuple
 
+from capray.common.plain_data import Row
 from capray.errors import invalid_value
 from capray.measures.conditions import UNAVAILABLE, value_in_condition
-from capray.plain_data import Row
 from capray.sweep.stats import (
     is_censored,
     uncensored_value,

@@ -16,8 +16,8 @@ from itertools import chain
 from pathlib import Path
 from typing import Any, cast
 
+from capray.common.plain_data import Row
 from capray.measures.findings import RemembersFindings
-from capray.plain_data import Row
 from capray.sweep.storage.trial_lines import changed_file_error, stream_rows
 
 Names = tuple[str, ...]

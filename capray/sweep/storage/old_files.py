@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
-from capray.atomic_write import find_link, temporary_folder
+from capray.common.atomic_write import find_link, temporary_folder
 from capray.sweep.storage.manifest import SOURCES, Manifest
 
 SUPERSEDED_FILE = "superseded.jsonl"

@@ -11,10 +11,11 @@ from os import PathLike
 from pathlib import Path
 from typing import TYPE_CHECKING, TypeVar, overload
 
+from capray.common.install_advice import command_to_install
+from capray.common.plain_data import Row
+from capray.common.vocabulary import metric_column
 from capray.errors import invalid_value
-from capray.install_advice import command_to_install
 from capray.measures.measure import current_name, downgrade_row, find_column, unknown_metric
-from capray.plain_data import Row
 from capray.sweep.export_tables import (
     COORDINATE_COLUMNS,
     DISPLAY_NAME,
@@ -27,7 +28,6 @@ from capray.sweep.storage.compact_rows import ColumnChoice, read_compact_rows
 from capray.sweep.storage.manifest import NO_MANIFEST, read_manifest
 from capray.sweep.storage.trial_lines import read_rows_at_offsets, stream_rows
 from capray.sweep.user_measures import AXIS_PREFIX
-from capray.vocabulary import metric_column
 
 if TYPE_CHECKING:
     import pandas

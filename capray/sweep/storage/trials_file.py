@@ -13,7 +13,7 @@ from io import BytesIO
 from pathlib import Path
 from typing import BinaryIO
 
-from capray.atomic_write import (
+from capray.common.atomic_write import (
     replace_generated_file,
 )
 from capray.errors import describe_error, invalid_value

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from typing import NamedTuple
 
+from capray.common.vocabulary import metric_names
 from capray.measures.corrections import CORRECTIONS as METRIC_CORRECTIONS
 from capray.measures.corrections import REVISION as LATEST_METRIC_REVISION
 from capray.measures.measure import WINDOW_COUNTS, current_name, definition_of
@@ -22,7 +23,6 @@ from capray.sweep.model_corrections import REVISION as LATEST_MODEL_REVISION
 from capray.sweep.model_corrections import ModelCorrection
 from capray.sweep.provenance import METRICS_REVISION, MODELS_REVISION
 from capray.sweep.storage.manifest import Manifest
-from capray.vocabulary import metric_names
 
 
 class Revisions(NamedTuple):

@@ -16,6 +16,7 @@ from typing import Any
 import msgspec
 
 from capray.errors import InputError
+from capray.ray_actors.user_files.changed_files import find_changed_files
 from capray.record.stored_records import is_real
 from capray.scenario.faults import FIELD_DURATIONS
 from capray.scenario.links import inline_sample_files
@@ -39,7 +40,6 @@ from capray.sweep.storage.manifest import SOURCES, Manifest, read_manifest
 from capray.sweep.storage.trials_file import stored_file
 from capray.sweep.user_measures import register_user_measures
 from capray.sweep.validity.identity import TrialIdentity, decide
-from capray.user_files.changed_files import find_changed_files
 
 
 def describe_why_sweep_cannot_resume(directory: Path, manifest: Manifest) -> str:

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from contextlib import suppress
 
+from capray.common.plain_data import Row
 from capray.errors import InputError
-from capray.plain_data import Row
 from capray.sweep.results import Results
 from capray.sweep.storage.manifest import Manifest
 from capray.sweep.trial_replay import scenario_of_row

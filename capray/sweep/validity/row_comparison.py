@@ -11,10 +11,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any, NamedTuple
 
+from capray.common.plain_data import Row
 from capray.errors import warn_input
 from capray.measures.corrections import is_known_at_revision
 from capray.measures.measure import downgrade_row
-from capray.plain_data import Row
 from capray.sweep.user_measures import is_user_measure_column
 
 RELATIVE_TOLERANCE = 1e-9

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Sequence
 
-from capray.atomic_write import clear_links, replace_generated_file
+from capray.common.atomic_write import clear_links, replace_generated_file
 from capray.errors import print_note
 from capray.sweep.results import ResultsWriter
 from capray.sweep.storage.manifest import Manifest

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 
-from capray.engines.engine import Engine
-from capray.engines.job_ledger import JobLedger
-from capray.engines.trial_jobs import Job, Outcome, Then
+from capray.common.plain_data import Row
 from capray.errors import TrialFailure, invalid_value
-from capray.plain_data import Row
+from capray.ray_actors.engines.engine import Engine
+from capray.ray_actors.jobs.job_ledger import JobLedger
+from capray.ray_actors.jobs.trial_jobs import Job, Outcome, Then
 from capray.scenario.scenario import Scenario
 from capray.sweep.driver_check import DriverCheck
 from capray.sweep.grid import (

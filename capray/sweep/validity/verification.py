@@ -13,9 +13,12 @@ from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
-from capray.engines.trial_jobs import Site
+from capray.common.plain_data import Row
 from capray.errors import InputError, print_note
-from capray.plain_data import Row
+from capray.ray_actors.jobs.trial_jobs import Site
+from capray.ray_actors.user_files.module_files import list_file_names
+from capray.ray_actors.user_files.private_inputs import PrivateInputs, script_option_digests
+from capray.ray_actors.user_files.source_notes import are_results_temporary
 from capray.scenario.links import inline_sample_files
 from capray.scenario.scenario import Scenario
 from capray.sweep.driver_check import has_user_code
@@ -57,9 +60,6 @@ from capray.sweep.validity.row_comparison import (
     has_failed,
 )
 from capray.sweep.validity.upgrade_sample import UpgradeSample
-from capray.user_files.module_files import list_file_names
-from capray.user_files.private_inputs import PrivateInputs, script_option_digests
-from capray.user_files.source_notes import are_results_temporary
 
 
 class TrialRerunner:

@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 from support.command_line import run_cli
 
+from capray.addons.play.site.incidents import file_of, incidents
+from capray.addons.play.site.mitigations import build_mitigation_table, mitigation_results_path
 from capray.commands.maintenance import run_mitigations
-from capray.play.site.incidents import file_of, incidents
-from capray.play.site.mitigations import build_mitigation_table, mitigation_results_path
 from capray.scenario.toml_format import read_toml
 
 FULL = bool(os.environ.get("CAPRAY_FULL"))

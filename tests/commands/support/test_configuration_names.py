@@ -6,9 +6,9 @@ import sys
 import pytest
 from msgspec.structs import replace
 
+from capray.addons.builtin_studies.partition_sweep import build_partition_sweep
 from capray.commands.support.sweep_axes import SweepAxes, sweep_over_axes
 from capray.commands.support.sweep_changes import SweepChanges, apply_sweep_changes
-from capray.studies.partition_sweep import build_partition_sweep
 
 
 def built_in(policy):
@@ -60,7 +60,7 @@ def test_a_name_from_a_script_gets_the_setting_appended():
 
 WITHOUT_EXPERIMENTS = """
 import pathlib, capray
-from capray.studies.framework import scripts
+from capray.sweep.study_framework import scripts
 
 scripts.PLACES = (pathlib.Path("missing"),)
 variants = [capray.Variant(label="mine", policy="abd")]

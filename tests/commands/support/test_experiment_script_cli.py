@@ -8,8 +8,8 @@ from capray.commands.support.experiment_script_cli import (
     engine_config_from_args,
     parser,
 )
-from capray.engines.engine import EngineConfig
 from capray.errors import InputError
+from capray.ray_actors.engines.engine import EngineConfig
 from capray.sweep.grid import Grid, Sweep, Variant
 
 

@@ -16,8 +16,8 @@ from capray.commands.support.narrate_story import narrate_story
 from capray.errors import InputError
 from capray.measures.measure import measure
 from capray.measures.story_expectations import MeasuredRecord, judge
+from capray.plotting.prose.story_formatting import format_node_values
 from capray.record.record import Record
-from capray.report.prose.story_formatting import format_node_values
 from capray.scenario.stories.steps import FORMS, format_step_line, read_step, read_steps
 from capray.scenario.stories.story import (
     Story,
@@ -527,7 +527,7 @@ def test_invalid_expectation_gives_exit_code_2_and_writes_no_files(
 @pytest.mark.ray
 @pytest.mark.extended
 def test_story_gives_the_same_digest_on_ray_actors(shared_ray: None) -> None:
-    from capray.engines.engine import run as run_on
+    from capray.ray_actors.engines.engine import run as run_on
 
     steps = """
     1s     cut A | B, C for 1s

@@ -15,8 +15,8 @@ from capray.commands.maintenance.experiments_index import TO_COPY
 from capray.commands.support import experiment_script_cli
 from capray.commands.support.script_runner import parse_study_options
 from capray.errors import InputError, InputWarning
-from capray.studies.framework import scripts
 from capray.sweep.grid import build_trial_scenario, points
+from capray.sweep.study_framework import scripts
 from capray.sweep.study_registry import STUDIES, import_study_module
 
 GRID = capray.Grid(nodes=[3], durations=["2s"])
@@ -273,7 +273,7 @@ def python(*words):
 
 @pytest.mark.extended
 def test_both_commands_run_a_copied_study_once_and_share_its_results():
-    source = (scripts.PACKAGE / "studies/kafka_unclean_election.py").read_text()
+    source = (scripts.PACKAGE / "addons/builtin_studies/kafka_unclean_election.py").read_text()
     Path("mine.py").write_text(source.replace("\nSTUDY = ", "\nprint('Loaded.')\nSTUDY = "))
     options = ("mine.py", "--scale=ci", "--seeds=1", "--engine=local", "--out=out")
     output = python(*options)
@@ -292,7 +292,7 @@ def test_the_main_sweep_survives_the_deletion_of_a_scale_and_of_its_notes():
     assert len(kept) == len(lines) - 1
     Path("partition_sweep.py").write_text("\n".join(kept))
     program = (
-        "from capray.studies.framework import scripts; scripts.PLACES = [scripts.Path()]\n"
+        "from capray.sweep.study_framework import scripts; scripts.PLACES = [scripts.Path()]\n"
         "from capray.commands.cli import main; main()"
     )
     options = "--policy CA,cp,Ap --nodes 3 --durations 1s,2s --seeds 1 --engine local --out out"

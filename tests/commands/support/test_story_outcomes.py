@@ -8,7 +8,7 @@ import pytest
 
 from capray.commands.support.narrate_story import narrate_story
 from capray.measures.measure import measure
-from capray.report.prose.story_formatting import NarratedStory
+from capray.plotting.prose.story_formatting import NarratedStory
 from capray.scenario.stories.story import story_from_dict
 from capray.simulation.trial import simulate
 

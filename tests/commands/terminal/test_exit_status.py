@@ -11,7 +11,7 @@ from support.command_line import run_cli
 from typer.main import get_command
 
 from capray.commands.cli import app, main
-from capray.install_advice import command_to_install
+from capray.common.install_advice import command_to_install
 
 CAPRAY = [sys.executable, "-m", "capray"]
 WRITE = {"process": 0, "f": "write", "key": "x", "value": 1, "invoke": 1, "complete": 2}

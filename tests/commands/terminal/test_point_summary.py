@@ -15,11 +15,11 @@ from rich.cells import cell_len
 from support.headline_rows import EAGER, SLOW, S, summary_text
 
 import capray
-from capray.report.declared_facts import is_nine_database_sweep
-from capray.report.pages.first_screen import build_sweep_overview
-from capray.report.pages.sweep_page import prepare_summary_rows
-from capray.report.summary_by_database import HEADINGS
-from capray.studies.partition_sweep import GRIDS, build_partition_sweep
+from capray.addons.builtin_studies.partition_sweep import GRIDS, build_partition_sweep
+from capray.plotting.data.declared_facts import is_nine_database_sweep
+from capray.plotting.data.summary_by_database import HEADINGS
+from capray.plotting.pages.first_screen import build_sweep_overview
+from capray.plotting.pages.sweep_page import prepare_summary_rows
 from capray.sweep.run import build_sweep_manifest
 from capray.sweep.trial_replay import scenario_of_row
 

@@ -6,7 +6,7 @@ import pytest
 
 from capray.commands.support.narrate_story import narrate_story
 from capray.measures.measure import measure
-from capray.report.prose.trial_faults import describe_trial_faults
+from capray.plotting.prose.trial_faults import describe_trial_faults
 from capray.scenario.stories.story import story_from_dict
 from capray.simulation.trial import simulate
 

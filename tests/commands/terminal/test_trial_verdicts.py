@@ -11,18 +11,18 @@ from generators.stored_real_trials import REAL
 from msgspec.structs import replace
 from support.command_line import run_cli
 
-from capray.choose.constraints import parse_constraint
+from capray.addons.choose.constraints import parse_constraint
+from capray.addons.why.bad_outcomes import ENDS, count_requests_to_failed_nodes
 from capray.commands.terminal.trial_text import list_key_metrics
 from capray.measures.measure import measure
 from capray.measures.story_expectations import MeasuredRecord, judge
+from capray.plotting.prose.trial import summarize_trial
+from capray.plotting.prose.trial_headline import describe_trial_outcome
 from capray.record.record import Record
 from capray.record.stored_records import load_record
-from capray.report.prose.trial import summarize_trial
-from capray.report.prose.trial_headline import describe_trial_outcome
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
 from capray.sweep.results import Results
-from capray.why.bad_outcomes import ENDS, count_requests_to_failed_nodes
 
 CUT = {"shape": "leader-minority", "at": "3s", "for": "6s"}
 

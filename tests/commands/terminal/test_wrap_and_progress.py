@@ -16,8 +16,8 @@ from hypothesis import strategies as st
 
 from capray.commands.terminal.exit_status import run_to_end
 from capray.commands.terminal.wrap_and_progress import show_progress_line, wrap_line
+from capray.common.this_machine import WIPE
 from capray.errors import InputError
-from capray.this_machine import WIPE
 
 
 @pytest.mark.parametrize(

@@ -11,9 +11,9 @@ from support.recordings import KAFKA
 
 from capray.measures.inputs.register_view import as_registers
 from capray.measures.measure import measure
+from capray.plotting.prose.trial import describe_trial, summarize_trial
 from capray.record.history_files import read_history
 from capray.record.record import FaultWindow, Operation, Record
-from capray.report.prose.trial import describe_trial, summarize_trial
 
 S = 1_000_000
 

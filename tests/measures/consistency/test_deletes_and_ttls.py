@@ -3,14 +3,14 @@
 import pytest
 from support.expiring_cassandra import EXPECTED_READS, purge_scenario, successful_reads
 
-from capray.checkers.check import check
+from capray.addons.play.animation.anomalies import find_trial_anomalies
+from capray.addons.play.animation.verdict import verdict_of
 from capray.commands.terminal.story_outcome_text import summarize_verdict
 from capray.measures import corrections
+from capray.measures.checkers.check import check
 from capray.measures.findings import findings_of
 from capray.measures.inputs.trial_data import trial_data_of
 from capray.measures.measure import measure
-from capray.play.animation.anomalies import find_trial_anomalies
-from capray.play.animation.verdict import verdict_of
 from capray.policies.cassandra.missed_writes import describe_needed_repair
 from capray.scenario.scenario import from_dict
 from capray.scenario.stories.story import story_from_dict

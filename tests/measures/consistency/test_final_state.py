@@ -13,7 +13,7 @@ from support.record_builders import (
 )
 
 from capray import measure, simulate
-from capray.choose.constraints import parse_constraint
+from capray.addons.choose.constraints import parse_constraint
 
 CUT = [partition_window(2 * S, 6 * S, (0,), (1, 2))]
 WRITES = [write(1, 0, S, S + 10), write(2, 1, 3 * S, 3 * S + 10)]

@@ -21,7 +21,7 @@ from support.record_builders import (
     write,
 )
 
-from capray.checkers.verdict import NEVER_US
+from capray.measures.checkers.verdict import NEVER_US
 from capray.measures.consistency import divergence as divergence_module
 from capray.measures.consistency import lost_writes as acknowledged_module
 from capray.measures.consistency.divergence import (

@@ -9,9 +9,9 @@ import pytest
 from support import set_test_oracle as oracle
 from support.record_builders import S, applied, applied_everywhere, read, record, write
 
+from capray.addons.play.animation.anomalies import find_trial_anomalies
 from capray.measures.measure import measure
 from capray.measures.story_expectations import MeasuredRecord, judge
-from capray.play.animation.anomalies import find_trial_anomalies
 from capray.record.record import Operation, Version
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate

@@ -4,7 +4,7 @@ import pytest
 from support.record_builders import measure_history
 
 from capray import measure, simulate
-from capray.choose.constraints import parse_constraint
+from capray.addons.choose.constraints import parse_constraint
 from capray.record.record import FaultWindow, Operation
 from capray.sweep.stats import summarize_metric
 

@@ -3,11 +3,11 @@
 import pytest
 
 from capray import measure, simulate
-from capray.choose.constraints import parse_constraint
+from capray.addons.choose.constraints import parse_constraint
 from capray.measures.corrections import CORRECTIONS
 from capray.measures.story_expectations import MeasuredRecord, judge
+from capray.plotting.prose.outage import describe_outage
 from capray.record.record import ClientPlacement, FaultWindow, Operation, Record
-from capray.report.prose.outage import describe_outage
 from capray.scenario.scenario import from_dict
 from capray.sweep.model_corrections import CORRECTIONS as MODEL_CORRECTIONS
 

@@ -5,10 +5,10 @@ from itertools import groupby, pairwise
 
 import pytest
 
-from capray.clients import default_library
 from capray.measures.corrections import CORRECTIONS
 from capray.measures.measure import measure
 from capray.policies import POLICIES, load
+from capray.policies.clients import default_library
 from capray.record.operation_kinds import Effect
 from capray.simulation.trial import resolve_scenario, simulate
 from capray.sweep.run import build_default_row

@@ -9,9 +9,9 @@ import pytest
 from support import group_outage_oracle as oracle
 
 from capray import measure, simulate
-from capray.clients import default_library
 from capray.measures.inputs.trial_data import trial_data_of
 from capray.policies import POLICIES
+from capray.policies.clients import default_library
 
 WITH_DRIVER = [policy for policy in POLICIES if default_library(policy) != "balancer"]
 # Cassandra gets more turns, because its shards and data centres fail separately.

@@ -9,6 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from capray.addons.searching.generate import build_search_space
 from capray.policies.cassandra.profile import Profile
 from capray.policies.cassandra.replica import Cassandra
 from capray.policies.cassandra.settings import CassandraSettings
@@ -16,7 +17,6 @@ from capray.policies.cassandra.topology import JOINING, LEAVING, LEFT, NORMAL, T
 from capray.record.record import Record
 from capray.replica import Request, Stream
 from capray.scenario.scenario import from_dict
-from capray.searching.generate import build_search_space
 from capray.simulation.trial import simulate
 from capray.simulation.windowed import simulate_in_windows
 

@@ -6,8 +6,8 @@ import pytest
 from support.command_line import run_cli
 
 from capray import simulate
+from capray.plotting.fault_caveats import describe_lasting_effects
 from capray.policies.cassandra.missed_writes import find_missed_writes, needs_repair
-from capray.rendering.fault_caveats import describe_lasting_effects
 from capray.scenario.scenario import from_dict
 
 OUTAGE = {"kind": "stop", "nodes": [2], "at": "2s", "for": "40s"}

@@ -10,7 +10,7 @@ import pytest
 from support.steady_writes import run
 
 from capray import InputError, Scenario
-from capray.policies.cassandra.integration.real_server import Cassandra as RealServer
+from capray.addons.databases.cassandra.real_server import Cassandra as RealServer
 from capray.policies.cassandra.settings import CassandraSettings
 from capray.policies.common import ring
 from capray.policies.profiles import profile_of

@@ -8,7 +8,6 @@ from unittest.mock import MagicMock
 
 import pytest
 
-from capray.engines.engine import EngineConfig, run
 from capray.errors import InputError
 from capray.measures.inputs.transaction_ledger import final_ledger, ledger_at, transaction_attempts
 from capray.measures.measure import measure
@@ -18,6 +17,7 @@ from capray.policies.common.transactions.locks import Locks
 from capray.policies.common.transactions.mvcc_table import Transaction
 from capray.policies.common.transactions.serializable import Conflicts
 from capray.policies.common.transactions.settings import TransactionSettings
+from capray.ray_actors.engines.engine import EngineConfig, run
 from capray.record.record import Record
 from capray.replica import Stream
 from capray.scenario.scenario import from_dict
@@ -261,7 +261,7 @@ def test_a_wait_cycle_through_a_tuple_lock_is_detected_as_a_deadlock() -> None:
     assert not locks.take("ann", "b") and all(map(locks.is_deadlocked, ("ann", "bob", "cleo")))
 
 
-# ---- what only a cut shows (more in tests/studies/test_transactions_study.py) --------------------
+# ---- what only a cut shows (more in tests/addons/builtin_studies/test_transactions_study.py) --------------------
 @pytest.mark.parametrize(
     ("retry", "tries", "shop"),
     [

@@ -8,7 +8,7 @@ import pytest
 from support.etcd_cluster import drain_messages, elected_leader, standalone_member
 from support.steady_writes import S, exit_time_s, longest_gap_s, run
 
-from capray.checkers.linearizability.check import linearizable_register
+from capray.measures.checkers.linearizability.check import linearizable_register
 from capray.policies.etcd.handover import BAD_TRANSFEREE, CANCELLED, NOT_LEADER
 from capray.policies.etcd.members import TIMED_OUT
 from capray.policies.etcd.raft_messages import (

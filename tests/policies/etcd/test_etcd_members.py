@@ -9,9 +9,9 @@ import pytest
 from support.etcd_membership import S, simulate_steps, write_outages
 
 from capray import Cluster
-from capray.checkers.linearizability.check import linearizable_register
+from capray.addons.play.animation.recorder import identical_until_us
 from capray.errors import InputError
-from capray.play.animation.recorder import identical_until_us
+from capray.measures.checkers.linearizability.check import linearizable_register
 from capray.policies.etcd.members import TIMED_OUT, TOO_FEW_STARTED, UNHEALTHY
 from capray.policies.etcd.replica import Etcd
 from capray.policies.etcd.settings import EtcdSettings

@@ -19,8 +19,8 @@ from support.etcd_cluster import (
     standalone_member,
 )
 
-from capray.checkers.linearizability.check import linearizable_register
 from capray.errors import InputError
+from capray.measures.checkers.linearizability.check import linearizable_register
 from capray.policies.etcd.raft import Raft
 from capray.policies.etcd.raft_messages import (
     NONE,

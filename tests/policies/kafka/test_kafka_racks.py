@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from capray import InputError, Scenario
-from capray.policies.kafka.integration.real_server import Kafka
+from capray.addons.databases.kafka.real_server import Kafka
 from capray.policies.kafka.profile import Profile
 from capray.scenario.scenario import from_dict
 

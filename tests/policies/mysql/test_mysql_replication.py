@@ -15,7 +15,7 @@ from support.mysql_cluster import (
 )
 
 from capray import measure, simulate
-from capray.choose.question import TuningQuestion, enumerate_candidates
+from capray.addons.choose.question import TuningQuestion, enumerate_candidates
 from capray.errors import InputError
 from capray.policies.common.render_config_files import render_config_files
 from capray.policies.mysql.receiver import STOPPED, STREAMING

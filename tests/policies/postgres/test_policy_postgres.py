@@ -12,8 +12,8 @@ from support.postgres_cluster import S, cluster, log_lines, send_request
 from support.recordings import REAL_SERVERS
 
 from capray import Cluster
-from capray.checkers.linearizability.check import linearizable_register
 from capray.errors import InputError
+from capray.measures.checkers.linearizability.check import linearizable_register
 from capray.policies.common.sql_driver import READ_ONLY, UNREACHED
 from capray.policies.postgres.replica import Postgres, PostgresSettings
 from capray.policies.postgres.server import PRIMARY, STANDBY

@@ -6,10 +6,10 @@ from typing import Any
 
 import pytest
 
+from capray.addons.searching.default_claims import Promises
 from capray.policies.postgres.replica import Postgres
 from capray.record.record import Record
 from capray.scenario.scenario import from_dict
-from capray.searching.default_claims import Promises
 from capray.simulation.trial import simulate
 
 S = 1_000_000

@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 from support.redis_cluster import S, changes_to_role, cluster, leaders, log_lines, send_request
 
-from capray.checkers.linearizability.check import linearizable_register
 from capray.errors import InputError
+from capray.measures.checkers.linearizability.check import linearizable_register
 from capray.policies.redis.failover import Failover, voted_leader
 from capray.policies.redis.messages import NOBODY, Entry, Feed
 from capray.policies.redis.node_connections import REPLICATION, connection_name

@@ -6,8 +6,8 @@ import asyncio
 import json
 from typing import Any
 
+from capray.addons.databases.redis.real_server import Redis as RealRedis
 from capray.measures.measure import measure
-from capray.policies.redis.integration.real_server import Redis as RealRedis
 from capray.policies.redis.replica import Redis
 from capray.policies.redis.settings import RedisSettings
 from capray.replica.testing import FakeLink

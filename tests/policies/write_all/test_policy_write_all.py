@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 from broken.write_all import NaiveWriteAll
 
-from capray.checkers.linearizability.check import linearizable_register
 from capray.errors import InputError
+from capray.measures.checkers.linearizability.check import linearizable_register
 from capray.policies.write_all.replica import WriteAll, WriteAllSettings
 from capray.policies.write_all.two_phase_messages import Abort, Commit, Decision, Prepare
 from capray.replica.testing import FakeLink

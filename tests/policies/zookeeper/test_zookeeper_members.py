@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from capray.checkers.linearizability.check import linearizable_register
+from capray.measures.checkers.linearizability.check import linearizable_register
 from capray.policies.zookeeper.zab_leader import NO_QUORUM
 from capray.record.record import Record
 from capray.scenario.stories.story import story_from_dict

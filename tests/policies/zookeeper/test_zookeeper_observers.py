@@ -8,8 +8,8 @@ import pytest
 from support.steady_writes import S, run
 
 from capray import read_config
+from capray.addons.databases.zookeeper.real_server import ZooKeeper as RealServer
 from capray.policies.profiles import profile_of
-from capray.policies.zookeeper.integration.real_server import ZooKeeper as RealServer
 from capray.policies.zookeeper.settings import ZooKeeperSettings
 from capray.record.record import Record
 from capray.scenario.scenario import from_dict

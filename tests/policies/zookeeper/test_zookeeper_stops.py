@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 from support.steady_writes import S, exit_time_s, longest_gap_s, run
 
-from capray.checkers.linearizability.check import linearizable_register
 from capray.errors import InputError
+from capray.measures.checkers.linearizability.check import linearizable_register
 from capray.policies.zookeeper.jvm_process import EXIT_US, LOAD_US
 
 STOP = {"kind": "stop", "at": "2s"}

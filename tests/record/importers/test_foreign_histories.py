@@ -424,7 +424,7 @@ def _broken_step(state: Any, call: Any) -> Any:
 def test_a_bad_file_or_model_gives_no_traceback_and_later_files_are_still_checked(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    from capray.checkers.specs.builtin import Model
+    from capray.measures.checkers.specs.builtin import Model
 
     module = type("module", (), {"broken": Model("broken", ("read", "write"), None, _broken_step)})
     monkeypatch.setitem(__import__("sys").modules, "a_module", module)

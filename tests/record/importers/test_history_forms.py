@@ -16,8 +16,8 @@ from hypothesis import strategies as st
 from support.command_line import check_file
 from support.random_strings import strings
 
-from capray.benchmarks.history_generators import KINDS, random_history
-from capray.checkers.specs.builtin import MODELS
+from capray.addons.benchmarks.history_generators import KINDS, random_history
+from capray.measures.checkers.specs.builtin import MODELS
 from capray.record.history_files import write_history
 from capray.record.importers.edn import dumps, forms
 from capray.record.importers.edn_fast import read_lines

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from capray.checkers.check import check
+from capray.measures.checkers.check import check
 from capray.record.history_files import read_history
 from capray.record.importers.edn import forms
 from capray.record.importers.edn_fast import _parts

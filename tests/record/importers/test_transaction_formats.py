@@ -15,9 +15,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from support.random_strings import strings
 
-from capray.checkers.transactions.micro_ops import steps_of
 from capray.commands.check import check
 from capray.errors import InputError, InputWarning
+from capray.measures.checkers.transactions.micro_ops import steps_of
 from capray.record import memory_guard
 from capray.record.history_files import read_history
 from capray.record.importers.session_histories import read_session_history

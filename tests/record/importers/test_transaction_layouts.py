@@ -8,8 +8,8 @@ import pytest
 from support.command_line import check_file
 from support.operations import operation
 
-from capray.checkers.check import check
 from capray.errors import InputError
+from capray.measures.checkers.check import check
 from capray.record.history_files import read_history, write_history
 
 TIMES = '"invoke": 1, "complete": 5, "type": "ok"'

@@ -17,10 +17,10 @@ from hypothesis import strategies as st
 from support.random_strings import strings
 
 from capray.commands.check import check
+from capray.common.text_files import strip_table_borders
 from capray.errors import InputWarning
 from capray.record.history_files import read_history
 from capray.record.record import Operation
-from capray.text_files import strip_table_borders
 
 NAMES = ["who", "start", "end", "op", "key", "value", "result"]
 # A shelf is filled twice, and then read; `{}` is what was found.
@@ -263,6 +263,6 @@ def test_json_lines_that_omit_null_fields_use_the_fast_path(
 
 @pytest.mark.skipif(sys.platform != "linux", reason="limits are read from /proc")
 def test_the_free_memory_estimate_respects_the_address_space_limit() -> None:
-    code = "import resource as r, capray.text_files as t; r.setrlimit(r.RLIMIT_AS, (1 << 30, 1 << 30));"
+    code = "import resource as r, capray.common.text_files as t; r.setrlimit(r.RLIMIT_AS, (1 << 30, 1 << 30));"
     free = subprocess.check_output([sys.executable, "-c", f"{code} print(t.free_bytes())"])
     assert 0 < int(free) < 1 << 30

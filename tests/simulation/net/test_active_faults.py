@@ -9,11 +9,11 @@ from typing import Any
 import msgspec
 import pytest
 
-from capray.engines import pickle_by_value  # noqa: F401 (registers how a scenario is pickled)
-from capray.engines.trial_jobs import run_local
 from capray.errors import InputError
 from capray.measures.inputs.replica_version_intervals import build_key_versions
 from capray.measures.measure import measure
+from capray.ray_actors.cluster import pickle_by_value  # noqa: F401 (registers how a scenario is pickled)
+from capray.ray_actors.jobs.trial_jobs import run_local
 from capray.record.record import Record
 from capray.scenario.fault_kinds import KINDS
 from capray.scenario.scenario import Scenario, from_dict

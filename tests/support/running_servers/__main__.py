@@ -9,9 +9,9 @@ import sys
 import traceback
 from pathlib import Path
 
-from capray.real.database import address_of
-from capray.real.namespaces import bring_up
-from capray.real.sandbox import PRIVATE_DIRECTORY
+from capray.addons.real_servers.database import address_of
+from capray.addons.real_servers.namespaces import bring_up
+from capray.addons.real_servers.sandbox import PRIVATE_DIRECTORY
 from support.running_servers import CLUSTERS
 
 if os.getpid() != 1:

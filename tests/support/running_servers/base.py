@@ -9,13 +9,13 @@ from abc import ABC, abstractmethod
 from importlib import import_module
 from typing import ClassVar, NamedTuple
 
-from capray.configs.advice.checked_lines import checked_lines
-from capray.configs.advice.instructions import explain_change
-from capray.configs.advice.placed_lines import place_changes
-from capray.configs.cluster import ClusterConfig, Place
-from capray.real.database import address_of
-from capray.real.requirements import find_server, server_environment
-from capray.real.server_processes import AS_NOBODY, ServerProcesses
+from capray.addons.configs.advice.checked_lines import checked_lines
+from capray.addons.configs.advice.instructions import explain_change
+from capray.addons.configs.advice.placed_lines import place_changes
+from capray.addons.configs.cluster import ClusterConfig, Place
+from capray.addons.real_servers.database import address_of
+from capray.addons.real_servers.requirements import find_server, server_environment
+from capray.addons.real_servers.server_processes import AS_NOBODY, ServerProcesses
 from capray.scenario.scenario import from_dict
 from support.real_servers import SERVER_PATH
 
@@ -69,7 +69,7 @@ class RunningCluster(ABC):
 
     def __init__(self, directory):
         policy = self.driver_policy or self.policy
-        database = import_module(f"capray.policies.{policy}.integration.real_server").DATABASE
+        database = import_module(f"capray.addons.databases.{policy}.real_server").DATABASE
         scenario = from_dict({"policy": policy, "nodes": self.nodes, "settings": self.settings})
 
         def create(paths, node=0):

@@ -4,7 +4,7 @@ import json
 from typing import ClassVar
 
 import capray
-from capray.policies.cassandra.integration.real_server import JVM_OPTIONS, NODE_LOCAL
+from capray.addons.databases.cassandra.real_server import JVM_OPTIONS, NODE_LOCAL
 from support.running_servers.base import DATA, Round, RunningCluster, replace_lines
 
 JMX_PORT = 7199

@@ -8,7 +8,7 @@ import json
 import re
 from operator import attrgetter
 
-from capray.policies.mongodb.integration.real_server import OPTIONS, REPLICA_SET
+from capray.addons.databases.mongodb.real_server import OPTIONS, REPLICA_SET
 from support.running_servers.base import DATA, HOST, Round, RunningCluster
 
 RECONFIG = re.compile(r"cfg = rs\.conf\(\); cfg\.settings\.(\w+) = (\S+); rs\.reconfig\(cfg\)")

@@ -5,7 +5,7 @@ import re
 from contextlib import closing
 from pathlib import Path
 
-from capray.real.database import address_of
+from capray.addons.real_servers.database import address_of
 from support.running_servers.base import DATA, HOST, RUNNING, Round, RunningCluster, replace_lines
 from support.running_servers.etcd import call_etcd
 

@@ -18,9 +18,9 @@ from capray import (
     write_report,
 )
 from capray.commands.reproduce import check_stored_sweep
-from capray.engines.engine import EngineConfig
 from capray.errors import InputWarning
 from capray.measures import corrections
+from capray.ray_actors.engines.engine import EngineConfig
 from capray.scenario.scenario import from_dict
 from capray.sweep import model_corrections, provenance, run
 from capray.sweep.adaptive_seeds import SeedStoppingRule

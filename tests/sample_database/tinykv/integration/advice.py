@@ -1,4 +1,4 @@
-from capray.configs.advice import Advice
+from capray.addons.configs.advice import Advice
 
 
 class TinyKvAdvice(Advice):

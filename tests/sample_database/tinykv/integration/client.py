@@ -1,4 +1,4 @@
-from capray.clients.base import Library
+from capray.policies.clients.base import Library
 
 
 class TinyKvClient(Library):

@@ -1,3 +1,3 @@
-from capray.configs.format import ConfigFormat
+from capray.addons.configs.format import ConfigFormat
 
 FORMAT = ConfigFormat(names="tinykv", harmless="bind")

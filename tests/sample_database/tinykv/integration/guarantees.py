@@ -1,5 +1,5 @@
-from capray.guarantees.database_guarantees import DatabaseGuarantees
-from capray.guarantees.documented import Claim, LadderConfig
+from capray.addons.guarantees.database_guarantees import DatabaseGuarantees
+from capray.addons.guarantees.documented import Claim, LadderConfig
 
 MANUAL = "TinyKV manual, Reads"
 

@@ -1,4 +1,4 @@
-from capray.real import Database, LogEntry, Rejected
+from capray.addons.real_servers import Database, LogEntry, Rejected
 from tinykv import server
 
 

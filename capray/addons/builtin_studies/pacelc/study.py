@@ -1,0 +1,480 @@
+"""How much latency does consistency cost in a healthy network, and what happens in a partition
+(PACELC)?
+
+The study makes two measurements for each configuration.
+
+1. Every link has the same constant one-way delay d, disks take no time, and d is varied. The study
+fits the slope of the median latency against d, for reads and for writes, at the leader and at other
+nodes. It compares each slope with the number of consecutive messages that the protocol needs
+(capray/addons/builtin_studies/pacelc/trials.py). In a sequentially consistent database, a read and a write
+together take at least d (Lipton and Sandberg 1988).
+
+2. Links take 10 ms + Exp(1 ms). The study reports the median latency of the healthy cluster, and
+the availability and the fraction of stale reads during a network partition of 20 s. The partition
+puts the leader (or node 0) and one other node in the minority (Abadi 2012).
+
+In the JSON output, `published` is the slope that the protocol implies, or Abadi's PACELC class, and
+`expected_from` tells them apart. `within` allows a slope to differ by 0.1 d.
+
+    python experiments/pacelc.py --scale ci --engine local
+    python experiments/pacelc.py --policy etcd "etcd lease reads" --delay 1ms 10ms 50ms --json
+"""
+
+from __future__ import annotations
+
+import html
+from argparse import ArgumentParser, Namespace
+from collections.abc import Sequence
+from itertools import product
+from textwrap import wrap
+from typing import Any
+
+import plotly.graph_objects as go
+
+from capray.addons.builtin_studies.pacelc.trials import (
+    AT_US,
+    CUT,
+    CUT_AT_US,
+    CUT_US,
+    HEALTHY,
+    KINDS,
+    MARK,
+    MEASURED,
+    NODES,
+    PATTERNS,
+    PLACES,
+    ROLES,
+    TOLERANCE,
+    WORST_AVAILABLE,
+    PacelcPoint,
+    Slope,
+    answers,
+    build_pacelc_points,
+    pattern_rows,
+    row_of,
+    slopes,
+)
+from capray.common.plain_data import Row
+from capray.common.theme import LINES, format_count, join_names
+from capray.errors import duration_us, invalid_value
+from capray.plotting.figures.interactive.style import COLOURS as COLOUR_RING
+from capray.plotting.figures.interactive.style import (
+    INK,
+    MARKERS,
+    LineStyle,
+    apply_common_layout,
+    hollow_marker,
+)
+from capray.plotting.study_reports.drawing import make_panels, make_scatter
+from capray.policies.display_names import spell_out_policy
+from capray.sweep.grid import Grid, Sweep, Variant
+from capray.sweep.stats import Summary, summarize
+from capray.sweep.study_framework.measured_vs_published import (
+    Answer,
+    describe_agreement,
+    group_by,
+    render_html_table,
+)
+from capray.sweep.study_framework.page_content import Page, Part
+from capray.sweep.study_framework.study import Study
+from capray.sweep.study_framework.table_rows import select_table_rows
+
+DELAYS = {
+    "ci": ("2ms", "10ms", "40ms"),
+    "default": ("1ms", "2ms", "5ms", "10ms", "20ms", "50ms"),
+    "full": ("1ms", "2ms", "3ms", "5ms", "7ms", "10ms", "15ms", "20ms", "30ms", "40ms", "50ms"),
+}
+# The request rate is so low that the median operation overlaps no other operation. This matters
+# because a ZooKeeper sync waits for outstanding proposals, which it would usually find at 20
+# requests per second and a delay of 50 ms.
+SLOPES: dict[str, Any] = {
+    "disk": "memory",
+    "quiet_us": 1_000_000,
+    "workload": {"rate": 1, "keys": 100},
+    "faults": [MARK],
+}
+PLANE: dict[str, Any] = {
+    "link": {"floor_us": 10_000, "latency": {"shape": "exponential", "mean_us": 1000}},
+    "workload": {"rate": 5, "keys": 5},
+}
+# SERIAL takes 6 d, and that time must fit into the clients' timeout of 1 s twice.
+LONGEST_US = 50_000
+
+
+def options(parser: ArgumentParser) -> None:
+    """Add the option that selects the delays."""
+    help_text = (
+        "Two or more one-way delays with units, for example 1ms 10ms. The default depends on "
+        "--scale."
+    )
+    parser.add_argument("--delay", nargs="+", help=help_text)
+
+
+def sweep_of(given: Namespace, *, policy: Sequence[str] = ()) -> Sweep:
+    """Build the sweep of the PACELC study for the selected configurations.
+
+    Each configuration runs without a partition at every constant delay. It also runs on links of
+    about 10 ms, both with and without a network partition. Raise InputError for an unknown
+    configuration or an invalid delay.
+    """
+    delays = list(dict.fromkeys(given.delay or DELAYS[given.scale]))
+    for delay in delays:
+        if not 0 < duration_us(delay, "delay") <= LONGEST_US:
+            raise invalid_value("delay", delay, "a duration above 0 and up to 50ms")
+    if len(set(map(duration_us, delays))) < 2:
+        raise invalid_value("delay", " ".join(delays), "at least two different delays")
+    cut = {"kind": "partition", "shape": "leader-minority", "at_us": CUT_AT_US, "for_us": CUT_US}
+    parts = {
+        delay: {
+            **SLOPES,
+            "link": {"latency": {"shape": "constant", "value_us": duration_us(delay)}},
+        }
+        for delay in delays
+    }
+    parts |= {HEALTHY: {**PLANE, "faults": [MARK]}, CUT: {**PLANE, "faults": [MARK, cut]}}
+    variants = [
+        Variant(
+            label=pattern.under(part),
+            policy=pattern.policy,
+            settings=pattern.settings,
+            shape="none",
+            base=base,
+            note=pattern.why,
+        )
+        for pattern in PATTERNS
+        for part, base in parts.items()
+    ]
+    sweep = Sweep(
+        name="pacelc",
+        variants=tuple(variants),
+        grids=(Grid(nodes=(NODES,), durations=("0s",)),),
+        at_us=AT_US,
+        after_us=CUT_AT_US + CUT_US + 5_000_000 - AT_US,
+    )
+    return select_table_rows(sweep, policy)
+
+
+# ---- figures -------------------------------------------------------------------------------------
+COLOURS = {"read": LINES["blue"], "write": LINES["red"]}
+SYMBOLS = {"leader": "diamond", "other": "circle"}
+DASHES = {"leader": "dash", "other": "solid"}
+LOOKS = {
+    (kind, role): LineStyle(COLOURS[kind], SYMBOLS[role], DASHES[role])
+    for kind, role in product(KINDS, ROLES)
+}
+COLUMNS = 5
+
+
+def slope_figure(lines: Sequence[Slope]) -> go.Figure:
+    """Plot the measured slope of latency against delay, beside the slope that the protocol implies."""
+    names = [pattern.name for pattern in PATTERNS if any(line.pattern is pattern for line in lines)]
+    aside = dict(zip(LOOKS, (-0.24, -0.08, 0.08, 0.24)))
+    y = [names.index(line.pattern.name) + aside[line.kind, line.role] for line in lines]
+    expected, bar = [line.expected for line in lines], LineStyle(INK, "line-ns-open", "")
+    figure = go.Figure(
+        make_scatter(
+            "expected", expected, y, bar, 13, marker={"line": {"width": 2}}, hoverinfo="skip"
+        )
+    )
+    for (kind, role), look in LOOKS.items():
+        series = [
+            (line, at) for line, at in zip(lines, y) if (line.kind, line.role) == (kind, role)
+        ]
+        marks = make_scatter(
+            f"{kind}s at {PLACES[role]}",
+            [line.found[:3] for line, _ in series],
+            [at for _, at in series],
+            look,
+            customdata=[
+                [line.pattern.name, line.expected, line.found.trials] for line, _ in series
+            ],
+            hover="<b>%{customdata[0]}</b><br>slope %{x:.3f} d, expected %{customdata[1]} d"
+            "<br>%{customdata[2]} seeds",
+        )
+        figure.add_trace(marks)
+    caption = (
+        f"Black bars are the expected slopes. Points are means over {_seeds(lines)} seeds "
+        "with 95% confidence intervals.<br>In a protocol without a leader, all nodes count "
+        "as other nodes."
+    )
+    title = "Slope of the median latency against the one-way network delay"
+    apply_common_layout(figure, title, caption, 200 + 34 * len(names))
+    reach, places = [-0.3, max(expected, default=1) + 0.6], list(range(len(names)))
+    figure.update_xaxes(title_text="slope (multiples of the one-way delay d)", dtick=1, range=reach)
+    figure.update_yaxes(tickvals=places, ticktext=names, range=[len(names) - 0.5, -0.5])
+    return figure.update_layout(margin={"l": 210, "b": 110})
+
+
+def delay_figure(rows: Sequence[Row], most: int = COLUMNS) -> go.Figure:
+    """Plot each configuration's median latency against the delay, with the fitted lines.
+
+    A row of the figure has at most `most` panels.
+    """
+    shown = [pattern for pattern in PATTERNS if pattern_rows(rows, pattern)]
+    across = min(most, max(1, len(shown)))
+    down = -(-len(shown) // across) or 1
+    titles = ["<br>".join(wrap(pattern.name, 14)) for pattern in shown]
+    room = {"horizontal_spacing": 0.1 / across, "vertical_spacing": 0.4 / (down + 1)}
+    figure, at = make_panels(titles, across, shared_xaxes=True, shared_yaxes="all", **room)
+    lines = slopes(rows)
+    for line in lines:
+        if line.found.mean is not None:
+            panel = at[shown.index(line.pattern)]
+            for trace in _delays(pattern_rows(rows, line.pattern), line, panel == at[0]):
+                figure.add_trace(trace, **panel)
+    caption = (
+        f"Points are means over {_seeds(lines)} seeds. Lines are fitted for each seed and "
+        "then averaged."
+    )
+    apply_common_layout(
+        figure, "Median latency (ms) against the one-way delay", caption, 160 + 190 * down
+    )
+    for column in range(1, across + 1):  # Label the x axis of the lowest panel in each column.
+        lowest = (len(shown) - column) // across + 1
+        figure.update_xaxes(title_text="delay (ms)", showticklabels=True, row=lowest, col=column)
+    figure.update_yaxes(title_text="latency (ms)", col=1)
+    return figure.update_layout(margin_b=90)
+
+
+def _delays(rows: Sequence[Row], line: Slope, legend: bool) -> tuple[go.Scatter, go.Scatter]:
+    """Plot the median latency against the network delay, and return the points and their fitted
+    line.
+    """
+    by_delay = group_by(rows, lambda row: row["delay_us"])
+    delays, column = sorted(by_delay), f"latency_{line.kind}_{line.role}_us"
+    medians = [summarize([row[column] for row in by_delay[delay]]).mean for delay in delays]
+    name = f"{line.kind}s, {'leader' if line.role == 'leader' else 'others'}"
+    look, ends = LOOKS[line.kind, line.role], [0.0, delays[-1] / 1000]
+    is_read = line.kind == "read"  # Reads are drawn larger, because writes often cover them.
+    points = make_scatter(
+        name,
+        [delay / 1000 for delay in delays],
+        [None if median is None else median / 1000 for median in medians],
+        look,
+        10 if is_read else 5,
+        legend=False,
+        hovertemplate=f"d %{{x}} ms: %{{y:.2f}} ms<extra>{name}</extra>",
+    )
+    fitted = [(line.base_us or 0) / 1000 + (line.found.mean or 0) * x for x in ends]
+    return points, make_scatter(
+        name, ends, fitted, look, 0, legend=legend, line=3.5 if is_read else 1.4, hoverinfo="skip"
+    )
+
+
+def plane_figure(plane: Sequence[PacelcPoint], across: int = 2) -> go.Figure:
+    """Plot availability during the partition against the median latency of the healthy cluster.
+
+    A marker is hollow if reads were stale or acknowledged writes were lost.
+    """
+    spacing = {"horizontal_spacing": 0.04, "vertical_spacing": 0.16}
+    figure, at = make_panels(["reads", "writes"], across, shared_yaxes=True, **spacing)
+    for i, place in enumerate(plane):
+        answered = (place.read_us, place.answered_read), (place.write_us, place.answered_write)
+        for panel, (x, y) in zip(at, answered):
+            if x.mean is not None and y.mean is not None:
+                figure.add_trace(_mark(i, place, x, y, panel == at[0]), **panel)
+    caption = (
+        "Links take 10 ms + Exp(1 ms). A partition of 20 s puts the leader or node 0 in "
+        "the minority. All nodes are counted.<br>Hollow markers had stale reads or lost "
+        "writes. Points are means over "
+        f"{max((place.worst.trials for place in plane), default=0)} seeds with 95% "
+        "confidence intervals."
+    )
+    title = "PACELC: availability in a network partition against latency without a partition"
+    apply_common_layout(figure, title, caption, 640)
+    medians = [latency.mean or 0 for place in plane for latency in (place.read_us, place.write_us)]
+    longest = max(medians, default=1000) / 1000
+    reach = [-0.04 * longest, 1.06 * longest]
+    figure.update_xaxes(title_text="median latency without a partition (ms)", range=reach)
+    figure.update_yaxes(range=[-0.04, 1.05])
+    figure.update_yaxes(title_text="availability during the partition", row=1, col=1)
+    return figure.update_layout(margin={"t": 120, "b": 160})
+
+
+def _mark(i: int, place: PacelcPoint, x: Summary, y: Summary, legend: bool) -> go.Scatter:
+    """Return one configuration's marker for the panel of reads or of writes."""
+    name, colour = place.pattern.name, COLOUR_RING[i % len(COLOUR_RING)]
+    marker = MARKERS[(i + 3 * (i // len(COLOUR_RING))) % len(MARKERS)]
+    stale, lost = place.stale.mean or 0, place.lost.mean or 0
+    return make_scatter(
+        name,
+        [tuple(None if end is None else end / 1000 for end in x[:3])],
+        [y[:3]],
+        LineStyle(colour, hollow_marker(marker) if stale > 0 or lost > 0 else marker, ""),
+        12,
+        legend=legend,
+        marker={"line": {"width": 2, "color": colour}},
+        hover=(
+            f"<b>{html.escape(name)}</b> {place.measured}<br>healthy median %{{x:.1f}} ms, "
+            f"availability in the partition %{{y:.3f}}<br>fraction of stale reads "
+            f"{stale:.3f}, lost writes {lost:.1f}"
+        ),
+    )
+
+
+def _seeds(lines: Sequence[Slope]) -> int:
+    return max((line.found.trials for line in lines), default=0)
+
+
+# ---- The report ----------------------------------------------------------------------------------
+READING = """
+<p>In the sweep of delays, every link has the same constant one-way delay d, and disks take no
+time. A request's latency is therefore d times the number of consecutive messages that it needs.
+For each seed, a line is fitted to the median latencies by least squares. The report shows the
+mean slope and its 95% confidence interval beside the slope that the protocol implies.</p>
+<p>Lipton and Sandberg (1988) proved that a read and a write together take at least one delay in
+a sequentially consistent database, so a faster configuration cannot be sequentially consistent.
+Attiya and Welch (1994) proved that linearizable reads cannot all be instantaneous if delays
+vary. A leader lease makes reads at the leader instantaneous by relying on clocks instead.</p>
+<p>PACELC (Abadi 2012) classifies databases as follows: in a <b>P</b>artition, a database chooses
+<b>A</b>vailability or <b>C</b>onsistency, and <b>E</b>lse it chooses <b>L</b>atency or
+<b>C</b>onsistency. This study assigns A if the least available node served at least {worst} of
+its requests during the partition. It assigns L if a trial without a partition was not
+linearizable. A measured PC only says that some node was unavailable, so check the stale reads
+and lost writes beside it.</p>"""
+
+
+BOUND = """
+<p class=caption>Values are means over seeds, with 95% confidence intervals in brackets. A
+database in which a read and a write together take less than one delay cannot be sequentially
+consistent. Of the {below} such configurations, {broken} were not linearizable even without a
+partition.</p>"""
+
+
+def page(sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]) -> Page:
+    """Build the report of the PACELC study."""
+    lines, plane = slopes(rows), build_pacelc_points(rows)
+    figures = {"slopes": slope_figure(lines), "delay": delay_figure(rows)} if lines else {}
+    narrow = {"delay": delay_figure(rows, 2)} if lines else {}
+    if plane:
+        figures["plane"] = plane_figure(plane)
+        narrow["plane"] = plane_figure(plane, 1).update_layout(height=960, margin_b=60)
+    agreement = f"<span class='faint caption'>{describe_agreement(answers)}</span>"
+    return Page(
+        answer=f"{summarize_pacelc(lines, plane)}<br>{agreement}",
+        table=tabulate_latencies(plane, rows),
+        main_figure="delay" if lines else "",
+        figures=figures,
+        narrow=narrow,
+        parts=[
+            Part("Slopes", slope_table(lines)),
+            Part("PACELC classes", plane_table(plane)),
+        ],
+        reading=READING.format(worst=f"{WORST_AVAILABLE:.0%}"),
+    )
+
+
+def summarize_pacelc(lines: Sequence[Slope], plane: Sequence[PacelcPoint]) -> str:
+    """Return the main finding: the latency that the network adds, and who avoids it at what cost."""
+    if not lines:
+        return "The trials cannot show how latency grows, because that needs two delays."
+    added = []
+    for kind, own in group_by(lines, lambda line: line.kind).items():
+        ms = [10 * (line.found.mean or 0) for line in own]
+        added.append(f"{_format_range_ms(ms)} to the median {kind}")
+    finding = f"Every 10 ms of one-way delay added {join_names(added)}."
+    if writes := [it.write_us.mean / 1000 for it in plane if not it.broken and it.write_us.mean]:
+        finding = (
+            f"On healthy links of about 11 ms, the median write took {_format_range_ms(writes)} in "
+            f"the {format_count(len(writes), 'configuration')} that showed no violation of "
+            f"linearizability. {finding}"
+        )
+    if local := [it.pattern.name for it in plane if it.below_bound and it.broken]:
+        names = join_names([f"<b>{spell_out_policy(name)}</b>" for name in local])
+        finding += (
+            f" With {names}, the median read and write wait for no other node, but linearizability "
+            "was violated even without a partition."
+        )
+    return finding
+
+
+def _format_range_ms(values_ms: Sequence[float]) -> str:
+    ends = dict.fromkeys((round(min(values_ms)), round(max(values_ms))))
+    return f"<b>{' to '.join(map(str, ends))} ms</b>"
+
+
+def tabulate_latencies(plane: Sequence[PacelcPoint], rows: Sequence[Row]) -> list[list[str]]:
+    """Tabulate each configuration's median latencies and violations in the healthy cluster."""
+    heads = ["medians on links of about 11 ms", "read (ms)", "write (ms)", "not linearizable in"]
+    lines = []
+    for place in plane:
+        medians = (place.read_us.mean, place.write_us.mean)
+        cells = ["n/a" if us is None else f"{us / 1000:.1f}" for us in medians]
+        trials = format_count(len(pattern_rows(rows, place.pattern, HEALTHY)), "trial")
+        lines.append([place.pattern.name, *cells, f"{place.broken} of {trials}"])
+    return [heads, *lines] if lines else []
+
+
+def slope_table(lines: Sequence[Slope]) -> str:
+    """Render a table of the measured slopes beside the slopes that the protocols imply."""
+    rows = []
+    for pattern in dict.fromkeys(line.pattern.name for line in lines):
+        by_column = {(line.kind, line.role): line for line in lines if line.pattern.name == pattern}
+        why = next(iter(by_column.values())).pattern.why
+        rows.append((pattern, *(_slope_cell(by_column.get(column)) for column in LOOKS), why))
+    close = sum(line.within is True for line in lines)
+    heads = ("configuration", "reads, leader", "reads, others", "writes, leader", "writes, others")
+    caption = (
+        "Each cell gives the expected slope and then the measured slope with its 95% "
+        f"confidence interval, in units of d. {close} of {len(lines)} slopes are within "
+        f"{TOLERANCE} d of the expected slope."
+    )
+    return f"{render_html_table([*heads, 'reason for the expected slope'], rows)}<p class=caption>{caption}</p>"
+
+
+def _slope_cell(line: Slope | None) -> str:
+    if line is None or line.found.mean is None:
+        return "-"
+    verdict = "" if line.within else " OUTSIDE the tolerance"
+    return f"{line.expected}; {_show(line.found, 1, 3)}{verdict}"
+
+
+def plane_table(plane: Sequence[PacelcPoint]) -> str:
+    """Render the table of PACELC classes, or nothing if there are no points."""
+    if not plane:
+        return ""
+    heads = ["configuration", "measured class", "class in Abadi 2012", "slowest read + write"]
+    rows = [
+        (
+            place.pattern.name,
+            place.measured or "-",
+            place.pattern.published or "-",
+            "-" if place.together is None else f"{place.together:.2f} d",
+            *(_show(getattr(place, name), *how[4:]) for name, how in MEASURED.items()),
+        )
+        for place in plane
+    ]
+    below = [place for place in plane if place.below_bound]
+    caption = BOUND.format(below=len(below), broken=sum(place.broken > 0 for place in below))
+    return (
+        render_html_table([*heads, *(head for *_, head, _, _ in MEASURED.values())], rows) + caption
+    )
+
+
+def _show(summary: Summary, scale: float, digits: int) -> str:
+    if summary.mean is None:
+        return "-"
+    ends = [f"{x / scale:.{digits}f}" for x in (summary.low, summary.high) if x is not None]
+    return f"{summary.mean / scale:.{digits}f}" + (f" [{', '.join(ends)}]" if ends else "")
+
+
+QUESTION = "How much latency does consistency cost in a healthy network?"
+STUDY = Study(
+    question=QUESTION,
+    sweep=sweep_of,
+    options=options,
+    fixed={
+        "durations": "the question is about a healthy network, whose latency --delay varies",
+        "nodes": "the expected numbers of messages are counted for five replicas",
+    },
+    row_of=row_of,
+    answers=lambda sweep, rows: answers(rows),
+    page=page,
+    seeds={"ci": 3, "default": 8, "full": 30},
+)
+
+
+if __name__ == "__main__":
+    from capray import run_sweep_script
+
+    run_sweep_script(STUDY, __doc__)

@@ -1,0 +1,178 @@
+"""Compare stored measurements of real servers with simulated trials, as the answers of a study.
+
+Every verdict comes from `judge_agreement`, which also judges the trials of `--engine real`.
+That rule asks whether a real value lies in the range of the trials. More trials can only widen the
+range, so an agreement holds with any number of trials, but a difference needs `ENOUGH_TRIALS`.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Sequence
+from typing import Any
+
+from msgspec.structs import replace
+
+from capray.addons.builtin_studies.real_measurements import Measurement, MeasurementFile
+from capray.addons.real_servers.agreement import NEVER, judge_agreement
+from capray.common.plain_data import Row
+from capray.measures.inputs.phases import is_ok, kind_of
+from capray.plotting.study_reports.trial_ranges import RangePlot, Values, summarize_range
+from capray.record.record import Record
+from capray.sweep.study_framework.measured_vs_published import (
+    PUBLICATION,
+    REAL_SERVERS,
+    UNKNOWN_CAUSE,
+    Answer,
+    describe_agreement,
+    group_by,
+)
+from capray.sweep.study_framework.text_table import TextTable
+
+NEVER_TEXT = "never"  # JSON has no infinity, so an answer holds this text in place of NEVER.
+# Even with a perfect model, a real run falls outside the range of n trials with probability
+# 2 / (n + 1). That is 67% for 2 trials, and 12% for the 16 with which the models were validated.
+ENOUGH_TRIALS = 16
+TOO_FEW_TRIALS = (
+    f"fewer than {ENOUGH_TRIALS} trials cannot tell a difference from chance (raise --seeds)"
+)
+
+
+def recovery_with_idle_time(record: Record) -> Row:
+    """Return the times from the heal until every node has served a new read and a new write.
+
+    Unlike `recovery_first`, these times include the wait for each client's next request, as the
+    stored measurements do. Their columns are those of that metric with `beside_` in front.
+    """
+    heal = record.faults[0].until or record.end
+    row: Row = {}
+    for kind in ("read", "write"):
+        firsts: dict[int | None, float] = {}
+        for op in record.history:
+            if not op.final and op.invoke >= heal and kind_of(op) == kind:
+                served = (op.complete or 0) if is_ok(op) else NEVER
+                firsts[op.node] = min(served, firsts.get(op.node, NEVER))
+        slowest = max(firsts.values(), default=NEVER)
+        row[f"beside_recovery_first_{kind}_us"] = None if slowest == NEVER else slowest - heal
+    return row
+
+
+def value_as_measured(row: Row, column: str) -> Any:
+    """Return a metric by the definition of the stored measurements, if the row has that variant.
+
+    Rows of version 0.6.0 or earlier have no variant, because their metric had that definition.
+    """
+    return row.get(f"beside_{column}", row[column])
+
+
+def is_in_simulated_range(
+    stored: MeasurementFile, measurement: Measurement, metric: str, simulated: Values
+) -> bool | None:
+    """Return whether a real median lies in the trials' range, or None if unknown or not judged."""
+    definition = stored.metrics[metric]
+    if not definition.is_judged:
+        return None
+    if definition.is_event:
+        simulated = [NEVER if value is None else value for value in simulated]
+    real, precision = measurement.values[metric].median, stored.precision_of(measurement, metric)
+    return judge_agreement(real, simulated, precision, is_loss=definition.is_loss).agrees
+
+
+def judge_measurement(
+    stored: MeasurementFile, measurement: Measurement, metric: str, simulated: Values
+) -> bool | None:
+    """Return whether a real median agrees with the trials, or None if undecided or not judged."""
+    return compare_measurement(stored, measurement, metric, simulated).within
+
+
+def require_enough_trials(answer: Answer, trials: int) -> Answer:
+    """Return the answer, but leave a difference undecided if it rests on too few trials."""
+    if answer.within is False and trials < ENOUGH_TRIALS:
+        return replace(answer, within=None, undecided_because=TOO_FEW_TRIALS)
+    return answer
+
+
+def summarize_trials(
+    stored: MeasurementFile, metric: str, simulated: Values, place: str, **about: Any
+) -> Answer:
+    """Return the mean and the range of a metric over trials that have no real counterpart."""
+    title = stored.metrics[metric].title
+    return summarize_range(metric, simulated, place, metric_title=title, **about, why=None)
+
+
+def compare_measurement(
+    stored: MeasurementFile,
+    measurement: Measurement,
+    metric: str,
+    simulated: Values,
+    place: str = "",
+    **about: Any,
+) -> Answer:
+    """Return the summary of the trials together with the real median and the verdict.
+
+    The answer's `why` is the cause of a difference. It is None if the values agree or no cause is
+    known. `place` defaults to the measurement's name, and `about` adds fields to the answer.
+    """
+    answer = summarize_trials(stored, metric, simulated, place or measurement.name, **about)
+    real, source = measurement.values[metric], stored.sources[measurement.source]
+    within = is_in_simulated_range(stored, measurement, metric, simulated)
+    details = {
+        "why": stored.causes.get(real.cause) if within is False else None,
+        "measurement": measurement.title or measurement.name,
+        "database": source.database,
+        "server": source.server,
+        "precision": stored.precision_of(measurement, metric),
+        "is_judged": stored.metrics[metric].is_judged,
+    }
+    published = NEVER_TEXT if real.median == NEVER else real.median
+    answer = replace(
+        answer,
+        published=published,
+        within=within,
+        expected_from=PUBLICATION if source.is_published else REAL_SERVERS,
+        about=answer.about | details,
+    )
+    if within is None and details["is_judged"]:
+        return replace(answer, undecided_because="no simulated trial has a value")
+    return require_enough_trials(answer, len(simulated))
+
+
+def select_judged(answers: Iterable[Answer]) -> list[Answer]:
+    """Return the answers that compare a real value with the simulation under the rule."""
+    return [answer for answer in answers if answer.about.get("is_judged")]
+
+
+def describe_real_agreement(answers: Iterable[Answer]) -> str:
+    """Return the sentences that count the verdicts on real values, or "" if there are none."""
+    judged = select_judged(answers)
+    return describe_agreement(judged) if judged else ""
+
+
+def tabulate_verdicts(answers: Iterable[Answer]) -> TextTable:
+    """Build a table that counts the real values of each metric by their verdict."""
+    rows = [
+        [
+            name,
+            *(
+                str(sum(answer.within is verdict for answer in group))
+                for verdict in (True, False, None)
+            ),
+        ]
+        for name, group in group_by(select_judged(answers), lambda answer: answer.title).items()
+    ]
+    return [["real values by metric", "match", "differ", "undecided"], *rows]
+
+
+def explain_difference(answer: Answer) -> str:
+    """Return the cause of a difference or the reason for an undecided verdict, or "" otherwise."""
+    if answer.undecided_because:
+        return f"Undecided, because {answer.undecided_because}."
+    return (answer["why"] or UNKNOWN_CAUSE) if answer.within is False else ""
+
+
+def plot_real_comparison(answers: Sequence[Answer], database: str) -> RangePlot:
+    """Return a plot of the real and simulated values of the three metrics with the most answers."""
+    counts = Counter((answer.measure, answer.title) for answer in answers)
+    headings = dict(metric for metric, _ in counts.most_common(3))
+    caption = f"The figure shows {len(headings)} of the {len(counts)} metrics in the report."
+    return RangePlot(answers, headings, f"Simulated and real {database} servers", caption)

@@ -1,0 +1,50 @@
+"""What happens when two nodes are partitioned from each other?
+
+The script experiments/two_nodes.py defines the study. This module offers that definition under the
+study's name, and adds the figure for results/README.md.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from capray.common.theme import LIGHT
+from capray.plotting.figures.static.canvas import Drawing
+from capray.plotting.figures.static.request_strips import StripsDrawing
+from capray.plotting.prose.trial import summarize_trial
+from capray.sweep.results import Results
+from capray.sweep.study_framework.scripts import load_script
+from capray.sweep.study_framework.study import Study
+from capray.sweep.trial_replay import replay
+
+_script = load_script("two_nodes")
+STUDY: Study = _script.STUDY
+CHOICES: tuple[tuple[str, str, str, dict[str, Any]], ...] = _script.CHOICES
+NAMES_OF: dict[str, str] = _script.NAMES_OF
+CHOSEN = {"C": "consistency", "A": "availability"}
+
+answer = _script.answer
+values_held = _script.values_held
+
+
+def draw_plot(results: Results) -> str:
+    """Return an SVG with a timeline of the requests at A and B for each of the two databases."""
+    manifest, rows = results.manifest(), results.rows()
+    parts, top = [], 10.0
+    for choice, policy, _, _ in CHOICES:
+        own = [row for row in rows if row["label"] == f"{choice}: {policy}"]
+        row = min(own, key=lambda row: (-row["duration_us"], row["seed"]))
+        strips = StripsDrawing(summarize_trial(replay(manifest, row)), True, LIGHT)
+        strips.heading(f"Choosing {CHOSEN[choice]}: {NAMES_OF[choice]}", [])
+        strips.y += 10
+        strips.sides()
+        strips.seconds()
+        strips.legend()
+        parts.append(f'<g transform="translate(20 {top:g})">{"".join(strips.parts)}</g>')
+        top += strips.y + 20
+    figure = Drawing(strips.width + 40, LIGHT)
+    figure.parts, figure.y = (
+        [f'<rect width="100%" height="100%" fill="{LIGHT["paper"]}"/>', *parts],
+        top,
+    )
+    return figure.svg("The requests at nodes A and B before, during and after a network partition")

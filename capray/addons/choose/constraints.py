@@ -1,0 +1,230 @@
+"""The requirements of `--require`, such as `lost_writes=0` or `availability>=0.99`.
+
+In `capray run`, a requirement limits a metric in every trial. In `capray choose`, it limits the
+metric's mean over all trials of a configuration. A requirement is met only if every trial has
+measured the metric. This module parses requirements, checks them, and finds the smallest set that
+no configuration meets.
+"""
+
+from __future__ import annotations
+
+import math
+import operator
+import re
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from itertools import combinations
+from typing import NamedTuple
+
+from capray.common.theme import format_duration
+from capray.common.vocabulary import metric_name
+from capray.errors import UNITS_US, duration_us, invalid_value
+from capray.measures.conditions import (
+    NEVER,
+    Metrics,
+    contradicting_column,
+    describe_contradiction,
+    is_lower_bound,
+    missing_success,
+    proven_outage_us,
+    value_in_condition,
+    why_loss_is_unknown,
+    why_unresolved,
+    why_unsettled,
+)
+from capray.measures.measure import DEFINITIONS, find_column, unknown_metric
+from capray.sweep.adaptive_seeds import standard_metric_names
+from capray.sweep.stats import summarize, verdict_to_bool
+
+FORM = re.compile(r"\s*(\w+)\s*(<=|>=|=)\s*(.+?)\s*")
+HOLDS: dict[str, Callable[[float, float], bool]] = {
+    "<=": operator.le,
+    ">=": operator.ge,
+    "=": operator.eq,
+}
+ANSWERS = ("availability", "cap_available", "gap", "failover")
+TRUTH = ("stale", "lost_writes", "linearizable", "conflicts", "divergence", "gamma")
+Means = Mapping[str, float | None]  # The mean of each metric for one configuration.
+
+
+class Constraint(NamedTuple):
+    """A requirement on a metric. `text` is as typed, and `limit` is in the metric's unit."""
+
+    text: str
+    measure: str
+    sign: str
+    limit: float
+
+    @property
+    def name(self) -> str:
+        """The metric's name in the manual, or its column if the user typed that."""
+        return (
+            self.measure
+            if self.measure.removesuffix("_us") in self.text
+            else metric_name(self.measure).removesuffix("_us")
+        )
+
+    def value_in(self, trial: Metrics) -> float | None:
+        """Return the number that this requirement compares in one trial, or None if it is unknown.
+
+        The number is infinite for an event that never happened.
+        """
+        value = value_in_condition(trial, self.measure)
+        if value in (0, "valid") and (
+            missing_success(trial, self.measure) or self._contradicted_by(trial)
+        ):
+            return None
+        number: float | None = verdict_to_bool(value)
+        return number
+
+    def mean_over(self, trials: Iterable[Metrics]) -> float | None:
+        """Return the mean of the required metric, or None if any trial's value is unknown.
+
+        The mean is also unknown if gaps between requests decide whether it meets the requirement.
+        """
+        trials = list(trials)
+        values = [None if self._why_cut_short(trial) else self.value_in(trial) for trial in trials]
+        bounds = (proven_outage_us(trial, self.measure) for trial in trials)
+        least = [value if bound is None else bound for value, bound in zip(values, bounds)]
+        if NEVER in least:
+            return NEVER
+        if None in values:
+            return None
+        mean = NEVER if NEVER in values else summarize(values).mean
+        is_open = least != values and self._is_open(summarize(least).mean or 0, mean or 0)
+        return None if is_open else mean
+
+    def _is_open(self, least: float, most: float) -> bool:
+        """Return whether a value between two bounds may or may not exceed an upper limit."""
+        return self.sign != ">=" and least <= self.limit < most
+
+    def _why_unresolved(self, trial: Metrics) -> str:
+        """Return why the requests do not prove that an outage exceeded the limit, or ""."""
+        least_us = proven_outage_us(trial, self.measure)
+        if least_us is None or not self._is_open(least_us, value_in_condition(trial, self.measure)):
+            return ""
+        return why_unresolved(trial, self.measure)
+
+    def is_violated_by(self, trial: Metrics) -> bool:
+        """Return whether a trial has a value that violates this requirement.
+
+        A trial without a violation meets the requirement only if `why_unknown` returns "".
+        """
+        value = None if self._why_unresolved(trial) else self.value_in(trial)
+        return value is not None and not HOLDS[self.sign](value, self.limit)
+
+    def why_unknown(self, trial: Metrics, is_story: bool = False) -> str:
+        """Return the reason why a trial cannot decide this requirement, or "" if it can."""
+        if reason := self._why_unresolved(trial) or self._why_cut_short(trial):
+            return reason
+        if other := self._contradicted_by(trial, is_story):
+            return describe_contradiction(trial, other)
+        if is_lower_bound(trial, self.measure) and not (
+            self.sign == ">=" and trial.get(self.measure)
+        ):
+            return why_loss_is_unknown(trial)
+        if self.value_in(trial) is not None:
+            return ""
+        if kind := missing_success(trial, self.measure):
+            return f"no {kind} succeeded"
+        if trial.get(self.measure) == "unknown":
+            return "the checker reached no verdict"
+        return f"the trial has no value for {metric_name(self.measure).removesuffix('_us')}"
+
+    def _why_cut_short(self, trial: Metrics) -> str:
+        """Return why the value may be too good because the trial ended too soon, or ""."""
+        if trial.get("restart_time_censored") and self.value_in(trial) != NEVER:
+            return "the rolling restart did not finish"
+        if self.sign == ">=" or self.is_violated_by(trial):
+            return ""
+        return why_unsettled(trial, self.measure)
+
+    def _contradicted_by(self, trial: Metrics, is_story: bool = False) -> str:
+        """Return a column whose anomalies this requirement's zero omits and would not allow."""
+        if self.text.lstrip().startswith(metric_name("stale_share")):  # This asks for a bound.
+            return ""
+        other = contradicting_column(trial, self.measure, is_story)
+        is_decisive = other and HOLDS[self.sign](0, self.limit)
+        return other if is_decisive and not HOLDS[self.sign](trial[other], self.limit) else ""
+
+    def granted(self, means: Means) -> bool:
+        """Return whether a configuration's means meet this requirement. A missing mean does not."""
+        mean = means.get(self.measure)
+        return mean is not None and HOLDS[self.sign](mean, self.limit)
+
+    def short_by(self, means: Means) -> float:
+        """Return the relative distance of a configuration from meeting this requirement (0 to
+        1).
+        """
+        mean = means.get(self.measure)
+        if self.granted(means):
+            return 0.0
+        return (
+            1.0 if mean is None or mean == NEVER else abs(mean - self.limit) / max(mean, self.limit)
+        )
+
+    def shown(self, means: Means) -> str:
+        """Format a configuration's mean of the required metric."""
+        mean = means.get(self.measure)
+        if mean is None:
+            return "unknown in at least one trial"
+        if mean == NEVER:
+            return "longer than the trial"
+        return format_duration(mean) if self.measure.endswith("_us") else f"{mean:.3g}"
+
+
+def parse_constraint(text: str, custom: Collection[str] | None = ()) -> Constraint:
+    """Parse a requirement such as `lost_writes=0` or `write_outage<=5s`, or raise InputError.
+
+    `custom` lists the columns of custom metrics. Their names are known only after a trial, so None
+    accepts any name, and the caller must parse the text again when it has the names.
+    """
+    match = FORM.fullmatch(text)
+    if match is None:
+        raise invalid_value("require", text, "METRIC=VALUE, METRIC<=VALUE or METRIC>=VALUE")
+    name, sign, value = match.groups()
+    # Only trials with locks, logs or TTLs have some of the columns that the definitions name.
+    of_workloads = [it for metric in DEFINITIONS for it in metric.lines.values() if "*" not in it]
+    standard = {*standard_metric_names(), *of_workloads}
+    known = sorted(standard.union(custom or ()))
+    measure = find_column(name, known)
+    if not measure and custom is None:
+        measure = f"{name}_us" if value.endswith(tuple(UNITS_US)) else name
+    if not measure:
+        raise unknown_metric("require", text, name, known)
+    return Constraint(text, measure, sign, _limit(value, measure, text, measure not in standard))
+
+
+def _limit(value: str, measure: str, text: str, is_custom: bool) -> float:
+    if measure.endswith("_us") and value.endswith(tuple(UNITS_US)):
+        return float(duration_us(value, "require"))
+    words = {"valid": 1.0, "true": 1.0, "invalid": 0.0, "false": 0.0}
+    try:
+        number = words[value] if value in words else float(value.removesuffix("%"))
+    except ValueError:
+        number = math.nan
+    if not math.isfinite(number) or (number < 0 and not is_custom):
+        raise invalid_value(
+            "require",
+            text,
+            "a number of 0 or more, or a duration with its unit, as in write_outage<=5s",
+        )
+    return number / 100 if value.endswith("%") else number
+
+
+def find_conflicting_constraints(
+    wishes: Sequence[Constraint], every: Sequence[Means]
+) -> tuple[Constraint, ...]:
+    """Return the smallest set of requirements that no configuration meets at the same time.
+
+    The result is empty if some configuration meets all requirements.
+    """
+    for size in range(1, len(wishes) + 1):
+        for subset in combinations(wishes, size):
+            if not any(all(wish.granted(means) for wish in subset) for means in every):
+                return subset
+    return ()
+
+
+def is_cap_tradeoff(some: Sequence[Constraint]) -> bool:
+    """Return whether the requirements include both an availability and a consistency metric."""
+    return all(any(wish.measure.startswith(kind) for wish in some) for kind in (ANSWERS, TRUTH))

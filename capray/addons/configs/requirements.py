@@ -1,0 +1,165 @@
+"""Decide the conditions of `--require` for a cluster whose files hold keys that are not modelled.
+
+Such a key, for example etcd's `unsafe-no-fsync`, can make the real cluster lose writes that the
+simulated cluster keeps. No condition passes until the user has accepted each such key by name. The
+same holds for conditions on lost writes if writes can be lost in a way that no row of the table
+shows: by a promotion by hand, a power failure of all nodes, or a timeout that outlasts every fault.
+A value that grows with the length of the fault confirms no limit either, and neither does a planned
+stop whose hook was not read. Some keys lose no writes, but leave outages and locks unconfirmed.
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterable, Sequence
+from itertools import pairwise
+
+from capray.addons.configs.cluster import ClusterConfig
+from capray.addons.configs.entries import normalize
+from capray.addons.configs.source import replace_fields
+from capray.common.theme import join_names
+from capray.errors import warn_input
+from capray.measures.applications import locks, logs
+from capray.measures.measure import DEFINED, definition_of
+from capray.measures.service import clients
+from capray.scenario.fault_kinds import kind_named
+from capray.scenario.faults import Fault
+
+ACCEPT_OPTION = "--accept-unmodelled"
+MANUAL_PROMOTION = "manual-promotion"
+POWER_FAILURE = "power-failure"
+UNEXPIRED_TIMEOUT = "unexpired-timeout"
+LONGER_FAULT = "longer-fault"
+STOP_HOOK = "stop-hook"
+RISKS = (MANUAL_PROMOTION, POWER_FAILURE, UNEXPIRED_TIMEOUT, LONGER_FAULT, STOP_HOOK)
+_OF_OUTAGES_AND_LOCKS = (
+    *DEFINED["Availability"],
+    *locks.DEFINITIONS,
+    *(it for it in (*clients.DEFINITIONS, *logs.DEFINITIONS) if not it.is_anomaly),
+)
+
+
+def accept_unmodelled_keys(config: ClusterConfig, keys: Sequence[str]) -> ClusterConfig:
+    """Return the cluster with `keys` as an assumption instead of as unsafe keys.
+
+    A key that is not unsafe only causes a note, so that a CI job keeps working after the key has
+    been removed from the files or has been modelled.
+    """
+    risks = [risk for risk in RISKS if risk in (*config.accepted_risks, *keys)]
+    config = replace_fields(
+        config,
+        accepted_risks=risks,
+        accepts_manual_promotion=config.accepts_manual_promotion or MANUAL_PROMOTION in risks,
+    )
+    keys = [key for key in keys if key not in RISKS]
+    names = (
+        *config.unsafe,
+        *config.unsafe_with_several_faults,
+        *config.unsafe_with_new_nodes,
+        *config.unsafe_for_outages,
+    )
+    unsafe = {normalize(key): key for key in names}
+    for key in keys:
+        if normalize(key) not in unsafe:
+            warn_input(
+                f"{ACCEPT_OPTION} {key!r} has no effect, because the keys that need it are: "
+                f"{', '.join(unsafe.values()) or 'none'}"
+            )
+    accepted = [key for name, key in unsafe.items() if name in map(normalize, keys)]
+    if not accepted:
+        return config
+    clause = f"{join_names(accepted)} {'has' if len(accepted) == 1 else 'have'} no effect"
+
+    def remaining(reasons: dict[str, str]) -> dict[str, str]:
+        return {key: reason for key, reason in reasons.items() if key not in accepted}
+
+    return replace_fields(
+        config,
+        unsafe=[key for key in config.unsafe if key not in accepted],
+        unsafe_for_outages=[key for key in config.unsafe_for_outages if key not in accepted],
+        unsafe_with_several_faults=remaining(config.unsafe_with_several_faults),
+        unsafe_with_new_nodes=remaining(config.unsafe_with_new_nodes),
+        deciding=[*config.deciding, clause],
+        notes=[*config.notes, f"It is assumed that {clause}."],
+    )
+
+
+def describe_unsafe_keys(config: ClusterConfig | None) -> str:
+    """Return clauses on why the real cluster can lose writes that the model keeps, or ""."""
+    if config is None:
+        return ""
+    keys = [key for key in config.unsafe if key not in config.reasons]
+    verb = "is" if len(keys) == 1 else "are"
+    clauses = (
+        [f"{join_names(keys)} can cause a loss of writes and {verb} not modelled"] if keys else []
+    )
+    clauses += [config.reasons[key] for key in config.unsafe if key in config.reasons]
+    return ", and because ".join(dict.fromkeys(clauses))  # Several keys can share a reason.
+
+
+def describe_unread_stop_keys(config: ClusterConfig | None) -> str:
+    """Return a clause on the hooks and grace periods that are neither simulated nor accepted, or ""."""
+    if config is None or not config.unread_stop_keys or STOP_HOOK in config.accepted_risks:
+        return ""
+    return f"the planned stops ignore {join_names(config.unread_stop_keys)}"
+
+
+def with_risks_of_schedule(config: ClusterConfig, faults: Sequence[Fault]) -> ClusterConfig:
+    """Return the cluster with the keys that are unsafe only in a trial with these faults."""
+    repeated = [fault for fault in faults if fault.period_us]  # Such a fault strikes again.
+    ordered = sorted([*faults, *repeated], key=lambda fault: fault.at_us)
+    # A failover can begin at any time during a fault, so a gap counts only from a known end.
+    gaps_us = (
+        later.at_us - first.at_us - first.for_us if first.for_us and not first.event else 0
+        for first, later in pairwise(ordered)
+    )
+    return with_risks_of_faults(config, (it.kind for it in ordered), min(gaps_us, default=0))
+
+
+def with_risks_of_faults(
+    config: ClusterConfig, kinds: Iterable[str], gap_us: int = 0
+) -> ClusterConfig:
+    """Return the cluster with the keys that are unsafe only with faults of these `kinds`.
+
+    Unread hooks matter if one of the faults runs them. Some keys matter if a node joins, and others
+    from the second fault. `gap_us` is the shortest time between two faults, if it is known.
+    """
+    kinds = list(kinds)
+    added = {
+        key: reason
+        for key, reason in config.unsafe_with_several_faults.items()
+        if len(kinds) > 1 and gap_us <= config.safe_fault_gaps_us.get(key, gap_us)
+    }
+    if any(kind_named(kind).adds_member for kind in kinds):
+        added |= config.unsafe_with_new_nodes
+    reason = describe_unread_stop_keys(config)
+    if reason and any(kind_named(kind).is_planned for kind in kinds):
+        added[STOP_HOOK] = reason
+    if not added:
+        return config
+    return replace_fields(config, unsafe=[*config.unsafe, *added], reasons=config.reasons | added)
+
+
+def unmodelled_keys(config: ClusterConfig) -> list[str]:
+    """Return the keys of `not_modelled` without the names that have a reason of their own."""
+    return [key for key in config.not_modelled if key not in config.reasons]
+
+
+def why_requirements_cannot_pass(config: ClusterConfig | None, column: str = "") -> str:
+    """Return why a cluster confirms no condition on `column` and what to do about it, or ""."""
+    if config is None:
+        return ""
+    keys = config.unsafe_for_outages if definition_of(column) in _OF_OUTAGES_AND_LOCKS else []
+    clauses = [describe_unsafe_keys(config)] if config.unsafe else []
+    clauses += [
+        config.reasons.get(key, f"the model ignores {key}, which can change outages or locks")
+        for key in keys
+    ]
+    because = ", and because ".join(clauses)
+    return because and with_accept_option(because, [*config.unsafe, *keys])
+
+
+def with_accept_option(reason: str, names: Sequence[str]) -> str:
+    """Return a clause on a risk, followed by the options that accept the risk by its `names`."""
+    options = shlex.join(word for name in names for word in (ACCEPT_OPTION, name))
+    return f"{reason} (to accept that risk, add {options})"

@@ -1,0 +1,129 @@
+"""The syntax of MySQL's option files, and the output of `SHOW VARIABLES` and `SET PERSIST`.
+
+Python's configparser follows neither the includes nor the comments, so the tests compare this parser
+with `my_print_defaults`.
+"""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+import msgspec
+
+from capray.addons.configs.entries import Entry, Section, printable, unquote
+from capray.addons.configs.parsing.line_files import without_templates
+from capray.addons.configs.parsing.loader import Loader
+from capray.addons.configs.parsing.tables import output_section, parse_bare_rows, parse_table
+from capray.policies.common.render_config_files import ConfigKey
+
+_SERVER_GROUP = re.compile(r"|mysqld|server|mysqld-\d+\.\d+|galera|mariadbd?(?:-[\d.]+)?")
+_BEFORE_COMMENT = re.compile(r"""(?:"(?:\\.|[^"\\])*"?|'(?:\\.|[^'\\])*'?|[^#])*""")
+_MODIFIER = re.compile(r"(?:loose[-_])?(?:(skip|disable|enable)[-_])?(.*)")
+_STATEMENT = re.compile(
+    r"(?i)\bSET\s+(GLOBAL\s+|PERSIST(?:_ONLY)?\s+|@@(?:GLOBAL|PERSIST)\.)(\w+)\s*=\s*"
+    r"""\\?["']?([^;"'\\\s]*)"""
+)
+_INSTALL_SEMISYNC = re.compile(r"(?i)\bINSTALL\s+PLUGIN\s+\w+\s+SONAME\W{1,9}(semisync_[a-z]+)")
+# A group's recovery channel is configured with the same statement, but without a host.
+_CHANGE_SOURCE = re.compile(
+    r"(?i)\bCHANGE\s+(?:MASTER|REPLICATION\s+SOURCE)\s+TO\b[^;]{0,1000}?\b(?:MASTER|SOURCE)_HOST\b"
+)
+_CHANGE_RETRIES = re.compile(
+    r"(?i)\bCHANGE\s+(?:MASTER|REPLICATION\s+SOURCE)\s+TO\s+"
+    r"(?:MASTER|SOURCE)_(CONNECT_RETRY|RETRY_COUNT)\s*=\s*(\d+)\s*;"
+)
+
+
+class _Variable(msgspec.Struct):
+    Value: str
+
+
+def parse_options(text: str, loader: Loader, path: Path | None) -> list[Entry]:
+    """Return the server's options in a file and in the files that it includes."""
+    entries, group = [], ""
+    file = printable(path.name) if path else ""
+    for line in map(str.strip, without_templates(text).split("\n")):
+        loader.count_item()
+        if include := re.fullmatch(r"(!include(?:dir)?)\s+(.+)", line):
+            pattern = "*.cnf" if include[1] == "!includedir" else ""
+            for included in loader.included_files(include[1], include[2], path, pattern):
+                entries += parse_options(loader.read(included), loader, included)
+        elif heading := re.match(r"\[([^\]]*)\]", line):
+            group = heading[1].strip().lower()
+            if group.startswith(("ndb", "mysql_cluster")):
+                entries.append(Entry("ndbcluster", "ON"))
+        elif line[:1].isalpha() and _SERVER_GROUP.fullmatch(group):
+            content = _BEFORE_COMMENT.match(line)
+            key, equals, value = (content[0] if content else line).partition("=")
+            value = unquote(value) if equals else "ON"
+            entries.append(Entry(key.strip(), value, (group,) if group else (), file))
+        elif line[:1].isalpha():  # The option is for another program.
+            loader.inactive.append(line)
+    return entries
+
+
+def without_modifiers(entry: Entry) -> Entry:
+    """Return an option without the prefixes `loose`, `skip`, `disable` and `enable`."""
+    match = _MODIFIER.fullmatch(entry.key)
+    if match is None or match[2] == entry.key:
+        return entry
+    is_off = match[1] in ("skip", "disable") and entry.value in ("ON", "true", "1")
+    return entry._replace(key=match[2], value="OFF" if is_off else entry.value, prefix=0)
+
+
+def parse_variables(text: str) -> list[Section]:
+    """Read `SHOW VARIABLES` in the client's formats, or the file mysqld-auto.cnf."""
+    if text.lstrip().startswith("{") and '"mysql_' in text:
+        entries = _persisted_variables(text)
+        return [Section(entries)] if entries else []
+    entries = parse_table(text, "variable_name", "value")
+    entries = entries or parse_table(text, "variable_name", "variable_value")
+    bare = [] if entries else parse_bare_rows(text, "\t")
+    if any(re.match("log_bin|innodb_|rpl_semi|group_repl|wsrep_", e.key) for e in bare):
+        entries = bare
+    entries = [Entry(entry.key.lower(), entry.value) for entry in entries if entry.value != "NULL"]
+    return output_section(entries, "sync_binlog")
+
+
+def _persisted_variables(text: str) -> list[Entry]:
+    def variables(group: object) -> list[Entry]:
+        entries = []
+        for name, item in group.items() if isinstance(group, dict) else ():
+            if isinstance(item, dict) and "Value" in item:
+                entries.append(Entry(name, msgspec.convert(item, _Variable).Value))
+            else:
+                entries += variables(item)
+        return entries
+
+    try:
+        return variables(msgspec.json.decode(text))
+    except (msgspec.MsgspecError, RecursionError):
+        return []
+
+
+def find_statements(text: str) -> list[Section]:
+    """Return the variables that a script sets, and the kind of replication that it starts."""
+    transient = Section(lifetime="transient")
+    persistent = Section(lifetime="persistent")
+    for scope, key, value in _STATEMENT.findall(
+        text
+    ):  # Unlike an option, a statement has any case.
+        section = transient if "GLOBAL" in scope.upper() else persistent
+        section.entries.append(Entry(key.lower(), value))
+    entries = [Entry("plugin_load_add", name) for name in _INSTALL_SEMISYNC.findall(text)]
+    entries += [Entry(f"SOURCE_{key.upper()}", n) for key, n in _CHANGE_RETRIES.findall(text)]
+    if _CHANGE_SOURCE.search(text):
+        entries.append(Entry("source_host", "given"))
+    if re.search(r"\bdba\.create_?[cC]luster\(", text):
+        entries.append(Entry("group_replication_group_name", "generated"))
+        if re.search(r"multiPrimary\W{1,5}[tT]rue", text):
+            entries.append(Entry("group_replication_single_primary_mode", "OFF"))
+    return [section for section in (transient, persistent, Section(entries)) if section.entries]
+
+
+def spell_number(key: ConfigKey, text: str) -> str:
+    """Rewrite a number with the suffix K, M or G, which are powers of 1024."""
+    if number := re.fullmatch(r"(?i)([0-9]{1,15})([kmg])", text):
+        return str(int(number[1]) * 1024 ** ("kmg".index(number[2].lower()) + 1))
+    return text

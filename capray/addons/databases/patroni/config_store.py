@@ -1,0 +1,198 @@
+"""Find Patroni's consensus store in a user's files, and give the store's members their nodes.
+
+The model has only etcd, whose rules stand in for those of any other store.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+
+from capray.addons.configs.cluster import Draft
+from capray.addons.configs.contradictions import COORDINATION, report_unplaced_service
+from capray.addons.configs.entries import Container, Section, last_value, normalize
+from capray.addons.configs.topology import outside_server_pods
+from capray.addons.databases.zookeeper.config_format import count_voters
+from capray.errors import duration_us
+from capray.replica import SECOND
+
+ETCD, CONSUL, ZOOKEEPER, RAFT = "etcd", "Consul", "ZooKeeper", "Raft"
+_STORES = {  # The store that each of Patroni's sections selects.
+    "etcd": ETCD,
+    "etcd3": ETCD,
+    "consul": CONSUL,
+    "zookeeper": ZOOKEEPER,
+    "exhibitor": ZOOKEEPER,
+    "raft": RAFT,
+}
+_MAX_SESSION_S = 40  # 20 ticks of 2 s (getMaxSessionTimeout in ZooKeeperServer)
+_CONSUL_IMAGE = re.compile(r"(?:^|/)consul(?:-server|-enterprise)?(?:[:@]|$)")
+_CONSUL_SERVER = re.compile(
+    r"""(?<!\S)--?(?:server|dev|bootstrap|bootstrap-expect)(?![\w-]|=false)|"server" *: *true"""
+)
+_EXPECTED = re.compile(r"""bootstrap[-_]expect["=: ]+(\d{1,2})\b""", re.IGNORECASE)
+
+
+def place_store(draft: Draft, servers: int, is_operated: bool) -> None:
+    """Set the nodes. The store's own containers get the nodes after the PostgreSQL `servers`.
+
+    A store that does not fail with the database's nodes is simulated by one external member. That
+    applies to the Kubernetes API, and to two servers, because an etcd of two survives no failure.
+    """
+    words = _section_names(draft)
+    if is_operated or "kubernetes" in words or draft.value("DCS_ENABLE_KUBERNETES_API"):
+        draft.set_nodes(servers)
+        if not draft.is_set("etcd") and draft.nodes > 1:
+            _add_external_member(draft)
+            draft.notes.append("The Kubernetes API is simulated by an etcd on one further node.")
+        return
+    named = list(dict.fromkeys(store for word, store in _STORES.items() if word in words))
+    for word in words.intersection(_STORES):
+        if _STORES[word] != ETCD:
+            draft.report(word, is_unsafe=False)
+    store, members = _find_store(draft, named)
+    if store != ETCD:
+        draft.nearest = f"{store} is simulated by etcd's rules for quorums, leases and watches"
+    if store == ZOOKEEPER:
+        _note_session_limit(draft)
+    if store == RAFT:
+        _place_raft(draft, servers)
+    elif draft.set_nodes(servers + members if servers else 0) and members:
+        _use_nodes(draft, servers, range(servers, draft.nodes))
+        draft.coordinators = members
+        noun = "member" if store == ETCD else "server"
+        draft.composition = f"{servers} servers and {members} {store} {noun}{'s' * (members > 1)}"
+    elif not draft.is_set("etcd") and draft.nodes > 1:
+        # The files of a single host say nothing about the other hosts.
+        if members and (servers or members not in (1, draft.nodes)):
+            report_unplaced_service(draft, store, members, "etcd")
+        _assume_place(draft, store)
+
+
+def _note_session_limit(draft: Draft) -> None:
+    """Say that ZooKeeper may grant a shorter session than the ttl for which Patroni asks."""
+    given = {**draft.settings, **draft.overrides}
+    ttl = str(given.get("ttl_us", given.get("ttl", 0)))
+    if duration_us(int(ttl) if ttl.isdecimal() else ttl, "ttl") > _MAX_SESSION_S * SECOND:
+        draft.notes.append(
+            f"ZooKeeper limits ttl to its maxSessionTimeout, which is {_MAX_SESSION_S} s by "
+            "default, so the real leader lock may expire sooner than the simulated one."
+        )
+
+
+def _section_names(draft: Draft) -> set[str]:
+    """Return the top-level sections that the files set, also by Patroni's or Spilo's variables."""
+    entries = [entry for entry in draft.entries if entry.value]
+    words = {(*entry.parents, entry.key)[0] for entry in entries}
+    words |= {e.key.lower().split("_")[1] for e in entries if e.prefix}
+    variables = (re.fullmatch(r"([A-Z3]+)_(?:HOSTS?|URL)", entry.key) for entry in entries)
+    return words | {variable[1].lower() for variable in variables if variable}
+
+
+def _find_store(draft: Draft, named: Sequence[str]) -> tuple[str, int]:
+    """Return the store and its number of members, which is 0 if no container runs the store.
+
+    If the files do not say which store Patroni uses, any store's containers count.
+    """
+    for store in named or (ETCD, CONSUL, ZOOKEEPER):
+        if members := _count_members(draft, store):
+            if store != ETCD and not named:
+                draft.decide(f"Patroni uses the {store} servers in the files")
+            return store, members
+    return next(iter(named), ETCD), 0
+
+
+def _count_members(draft: Draft, store: str) -> int:
+    if store == CONSUL:
+        return _count_consul_servers(draft)
+    own = [section for section in draft.others if section.product == store.lower()]
+    containers = [section for section in outside_server_pods(draft, own) if section.nodes]
+    if store == ZOOKEEPER and containers:
+        return count_voters(draft, containers)
+    return sum(section.nodes for section in containers)
+
+
+def _consul_agents(sections: Sequence[Section]) -> list[Container]:
+    """Return the containers that run a Consul agent, as a server or as a client."""
+    agents = []
+    for container in (section.container for section in sections if not section.nodes):
+        # The image passes `agent` or a flag to Consul, and runs any other command as it is.
+        has_usual_command = re.match(r"agent\b|-|$", container.command)
+        is_image = _CONSUL_IMAGE.search(container.image) and has_usual_command
+        runs_agent = re.search(r"(?:consul|entrypoint\.sh) +agent\b", container.command)
+        is_consul = "consul" in f"{container.image} {container.command}"
+        if container.replicas and (is_image or (runs_agent and is_consul)):
+            agents.append(container)
+    return agents
+
+
+def _consul_options(agent: Container) -> str:
+    return " ".join([agent.command, *(f"{one.key}={one.value}" for one in agent.variables)])
+
+
+def _is_consul_server(agent: Container) -> bool | None:
+    """Return whether an agent is a server, or None if a file that was not read decides that."""
+    if _CONSUL_SERVER.search(_consul_options(agent)):
+        return True
+    if not agent.command:  # The official image runs `agent -dev`, and Bitnami's runs a server.
+        return last_value(agent.variables, "CONSUL_AGENT_MODE") != "client"
+    has_file = "-config-" in agent.command or any("conf" in path for path in agent.mounts)
+    return None if has_file else False
+
+
+def _count_consul_servers(draft: Draft) -> int:
+    """Count Consul's servers, including those on other hosts for which bootstrap-expect waits."""
+    agents = _consul_agents(outside_server_pods(draft, draft.sections))
+    roles = [(agent, _is_consul_server(agent)) for agent in agents]
+    servers = [agent for agent, is_server in roles if is_server]
+    if unknown := [agent for agent, is_server in roles if is_server is None]:
+        reason = "the commands of Consul's agents do not show which of them are servers"
+        draft.report(COORDINATION, reason=reason)
+    if any(is_server is False for _, is_server in roles):
+        draft.notes.append("Consul's client agents are not simulated.")
+    expected = [int(n) for agent in servers for n in _EXPECTED.findall(_consul_options(agent))]
+    return max([sum(agent.replicas for agent in servers or unknown), *expected])
+
+
+def _place_raft(draft: Draft, servers: int) -> None:
+    """Run a member of Patroni's own Raft on each server, and on a node for each further address."""
+    addresses: set[str] = set()
+    for entry in draft.entries:
+        if re.search(
+            "raft(?:selfaddr|partneraddrs)", normalize("".join((*entry.parents, entry.key)))
+        ):
+            addresses.update(re.findall(r"[^\s,'\"\[\]]+", entry.value))
+    members = 0 if any("$" in address for address in addresses) else len(addresses)
+    if draft.set_nodes(max(servers, members) if servers else members) and 0 < servers < members:
+        _use_nodes(draft, servers, range(members))
+        draft.composition = f"{servers} servers and {members} Raft members"
+    elif not draft.is_set("etcd") and draft.nodes > 1:
+        if members and members != draft.nodes:
+            report_unplaced_service(draft, RAFT, members, "etcd")
+        draft.decide("every Raft member runs a PostgreSQL server")
+
+
+def _assume_place(draft: Draft, store: str) -> None:
+    """Place a store that has no containers of its own."""
+    agents = _consul_agents(draft.sections) if store == CONSUL else []
+    has_only_clients = agents and all(_is_consul_server(agent) is False for agent in agents)
+    if has_only_clients:
+        _add_external_member(draft)
+        draft.decide("Consul's servers run on other hosts")
+    elif draft.nodes == 2:
+        _add_external_member(draft)
+        draft.decide("the consensus store runs on other hosts than the two servers")
+    elif store == ETCD:
+        draft.decide("every node runs an etcd member")
+    else:
+        draft.decide("every node runs a member of the consensus store, which behaves like etcd")
+
+
+def _add_external_member(draft: Draft) -> None:
+    servers = draft.nodes
+    _use_nodes(draft, servers, [draft.add_external_node()])
+
+
+def _use_nodes(draft: Draft, servers: int, members: Sequence[int]) -> None:
+    draft.settings["standbys"] = list(range(1, servers))
+    draft.settings["etcd"] = list(members)

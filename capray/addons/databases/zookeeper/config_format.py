@@ -1,0 +1,275 @@
+"""Read the configuration of ZooKeeper.
+
+The defaults come from Pravega's operator 0.2.15 (zookeepercluster_types.go) and from Bitnami's chart
+zookeeper 13.8 (values.yaml).
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from pathlib import Path
+
+from capray.addons.configs.cluster import Draft
+from capray.addons.configs.contradictions import (
+    COORDINATION,
+    report_different_lists,
+    report_unlisted_servers,
+)
+from capray.addons.configs.entries import Entry, Section, defaults, last_value
+from capray.addons.configs.format import (
+    Chart,
+    ConfigFormat,
+    Image,
+    ReadPaths,
+    official_image,
+)
+from capray.addons.configs.parsing.bitnami import GRACE, VARIABLES, chart_section, report_no_effect
+from capray.addons.configs.parsing.line_files import parse_properties
+from capray.addons.configs.parsing.loader import Loader
+from capray.addons.configs.parsing.stop_keys import OPERATOR_HOOK, POD_GRACE, read_nonzero_pod_stop
+from capray.addons.configs.parsing.yaml_cursor import Cursor
+from capray.addons.configs.topology import count_servers
+
+_TIMES = {
+    "tickTime": "tick_time",
+    "initLimit": "init_limit",
+    "syncLimit": "sync_limit",
+    "maxSessionTimeout": "max_session_timeout",
+}
+_VARIABLES = "ZOO_(?:TICK_TIME|INIT_LIMIT|SYNC_LIMIT)|(?:SERVER_)?JVMFLAGS"
+_FILE_ONLY_KEYS = (
+    "tickTime|initLimit|syncLimit|connectToLearnerMasterLimit|reconfigEnabled"
+    "|minSessionTimeout|maxSessionTimeout"
+)
+_READ_ONLY = "readonlymode.enabled"
+_OBSERVER = re.compile(r":observer\b", re.IGNORECASE)
+# A semicolon precedes either the next server, which has two ports, or a server's client address.
+_SEPARATOR = re.compile(r"[,\s]+|;(?=(?:\[[\w:.%]*\]|[^\s,;:\[])+:[^\s,;:]+:[^:])")
+_SERVER_KEY = re.compile(r"server\.\d+")
+_OFFICIAL_IMAGE = official_image("zookeeper")
+
+
+def _parse(text: str, loader: Loader, path: Path | None) -> list[Entry]:
+    """Return the entries of zoo.cfg, and the servers in its dynamic configuration file."""
+    entries = parse_properties(text, loader)
+    if target := last_value(entries, "dynamicConfigFile"):
+        is_beside = path is not None and loader.file_below(Path(target).name, path)
+        name = Path(target).name if is_beside else target
+        for file in loader.included_files("dynamicConfigFile", name, path):
+            entries += parse_properties(loader.read(file), loader)
+    return entries
+
+
+def _drop_system_properties(draft: Draft, section: Section) -> None:
+    """Drop the JVM flags for keys that QuorumPeerConfig.parseProperties takes only from zoo.cfg."""
+    values = " ".join(entry.value for entry in section.entries)
+    for entry in list(section.entries):
+        if entry.parents or not entry.place or not re.fullmatch(_FILE_ONLY_KEYS, entry.key):
+            continue
+        if (
+            entry.place.form in ("env", "flags")
+            or f"-Dzookeeper.{entry.key}={entry.value}" in values
+        ):
+            section.entries.remove(entry)
+            draft.notes.append(f"{entry.key} has no effect as a JVM flag. It belongs in zoo.cfg.")
+
+
+def _prepare(draft: Draft) -> None:
+    """Split the environment variable ZOO_CFG_EXTRA into entries, and drop ineffective JVM flags.
+
+    ZooKeeper's official Docker image accepts any number of `key=value` pairs in that variable.
+    """
+    for section in draft.sections:
+        _drop_system_properties(draft, section)
+        if extra := draft.entry("ZOO_CFG_EXTRA", section=section):
+            pairs = re.findall(r"([\w.]+)=(\S*)", extra.value)
+            section.entries += [
+                extra._replace(key=key, value=value, prefix=0) for key, value in pairs
+            ]
+
+
+def _count_members(entries: Sequence[Entry]) -> tuple[int, int]:
+    """Return the number of servers that the entries list, and how many of them are observers."""
+    lines = {entry.key: entry.value for entry in entries if _SERVER_KEY.fullmatch(entry.key)}
+    items = lines.values() or _SEPARATOR.split(last_value(entries, "servers"))
+    listed = [server for server in items if ":" in server]
+    return len(listed), sum(bool(_OBSERVER.search(server)) for server in listed)
+
+
+def count_voters(draft: Draft, sections: Sequence[Section]) -> int:
+    """Return the number of voters in the ensemble that coordinates the database of `draft`.
+
+    `sections` are those of the ensemble's containers. Containers that do not form one ensemble are
+    reported in `draft`.
+    """
+    started = sum(section.nodes for section in sections)
+    files = [section for section in (*draft.sections, *draft.others) if section.kind == "file"]
+    own = [*sections, *(file for file in files if file.product == "zookeeper")]
+    lists = (_count_members([*map(FORMAT.mark_prefix, section.entries)]) for section in own)
+    listed, observers = max(lists)
+    is_seen = not any(s.unread or s.deciding or s.kind != "container" for s in sections)
+    if started > (listed or 1) and (listed or is_seen):
+        reason = f"the files do not join their {started} ZooKeeper servers in one ensemble"
+        draft.report(COORDINATION, reason=reason)
+    return listed - observers if listed > observers else started
+
+
+def complete_zookeeper(draft: Draft) -> None:
+    """Derive the simulation's cluster size and voters from a user's ZooKeeper configuration.
+
+    `draft` holds the parsed configuration and receives the settings. The function also applies the
+    defaults of the official Docker image if it is used, and the bug fixes of the given version.
+    """
+    draft.consulted.update(e.key for e in draft.entries if _SERVER_KEY.fullmatch(e.key))
+    listed, observers = _count_members(draft.entries)
+    started = count_servers(draft, draft.value("servers"))
+    report_unlisted_servers(draft, started, listed, "the list of servers")
+    lists = {_count_members(section.entries) for section in draft.sections} - {(0, 0)}
+    report_different_lists(draft, lists, "the numbers of voters and observers")
+    for entry in draft.entries:
+        # Confluent's image writes these keys from ZOOKEEPER_GROUPS and ZOOKEEPER_WEIGHTS.
+        key = entry.key[entry.prefix :].lower()
+        ending = r"s|\.\d+" if entry.prefix and entry.key.isupper() else r"\.\d+"
+        if entry.value and (weighted := re.fullmatch(f"(group|weight)(?:{ending})", key)):
+            draft.report(weighted[1])
+            draft.nearest = "The hierarchical quorum is simulated as a plain majority"
+    if _READ_ONLY in draft.unsafe:  # See QuorumPeer.run.
+        reason = (
+            "read-only mode, in which a server without a quorum serves stale reads, is not modelled"
+        )
+        draft.report(_READ_ONLY, reason=reason)
+    has_listed_size = draft.set_nodes(listed or started)
+    voters = listed - observers
+    if observers and voters and has_listed_size:
+        note = f"The observers are simulated as the last {observers} of the {listed} nodes."
+        draft.assume(note, voters=voters)
+    elif observers or draft.value("peerType") == "observer":
+        draft.report("observers", is_unsafe=False)
+    draft.consulted.add("peerType")  # The list of servers overrides it (setupPeerType).
+    if any(re.match(_OFFICIAL_IMAGE, node.image) for node in draft.servers):
+        note = "The official image has the defaults initLimit=5 and syncLimit=2."
+        draft.assume(note, init_limit=5, sync_limit=2)
+    tick = draft.places.get("tick_time")
+    is_bitnami = draft.has_kind("bitnami") or draft.has_image("bitnami")
+    if (
+        is_bitnami
+        and tick
+        and tick.form in ("env", "mapping")
+        and draft.settings["tick_time"] != "2s"
+    ):
+        note = "Bitnami's image has the default maxSessionTimeout=40000, whatever the tickTime."
+        draft.assume(note, max_session_timeout="40s")
+    # Confluent's images have version numbers of their own, and a tag of two numbers is the latest.
+    if draft.version[:1] == (3,) and (*draft.version, 99, 99)[:3] >= (3, 9, 3):
+        note = "This version of ZooKeeper has fixed the bug ZOOKEEPER-4394."
+        draft.assume(note, fails_on_early_commit=False)
+
+
+def _ignores(entry: Entry, section: Section, setting: str) -> str:
+    """Return why ZooKeeper's Docker images ignore an environment variable, or else "".
+
+    The images need underscores between words, so they read ZOO_TICK_TIME but not ZOO_TICKTIME.
+    """
+    is_joined = entry.prefix and entry.key.isupper() and "_" not in entry.key[entry.prefix :]
+    return "the images read a variable only with `_` between its words" if is_joined else ""
+
+
+def _read_pravega(resource: Cursor) -> list[Section]:
+    spec = resource["spec"]
+    entries = [*defaults("the operator", {"syncLimit": 2}), *spec["config"].mapping()]
+    section = Section(entries, nodes=spec["replicas"].count(0) or 3, kind="operator")
+    section.cluster = resource["metadata.name"].text
+    section.homes["zoo.cfg"] = spec["config"].place("mapping")
+    section.notes.append("The defaults are those of Pravega's operator 0.2.15.")
+    read_nonzero_pod_stop(section, spec["pod"][GRACE])
+    section.stop_keys.append(OPERATOR_HOOK)
+    if spec["storageType"].text == "ephemeral":
+        section.unsafe.append("ephemeral")
+    return [section]
+
+
+def _read_chart(values: Cursor) -> list[Section]:
+    file = values["configuration"]
+    entries = [*file.lines(parse_properties), *values["jvmFlags"].flags()]
+    count = values["replicaCount"].count(1)
+    renders = () if file else (VARIABLES,)
+    section = chart_section(values, "zookeeper 13.8", entries, count, tag="3.9.3", renders=renders)
+    section.stop_keys.append(("", POD_GRACE))  # The chart has no value for the grace period.
+    for key, setting in _TIMES.items():
+        if file:
+            report_no_effect(section, values[key], "configuration replaces the whole zoo.cfg")
+            section.homes[setting] = file.place("text")
+        else:
+            section.entries[:0] = values[key].entry(key)
+            section.homes[setting] = values[key].own_place()
+    return [section]
+
+
+FORMAT = ConfigFormat(
+    names=r"zookeeper|^zoo[\w.-]*\.cfg",
+    priority=20,
+    server_keys=r"^ticktime$|^zoo_(?:my_id|server_id|servers)$|^zookeeper_server_id$",
+    prefixes=r"(?:zookeeper|zoo)(?:_cfg)?",
+    publishers="confluentinc|wurstmeister",
+    tools="navigator",
+    not_modelled={
+        "forceSync": "yes",
+        "oraclePath": None,
+        "observerMasterPort": None,
+        "leaderServes": "yes",
+        "commitLogCount": "500",
+        "snapshotSizeFactor": "0.33",
+        _READ_ONLY: "false",
+    },
+    harmless="minSessionTimeout maxSessionTimeout observerMasterPort leaderServes "
+    "commitLogCount snapshotSizeFactor",
+    affects_outages=(
+        *("minSessionTimeout", "maxSessionTimeout"),  # These decide when a lock expires.
+        *("observers", "observerMasterPort", "leaderServes"),  # These decide which servers serve.
+    ),
+    known_keys="""dataDir dataLogDir clientPort secureClientPort maxClientCnxns standaloneEnabled
+        autopurge.snapRetainCount autopurge.purgeInterval 4lw.commands.whitelist snapCount
+        admin.enableServer admin.serverPort quorumListenOnAllIPs dynamicConfigFile preAllocSize""",
+    parse=_parse,
+    resources={"zookeeper.pravega.io/ZookeeperCluster": _read_pravega},
+    charts=(
+        Chart(
+            "zookeeper",
+            "Bitnami",
+            _read_chart,
+            ("fourlwCommandsWhitelist", "auth.client", "auth.quorum"),
+        ),
+    ),
+    container_homes=(
+        ("cp-zookeeper", "zoo.cfg", "ZOOKEEPER_"),
+        (f"{_OFFICIAL_IMAGE}|bitnami", "zoo.cfg", "ZOO_"),
+    ),
+    server_files=("zoo.cfg",),
+    ignores=_ignores,
+    prepare=_prepare,
+    images=(  # See docker-entrypoint.sh of the official image, and zookeeper-env.sh of Bitnami's.
+        Image(_OFFICIAL_IMAGE, f"{_VARIABLES}|ZOO_CFG_EXTRA", own_file=r"/conf/zoo\.cfg"),
+        Image(
+            "bitnami",
+            # libzookeeper.sh of 3.9 preserves the case of the key after ZOO_CFG_.
+            f"{_VARIABLES}|ZOO_RECONFIG_ENABLED|ZOO_MAX_SESSION_TIMEOUT"
+            f"|ZOO_CFG_(?:{_FILE_ONLY_KEYS}|cnxTimeout|leaderConnect.*)",
+            own_file=r"/opt/bitnami/zookeeper/conf/zoo\.cfg",
+        ),
+        # zookeeper.properties.template (confluentinc/kafka-images 1066d956) lacks reconfigEnabled
+        # and connectToLearnerMasterLimit.
+        Image(
+            "cp-zookeeper", r"ZOOKEEPER_(?!RECONFIG|CONNECT_TO)\w+|KAFKA_OPTS", is_complete=False
+        ),
+        Image("", is_complete=False),
+    ),
+    complete=complete_zookeeper,
+    fold_key=str,
+    read_paths=(
+        ReadPaths(_OFFICIAL_IMAGE, r"/conf/zoo\.cfg"),  # See docker-entrypoint.sh.
+        # The script `configure` renders this template.
+        ReadPaths("confluentinc/cp-", r"/etc/confluent/docker/zookeeper\.properties\.template"),
+        ReadPaths("bitnami", r"/opt/bitnami/zookeeper/conf/zoo\.cfg"),  # See zookeeper-env.sh.
+    ),
+)

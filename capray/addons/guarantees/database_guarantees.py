@@ -1,0 +1,124 @@
+"""`DatabaseGuarantees`, which says what a database promises and how to search for violations.
+
+A database's part `guarantees` defines a subclass that is named `Guarantees`. `capray search`
+derives its default claims from that class (`addons/searching/default_claims.py`), and the ladder study
+tabulates the documented configurations. This interface is provisional.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, ClassVar, NamedTuple, TypeVar
+
+from capray.addons.guarantees.documented import Claim, LadderConfig
+from capray.replica.profile import DatabaseProfile
+from capray.scenario.scenario import Scenario
+from capray.simulation.trial import Trial
+
+R = TypeVar("R")
+OTHER_FAULTS = ""  # The key of the guarantee under every fault that has no entry of its own.
+STRICTEST = Claim("linearizable", "what nobody says otherwise")
+# These claims hold only if some mechanism delivers the writes that a replica has missed.
+CONVERGENCE_CLAIMS = ("eventual", "converges", "fresh-in-the-end")
+# These claims need a cluster that recovers, so a node that waits for an operator excuses them.
+LIVENESS = ("recovers", "answers", "answers-with-a-majority", *CONVERGENCE_CLAIMS)
+# These claims say that no acknowledged write is lost.
+LOSSLESS = {"no-lost-writes", "keeps-acknowledged"}
+
+
+class PromiseEntry(NamedTuple):
+    """The guarantees of a policy with particular settings.
+
+    Attributes:
+        name: The name of the documented configuration, or of the policy.
+        claims: The guarantee under each group of faults, which is `healthy`, `network`, `crash`,
+            `power`, `pause` or `clock`. The key "" covers all other groups.
+        agrees: Whether replicas converge even if no consistency level is guaranteed.
+        unclaimed: The claims that these settings give up.
+        hosts: The number of host crashes that can lose acknowledged writes. 0 means a majority.
+        from_us: A fault before this time can lose writes.
+        unclaimed_after_restart: The claims that these settings give up if a server restarts.
+        excluded_faults: The kinds of fault after which a default search checks only recovery.
+    """
+
+    name: str
+    claims: Mapping[str, Claim]
+    agrees: bool = False
+    unclaimed: tuple[str, ...] = ()
+    hosts: int = 0
+    from_us: int = 0
+    unclaimed_after_restart: tuple[str, ...] = ()
+    excluded_faults: tuple[str, ...] = ()
+
+
+class DatabaseGuarantees:
+    """What a database promises. The base class promises linearizability under every fault.
+
+    Attributes:
+        documented: The configurations whose guarantees the database's documentation states.
+        short_timeouts: Settings that let a failover fit into a trial of a few seconds, and that the
+            real database accepts too. Most schedules of a search use them.
+        safe_joins: Settings with which a node joins by the documented procedure, which the
+            guarantees assume. A search that adds nodes uses them unless the user gives them.
+        excluded_faults: The kinds of fault after which a default search checks only recovery.
+        replica_claims: Claims about the replicas that hold under every fault. `one-order` says that
+            replicas apply only committed writes.
+        survives_minority_loss: Whether the database stays available while a majority is up.
+        has_locks: Whether the database has locks based on leases or sessions, with increasing
+            fencing tokens.
+        stale_connection_errors: The errors that one request may get on a pooled connection to a
+            former primary, before its driver reconnects.
+    """
+
+    documented: ClassVar[tuple[LadderConfig, ...]] = ()
+    short_timeouts: ClassVar[Mapping[str, Any]] = {}
+    safe_joins: ClassVar[Mapping[str, Any]] = {}
+    excluded_faults: ClassVar[tuple[str, ...]] = ()
+    replica_claims: ClassVar[tuple[str, ...]] = ()
+    survives_minority_loss: ClassVar[bool] = False
+    has_locks: ClassVar[bool] = False
+    stale_connection_errors: ClassVar[tuple[str, ...]] = ()
+
+    def for_settings(self, closest: PromiseEntry, settings: Any, nodes: int) -> PromiseEntry:
+        """Return the guarantees for an instance of the policy's `Settings` and a cluster size.
+
+        `closest` has the guarantees of the documented configuration that differs least from the
+        settings. Without documented configurations, it promises linearizability.
+        """
+        return closest
+
+    def short_timeouts_for(self, given: Mapping[str, Any]) -> Mapping[str, Any]:
+        """Return the short timeouts for the mode that the user's settings `given` select."""
+        return self.short_timeouts
+
+    def revise_claims(
+        self, claims: tuple[str, ...], entry: PromiseEntry, scenario: Scenario
+    ) -> tuple[str, ...]:
+        """Add or remove claims for one scenario. Those that `entry` gives up are removed later."""
+        return claims
+
+    def is_known_violation(self, claim: str, trial: Trial) -> bool:
+        """Return whether the real database would also violate `claim` in this finished trial."""
+        return False
+
+    def entry_of(self, name: str) -> PromiseEntry:
+        """Return the guarantees of the documented configuration `name`."""
+        return PromiseEntry(name, {it.name: it.claims for it in self.documented}[name])
+
+
+def guarantees_of(profile: DatabaseProfile) -> DatabaseGuarantees:
+    """Return a database's guarantees, which are the strictest ones if it states none."""
+    part = profile.part("guarantees")
+    return DatabaseGuarantees() if part is None else part.Guarantees()
+
+
+def running_replicas(trial: Trial, policy: type[R]) -> list[R]:
+    """Return the replicas of the class `policy` whose processes run at the end of a trial."""
+    # With remote clients, an adapter wraps the policy's replica.
+    replicas = [getattr(node.replica, "replica", node.replica) for node in trial.nodes if node.up]
+    return [replica for replica in replicas if isinstance(replica, policy)]
+
+
+def may_lose_writes(source: str) -> Claim:
+    """Return the claim that promises no consistency level and allows lost writes."""
+    return Claim("none", source, loses=True)

@@ -1,0 +1,173 @@
+"""Find the lost writes and the conflicting writes of a story.
+
+In a story, an acknowledged write is lost if nobody can read it at the end and no write that could
+have seen it overwrote it. If both sides of a network partition accept a write, the losing write
+therefore counts as lost, even under last-write-wins. In a history with more than `FEW` operations,
+only the metric `lost_writes` decides which writes are lost.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from itertools import permutations
+
+from capray.measures.checkers.value_equality import canonical
+from capray.measures.checkers.verdict import end_of
+from capray.measures.inputs.replica_values import replica_values_at
+from capray.record.operation_kinds import CONDITIONAL, COUNTS, DELETES, EXPIRING, OVERWRITES
+from capray.record.record import FaultWindow, Operation, Record
+
+FEW = 60  # A story with more requests than this is summarized with totals and percentages.
+UNCONDITIONAL = OVERWRITES - CONDITIONAL - EXPIRING  # Their effect lasts until the next of them.
+
+
+def lost_writes(record: Record, measured: Collection[int]) -> frozenset[int]:
+    """Return the history indexes of the writes that the animation shows as lost.
+
+    `measured` holds those that the metric `lost_writes` counts. A short story also shows writes
+    that lost a conflict, and omits a write that another lost write had overwritten.
+    """
+    if len(record.history) > FEW:
+        return frozenset(measured)
+    dropped = [record.history[i] for i in measured]
+    return frozenset(
+        i
+        for i, op in enumerate(record.history)
+        if (
+            not _is_written_over(record, op, dropped)
+            if i in measured
+            else _lost_a_conflict(record, op)
+        )
+    )
+
+
+def _is_written_over(record: Record, write: Operation, by: list[Operation]) -> bool:
+    """Return whether an operation in `by` overwrote a plain write or a delete, and could have seen
+    its effect.
+    """
+    return write.f in UNCONDITIONAL and any(
+        (later.f in OVERWRITES or later.f in COUNTS)
+        and later.key == write.key
+        and later is not write
+        and (later.invoke > write.invoke or (write.f in DELETES and end_of(later) >= write.invoke))
+        and not _is_unseen(record, write, later)
+        for later in by
+    )
+
+
+def _lost_a_conflict(record: Record, write: Operation) -> bool:
+    """Return whether an acknowledged write lost a conflict: its value is not readable at the end,
+    although no write that could have seen it overwrote it.
+    """
+    if write.f not in UNCONDITIONAL or write.type != "ok" or write.key is None:
+        return False
+    values = _final_values(record, write.key)
+    if not values or canonical(write.value) in values:
+        return False
+    if write.f in DELETES and not _is_value_everywhere(record, write.key):
+        return False  # The tombstone may still reach the other replicas.
+    if _has_expired(record, write):
+        return False
+    done = [
+        op
+        for op in record.history
+        if op.type == "ok" or (op.type == "info" and canonical(_written_value(op)) in values)
+    ]
+    return not _is_written_over(record, write, done)
+
+
+def _has_expired(record: Record, write: Operation) -> bool:
+    """Return whether a replica removed the value of a write although no client deleted its key."""
+    return not any(op.f in DELETES and op.key == write.key for op in record.history) and any(
+        version.key == write.key and version.value is None and write.value in version.superseded
+        for version in record.versions or ()
+        if version.kind == "apply"
+    )
+
+
+def _is_value_everywhere(record: Record, key: str) -> bool:
+    return all((replica_values_at(record, key, record.end) or {}).values())
+
+
+def _final_values(record: Record, key: str) -> list[object]:
+    """Return the values of `key` that the replicas hold at the end of the trial.
+
+    If all replicas hold the same siblings and the last operation read only one of them, only that
+    value is returned, because the database picks it.
+    """
+    held = list((replica_values_at(record, key, record.end) or {}).values())
+    values: list[object] = [canonical(value) for replica_values in held for value in replica_values]
+    last = next(op for op in reversed(record.history) if op.key == key)
+    is_settled = all(
+        len(replica_values) > 1 and replica_values == held[0] for replica_values in held
+    )
+    if is_settled and (last.f, last.type) == ("read", "ok") and canonical(last.result) in values:
+        return [canonical(last.result)]
+    return values
+
+
+def _written_value(write: Operation) -> object:
+    return write.kind.value_in(write.value)
+
+
+def _is_unseen(record: Record, write: Operation, later: Operation) -> bool:
+    """Return whether `later` was made without knowledge of `write`: one network partition separated
+    the two writes, and no replica had applied both by the time `later` completed.
+    """
+    cut = partition_active_at(record, write.invoke)
+    if cut is None or cut is not partition_active_at(record, later.invoke):
+        return False
+    if len({side for side in cut.groups if write.node in side or later.node in side}) < 2:
+        return False
+    until = record.end if later.complete is None else later.complete
+    versions = [
+        version
+        for version in record.versions or ()
+        if version.key == write.key and version.at <= until
+    ]
+    had = {
+        version.node for version in versions if canonical(version.value) == canonical(write.value)
+    }
+    took = {
+        version.node
+        for version in versions
+        if version.at >= later.invoke
+        and canonical(version.value) == canonical(_written_value(later))
+    }
+    return not had & took
+
+
+def partition_active_at(record: Record, at_us: int) -> FaultWindow | None:
+    """Return the newest network partition that is active at time `at_us`, or None."""
+    cuts = (
+        fault for fault in reversed(record.faults) if fault.groups and fault.is_active_at(at_us)
+    )
+    return next(cuts, None)
+
+
+def is_complete_partition(cut: FaultWindow) -> bool:
+    """Return whether a network partition blocks every link between its sides in both directions."""
+    links = {(a, b) for side, other in permutations(cut.groups, 2) for a in side for b in other}
+    return links <= set(cut.blocked)
+
+
+def find_conflicting_writes(record: Record) -> Iterator[tuple[int, int]]:
+    """Yield the history indexes of each pair of acknowledged writes that conflict.
+
+    Two writes of different values to one key conflict if a network partition hid the first from the
+    second, or if each client wrote its own name, as when claiming a seat. A history with more than
+    `FEW` operations yields nothing.
+    """
+    if len(record.history) > FEW:
+        return
+    writes = [(i, op) for i, op in enumerate(record.history) if (op.f, op.type) == ("write", "ok")]
+    for j, later in writes:
+        for i, write in writes:
+            rivals = i < j and write.key == later.key and write.value != later.value
+            claims = _is_a_claim(record, write) and _is_a_claim(record, later)
+            if rivals and (claims or _is_unseen(record, write, later)):
+                yield i, j
+
+
+def _is_a_claim(record: Record, write: Operation) -> bool:
+    return write.session is not None and record.visitors[write.session].group == write.value

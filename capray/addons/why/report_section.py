@@ -1,0 +1,21 @@
+"""The section that `capray why` adds to the report of a trial."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import msgspec
+
+from capray.addons.why import Why
+from capray.addons.why.failure_probability_plot import why_section
+from capray.common.plain_data import Row
+from capray.plotting.prose.trial import summarize_trial
+from capray.record.record import Record
+
+
+def render_why_section(file: Path, row: Row, record: Record) -> str:
+    """Return the section with the findings in `file`, or "" if they concern an earlier trial."""
+    findings = msgspec.json.decode(file.read_bytes(), type=Why)
+    if findings.record != row["record"]:
+        return ""
+    return why_section(summarize_trial(record), findings)

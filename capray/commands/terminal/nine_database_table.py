@@ -1,0 +1,337 @@
+"""The summary of the nine-database sweep: a table of one point, grouped by what each database gave up.
+
+The table has the same rows and headings as the report's bar figure. Both take their numbers from
+capray.plotting.data.summary_by_database, and their sentences from capray.plotting.prose.headline.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from statistics import fmean
+from typing import NamedTuple
+
+from rich.console import Console
+from rich.text import Text
+
+from capray.commands.terminal.wrap_and_progress import columns, wrap_line
+from capray.common.display_table import DisplayTable, TableCell, text_width
+from capray.common.theme import TERMINAL, format_count, format_duration, percent
+from capray.plotting.data.summary_by_database import DatabaseSummary, PartitionSummary
+from capray.plotting.prose.headline import (
+    describe_cluster_and_workload,
+    describe_other_sizes,
+    format_mean_count,
+    headline,
+)
+from capray.plotting.prose.headline_cells import format_overwritten_count
+from capray.plotting.prose.spread import (
+    describe_hidden_results,
+    explain_growth_mark,
+    explain_inconsistency_without_stale_reads,
+    format_range,
+    format_share_range,
+)
+from capray.plotting.prose.unsettled_trials import mark_growth
+from capray.sweep.anomalous_trials import Replay
+
+GAP = 2  # The spaces before each column.
+MOST = 12  # The maximum number of rows below one heading.
+UNKNOWN = "n/a"
+
+
+class SweepColumn(NamedTuple):
+    """A column of the table, with a cell for each configuration's label.
+
+    The heading has two lines. `above` also covers the columns to its left that leave it empty."""
+
+    above: str
+    below: str
+    cells: dict[str, str]
+    is_anomaly: bool = False
+    ranges: Mapping[str, str] = {}  # The range of the single trials, if they differ.
+
+
+def print_answer(
+    cut: PartitionSummary, sizes: Sequence[PartitionSummary] = (), with_ranges: bool = True
+) -> None:
+    """Print the summary of a sweep. `sizes` has no effect, and remains for programs that pass it.
+
+    `with_ranges` adds the ranges over the seeds, and the count of all unsettled trials.
+    """
+    console = Console(file=sys.stdout, highlight=False, soft_wrap=True, markup=False)
+    for line in format_sweep_table(cut, sizes, columns(), " |", with_ranges):
+        console.print(line)
+
+
+def format_sweep_table(
+    cut: PartitionSummary,
+    sizes: Sequence[PartitionSummary],
+    width: int,
+    between: str,
+    with_ranges: bool = True,
+) -> Iterator[Text]:
+    """Yield the lines of the summary. `between` separates the sides of a partition within one cell,
+    which is needed if the configurations were partitioned differently."""
+
+    def paragraph(text: str, style: str = "") -> Iterator[Text]:
+        return format_paragraph(text, width, style)
+
+    bold, proof = headline(cut, sizes)
+    yield from paragraph(bold, TERMINAL["answer"])
+    yield from paragraph(proof)
+    yield Text()
+    conditions = describe_cluster_and_workload(cut, separator="\n")
+    yield from paragraph(conditions)
+    notes = [
+        *explain_inconsistency_without_stale_reads(_listed(cut)),
+        *describe_hidden_results(_listed(cut)),
+        cut.hidden.counts,
+        cut.conditions.convergence,
+        *cut.conditions.notes,
+        *_describe_shortest_losses(cut),
+        cut.unsettled_note if with_ranges else "",
+    ]
+    table = build_sweep_columns(cut, between)
+    hides_ranges = not with_ranges and _has_ranges(table)
+    if hides_ranges:
+        table = [column._replace(ranges={}) for column in table]
+    yield Text()
+    yield from _format_rows(cut, table, width)
+    yield Text()
+    if any(notes):
+        yield from paragraph("\n".join(filter(None, notes)))
+        yield Text()
+    footnotes = (*_footnotes(cut, table, hides_ranges), *explain_growth_mark(_listed(cut)))
+    yield from paragraph("\n".join(footnotes), TERMINAL["faint"])
+    yield from paragraph(describe_other_sizes(cut))
+    yield from format_replays(cut.hidden.replays, width)
+
+
+def format_paragraph(text: str, width: int, style: str = "") -> Iterator[Text]:
+    """Wrap each line of a text at its spaces, and break a word that is wider than the terminal."""
+    for sentence in text.splitlines():
+        for line in wrap_line(sentence, width):
+            part = ""
+            for character in line:
+                if text_width(part + character) > width:
+                    yield Text(part, style)
+                    part = ""
+                part += character
+            yield Text(part, style)
+
+
+def format_replays(replays: Sequence[Replay], width: int) -> Iterator[Text]:
+    """Yield each command that replays a trial, below its introduction."""
+    for introduction, command in replays:
+        yield Text()
+        yield from format_paragraph(introduction, width)
+        yield from map(Text, command.splitlines())  # Wrapping would break the command.
+
+
+def build_sweep_columns(cut: PartitionSummary, between: str = " |") -> list[SweepColumn]:
+    """Return the columns of the table."""
+    return [*_availability_columns(cut, between), *_consistency_columns(cut)]
+
+
+def _listed(summary: PartitionSummary) -> list[DatabaseSummary]:
+    """Return the configurations that the table has room for."""
+    return [configuration for _, members in summary.groups for configuration in members[:MOST]]
+
+
+def _availability_columns(summary: PartitionSummary, between: str) -> list[SweepColumn]:
+    """Return a column for each side, or a single column if the configurations' sides differ."""
+    shares = {
+        configuration.label: [
+            "too few" if configuration.has_few_requests else _format_share(side.values)
+            for side in configuration.sides
+        ]
+        for configuration in summary.stores
+    }
+    ranges = {
+        configuration.label: [
+            "" if configuration.has_few_requests else format_share_range(side.values)
+            for side in configuration.sides
+        ]
+        for configuration in summary.stores
+    }
+    if len(summary.sides) < 2:
+        cells = {label: f"{between} ".join(own) for label, own in shares.items()}
+        spreads = {
+            label: f"{between} ".join(text or mean for text, mean in zip(own, shares[label]))
+            for label, own in ranges.items()
+            if any(own)
+        }
+        below = "overall" if summary.sides else "by side"
+        return [SweepColumn("Availability", below, cells, ranges=spreads)]
+    names = [format_count(nodes, "node") for nodes in summary.sides]
+    if len(names) == 2 and summary.sides[0] < summary.sides[1]:
+        names = ["minority", "majority"]
+    return [
+        SweepColumn(
+            "Availability" if index == len(names) - 1 else "",
+            name,
+            {label: own[index] for label, own in shares.items()},
+            ranges={label: own[index] for label, own in ranges.items()},
+        )
+        for index, name in enumerate(names)
+    ]
+
+
+def _consistency_columns(summary: PartitionSummary) -> list[SweepColumn]:
+    configurations = summary.stores
+
+    def column(
+        below: str,
+        values: Callable[[DatabaseSummary], Sequence[float]],
+        show: Callable[[float], str],
+    ) -> SweepColumn:
+        by_label = {configuration.label: values(configuration) for configuration in configurations}
+        cells = {label: show(fmean(own)) if own else UNKNOWN for label, own in by_label.items()}
+        ranges = {
+            label: format_share_range(own) if show is percent else format_range(own, show)
+            for label, own in by_label.items()
+        }
+        return SweepColumn("", below, cells, True, ranges)
+
+    stale = column("reads", lambda configuration: configuration.stale_shares, percent)
+    for it in configurations:
+        stale.cells[it.label] = mark_growth(stale.cells[it.label], it.may_miss_stale_reads)
+    table = [stale._replace(above="Stale")]
+    if any(
+        it.lost_writes or it.overwrites or it.why_loss_is_unknown or it.can_lose_more
+        for it in configurations
+    ):
+        lost = [column("count", lambda configuration: configuration.lost_counts, format_mean_count)]
+        if any(
+            configuration.lost_time_us for configuration in configurations
+        ):  # Earlier releases stored only the count.
+            lost.append(
+                column("RPO", lambda configuration: configuration.lost_times_us, _format_lost_time)
+            )
+        for configuration in configurations:
+            label = configuration.label
+            for cells in (it.cells for it in lost if it.cells[label] != UNKNOWN):
+                cells[label] = mark_growth(cells[label], configuration.can_lose_more)
+            if configuration.overwrites:
+                lost[0].cells[label] += "*"
+        table += [*lost[:-1], lost[-1]._replace(above="Lost writes")]
+    verdicts = {
+        configuration.label: f"{configuration.linearizable} of {configuration.checked}"
+        if configuration.checked
+        else UNKNOWN
+        for configuration in configurations
+    }
+    return [*table, SweepColumn("Linearizable", "trials", verdicts)]
+
+
+def _format_share(shares: Sequence[float]) -> str:
+    return percent(fmean(shares)) if shares else UNKNOWN
+
+
+def _format_lost_time(time_us: float) -> str:
+    return format_duration(time_us) if time_us else "0 s"
+
+
+def _column_widths(table: Sequence[SweepColumn]) -> list[int]:
+    """Return widths that fit the cells and the headings, including the gap before each column."""
+    widths: list[int] = []
+    spanned = 0  # The width of the preceding columns that share this column's upper heading.
+    for column in table:
+        texts = [column.below, *column.cells.values(), *column.ranges.values()]
+        width = GAP + max(*map(len, texts), len(column.above) - spanned)
+        spanned = 0 if column.above else spanned + width
+        widths.append(width)
+    return widths
+
+
+def _format_rows(
+    summary: PartitionSummary, table: Sequence[SweepColumn], width: int
+) -> Iterator[Text]:
+    """Yield the table. A long name continues beside the ranges, or else gets a line of its own."""
+    widths = _column_widths(table)
+    longest = max(len(configuration.name) for configuration in summary.stores) + 2
+    named = max(0, min(longest, width - sum(widths)))
+    above = below = ""
+    for index, column in enumerate(table):
+        end = named + sum(widths[: index + 1])
+        above += column.above.rjust(end - len(above)) if column.above else ""
+        below += column.below.rjust(end - len(below))
+    yield from (Text(line, TERMINAL["faint"]) for line in (above, below))
+    for heading_text, configurations in summary.groups:
+        if heading_text:
+            yield Text(heading_text, TERMINAL["answer"])
+        for configuration in configurations[:MOST]:
+            first, *rest = wrap_line(f"  {configuration.name}", named)
+            names = [first, *(f"  {line}" for line in rest), ""]
+            if len(rest) > 1 or max(map(len, names)) > named:
+                yield from map(Text, wrap_line(f"  {configuration.name}", width))
+                names = ["", ""]
+            cells = [TableCell(names[0])]
+            for column in table:
+                cell = column.cells[configuration.label]
+                stands_out = column.is_anomaly and cell not in ("0", "0%", "0 s", UNKNOWN)
+                cells.append(TableCell(cell, TERMINAL["stale"] if stands_out else ""))
+            ranges = [
+                TableCell(it.ranges.get(configuration.label, ""), TERMINAL["faint"]) for it in table
+            ]
+            second = [TableCell(names[1]), *ranges]
+            rows = [cells, second] if any(it.text for it in second) else [cells]
+            # The widths include the gaps, because they must also fit the headings.
+            yield from DisplayTable(
+                rows, align="<>", gaps=[0] * len(cells), min_widths=(named, *widths)
+            ).styled_lines()
+        if len(configurations) > MOST:
+            yield Text(f"  and {len(configurations) - MOST:,} more", TERMINAL["faint"])
+
+
+def _describe_shortest_losses(summary: PartitionSummary) -> Iterator[str]:
+    """Yield a sentence about the shortest partitions that lost writes, if the sweep has several."""
+    firsts = [
+        f"{format_duration(configuration.first_loss_us)}"
+        f"{' or less' if configuration.can_lose_sooner else ''} for {configuration.name}"
+        for configuration in _listed(summary)
+        if configuration.first_loss_us
+    ]
+    if firsts and summary.has_other_durations:
+        yield f"The shortest of this sweep's partitions that lost a write: {'; '.join(firsts)}."
+
+
+def _has_ranges(table: Sequence[SweepColumn]) -> bool:
+    return any(text for column in table for text in column.ranges.values())
+
+
+def _footnotes(
+    summary: PartitionSummary, table: Sequence[SweepColumn], hides_ranges: bool
+) -> Iterator[str]:
+    fewest, most = (
+        pick(configuration.trials for configuration in summary.stores) for pick in (min, max)
+    )
+    trials = format_count(most, "trial") if fewest == most else f"{fewest} to {most} trials"
+    sentences = [f"{'Means' if most > 1 else 'Results'} of {trials}"]
+    if hides_ranges:
+        sentences[0] += " (--all adds their ranges)"
+    elif _has_ranges(table):
+        sentences[0] += ", with their range below"
+    if summary.length:
+        sentences.append("Availability and stale reads are measured during the partition")
+        if any(configuration.lost_writes for configuration in summary.stores):
+            sentences[-1] += ", and lost writes over the whole trial"
+    if any(configuration.lost_time_us for configuration in summary.stores):
+        sentences.append("The RPO is the time that the lost writes span")
+    if not all(configuration.checked for configuration in summary.stores):
+        sentences.append(f"A value of {UNKNOWN} was not measured or checked")
+    yield ". ".join(sentences) + "."
+    for configuration in _listed(summary):
+        if configuration.overwrites:
+            count = format_overwritten_count(configuration)
+            writes = f"{count} acknowledged {'write' if count in ('1', '<1') else 'writes'}"
+            yield f"* {configuration.name}: last-write-wins also discarded {writes}."
+    for configuration in _listed(summary):
+        if 0 < configuration.checked < configuration.trials:
+            yield f"{configuration.name}: {configuration.trials - configuration.checked} of {configuration.trials} trials have no verdict."
+    # Results of earlier releases have no lost_time_us, and count empty polls as stale reads.
+    lagging = [s for s in summary.stores if s.consumer_lag_us and s.lost_time_us is not None]
+    if lagging:
+        lag = format_duration(max(configuration.consumer_lag_us for configuration in lagging))
+        yield f"An empty poll of a log is not a stale read. Consumer lag reached {lag}."

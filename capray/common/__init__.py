@@ -1,0 +1,1 @@
+"""Small helpers for files, terminals and themes, which every other package may use."""

@@ -1,0 +1,26 @@
+"""The places where the core hands work to an add-on.
+
+The core imports no add-on, so it names the function or class that it needs, and loads the add-on
+only when a user asks for its work.
+"""
+
+from __future__ import annotations
+
+from enum import Enum
+from pkgutil import resolve_name
+from typing import Any
+
+
+class AddonHook(Enum):
+    """A function or class of an add-on that the core calls."""
+
+    REAL_ENGINE = "capray.addons.real_servers.engine:RealEngine"
+    LESSON = "capray.addons.play.report_sections:render_lesson"
+    STORY_SECTION = "capray.addons.play.report_sections:build_story_section"
+    WHY_SECTION = "capray.addons.why.report_section:render_why_section"
+    PBS_FIGURES = "capray.addons.builtin_studies.pbs.page:figures"
+    PBS_REPORT = "capray.addons.builtin_studies.pbs.page:draw"
+
+    def load(self) -> Any:
+        """Import the add-on, and return its function or class."""
+        return resolve_name(self.value)

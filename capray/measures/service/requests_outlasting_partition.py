@@ -1,0 +1,46 @@
+"""The requests that count as available during a partition although they outlasted it.
+
+A request belongs to the phase in which it was scheduled. If the partition heals before the client's
+timeout, a blocked request can still succeed, which raises the availability of a short partition.
+
+waited_for_heal: The fraction of requests during the faults that succeeded only after a partition
+    had healed. These requests count towards availability. It is null if no request was scheduled
+    during a fault.
+"""
+
+from __future__ import annotations
+
+import numpy as np
+
+from capray.common.plain_data import Row
+from capray.measures.definition import Definition, definitions_from_docstring
+from capray.measures.inputs.phases import metric_column_name, span_of
+from capray.measures.inputs.trial_data import TrialData
+from capray.measures.service.availability import share
+
+DEFINITIONS = definitions_from_docstring(
+    __doc__,
+    Definition("waited_for_heal", "H", worse="neither", line="succeeded only after healing"),
+    since="2026-12-31",
+)
+
+
+def measure(seen: TrialData) -> Row:
+    """Return the columns `waited_for_heal` and `waited_for_heal_minority`."""
+    ops, calendar = seen.history, seen.calendar
+    outlasted = np.zeros(len(ops), bool)
+    for since, until in map(span_of, calendar.cuts):
+        outlasted |= (ops.due >= since) & (ops.due < until) & (ops.complete >= until)
+    places, place = ops.places(calendar)
+    scheduled, waited = (
+        np.bincount(place[mask], minlength=len(places)).tolist()
+        for mask in (ops.of[""], ops.of[""] & ops.ok & outlasted)
+    )
+    places_of = calendar.places(places)
+    return {
+        metric_column_name("waited_for_heal", side=side): share(
+            sum(waited[i] for i in places_of["during", side]),
+            sum(scheduled[i] for i in places_of["during", side]),
+        )
+        for side in ("", "minority")
+    }

@@ -1,0 +1,1 @@
+"""Compute the numbers that plots, reports and summaries show."""

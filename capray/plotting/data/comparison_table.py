@@ -1,0 +1,220 @@
+"""Choose the rows of the table in which `capray compare` shows two results side by side.
+
+A main metric that differs for a configuration is listed at all of that configuration's points. Any
+other metric gets one row if it changed, for its largest regression or else its largest change.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from typing import NamedTuple
+
+from capray.common.plain_data import Row
+from capray.measures.findings import anomaly_kind_of
+from capray.measures.measure import censoring_of
+from capray.plotting.data.change_size import change_sizer, is_decided
+from capray.plotting.data.compared_values import PointMean, average_both, judge_difference
+from capray.plotting.data.plot_series import history_only_column
+from capray.sweep.comparison.point_differences import (
+    Line,
+    is_confirmed_regression,
+    is_significant,
+    point_coordinate_columns,
+)
+from capray.sweep.comparison.point_matching import (
+    Place,
+    group_by_point,
+    match_points,
+    place_of,
+    timed_metric_of,
+)
+
+# The main metrics in the table's order. Each has the metrics for which it only stands in, at a point
+# without two sides, without a partition, or whose trials do not record the order of the writes.
+MAIN_METRICS: Mapping[str, Sequence[str]] = {
+    "availability_during_minority": (),
+    "availability_during_majority": (),
+    "availability_during": ("availability_during_minority",),
+    "availability": ("availability_during_minority", "availability_during"),
+    "gap_write_us": (),
+    "stale_share_ordered_during": (),
+    "stale_share_ordered": ("stale_share_ordered_during",),
+    "stale_share": ("stale_share_ordered_during", "stale_share_ordered"),
+    "lost_writes": (),
+    "lost_writes_provable": ("lost_writes",),
+    "discarded_writes": (),
+    "linearizable": (),
+    "convergence_us": (),
+}
+MOST_ROWS = 40
+VERDICT_FIELDS = ("told_apart", "configuration_told_apart", "in_every_pair", "worse", "verdict")
+
+
+class ComparedPoint(NamedTuple):
+    """A point that two results share, with the trials of each and the test of each metric."""
+
+    trials: Sequence[Sequence[Row]]
+    lines: Mapping[str, Line]
+
+    @property
+    def place(self) -> Place:
+        """The point's label, cluster size and duration in the first result."""
+        return place_of(self.trials[0][0])
+
+
+class ComparedValue(NamedTuple):
+    """One row of the table. `line` is None if a result has no value that could be tested."""
+
+    point: ComparedPoint
+    metric: str
+    line: Line | None
+    means: Sequence[PointMean]
+    verdict: tuple[str, ...]
+    is_main: bool
+
+    @property
+    def group(self) -> tuple[str, str]:
+        """The label and the metric under which the table lists the row."""
+        return self.point.place[0], self.metric
+
+
+def pair_points(
+    rows: Sequence[Sequence[Row]], table: Sequence[Line], pairs: Mapping[str, str]
+) -> list[ComparedPoint]:
+    """Return the points of the compared values in `table`, in the order of the first result's rows."""
+    trials: list[dict[Place, list[Row]]] = [{}, {}]
+    for by_place, own in zip(trials, rows):
+        for row in own:
+            by_place.setdefault(place_of(row), []).append(row)
+    lines: dict[Place, dict[str, Line]] = {}
+    for line in table:
+        lines.setdefault(place_of(line), {})[line["measure"]] = line
+    matches = dict(match_points(group_by_point(rows[0], ()), group_by_point(rows[1], ()), pairs))
+    points = []
+    for first in filter(matches.__contains__, trials[0]):
+        second = matches[first]
+        tests = lines.get(first) or lines.get(place_of(point_coordinate_columns(first, second)), {})
+        points.append(ComparedPoint((trials[0][first], trials[1][second]), _merge_flags(tests)))
+    return points
+
+
+def _merge_flags(lines: Mapping[str, Line]) -> dict[str, Line]:
+    """Let a duration stand for its flag, such as `convergence_censored`, with the firmer verdict."""
+
+    def firmness(line: Line) -> tuple[bool, ...]:
+        return is_confirmed_regression(line), is_significant(line), is_decided(line)
+
+    merged = dict(lines)
+    for metric, flag in lines.items():
+        timed = timed_metric_of(metric)
+        if timed != metric and timed in lines:
+            del merged[metric]
+            if firmness(flag) > firmness(lines[timed]):
+                merged[timed] = lines[timed] | {name: flag[name] for name in VERDICT_FIELDS}
+        elif timed != metric and censoring_of(timed) and (flag["first"] or flag["second"]):
+            merged[timed] = merged.pop(metric)  # The event never happened in one of the results.
+    return merged
+
+
+def list_compared_values(
+    points: Sequence[ComparedPoint], named: Collection[str], only_worse: bool
+) -> list[ComparedValue]:
+    """Return all rows of the table. The metrics that the user `named` are the main ones, if any."""
+    main = dict.fromkeys(map(timed_metric_of, named), ()) or MAIN_METRICS
+    by_label: dict[str, list[ComparedPoint]] = {}
+    for point in points:
+        by_label.setdefault(point.place[0], []).append(point)
+    return [
+        value for own in by_label.values() for value in _list_configuration(own, main, only_worse)
+    ]
+
+
+def _list_configuration(
+    points: Sequence[ComparedPoint], main: Mapping[str, Sequence[str]], only_worse: bool
+) -> Iterator[ComparedValue]:
+    def is_main(point: ComparedPoint, metric: str) -> bool:
+        if metric not in main or any(it in point.lines for it in main[metric]):
+            return False
+        return metric in point.lines or not main[metric]
+
+    def compare(point: ComparedPoint, metric: str) -> ComparedValue:
+        line = point.lines.get(metric)
+        means = average_both(metric, point.trials, line)
+        verdict = judge_difference(means, line, only_worse)
+        return ComparedValue(point, metric, line, means, verdict, is_main(point, metric))
+
+    metrics = dict.fromkeys([*MAIN_METRICS, *main, *(it for point in points for it in point.lines)])
+    for metric in metrics:
+        values = [compare(point, metric) for point in points if is_main(point, metric)]
+        if any(value.verdict for value in values):
+            yield from (it for it in values if any(mean.is_known for mean in it.means))
+    for metric in metrics:
+        for point in points:
+            line = point.lines.get(metric)
+            if line and is_decided(line) and not is_main(point, metric):
+                yield compare(point, metric)
+
+
+def thin_out(values: Sequence[ComparedValue], failing: Sequence[Line]) -> list[ComparedValue]:
+    """Return at most about `MOST_ROWS` of the rows, in their order.
+
+    `failing` has the compared values that make the command fail. The largest of them always stays,
+    as does each configuration's largest new anomaly of each kind. The remaining room goes to the
+    large or significant differences first, and is shared equally among the metrics.
+    """
+    importance = _rank_values(values)
+    ranked = sorted(values, key=importance, reverse=True)
+    reasons = {(place_of(line), timed_metric_of(line["measure"])) for line in failing}
+    required: dict[object, ComparedValue] = {}
+    for value in sorted(ranked, key=lambda it: (not it.is_main, _repeats_exact_metric(it))):
+        if value.line and value.line.get("new_anomaly"):
+            required.setdefault((value.line["configuration"], anomaly_kind_of(value.metric)), value)
+        if value.line and (place_of(value.line), timed_metric_of(value.metric)) in reasons:
+            required.setdefault("exit code", value)
+    shown = set(map(id, required.values()))
+    listed = Counter((value.group, value.is_main) for value in required.values())
+    candidates = []
+    for value in (value for value in ranked if id(value) not in shown):
+        position = listed[value.group, value.is_main]
+        has_both = all(mean.is_known for mean in value.means)
+        if (value.is_main and has_both) or not (position or _repeats_exact_metric(value)):
+            listed[value.group, value.is_main] += 1
+            is_notable = value.line and (is_decided(value.line) or value.line["undecided"])
+            priority = (
+                bool(is_notable),
+                bool(value.verdict),
+                value.is_main,
+                has_both,
+                -position,
+            )
+            candidates.append((priority, id(value)))
+    candidates.sort(key=lambda it: it[0], reverse=True)
+    shown.update(key for _, key in candidates[: max(0, MOST_ROWS - len(shown))])
+    return [value for value in values if id(value) in shown]
+
+
+def _rank_values(values: Sequence[ComparedValue]) -> Callable[[ComparedValue], tuple[object, ...]]:
+    """Return a sort key that is largest for the row that best stands for its metric."""
+    size = change_sizer([value.line for value in values if value.line])
+
+    def importance(value: ComparedValue) -> tuple[object, ...]:
+        if not (line := value.line):
+            return (bool(value.verdict),)
+        is_worse = is_decided(line) and bool(line["worse"])
+        return bool(value.verdict), is_confirmed_regression(line), is_worse, size(line)
+
+    return importance
+
+
+def _repeats_exact_metric(value: ComparedValue) -> bool:
+    """Return whether a metric is only the provable part of another that changed in the same way."""
+    if (own := value.line) is None:
+        return False
+    return any(
+        history_only_column(metric) == value.metric
+        and is_decided(line)
+        and line["worse"] == own["worse"]
+        for metric, line in value.point.lines.items()
+        if metric != value.metric
+    )

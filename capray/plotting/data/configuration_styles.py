@@ -1,0 +1,99 @@
+"""Choose the colour, marker and dash of each configuration, so that the figures agree.
+
+The common configurations have a preferred style that follows from their policy and label, so etcd
+is blue in the report, in a comparison and in the README. Any other configuration gets the colour
+and the marker that are used least, which depends on the other configurations of the sweep. The
+configurations of one product share a colour where the palette is too small to separate them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+
+from capray.common.theme import LINES
+from capray.plotting.figures.interactive.style import DASHES, MARKERS, LineStyle
+from capray.policies.profiles import registered_profile
+
+MOST_SHOWN = 6  # lines that a panel opens with
+CORE_LABELS = (  # the configurations of the nine-database sweep that are shown first
+    "cassandra ONE, RF n",
+    "redis",
+    "cassandra QUORUM, RF n",
+    "zookeeper, leader in minority",
+    "etcd",
+    "rdbms, server in minority",
+)
+# These replace the theme's darkest colours, so that one palette works on light and dark pages.
+GREY, WINE, INDIGO = "#6e7781", "#b03a72", "#7060d0"
+COLOURS = {**LINES, "black": GREY, "wine": WINE, "indigo": INDIGO}
+PALETTE = tuple(COLOURS.values())
+# Each of these colours is too close to another to share a panel with it.
+SIMILAR_COLOURS = {COLOURS["teal"]: COLOURS["green"], COLOURS["purple"]: WINE}
+OVERLAY_DASHES = (*DASHES, "longdashdot")
+
+
+def preferred_styles(policy: str) -> dict[str, LineStyle]:
+    """Return the styles that a policy's profile asks for, by a text that the label contains."""
+    styles = registered_profile(policy).line_styles
+    return {
+        text: LineStyle(COLOURS.get(colour, colour), *rest)
+        for text, (colour, *rest) in styles.items()
+    }
+
+
+def assign_configuration_styles(policies: Mapping[str, str]) -> dict[str, LineStyle]:
+    """Return a line style for each label in `policies`, which maps labels to policy names.
+
+    If a label has no preferred style, or another label has already taken that style, the label gets
+    the colour and the marker that are used least.
+    """
+    styles: dict[str, LineStyle] = {}
+    for label in sorted(policies, key=lambda label: label not in CORE_LABELS):
+        options = preferred_styles(policies[label])
+        style = next((style for text, style in options.items() if text in label.lower()), None)
+        if style is not None and style not in styles.values():
+            styles[label] = style
+    for label in policies:
+        if label not in styles:
+            styles[label] = _unused_style(list(styles.values()))
+    return {label: styles[label] for label in policies}
+
+
+def _unused_style(used: list[LineStyle]) -> LineStyle:
+    """Return a style made of the colour and the marker that are used least."""
+    colour = min(PALETTE, key=[style.colour for style in used].count)
+    marker = min(MARKERS, key=[style.marker for style in used].count)
+    turn = len(used) % len(DASHES)
+    candidates = [LineStyle(colour, marker, dash) for dash in (*DASHES[turn:], *DASHES[:turn])]
+    return next((style for style in candidates if style not in used), candidates[0])
+
+
+def make_distinguishable(styles: Sequence[LineStyle]) -> list[LineStyle]:
+    """Change the styles of lines that share a panel, so that they also differ in greyscale.
+
+    A line keeps its colour, marker and dash unless an earlier line has the same.
+    """
+    colours = _replace_repeats([style.colour for style in styles], PALETTE, SIMILAR_COLOURS)
+    markers = _replace_repeats([style.marker for style in styles], MARKERS, {})
+    dashes = _replace_repeats([style.dash for style in styles], OVERLAY_DASHES, {})
+    return list(map(LineStyle, colours, markers, dashes))
+
+
+def _replace_repeats(
+    values: Sequence[str], choices: Sequence[str], similar: Mapping[str, str]
+) -> list[str]:
+    """Replace each repeated value with an unused choice, as long as there is one."""
+    looks = [similar.get(value, value) for value in values]
+    unused = (choice for choice in choices if choice not in looks and choice not in similar)
+    return [
+        next(unused, value) if looks[index] in looks[:index] else value
+        for index, value in enumerate(values)
+    ]
+
+
+def select_initial_labels(labels: Iterable[str]) -> list[str]:
+    """Return the labels of up to `MOST_SHOWN` lines that are visible when a figure opens.
+
+    The labels in `CORE_LABELS` come first, and the others follow in their original order.
+    """
+    return sorted(labels, key=lambda label: label not in CORE_LABELS)[:MOST_SHOWN]

@@ -1,0 +1,193 @@
+"""Choose the metrics and the configurations that the figure of `capray compare` shows."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from capray.common.theme import format_count, join_names
+from capray.measures.findings import anomaly_kind_of
+from capray.measures.measure import definition_of
+from capray.plotting.data.change_size import is_decided
+from capray.plotting.data.comparison_table import ComparedPoint, ComparedValue, list_compared_values
+from capray.plotting.data.correction_notes import note_corrections
+from capray.plotting.data.curve_axes import (
+    arrange_trials,
+    name_own_configurations,
+    own_line_label,
+    point_of,
+)
+from capray.plotting.data.curve_dimensions import result_name
+from capray.plotting.data.curve_results import PlottedResult, combine_results
+from capray.plotting.data.curves import (
+    MOST_OVERLAID,
+    Curves,
+    Metric,
+    build_curves,
+    metric_for,
+    title_for,
+    with_all_clients,
+)
+from capray.plotting.data.metric_titles import join_titles
+from capray.plotting.data.summary_by_database import default_size_and_duration
+from capray.plotting.prose.curves_caption import LINEARIZABLE_TRIALS
+from capray.record.stored_records import is_real
+from capray.sweep.comparison.point_matching import timed_metric_of
+from capray.sweep.comparison.verdicts import is_damage
+from capray.sweep.stats import verdict_to_bool
+from capray.sweep.storage.manifest import NO_MANIFEST
+from capray.sweep.user_measures import is_user_measure_column
+
+AXIS_LETTERS = 22  # The room for the labels below a narrow panel.
+LINEARIZABLE = Metric(LINEARIZABLE_TRIALS, "Linearizable trials", "% of trials", "share")
+
+
+def build_comparison_curves(
+    results: Sequence[PlottedResult],
+    pairs: Sequence[Mapping[str, str]],
+    measures: Sequence[str],
+    points: Sequence[Sequence[ComparedPoint]] = (),
+) -> Curves:
+    """Compute the curves of several results, with a further panel for each metric that changed.
+
+    For each result but the first, `pairs` has the labels and `points` the points that match those
+    of the first. If every result has such points, the figure omits the panels that compare nothing.
+    """
+    values = [value for own in points for value in list_compared_values(own, measures, False)]
+    are_comparable = bool(points) and all(points)
+    notes: list[str] = []
+    # The agreement of a simulation and real servers is a finding, so it is always drawn.
+    if are_comparable and len({is_real(it.manifest) for it in results}) == 1:
+        results, notes = _omit_unchanged(results, points, values)
+    further = list(map(_metric_for, _list_changed_metrics(values)))
+
+    def draw(excluded: Sequence[str] = (), x: str = "") -> Curves:
+        rows = combine_results(results, pairs)
+        for row in rows:
+            row[LINEARIZABLE.column] = verdict_to_bool(row.get("linearizable"))
+        named = dict.fromkeys(map(timed_metric_of, measures))
+        metrics = with_all_clients(list(map(_metric_for, named)), rows)
+        return build_curves(
+            rows,
+            NO_MANIFEST,
+            metrics,
+            title_for(metrics),
+            overlay=bool(x) or None,
+            x=x,
+            further_metrics=further,
+            excluded=excluded,
+        )
+
+    if are_comparable:
+        results, omissions = _omit_lone_axes(results, pairs)
+        notes += omissions
+    curves = draw()
+    lone = _find_lone_metrics(curves) if are_comparable and not measures else []
+    x = "result" if _fits_side_by_side(curves) else ""
+    if lone or x:
+        curves = draw([metric.column for metric in lone], x)
+    if lone:
+        titles = join_titles([metric.title for metric in lone])
+        notes.append(f"{titles}: only one result has values, so the figure omits these panels.")
+    curves = curves._replace(caption=" ".join([*notes, curves.caption]))
+    return note_corrections(curves, [(it.rows, it.manifest) for it in results])
+
+
+def _fits_side_by_side(curves: Curves) -> bool:
+    """Return whether the results can become the horizontal axis, because nothing else varies."""
+    if not curves.panels or curves.varies or any(line.is_real for line in curves.series):
+        return False
+    letters = len(curves.series) * max(len(line.name) for line in curves.series)
+    return letters <= AXIS_LETTERS and len(curves.lines) <= MOST_OVERLAID
+
+
+def _list_changed_metrics(values: Sequence[ComparedValue]) -> list[str]:
+    """Return the main and custom metrics that changed, and one metric for each kind of damage.
+
+    Any other metric counts only if none of those changed.
+    """
+    changed = [
+        it for it in values if (it.line and is_decided(it.line)) or "undecided" in it.verdict
+    ]
+    notable = [
+        value
+        for value in changed
+        if value.is_main or is_damage(value.metric) or is_user_measure_column(value.metric)
+    ]
+    by_subject: dict[object, str] = {}
+    for value in sorted(notable or changed, key=lambda it: not it.is_main):
+        metric = timed_metric_of(value.metric)
+        by_subject.setdefault(anomaly_kind_of(metric) or metric, metric)
+    return list(by_subject.values())
+
+
+def _metric_for(column: str) -> Metric:
+    """Return a metric whose title sets it apart from its namesake during the partition."""
+    if column == "linearizable":
+        return LINEARIZABLE
+    metric = metric_for(column)
+    has_namesake = column.startswith(("availability", "stale_")) and definition_of(column)
+    if has_namesake and not {"before", "during", "after"} & set(column.split("_")):
+        return metric._replace(title=f"{metric.title}, whole trial")
+    return metric
+
+
+def _omit_unchanged(
+    results: Sequence[PlottedResult],
+    points: Sequence[Sequence[ComparedPoint]],
+    values: Sequence[ComparedValue],
+) -> tuple[Sequence[PlottedResult], list[str]]:
+    """Remove the configurations that were compared at all their points and did not change.
+
+    Return the results and a sentence on that omission. All stay unless another one did change.
+    """
+    kept = {own_line_label(trials[0]) for value in values for trials in value.point.trials}
+    if not any(value.line and is_decided(value.line) for value in values):
+        return results, []
+    for result, own in zip(results[1:], points):
+        compared = {point_of(trials[0]) for point in own for trials in point.trials}
+        rows = (*results[0].rows, *result.rows)
+        kept.update(own_line_label(row) for row in rows if point_of(row) not in compared)
+    names = [
+        name
+        for label, name in name_own_configurations(results[0].rows).items()
+        if label not in kept
+    ]
+    remaining = [
+        it._replace(rows=[row for row in it.rows if own_line_label(row) in kept]) for it in results
+    ]
+    if not names or not all(it.rows for it in remaining):
+        return results, []
+    return remaining, [f"The figure omits {join_names(names)}, which did not change significantly."]
+
+
+def _omit_lone_axes(
+    results: Sequence[PlottedResult], pairs: Sequence[Mapping[str, str]]
+) -> tuple[Sequence[PlottedResult], list[str]]:
+    """Remove the points whose panels only one result would fill, and say so in a sentence."""
+    rows = combine_results(results, pairs)
+    axes, _ = arrange_trials(rows, default_size_and_duration(NO_MANIFEST, rows))
+    lone: set[object] = set()
+    shared: set[object] = set()
+    for axis in axes:
+        own = {(result_name(row), point_of(row)) for row in axis.rows}
+        (shared if len({name for name, _ in own}) > 1 else lone).update(own)
+    lone -= shared
+    remaining = [
+        result._replace(rows=[row for row in result.rows if (name, point_of(row)) not in lone])
+        for result, name in zip(results, dict.fromkeys(map(result_name, rows)))
+    ]
+    if not lone or not all(it.rows for it in remaining):
+        return results, []
+    count = format_count(len(lone), "point")
+    return remaining, [f"The figure omits the panels that only one result fills ({count})."]
+
+
+def _find_lone_metrics(curves: Curves) -> list[Metric]:
+    """Return the metrics of which no panel shows more than one result."""
+    columns = list(zip(*curves.panels))
+    lone = [
+        panels[0].metric
+        for panels in columns
+        if all(sum(map(panel.has, panel.axis.trials)) < 2 for panel in panels)
+    ]
+    return lone if len(lone) < len(columns) else []

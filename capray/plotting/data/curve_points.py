@@ -1,0 +1,67 @@
+"""Summarize the trials of one grid point, by the one rule that every plot of a sweep follows.
+
+- A point is the mean over all its seeds, with the 95% confidence interval of that mean.
+  A user can choose the median with the range instead, which then holds for the whole figure.
+- If the trials fall into distinct outcomes, no centre describes them, so each trial is drawn too.
+- If the event that the metric times never happened in some trial, the point has no value, because
+  the other trials alone would flatter it.
+- A metric that is true or false is the fraction of trials in which it is true, with its Wilson
+  interval.
+
+Trials that have no value for another reason are counted, so that a figure can say how many.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from statistics import median
+from typing import NamedTuple
+
+from capray.common.plain_data import Row
+from capray.measures.findings import unit_of
+from capray.plotting.data.outcomes import has_distinct_outcomes
+from capray.plotting.data.plot_series import Estimate, estimate, history_only_column, measure_value
+from capray.sweep.stats import is_censored, summarize
+
+STATISTICS = ("mean", "median")
+
+
+class PointSummary(NamedTuple):
+    """The trials of one point, summarized for one metric.
+
+    Attributes:
+        mean: The mean with its confidence interval, or None if a trial is censored or none has a
+            value.
+        values: The value of each trial that has one, with that trial.
+        censored: The number of trials in which the timed event never happened.
+        is_distinct: Whether the trials fall into distinct outcomes.
+    """
+
+    mean: Estimate | None
+    values: Sequence[tuple[float, Row]]
+    censored: int
+    is_distinct: bool
+
+    @property
+    def spread(self) -> Estimate:
+        """The median and the range of the values, of which there must be at least one."""
+        values = [value for value, _ in self.values]
+        return Estimate(median(values), min(values), max(values), len(values))
+
+
+def summarize_point(rows: Sequence[Row], column: str) -> PointSummary:
+    """Summarize one metric over the trials of one point.
+
+    If the order of writes is unknown, the variant of the metric that needs only the history is used.
+    """
+    censored = sum(is_censored(row, column) for row in rows)
+    if all(measure_value(row, column) is None for row in rows):
+        column = history_only_column(column)
+    values = [(value, row) for row in rows if (value := measure_value(row, column)) is not None]
+    if censored or not values:
+        return PointSummary(None, values, censored, False)
+    if all(isinstance(row.get(column), bool) for _, row in values):
+        fraction, low, high, trials, _ = summarize([row[column] for _, row in values])
+        return PointSummary(Estimate(fraction or 0.0, low, high, trials), values, 0, False)
+    is_distinct = has_distinct_outcomes([value for value, _ in values], unit_of(column) == "share")
+    return PointSummary(estimate(rows, column), values, 0, is_distinct)

@@ -1,0 +1,618 @@
+"""Compute the curves figure: each metric of each configuration against each axis of a sweep.
+
+This module holds the figure's numbers and its CSV. `curve_axes.py` arranges the trials
+along axes, and `curve_points.py` summarizes each point. Every plot of a metric against an axis draws
+the panels that this module builds. A trial is never dropped silently: the caption counts the points
+that the figure omits, and the CSV lists them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from itertools import chain
+from typing import Any, NamedTuple
+
+from capray.common.plain_data import Row
+from capray.common.text_files import format_csv
+from capray.common.vocabulary import metric_column
+from capray.errors import invalid_value
+from capray.measures.findings import unit_of
+from capray.plotting.data.applicability import (
+    has_remote_clients,
+    is_loss_measurable,
+)
+from capray.plotting.data.configuration_styles import (
+    PALETTE,
+    assign_configuration_styles,
+    make_distinguishable,
+)
+from capray.plotting.data.curve_axes import (
+    NODES,
+    CurveAxis,
+    Tick,
+    arrange_trials,
+    distinct_trials,
+    line_label,
+    name_own_configurations,
+    own_line_label,
+    point_of,
+)
+from capray.plotting.data.curve_dimensions import RESULT, result_name
+from capray.plotting.data.curve_marks import find_axis_marks
+from capray.plotting.data.curve_points import PointSummary, summarize_point
+from capray.plotting.data.curve_sides import (
+    cover_all_clients,
+    mixes_even_and_uneven_splits,
+)
+from capray.plotting.data.metric_titles import join_titles, title_of
+from capray.plotting.data.plot_series import Estimate
+from capray.plotting.data.summary_by_database import default_size_and_duration
+from capray.plotting.figures.interactive.style import DASHES, MARKERS, LineStyle
+from capray.plotting.prose.curves_caption import (
+    describe_missing_values,
+    name_real_servers,
+    warn_of_other_scenarios,
+)
+from capray.plotting.prose.curves_notes import write_caption
+from capray.plotting.prose.unsettled_trials import GROWTH_MARK, can_grow
+from capray.record.stored_records import is_real
+from capray.sweep.results import resolve_metric_column
+from capray.sweep.stats import is_censored
+from capray.sweep.storage.manifest import Manifest
+
+TITLE = "Availability and inconsistency during a network partition"
+CSV_HEADER = (
+    *("axis", "value", "fixed", "configuration", "label", "metric", *Estimate._fields),
+    *("censored", "omitted", "median", "min", "max", "plotted", "line", "point", "nodes"),
+    "duration",
+)
+MOST_OVERLAID = 6  # More lines than this cannot be told apart in one panel.
+MOST_ROWS = 40  # The number of configurations or rows of panels that a figure has room for.
+LONGEST_TITLE = 70  # characters
+MILLISECONDS = "milliseconds"
+
+
+class Metric(NamedTuple):
+    """A column of the results with its title and unit. Values are divided by `divisor` to draw."""
+
+    column: str
+    title: str
+    unit: str
+    how: str  # `share`, `us` or `count`, as in the metric's definition
+
+    @property
+    def divisor(self) -> float:
+        """The factor between the stored unit and the unit of the axis."""
+        if self.how != "us":
+            return 1.0
+        return 1e3 if self.unit == MILLISECONDS else 1e6
+
+    @property
+    def is_loss(self) -> bool:
+        """Whether the metric measures lost writes, as a count or as the RPO."""
+        return self.column in (ALL_LOST_WRITES.column, LOST_WRITES.column, LOST_WRITE_TIME.column)
+
+    @property
+    def is_anomaly(self) -> bool:
+        """Whether the metric measures lost writes or stale reads."""
+        return self.is_loss or self.column == STALE_READS.column
+
+
+AVAILABILITY = Metric("availability_during", "Availability", "% of all requests", "share")
+STALE_READS = Metric("stale_share_ordered_during", "Stale reads", "% of successful reads", "share")
+LOST_WRITE_TIME = Metric("lost_write_time_us", "RPO", "seconds of lost writes", "us")
+LOST_WRITES = Metric(
+    "lost_writes_during", "Lost writes during the partition", "number of writes", "count"
+)
+ALL_LOST_WRITES = Metric("lost_writes", "Lost writes", "number of writes", "count")
+CONVERGENCE = Metric("convergence_us", "Time to converge", "seconds", "us")
+MINORITY, MAJORITY, WORST_NODE = (
+    AVAILABILITY._replace(column=column, title=f"Availability, {clients}")
+    for column, clients in (
+        ("availability_during_minority", "minority side"),
+        ("availability_during_majority", "majority side"),
+        ("availability_worst_node_during", "worst node"),
+    )
+)
+SHARE_UNITS = {"availability": AVAILABILITY.unit, "stale": STALE_READS.unit}  # by first word
+
+
+class CurveLine(NamedTuple):
+    """A configuration or a swept value: its label, its display name, its style, and whether it is drawn."""
+
+    label: str
+    name: str
+    style: LineStyle
+    is_shown: bool = True
+    is_real: bool = False  # Whether it consists only of the markers of trials on real servers.
+
+
+class CurvePoint(NamedTuple):
+    """The centre and the interval of a metric at one tick, with the trials behind them."""
+
+    tick: Tick
+    estimate: Estimate
+    trials: Sequence[Row]
+    is_median: bool = False
+
+    def growth_mark(self, metric: Metric) -> str:
+        """Return the mark of a value that could still grow in an unsettled trial, or ""."""
+        return GROWTH_MARK if can_grow(self.trials, metric.column) else ""
+
+
+class CensoredPoint(NamedTuple):
+    """A tick at which the timed event never happened in `censored` of the trials."""
+
+    tick: Tick
+    censored: int
+    trials: Sequence[Row]
+
+
+class Panel(NamedTuple):
+    """One metric against one axis. Each mapping holds the points of each line by its label."""
+
+    axis: CurveAxis
+    metric: Metric
+    points: Mapping[str, Sequence[CurvePoint]]
+    # Single trials on real servers. A line that has these is drawn without markers.
+    real_points: Mapping[str, Sequence[CurvePoint]] = {}
+    censored: Mapping[str, Sequence[CensoredPoint]] = {}
+    # The trials of points with distinct outcomes or no centre, which are drawn one by one.
+    singles: Mapping[str, Sequence[CurvePoint]] = {}
+    # The same metric for each side of the partition. These panels are drawn instead of this one.
+    sides: Sequence[Panel] = ()
+
+    @property
+    def drawn(self) -> Sequence[Panel]:
+        """The panels whose lines a figure shows for this metric."""
+        return self.sides or [self]
+
+    def has(self, label: str) -> bool:
+        """Return whether a line has anything to draw."""
+        return label in self.points or label in self.censored or bool(self.real_points.get(label))
+
+    def is_zero(self, label: str) -> bool:
+        """Return whether the metric is zero in every trial of a line."""
+        return not any(value.mean or value.high for value in self.estimates([label]))
+
+    def estimates(self, labels: Iterable[str]) -> list[Estimate]:
+        """Return every value that is drawn for these lines."""
+        groups = (self.points, self.real_points, self.singles)
+        return [p.estimate for label in labels for group in groups for p in group.get(label, ())]
+
+
+class Curves(NamedTuple):
+    """The whole figure. `panels` has one entry for each axis, with a panel for each metric.
+
+    `marks` holds the setting that explains a curve, by the axis's name and the line's label.
+    `lines` holds the configurations. If the lines stand for the values of a dimension instead,
+    `series` holds them, and each axis belongs to one configuration.
+    """
+
+    title: str
+    lines: Sequence[CurveLine]
+    panels: Sequence[Sequence[Panel]]
+    caption: str
+    marks: Mapping[tuple[str, str], Tick] = {}
+    is_overlay: bool = False
+    series: Sequence[CurveLine] = ()
+    omitted: Sequence[Row] = ()  # The trials that only the CSV has.
+    across: int = 0  # The most panels side by side in an overlay, or 0 for as many as fit.
+    statistic: str = "mean"
+    plot_height: float = 0  # The height of each panel in pixels, or 0 to let the layout choose.
+    caption_of_lines: str = ""  # The caption to use once real trials are added as markers.
+    # A report shows this shorter caption, and folds away the other sentences of `caption`.
+    caption_in_report: str = ""
+    folded_notes: Sequence[str] = ()
+
+    @property
+    def varies(self) -> bool:
+        """Whether the figure has an axis with more than one value."""
+        return any(len(row[0].axis.ticks) > 1 for row in self.panels)
+
+    @property
+    def printed_lines(self) -> list[CurveLine]:
+        """The lines that the figure shows."""
+        return [line for line in self.lines if line.is_shown]
+
+    @property
+    def printed_panels(self) -> list[Sequence[Panel]]:
+        """The rows of panels that have a line to show."""
+        return [row for row in self.panels if self.lines_on(row[0].axis)]
+
+    def lines_on(self, axis: CurveAxis) -> list[CurveLine]:
+        """Return the lines that the figure shows along an axis."""
+        if axis.configuration and not self.name_of(axis.configuration):
+            return []
+        return [line for line in (*self.series, *self.printed_lines) if line.label in axis.trials]
+
+    def name_of(self, label: str) -> str:
+        """Return the display name of a configuration, or "" if the figure does not show it."""
+        return next((line.name or label for line in self.printed_lines if line.label == label), "")
+
+
+def metric_for(column: str) -> Metric:
+    """Return the title and the unit for any numeric column of the results."""
+    for metric in (AVAILABILITY, STALE_READS, LOST_WRITE_TIME, LOST_WRITES, ALL_LOST_WRITES):
+        if metric.column == column:
+            return metric
+    how = unit_of(column)
+    units = {"us": "seconds", "share": SHARE_UNITS.get(column.partition("_")[0], "")}
+    if column.startswith("availability") and column.endswith(("_read", "_write")):
+        units["share"] = f"% of {column.rpartition('_')[2]}s"
+    return Metric(column, title_of(column), units.get(how, ""), how)
+
+
+def require_metric(name: str, rows: Sequence[Row]) -> Metric:
+    """Return the metric that a user named. Raise InputError if it is unknown or not numeric."""
+    columns = {column for row in rows for column in row}
+    column = resolve_metric_column(name, columns)
+    # An exported table has a metric under both of its names, but only the stored name has a title.
+    stored = metric_column(column)
+    if stored != column and all(row.get(stored) == row.get(column) for row in rows):
+        column = stored
+    values = [value for row in rows if (value := row.get(column)) is not None]
+    if values and not any(isinstance(value, int | float) for value in values):
+        raise invalid_value("metrics", name, "a metric for which some trial has a number")
+    if any(isinstance(row.get(column), bool) for row in rows):
+        return Metric(column, title_of(column), "% of trials", "share")
+    return metric_for(column)
+
+
+def with_all_clients(metrics: Sequence[Metric], rows: Sequence[Row]) -> list[Metric]:
+    """Add the availability of all clients if some trials lack the sides that `metrics` name."""
+    known = {metric.column: metric for metric in metrics}
+    return [
+        known.get(column) or metric_for(column)._replace(title=f"{title_of(column)}, all clients")
+        for column in cover_all_clients([*known], rows)
+    ]
+
+
+def title_for(metrics: Sequence[Metric]) -> str:
+    """Return a title that lists the metrics, or a general title if that list would be hard to read."""
+    titles = [metric.title for metric in metrics]
+    if len(titles) == 1 or (titles and len(join_titles(titles)) <= LONGEST_TITLE):
+        return join_titles(titles)
+    others = [it for it in metrics if not it.column.startswith(AVAILABILITY.column)]
+    if not metrics or (0 < len(others) < len(metrics) and all(it.is_anomaly for it in others)):
+        return TITLE
+    return join_titles(list(dict.fromkeys(title.partition(", ")[0] for title in titles)))
+
+
+def build_curves(
+    rows: Sequence[Row],
+    manifest: Manifest,
+    metrics: Sequence[Metric] = (),
+    title: str = TITLE,
+    labels: Sequence[str] = (),
+    overlay: bool | None = None,
+    x: str = "",
+    by: str = "",
+    statistic: str = "mean",
+    further_metrics: Sequence[Metric] = (),
+    excluded: Collection[str] = (),
+) -> Curves:
+    """Compute the figure from normalized rows. A metric that no trial has gets no column.
+
+    If `labels` is not empty, the figure has only these configurations. Without `metrics`, it shows
+    the availability of each side, stale reads and lost writes. By default, the configurations are
+    overlaid if there are `metrics` and at most `MOST_OVERLAID` configurations. `x` and `by` name the
+    dimensions that become the horizontal axis and the lines. `statistic` is the centre of every
+    point: `mean` or `median`. `further_metrics` follow the others, unless they are among them.
+    The metrics whose columns are `excluded` get no panels.
+    """
+    lines = [line for line in build_lines(rows) if not labels or line.label in labels]
+    rows = [row for row in rows if not labels or line_label(row) in labels]
+    featured = default_size_and_duration(manifest, rows)
+    axes, series = arrange_trials(rows, featured, x, by, bool(overlay))
+    if not series and not labels and RESULT not in rows[0]:
+        axes = _without_lone_points(lines, axes)
+    axes = axes[:MOST_ROWS]
+    drawn = distinct_trials(axes)
+    shown = set(map(line_label, drawn))
+    drawn_ids = set(map(id, drawn))
+    omitted = [row for row in rows if id(row) not in drawn_ids]
+    columns, absent = _build_columns(axes, metrics, further_metrics, statistic)
+    columns = [own for own in columns if own[0].metric.column not in excluded]
+    real = _find_real_series(axes)
+    caption = write_caption(axes, manifest, metrics, columns, absent, omitted, bool(real))
+    columns = [[_with_markers(panel, real) for panel in own] for own in columns]
+    if overlay is None:
+        overlay = bool(metrics or by) and len(shown) <= MOST_OVERLAID
+    if overlay and not series:
+        styles = make_distinguishable([line.style for line in lines])
+        lines = [line._replace(style=style) for line, style in zip(lines, styles)]
+    # A mark belongs to a line's settings, which differ between the axes of one dimension.
+    has_marks = not series and len({axis.name for axis in axes}) == len(axes)
+    return Curves(
+        title,
+        [line._replace(is_shown=line.label in shown) for line in lines],
+        list(zip(*columns)),
+        " ".join(caption.standalone),
+        find_axis_marks(axes, manifest) if has_marks else {},
+        overlay or bool(series),
+        [
+            CurveLine(label, name, _series_style(number, label in real), is_real=label in real)
+            for number, (label, name) in enumerate(series.items())
+        ],
+        omitted,
+        statistic=statistic,
+        caption_of_lines=" ".join(caption.of_lines),
+        caption_in_report=" ".join(caption.in_report),
+        folded_notes=caption.folded,
+    )
+
+
+def _build_columns(
+    axes: Sequence[CurveAxis], metrics: Sequence[Metric], further: Sequence[Metric], statistic: str
+) -> tuple[list[list[Panel]], list[Metric]]:
+    """Return the panels of each metric, and the default metrics that are left out as all zero."""
+
+    def build(own: Iterable[Metric]) -> list[list[Panel]]:
+        return [[build_panel(axis, metric, statistic) for axis in axes] for metric in own]
+
+    columns = build(metrics) or _build_default_columns(axes, statistic)
+    columns = [own for own in columns if any(map(_has_trials, own))]
+    absent = [] if metrics else [own[0].metric for own in columns if _shows_no_anomaly(own)]
+    columns = [own for own in columns if own[0].metric not in absent]
+    known = {side.metric.column for panel in chain(*columns) for side in panel.drawn}
+    columns += build(metric for metric in further if metric.column not in known)
+    return [in_fitting_unit(own) for own in columns if any(map(_has_trials, own))], absent
+
+
+def _find_real_series(axes: Sequence[CurveAxis]) -> set[str]:
+    """Return the labels of the results from real servers, if they share panels with other results."""
+    by_source: dict[bool, set[str]] = {True: set(), False: set()}
+    for axis in (axis for axis in axes if axis.configuration):
+        for label, ticks in axis.trials.items():
+            for row, *_ in ticks.values():
+                by_source[RESULT in row and is_real(row[RESULT].manifest)].add(label)
+    return (
+        by_source[True]
+        if by_source[False] and by_source[False].isdisjoint(by_source[True])
+        else set()
+    )
+
+
+def _with_markers(panel: Panel, labels: Collection[str]) -> Panel:
+    """Replace the means of these lines with a marker for each of their real trials."""
+    return panel._replace(
+        points={label: own for label, own in panel.points.items() if label not in labels},
+        singles={label: own for label, own in panel.singles.items() if label not in labels},
+        real_points={
+            label: [it for tick in sorted(ticks) for it in _real_points(panel, tick, ticks[tick])]
+            for label, ticks in panel.axis.trials.items()
+            if label in labels and panel.has(label)
+        },
+        sides=[_with_markers(side, labels) for side in panel.sides],
+    )
+
+
+def _real_points(panel: Panel, tick: Tick, rows: Sequence[Row]) -> Iterator[CurvePoint]:
+    known = list(filter(is_loss_measurable, rows)) if panel.metric.is_loss else rows
+    return _single_points(tick, summarize_point(known, panel.metric.column))
+
+
+def _without_lone_points(lines: Sequence[CurveLine], axes: Sequence[CurveAxis]) -> list[CurveAxis]:
+    """Leave out configurations with a single point if others have a curve, and any excess lines."""
+    counts = {
+        line.label: {tick for ax in axes for tick in _points(ax, line.label)} for line in lines
+    }
+    shown = [label for label, points in counts.items() if len(points) > 1] or list(counts)
+    restricted = (axis.restricted_to(shown[:MOST_ROWS]) for axis in axes)
+    return [axis for axis in restricted if axis.trials]
+
+
+def _points(axis: CurveAxis, label: str) -> Iterator[tuple[str, int, str]]:
+    return (point_of(rows[0]) for rows in axis.trials.get(label, {}).values())
+
+
+def _series_style(number: int, as_markers: bool = False) -> LineStyle:
+    """Return the style of a swept value. Lines that coincide stay visible through dashes and rings."""
+    if as_markers:
+        return LineStyle(PALETTE[number % len(PALETTE)], "circle", "solid")
+    marker = MARKERS[(number + number // len(PALETTE)) % len(MARKERS)]
+    if number % 2:
+        marker += "-open"
+    return LineStyle(PALETTE[number % len(PALETTE)], marker, DASHES[number % len(DASHES)])
+
+
+def _build_default_columns(axes: Sequence[CurveAxis], statistic: str) -> list[list[Panel]]:
+    """Return the main figure's columns for availability, stale reads and lost writes.
+
+    Each metric gets one panel for each x axis, such as the partition duration and the cluster size.
+    The time to converge is added if the replicas did not converge in some trial.
+    """
+    rows = distinct_trials(axes)
+    metrics = [STALE_READS, _lost_write_metric(rows if RESULT in rows[0] else axes[0].rows)]
+    if any(is_censored(row, CONVERGENCE.column) for row in rows):
+        metrics.append(CONVERGENCE)
+    if mixes_even_and_uneven_splits(axes):  # Only this metric exists at every point.
+        availability = [build_panel(axis, AVAILABILITY, statistic) for axis in axes]
+    else:
+        availability = [_build_panel_by_side(axis, statistic) for axis in axes]
+    return [availability, *([build_panel(axis, it, statistic) for axis in axes] for it in metrics)]
+
+
+def _lost_write_metric(rows: Sequence[Row]) -> Metric:
+    """Count the lost writes, unless the number of clients varies, which makes counts incomparable.
+
+    The loss is then measured by the length of the period in which those writes were made.
+    """
+    has_one_size = len({row[NODES] for row in rows}) == 1
+    order = (ALL_LOST_WRITES, LOST_WRITE_TIME) if has_one_size else (LOST_WRITE_TIME,)
+    known = (metric for metric in order if any(row.get(metric.column) is not None for row in rows))
+    return next(known, LOST_WRITES)
+
+
+def _build_panel_by_side(axis: CurveAxis, statistic: str = "mean") -> Panel:
+    """Return the availability of the minority and the majority, because no client sees their mean.
+
+    A line with remote clients or without a minority shows all clients and the worst node instead.
+    """
+    whole = build_panel(axis, AVAILABILITY, statistic)
+    minority = build_panel(axis, MINORITY).points
+    split = [
+        label
+        for label, points in whole.points.items()
+        if len(minority.get(label, ())) == len(points)
+        and not has_remote_clients(points[0].trials[0])
+        # Without a partition, each side has the value of the whole cluster.
+        and any(row["duration_us"] for row in _rows_of_configuration(axis, label))
+    ]
+    if len(split) < len(whole.points) and RESULT in axis.rows[0]:
+        split = []  # Results can be compared only in the same panels.
+    others = [label for label in axis.trials if label not in split]
+    sides = [
+        build_panel(axis.restricted_to(own), metric, statistic)._replace(axis=axis)
+        for own, metrics in ((split, (MINORITY, MAJORITY)), (others, (WORST_NODE, AVAILABILITY)))
+        for metric in metrics
+    ]
+    return whole._replace(sides=[panel for panel in sides if panel.points])
+
+
+def _rows_of_configuration(axis: CurveAxis, label: str) -> list[Row]:
+    return (axis if axis.configuration else axis.restricted_to([label])).rows
+
+
+def _has_trials(panel: Panel) -> bool:
+    return bool(panel.points or panel.censored)
+
+
+def _shows_no_anomaly(panels: Sequence[Panel]) -> bool:
+    """Return whether the panels measure an anomaly, and all their values are zero."""
+    is_zero = all(panel.is_zero(label) for panel in panels for label in panel.axis.trials)
+    return panels[0].metric.is_anomaly and is_zero
+
+
+def in_fitting_unit(panels: Sequence[Panel]) -> list[Panel]:
+    """Switch the panels of one metric to milliseconds if all their durations are below a second."""
+    values = [value.mean for panel in panels for value in panel.estimates(panel.axis.trials)]
+    if panels[0].metric.unit != "seconds" or not 0 < max(values, default=0) < 1e6:
+        return list(panels)
+    return [panel._replace(metric=panel.metric._replace(unit=MILLISECONDS)) for panel in panels]
+
+
+def build_lines(rows: Sequence[Row]) -> list[CurveLine]:
+    """Return the configurations of the rows, in the order of the rows."""
+    policies = {line_label(row): str(row.get("policy", "")) for row in rows}
+    shared_names = {line_label(row): row[RESULT].shared_name for row in rows if RESULT in row}
+    names = shared_names or name_own_configurations(rows)
+    styles = assign_configuration_styles(policies)
+    return [CurveLine(label, names[label], styles[label]) for label in policies]
+
+
+def build_panel(axis: CurveAxis, metric: Metric, statistic: str = "mean") -> Panel:
+    """Summarize the metric at every tick of every line, by the rule of `curve_points.py`."""
+    points: dict[str, list[CurvePoint]] = {}
+    singles: dict[str, list[CurvePoint]] = {}
+    censored: dict[str, list[CensoredPoint]] = {}
+    for label, ticks in axis.trials.items():
+        for tick, trials in sorted(ticks.items()):
+            summary = summarize_point(trials, metric.column)
+            if summary.censored:
+                censored.setdefault(label, []).append(CensoredPoint(tick, summary.censored, trials))
+            if summary.mean:
+                is_median = statistic == "median"
+                centre = summary.spread if is_median else summary.mean
+                point = CurvePoint(tick, centre, trials, is_median)
+                points.setdefault(label, []).append(point)
+            if summary.censored or summary.is_distinct:
+                singles.setdefault(label, []).extend(_single_points(tick, summary))
+    return Panel(axis, metric, points, censored=censored, singles=singles)
+
+
+def _single_points(tick: Tick, summary: PointSummary) -> Iterator[CurvePoint]:
+    return (
+        CurvePoint(tick, Estimate(value, None, None, 1), [row]) for value, row in summary.values
+    )
+
+
+def add_real_trials(curves: Curves, rows: Sequence[Row]) -> Curves:
+    """Add each real trial as a point to the panels of a simulated result.
+
+    A real trial is shown where the simulated result has the same label, size and duration.
+    """
+
+    def with_real_points(panel: Panel) -> Panel:
+        points: dict[str, list[CurvePoint]] = {}
+        for label in filter(panel.has, panel.axis.trials):
+            for tick, simulated in sorted(panel.axis.trials[label].items()):
+                real = [row for row in rows if point_of(row) == point_of(simulated[0])]
+                points.setdefault(label, []).extend(_real_points(panel, tick, real))
+        return panel._replace(real_points=points, sides=list(map(with_real_points, panel.sides)))
+
+    of_lines = curves.caption_of_lines or curves.caption
+    columns = (panel.metric.column for panel in curves.panels[0])
+    missing = describe_missing_values(rows, columns, "on real servers")
+    panels = [[with_real_points(panel) for panel in row] for row in curves.panels]
+    simulated = distinct_trials(row[0].axis for row in curves.panels)
+    plotted = set(map(point_of, simulated))
+    warning = warn_of_other_scenarios(simulated, [row for row in rows if point_of(row) in plotted])
+    caption = " ".join(filter(None, [of_lines, name_real_servers(rows), warning, *missing]))
+    return curves._replace(panels=panels, caption=caption, caption_of_lines=caption)
+
+
+def curves_as_csv(curves: Curves) -> str:
+    """Return one line for each point of the sweep and each metric, in the metric's stored unit.
+
+    `trials` counts the trials in the mean, `censored` those in which the timed event never happened,
+    and `omitted` those without a value for another reason. `plotted` says what the figure shows:
+    `mean`, `median`, `never`, `trial` for a single trial, or `nothing`.
+    """
+    table: list[Sequence[object]] = [CSV_HEADER]
+    metrics: dict[str, None] = {}
+    for whole in (panel for row in curves.printed_panels for panel in row):
+        for panel in {own.metric: own for own in (*whole.sides, whole)}.values():
+            metrics[panel.metric.column] = None
+            sides = [side for side in whole.drawn if side.metric == panel.metric]
+            for line in curves.lines_on(panel.axis):
+                if panel is whole or panel.has(line.label):
+                    is_drawn = any(side.has(line.label) for side in sides)
+                    table += _csv_lines(curves, panel, line, is_drawn)
+    omitted: dict[tuple[str, str, int, str], list[Row]] = {}
+    for row in curves.omitted:
+        omitted.setdefault((result_name(row), *point_of(row)), []).append(row)
+    for (result, *place), trials in omitted.items():
+        label = own_line_label(trials[0])
+        name = _csv_name(curves, label, trials[0]) or trials[0].get("name") or label
+        for column in metrics:
+            numbers = _csv_numbers(trials, column, None)
+            table.append(("", "", "", name, label, column, *numbers, result, *place))
+    return format_csv(table)
+
+
+def _csv_lines(
+    curves: Curves, panel: Panel, line: CurveLine, is_drawn: bool
+) -> Iterator[Sequence[object]]:
+    axis, column = panel.axis, panel.metric.column
+    statistic = curves.statistic if is_drawn and not line.is_real else None
+    entries = [
+        (tick, "", trials[0], _csv_numbers(trials, column, statistic))
+        for tick, trials in sorted(axis.trials[line.label].items())
+    ]
+    for group in (panel.singles, panel.real_points):
+        for tick, estimate, [trial], _ in group.get(line.label, ()):
+            suffix = f", seed {trial['seed']}" if group is panel.singles else ", real"
+            numbers = (*estimate, 0, 0, None, None, None, "trial" if is_drawn else "nothing")
+            entries.append((tick, suffix, trial, numbers))
+    for tick, suffix, trial, numbers in entries:
+        label = own_line_label(trial) if RESULT in trial else axis.configuration or line.label
+        name = _csv_name(curves, label, trial)
+        place = axis.title, tick.text, "; ".join(axis.fixed), name + suffix
+        yield *place, label, column, *numbers, line.name, *point_of(trial)
+
+
+def _csv_name(curves: Curves, label: str, trial: Row) -> str:
+    """Return the name of a trial's own configuration, even if it shares a heading with another."""
+    return name_own_configurations([trial])[label] if RESULT in trial else curves.name_of(label)
+
+
+def _csv_numbers(trials: Sequence[Row], column: str, statistic: str | None) -> tuple[Any, ...]:
+    """Return the cells from `mean` to `plotted` for a point. No `statistic` means not drawn."""
+    summary = summarize_point(trials, column)
+    counts = summary.censored, len(trials) - summary.censored - len(summary.values)
+    if summary.mean is None:
+        plotted = "never" if statistic and summary.censored else "nothing"
+        return None, None, None, 0, *counts, None, None, None, plotted
+    return *summary.mean, *counts, *summary.spread[:3], statistic or "nothing"

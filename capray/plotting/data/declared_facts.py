@@ -1,0 +1,45 @@
+"""Read the facts about a configuration that its sweep declares, and that result rows lack."""
+
+from __future__ import annotations
+
+from capray.common.plain_data import Row
+from capray.errors import InputError
+from capray.policies import POLICIES
+from capray.sweep.grid import sweep_from_manifest
+from capray.sweep.nine_database_sweep import has_built_in_points
+from capray.sweep.selection import CAP_CLASSES, cap_class_of
+from capray.sweep.storage.manifest import Manifest
+from capray.sweep.trial_replay import scenario_of_row
+
+
+def find_cap_classes(manifest: Manifest | None) -> dict[str, str]:
+    """Map the label of each declared example to `CA`, `CP` or `AP`, in that order."""
+    if not (manifest and manifest.get("kind") == "sweep"):
+        return {}
+    variants = sweep_from_manifest(manifest).variants
+    return {
+        it.label: name.upper()
+        for name in CAP_CLASSES
+        for it in variants
+        if cap_class_of(it) == name
+    }
+
+
+def is_nine_database_sweep(manifest: Manifest) -> bool:
+    """Return whether a result has exactly the points of the nine-database sweep at some scale."""
+    return manifest.get("kind") == "sweep" and has_built_in_points(sweep_from_manifest(manifest))
+
+
+def count_log_leaders(manifest: Manifest | None, row: Row) -> int:
+    """Return how many nodes lead a log at the start of a trial, or 0 if none is known to.
+
+    In a built-in policy whose keys are logs, the first replica of each key is its leader.
+    """
+    is_log = row.get("reader_lag_us") is not None and row.get("policy") in POLICIES
+    if not (is_log and manifest and manifest.get("kind") == "sweep"):
+        return 0
+    try:
+        scenario = scenario_of_row(manifest, row)
+    except InputError:  # Another version of capray may have stored the sweep.
+        return 0
+    return len({scenario.placement(f"k{key}")[0] for key in range(scenario.workload.keys)})

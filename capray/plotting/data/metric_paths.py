@@ -1,0 +1,122 @@
+"""Compute the figure of one metric against another, such as availability against stale reads.
+
+Each configuration is a path through its partition durations, and each combination of the sweep's
+other axes gets a panel. The numbers are those of the curves against the duration, so both figures
+share their statistics, their caption and the format of their CSV.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from itertools import chain
+
+from capray.common.plain_data import Row
+from capray.errors import invalid_value
+from capray.measures.definition import Anomaly
+from capray.measures.findings import anomaly_kind_of
+from capray.plotting.data.applicability import stale_reads_apply
+from capray.plotting.data.curve_axes import CONFIGURATION, DURATION, Tick, line_label
+from capray.plotting.data.curves import (
+    MOST_OVERLAID,
+    STALE_READS,
+    Curves,
+    Metric,
+    Panel,
+    build_curves,
+)
+from capray.plotting.data.metric_titles import title_against
+from capray.sweep.storage.manifest import Manifest
+
+PATHS = "Each path leads from the shortest partition to the longest, which has the large marker."
+NO_VALUE, NEVER = "n/a", "never"  # The bands beside a scale, for the points without a value.
+NO_STALE_READS = f"Stale reads do not apply ({NO_VALUE}) to a log, or if no read succeeded."
+MIXED_OUTCOMES = "Some points combine trials with distinct outcomes."
+
+
+class MetricPaths(Curves):
+    """Curves in which the first panel of each row gives the horizontal positions for the others."""
+
+    @property
+    def pairs(self) -> list[tuple[Panel, Panel]]:
+        """The horizontal and the vertical values of each plot."""
+        return [(x, y) for x, *others in self.printed_panels for y in others]
+
+
+def build_metric_paths(
+    rows: Sequence[Row],
+    manifest: Manifest,
+    x: Metric,
+    metrics: Sequence[Metric],
+    labels: Sequence[str] = (),
+    overlay: bool | None = None,
+    statistic: str = "mean",
+) -> MetricPaths:
+    """Compute the figure of `metrics` against `x` from normalized rows.
+
+    By default, at most `MOST_OVERLAID` configurations share a panel. Raises InputError if no
+    plotted trial has a value for any of `metrics`.
+    """
+    # Without labels, the curves would leave out a configuration that has only one point.
+    labels = labels or list(dict.fromkeys(map(line_label, rows)))
+    rows = drop_stale_reads_of_logs(rows)
+    curves = build_curves(
+        rows, manifest, [x, *metrics], "", labels, True, DURATION, CONFIGURATION, statistic
+    )
+    known = {panel.metric.column for panel in chain(*curves.panels)}
+    if not any(metric.column in known for metric in metrics):
+        accepts = "a metric that the plotted trials have values for"
+        raise invalid_value("metrics", metrics[0].column, accepts)
+    if x.column not in known:  # All markers then lie in a band.
+        curves = curves._replace(
+            panels=[(Panel(row[0].axis, x, {}), *row) for row in curves.panels]
+        )
+    most = MOST_OVERLAID if overlay is None else len(labels) if overlay else 1
+    sentences = [
+        PATHS if curves.varies else "",
+        curves.caption,
+        MIXED_OUTCOMES if any(panel.singles for row in curves.panels for panel in row) else "",
+        *_describe_bands(curves),
+    ]
+    return MetricPaths(*curves)._replace(
+        title=title_against([it.title for it in metrics if it.column in known], x.title),
+        panels=[part for row in curves.panels for part in _split_row(row, most)],
+        caption=" ".join(filter(None, sentences)),
+    )
+
+
+def find_bands(panel: Panel, label: str) -> dict[Tick, str]:
+    """Return the name of the band for each duration at which a configuration has no value."""
+    known = {point.tick for point in panel.points.get(label, ())}
+    censored = {point.tick for point in panel.censored.get(label, ())}
+    unknown = panel.axis.trials[label].keys() - known
+    return {tick: NEVER if tick in censored else NO_VALUE for tick in unknown}
+
+
+def _describe_bands(curves: Curves) -> Iterator[str]:
+    for panels in zip(*curves.panels):
+        bands = (find_bands(panel, label) for panel in panels for label in panel.axis.trials)
+        if panels[0].metric == STALE_READS and any(bands):
+            yield NO_STALE_READS
+
+
+def drop_stale_reads_of_logs(rows: Sequence[Row]) -> list[Row]:
+    """Return the rows without the stale reads of logs, whose zero would look like consistency."""
+    by_label: dict[str, list[Row]] = {}
+    for row in rows:
+        by_label.setdefault(line_label(row), []).append(row)
+    logs = {label for label, own in by_label.items() if not stale_reads_apply(own)}
+    columns = {column for label in logs for column in by_label[label][0]}
+    blank = {column: None for column in columns if anomaly_kind_of(column) is Anomaly.STALE_READS}
+    return [{**row, **blank} if line_label(row) in logs else row for row in rows]
+
+
+def _split_row(row: Sequence[Panel], most: int) -> Iterator[list[Panel]]:
+    """Yield rows with at most `most` configurations each, and without single trials."""
+    labels = list(row[0].axis.trials)
+    count = -(-len(labels) // most)
+    for first in range(count):
+        # Neighbours in a sweep tend to be similar, so they would overlap in the same panel.
+        axis = row[0].axis.restricted_to(labels[first::count])
+        if count > 1:
+            axis = axis._replace(fixed=(*axis.fixed, f"part {first + 1} of {count}"))
+        yield [panel._replace(axis=axis, singles={}) for panel in row]

@@ -1,0 +1,98 @@
+"""Derive the title of any result column from the parts of its name.
+
+A column consists of a metric and, optionally, a phase, a side of the partition and a kind of
+request. The metric's own words come from its definition unless `TITLES` has shorter ones.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from capray.common.theme import join_names
+from capray.measures.definition import Definition
+from capray.measures.measure import definition_of
+
+TITLES = {  # by column without its phase, side, kind and unit
+    "availability_worst_node": "availability of the worst node",
+    "stale_share_ordered": "stale reads",
+    "stale_share": "stale reads (lower bound)",
+    "stale_reads_ordered": "stale reads",
+    "stale_reads": "stale reads (lower bound)",
+    "staleness_max_ordered": "maximum staleness",
+    "staleness_max": "maximum staleness (lower bound)",
+    "unanswered_share": "timeouts",
+    "latency_p50": "median latency",
+    "latency_p99": "p99 latency",
+    "failover": "failover time",
+    "gap": "longest outage",
+    "recovery_first": "recovery time",
+    "convergence": "time to converge",
+    "allowed_availability": "highest possible availability",
+    "lost_writes": "acknowledged writes lost",
+    "lost_write_time": "RPO",
+    "discarded_writes": "overwritten writes",
+}
+QUALIFIERS = {  # in the order in which they follow the title
+    "read": " for reads",
+    "write": " for writes",
+    "before": " before the partition",
+    "during": " during the partition",
+    "after": " after the heal",
+    "minority": ", minority side",
+    "majority": ", majority side",
+    "largest": ", largest side",
+}
+
+
+def title_of(column: str) -> str:
+    """Return the title of a result column, for a panel of a figure.
+
+    >>> title_of("stale_share_ordered_after"), title_of("messages_per_op")
+    ('Stale reads after the heal', 'Messages per operation')
+    >>> title_of("latency_p99_during_majority_write_us")
+    'p99 latency for writes during the partition, majority side'
+    """
+    name, definition = column.removesuffix("_us"), definition_of(column)
+    if definition is None:
+        return _capitalize(name.replace("_", " "))
+    parts = name.removeprefix(definition.measure).split("_")[1:]
+    stem = "_".join([definition.measure, *(part for part in parts if part not in QUALIFIERS)])
+    if stem == "gap" and parts in (["write"], ["read"]):
+        return f"{parts[0].capitalize()} outage"
+    title = TITLES.get(stem) or _label_of(definition, stem)
+    return _capitalize(title) + "".join(text for part, text in QUALIFIERS.items() if part in parts)
+
+
+def join_titles(titles: Sequence[str]) -> str:
+    """Return one title for a figure of several metrics.
+
+    >>> join_titles(["Time to converge", "Stale reads"])
+    'Time to converge and stale reads'
+    """
+    first, *others = titles
+    return join_names([first, *map(_uncapitalize, others)])
+
+
+def title_against(titles: Sequence[str], horizontal: str) -> str:
+    """Return the title of a figure that plots metrics against another metric.
+
+    >>> title_against(["Availability"], "Stale reads")
+    'Availability against stale reads'
+    """
+    return f"{join_titles(titles)} against {_uncapitalize(horizontal)}"
+
+
+def _label_of(definition: Definition, stem: str) -> str:
+    """Return the label that `capray run` prints for a column, or else the words of its name."""
+    for label, column in definition.lines.items():
+        if column.replace("*", "").removesuffix("_us") == stem and not label.startswith(" "):
+            return label
+    return stem.replace("_", " ")
+
+
+def _capitalize(text: str) -> str:
+    return text if text[1:2].isdigit() else text[:1].upper() + text[1:]
+
+
+def _uncapitalize(text: str) -> str:
+    return text if text[:2].isupper() else text[:1].lower() + text[1:]

@@ -1,0 +1,414 @@
+"""Group the result rows of a sweep into lines and points, and estimate their metrics.
+
+The figures and tables that summarize a sweep use these functions. A row is one trial. It holds the
+grid coordinates (`label`, `nodes`, `duration`, `duration_us`, `shape`, `seed`) and the metrics of
+docs/measures.md. The confidence interval of a mean is computed over seeds, so the rows of one seed
+are averaged first. The fraction of linearizable trials has a Wilson interval over trials instead.
+"""
+
+from __future__ import annotations
+
+import math
+import re
+from collections import Counter
+from collections.abc import Callable, Iterable, Sequence
+from functools import cache
+from typing import TYPE_CHECKING, NamedTuple
+
+from capray.common.plain_data import Row
+from capray.errors import duration_us, show_us
+from capray.measures.findings import is_needed_for_findings
+from capray.measures.measure import definition_of
+from capray.sweep.stats import (
+    MetricSummary,
+    is_censored,
+    mean_interval,
+    mean_of,
+    round_significant,
+    wilson_interval,
+)
+from capray.sweep.user_measures import AXIS_PREFIX, is_user_measure_column
+
+if TYPE_CHECKING:
+    from capray.sweep.storage.manifest import Manifest
+
+
+OF_RESULT = "of result"  # the column that names a row's result in a comparison
+WORKLOAD = "workload in words"  # The column that describes a point's workload for captions.
+TOTAL_WORKLOAD = "total workload in words"  # The same, with the rate of the whole cluster.
+ZONES = "zone count"  # The column with the number or the sizes of the zones, if a point has zones.
+LINE_NAME = "line name"  # The column with a display name that leaves out the swept values.
+BROKE = "what broke"  # the column that describes a point's faults other than the partition
+DEFAULT_DEADLINE_US = 1_000_000  # capray.scenario.workload.Workload.deadline_us
+FOR_ALL_SIZES = {  # replacements for the node count in a name that covers several sizes
+    "all {}": "all",
+    "{} machines must": "most machines must",
+    " of {},": " machines,",
+    "{}": "n",
+}
+_SERVED = "^(availability|stale_share|stale_share_ordered|operations|lost_writes)"
+MEMBERS = re.compile(_SERVED + r"_during_(n\d+)+")
+_ALWAYS_KEPT = re.compile(
+    _SERVED + "(_worst_node)?_(before|during)|_censored$|^client_availability"
+)
+_NARROWED = re.compile(r"_during(?=_|$)(_(majority|minority|largest))?")
+
+
+class Estimate(NamedTuple):
+    """A mean over seeds, its 95% confidence interval (None for one seed) and its number of
+    trials.
+    """
+
+    mean: float
+    low: float | None
+    high: float | None
+    trials: int
+
+
+class Point(NamedTuple):
+    """The trials of one configuration at one partition duration.
+
+    `duration` is the sweep's text, such as `10s` or the name of a distribution. `duration_us` is
+    the mean duration over the trials.
+    """
+
+    duration: str
+    duration_us: float
+    rows: list[Row]
+
+
+def sort_rows(rows: Iterable[Row], names: Sequence[str] = ()) -> list[Row]:
+    """Sort result rows by label, cluster size, partition duration and seed.
+
+    The labels in `names` come first and in that order. Other labels follow alphabetically.
+    """
+    place = {name: i for i, name in enumerate(names)}
+    return sorted(
+        rows,
+        key=lambda row: (
+            place.get(str(row.get("label")), len(place)),
+            str(row.get("label")),
+            row.get("nodes") or 0,
+            row.get("duration_us") or 0,
+            str(row.get("duration")),
+            row.get("seed") or 0,
+        ),
+    )
+
+
+def normalize_rows(rows: Iterable[Row]) -> list[Row]:
+    """Return the result rows with defaults for any missing grid coordinates.
+
+    If a configuration ran with several partition topologies at one cluster size, the topology is
+    appended to its label. Its trials without a partition are then repeated for each topology.
+    """
+    rows = [_filled(row) for row in rows]
+    shapes: dict[str, list[str]] = {}
+    for row in rows:
+        seen = shapes.setdefault(row["label"], [])
+        if row["shape"] != "none" and row["shape"] not in seen:
+            seen.append(row["shape"])
+    places = {(row["label"], row["nodes"], row["shape"]) for row in rows if row["shape"] != "none"}
+    shape_counts = Counter(place[:2] for place in places)
+    ambiguous = {label for (label, _), count in shape_counts.items() if count > 1}
+    out = []
+    for row in rows:
+        several = shapes[row["label"]]
+        if row["label"] not in ambiguous:
+            out.append(row)
+            continue
+        out += [
+            row | {"label": f"{row['label']}, {shape}", "name": f"{_name(row)}, {shape}"}
+            for shape in several
+            if row["shape"] in (shape, "none")
+        ]
+    return out
+
+
+def _name(row: Row) -> str:
+    return str(row.get("name") or row["label"])
+
+
+def _filled(row: Row) -> Row:
+    us = row.get("duration_us") or 0
+    filled = {
+        "label": str(row.get("label") or row.get("policy") or "?"),
+        "nodes": row.get("nodes") or 0,
+        "duration_us": us,
+        "duration": str(row.get("duration") or show_us(us)),
+        "shape": str(row.get("shape") or ("none" if not us else "cut")),
+        "seed": row.get("seed", 0),
+    }
+    whole = all(name in row and row[name] == value for name, value in filled.items())
+    return row if whole else row | filled  # A complete row is not copied.
+
+
+def labels(rows: Iterable[Row]) -> list[str]:
+    """Return the distinct labels of the rows, in order of first appearance."""
+    return list(dict.fromkeys(row["label"] for row in rows))
+
+
+def names_by_label(rows: Iterable[Row]) -> dict[str, str]:
+    """Map each label to the configuration's display name, or to the label if there is no name.
+
+    Names that differ only in the node count are merged into one name for all cluster sizes.
+    """
+    names: dict[str, dict[str, None]] = {}
+    for row in rows:
+        names.setdefault(row["label"], {})[_name(row)] = None
+    return {label: merge_names_across_sizes(list(own)) for label, own in names.items()}
+
+
+def result_by_label(rows: Iterable[Row]) -> dict[str, str]:
+    """Map each label to the result that it belongs to. The map is empty outside a comparison."""
+    return {row["label"]: row[OF_RESULT] for row in rows if OF_RESULT in row}
+
+
+def merge_names_across_sizes(names: Sequence[str]) -> str:
+    """Return one name for a configuration whose display name depends on the cluster size.
+
+    >>> merge_names_across_sizes(["writing to all 3 machines", "writing to all 5 machines"])
+    'writing to all machines'
+    """
+    parts = [re.split(r"(\d+)", name) for name in names]
+    if len(names) == 1 or len({len(pieces) for pieces in parts}) > 1:
+        return names[-1]
+    merged = "".join(same[0] if len(set(same)) == 1 else "{}" for same in zip(*parts))
+    for numbered, plain in FOR_ALL_SIZES.items():
+        merged = merged.replace(numbered, plain)
+    return merged
+
+
+def sizes(rows: Iterable[Row]) -> list[int]:
+    """Return the distinct cluster sizes of the rows, in ascending order."""
+    return sorted({row["nodes"] for row in rows})
+
+
+def main_size(rows: Iterable[Row]) -> int:
+    """Return the cluster size that the figures show by default, or 0 if there are no rows."""
+    places = [(row["nodes"], row["duration"], row["duration_us"]) for row in rows]
+    return pick_size_and_duration(places)[0] if places else 0
+
+
+def pick_size_and_duration(places: Iterable[tuple[int, str, float]]) -> tuple[int, str]:
+    """Choose the default cluster size and partition duration of a report.
+
+    Each of `places` is a node count, a duration as text and that duration in microseconds. The size
+    with the most durations wins, and a tie goes to the size nearest to five nodes. The duration is
+    the longest of that size.
+    """
+    lengths: dict[int, dict[str, float]] = {}
+    for nodes, text, us in places:
+        lengths.setdefault(nodes, {})[text] = us
+    nodes = min(lengths, key=lambda n: (-len(lengths[n]), abs(n - 5), n))
+    durations = lengths[nodes]
+    return nodes, max(durations, key=durations.__getitem__)
+
+
+def build_series(rows: Iterable[Row], label: str, nodes: int) -> list[Point]:
+    """Return the points of one configuration at one cluster size, by ascending partition
+    duration.
+    """
+    by_duration: dict[str, list[Row]] = {}
+    for row in rows:
+        if row["label"] == label and row["nodes"] == nodes:
+            by_duration.setdefault(row["duration"], []).append(row)
+    points = [
+        Point(duration, sum(row["duration_us"] for row in group) / len(group), group)
+        for duration, group in by_duration.items()
+    ]
+    return sorted(points, key=lambda point: (point.duration_us, point.duration))
+
+
+def measure_value(row: Row, column: str) -> float | None:
+    """Return the value of a numeric metric in one trial, or None if it was not measured.
+
+    A trial without a partition has no `during` phase and no sides, so the same metric over the
+    whole trial is returned instead. An outage that never ended has no value either.
+    """
+    if is_censored(row, column):
+        return None
+    value = row.get(column)
+    if value is None and not row["duration_us"]:
+        value = row.get(_NARROWED.sub("", column))
+    return None if value is None or isinstance(value, str) else float(value)
+
+
+def expand_columns(columns: Iterable[str], row_columns: Iterable[str]) -> list[str]:
+    """Return `columns` and the further columns among `row_columns` that figures usually read.
+
+    These are the availability and anomaly columns of every side, custom metrics, swept settings,
+    the flags of censored trials, and the whole-trial columns that `measure_value` falls back to.
+    """
+    more = (
+        name
+        for name in row_columns
+        if _ALWAYS_KEPT.search(name)
+        or is_needed_for_findings(name)
+        or is_user_measure_column(name)
+        or name.startswith(AXIS_PREFIX)
+    )
+    return [variant for name in (*columns, *more) for variant in (name, _NARROWED.sub("", name))]
+
+
+def by_seed(rows: Iterable[Row], of: Callable[[Row], float | None]) -> dict[int, list[float]]:
+    """Group the values `of(row)` by the rows' seeds, and skip values that are None."""
+    out: dict[int, list[float]] = {}
+    for row in rows:
+        known = of(row)
+        if known is not None:
+            out.setdefault(row["seed"], []).append(known)
+    return out
+
+
+def estimate(rows: Iterable[Row], column: str) -> Estimate | None:
+    """Return a metric's mean over seeds with its confidence interval, or None if no trial has it.
+
+    The interval is clipped to the metric's possible range.
+    """
+    estimated = estimate_over_seeds(by_seed(rows, lambda row: measure_value(row, column)))
+    return estimated if estimated is None else clamp_interval(estimated, *measure_bounds(column))
+
+
+def mean_over_seeds(rows: Iterable[Row], column: str) -> float | None:
+    """Return the mean that `estimate` gives, without the cost of its confidence interval."""
+    seeds = by_seed(rows, lambda row: measure_value(row, column))
+    means = [sum(values) / len(values) for values in seeds.values()]
+    return round_significant(mean_of(means)) if means else None
+
+
+@cache
+def measure_bounds(column: str) -> tuple[float, float]:
+    """Return the lowest and the highest possible value of a metric. A custom metric is
+    unbounded.
+    """
+    definition = definition_of(column)
+    if definition is None:
+        return -math.inf, math.inf
+    return 0.0, 1.0 if definition.how == "share" else math.inf
+
+
+def clamp_interval(estimate: Estimate, least: float = 0.0, most: float = 1.0) -> Estimate:
+    """Return `estimate` with its confidence interval clipped to the range from `least` to
+    `most`.
+    """
+    low, high = (None if x is None else min(max(x, least), most) for x in estimate[1:3])
+    return estimate._replace(low=low, high=high)
+
+
+def best_estimate(rows: Sequence[Row], column: str) -> Estimate | None:
+    """Estimate a metric over seeds, or its history-only variant if the order of writes is
+    unknown.
+    """
+    return estimate(rows, column) or estimate(rows, history_only_column(column))
+
+
+def count_missing(rows: Sequence[Row], column: str) -> MetricSummary:
+    """Count the trials that `best_estimate` averages, and the censored and omitted trials."""
+    has_values = any(measure_value(row, column) is not None for row in rows)
+    source = column if has_values else history_only_column(column)
+    known = sum(measure_value(row, source) is not None for row in rows)
+    censored = sum(is_censored(row, column) for row in rows)
+    return MetricSummary(None, None, None, known, censored, len(rows) - known - censored)
+
+
+def describe_missing(rows: Sequence[Row], column: str) -> str:
+    """Return a clause such as `14 of 15 trials never converged`, or "" if all trials have a value."""
+    return count_missing(rows, column).note(column)
+
+
+def history_only_column(column: str) -> str:
+    """Return the column that measures the same as `column` from the clients' history alone.
+
+    A column with `_ordered` in its name also uses the order in which the database applied the
+    writes, which an imported history lacks.
+    """
+    return column.replace("_ordered", "")
+
+
+def estimate_over_seeds(seeds: dict[int, list[float]]) -> Estimate | None:
+    """Average the values of each seed, and return the mean of these averages with its interval.
+
+    Return None if there are no seeds.
+    """
+    if not seeds:
+        return None
+    mean, low, high = mean_interval([sum(values) / len(values) for values in seeds.values()])
+    return Estimate(mean, low, high, sum(len(values) for values in seeds.values()))
+
+
+def share_linearizable(rows: Sequence[Row]) -> Estimate | None:
+    """Return the fraction of checked trials that were linearizable, with its Wilson interval.
+
+    A single checked trial has no interval. Return None if no trial has a verdict.
+    """
+    verdicts = [
+        row["linearizable"] for row in rows if row.get("linearizable") in ("valid", "invalid")
+    ]
+    if not verdicts:
+        return None
+    good = verdicts.count("valid")
+    low, high = wilson_interval(good, len(verdicts)) if len(verdicts) > 1 else (None, None)
+    return Estimate(good / len(verdicts), low, high, len(verdicts))
+
+
+def first_measured_column(rows: Sequence[Row], *columns: str) -> str:
+    """Return the first of `columns` that has a value in any row, or else the last of `columns`."""
+    return next(
+        (column for column in columns if any(row.get(column) is not None for row in rows)),
+        columns[-1],
+    )
+
+
+def healthy_rows(rows: Iterable[Row]) -> list[Row]:
+    """Return the trials without a network partition."""
+    return [row for row in rows if not row["duration_us"]]
+
+
+def partitioned_rows(rows: Iterable[Row], deadline_us: int) -> list[Row]:
+    """Return the trials whose network partition lasted longer than the clients' timeout."""
+    return [row for row in rows if row["duration_us"] > deadline_us]
+
+
+def deadline_of(manifest: Manifest) -> int:
+    """Return the clients' timeout in microseconds from a result's manifest, or else the default."""
+    spec = manifest.get("spec") or {}
+    for holder in (spec.get("base"), spec.get("scenario")):
+        workload = (holder or {}).get("workload") or {}
+        deadline = workload.get("deadline_us", workload.get("deadline"))
+        if deadline is not None:
+            return duration_us(deadline)
+    return DEFAULT_DEADLINE_US
+
+
+class SymlogScale(NamedTuple):
+    """A log scale that includes 0. It is linear up to `unit`, and logarithmic above `unit`."""
+
+    unit: float
+    base: float
+
+    def __call__(self, x: float) -> float:
+        if x <= self.unit:
+            return max(x, 0.0) / self.unit
+        return 1 + math.log(x / self.unit, self.base)
+
+    @classmethod
+    def of_durations(cls, durations_us: Iterable[float]) -> SymlogScale:
+        """Return a base-2 scale whose unit is the shortest positive duration."""
+        return cls(min((us for us in durations_us if us > 0), default=1_000_000), 2)
+
+    @classmethod
+    def of_values(cls, values: Iterable[float], decades: int = 6) -> SymlogScale:
+        """Return a base-10 scale for `values` that spans about `decades` powers of ten at most."""
+        known = [x for x in values if x > 0]
+        if not known:
+            return cls(1, 10)
+        lowest = max(min(known), max(known) / 10**decades)
+        return cls(10 ** math.floor(math.log10(lowest)), 10)
+
+    def decades(self, top: float) -> list[float]:
+        """Return the ticks 0, `unit`, 10 * `unit` and so on, up to the first that reaches `top`."""
+        ticks = [0.0, self.unit]
+        while ticks[-1] < top:
+            ticks.append(ticks[-1] * 10)
+        return ticks

@@ -1,0 +1,47 @@
+"""Check a trial's history for linearizability, and explain a violation for the report."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from capray.measures.checkers.check import infer_initial
+from capray.measures.checkers.linearizability.check import check_linearizable
+from capray.measures.checkers.linearizability.evidence import (
+    explain,
+    format_evidence,
+)
+from capray.measures.checkers.specs.builtin import MODELS
+from capray.measures.checkers.verdict import Evidence
+from capray.plotting.prose.violation import NarratedRequest, narrate_violation
+from capray.record.lasting_writes import record_without_lasting_ttls
+from capray.record.record import Operation, Record
+
+REGISTER = MODELS["cas-register"]
+QUICK = 100_000  # the limit on search states when an alternative result is checked
+
+
+def explain_record_violation(record: Record) -> tuple[NarratedRequest, str] | None:
+    """Return an explanation of why a trial is not linearizable, and the checker's evidence as text.
+
+    Return None if the history is linearizable, cannot be decided or is not a history of registers.
+    """
+    record = record_without_lasting_ttls(record)
+    evidence = find_register_violation(record)
+    if evidence is None:
+        return None
+    initial = infer_initial(record.history, REGISTER)
+
+    def is_valid(some: Sequence[Operation]) -> bool:
+        return check_linearizable(some, REGISTER, initial, QUICK).status == "valid"
+
+    explanation = narrate_violation(record.history, evidence, REGISTER.name, initial, is_valid)
+    return explanation, format_evidence(record.history, evidence)
+
+
+def find_register_violation(record: Record) -> Evidence | None:
+    """Return the checker's evidence that a register history is not linearizable, or None."""
+    if not {op.f for op in record.history} <= set(REGISTER.functions):
+        return None
+    initial = infer_initial(record.history, REGISTER)
+    verdict = check_linearizable(record.history, REGISTER, initial)
+    return explain(record.history, REGISTER, initial, verdict)

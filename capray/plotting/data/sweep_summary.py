@@ -1,0 +1,271 @@
+"""Assemble the summary of a sweep: its opening, the table of its points, and the notes below it.
+
+The sentences count trials and state conditions. They never interpret the table, because a
+generated comparison or trend fits only the sweeps for which it was written.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from typing import NamedTuple
+
+from capray.common.plain_data import Row
+from capray.common.theme import bracket_qualifier, format_count, format_duration, join_names
+from capray.measures.conditions import UNAVAILABLE, is_lower_bound, never_ended
+from capray.measures.definition import Anomaly
+from capray.measures.findings import findings_of, has_reads_and_writes
+from capray.plotting.data.applicability import (
+    LEAST_REQUESTS,
+    explain_unknown_loss,
+    has_few_requests,
+)
+from capray.plotting.data.declared_facts import find_cap_classes
+from capray.plotting.data.partition_sides import SIDES
+from capray.plotting.data.plot_series import deadline_of, names_by_label, pick_size_and_duration
+from capray.plotting.data.point_table import (
+    OMISSION_MARK,
+    PointTable,
+    Trials,
+    build_point_table,
+    group_by_point,
+    lost_writes_cell,
+    shown_sides,
+    stale_reads_cell,
+)
+from capray.plotting.data.point_thinning import choose_shown_points
+from capray.plotting.data.summary_by_database import summarize_partition
+from capray.plotting.prose.conditions import describe_conditions
+from capray.plotting.prose.headline import describe_examples_at_point
+from capray.plotting.prose.mean_text import NO_VALUE
+from capray.plotting.prose.sweep_setup import (
+    describe_other_faults,
+    describe_trials,
+    describe_workloads,
+)
+from capray.plotting.prose.sweep_verdict import describe_sweep_verdict, is_fully_checked
+from capray.plotting.prose.unsettled_trials import (
+    GROWTH_NOTE,
+    describe_unsettled_trials,
+    may_hide_first_loss,
+    summarize_unsettled_trials,
+)
+from capray.sweep.anomalous_trials import (
+    MOST_NAMED,
+    Replay,
+    anomalies_of,
+    build_replay,
+    describe_anomaly,
+    is_loss_of_custom_policy,
+)
+from capray.sweep.never_worked_text import describe_failed_sweep
+from capray.sweep.storage.manifest import Manifest
+
+MAIN_COLUMNS = ("availability_during", "stale_share_ordered_during", "lost_writes")
+Names = Mapping[str, str]  # The display name of each label.
+
+
+class SweepSummary(NamedTuple):
+    """What the terminal and the report say about all trials of a sweep.
+
+    Attributes:
+        opening: The first sentence, and the further lines above the table.
+        table: The table of the points.
+        findings: A sentence for each result that the table has no column for.
+        conditions: The sentences on how the trials ran and how to read the table.
+        workload: The sentence on the workload, or "" if the workload is unknown.
+        replays: The command that replays an anomalous trial, if the summary offers one.
+    """
+
+    opening: Sequence[str]
+    table: PointTable
+    findings: Sequence[str]
+    conditions: Sequence[str]
+    workload: str
+    replays: Sequence[Replay]
+
+
+def summarize_sweep(
+    rows: Sequence[Row], manifest: Manifest, show_all: bool = False
+) -> SweepSummary:
+    """Summarize the sorted, named and normalized rows of a sweep.
+
+    With `show_all`, no point is omitted, and the summary also counts all unsettled trials.
+    """
+    names, points = names_by_label(rows), group_by_point(rows)
+    shown = range(len(points)) if show_all else choose_shown_points([it[0] for it in points])
+    conditions = describe_conditions(rows, MAIN_COLUMNS, has_headings=True)
+    table = build_point_table([points[index] for index in sorted(shown)], conditions.splits)
+    may_hide_loss = may_hide_first_loss(rows)
+    opening = (
+        *describe_failed_sweep(rows, names),
+        describe_sweep_verdict(rows, names),
+        *_describe_examples(rows, manifest),
+        describe_unsettled_trials(rows) if may_hide_loss else "",
+    )
+    without_column = _find_anomalies_without_column(points)
+    findings = (
+        _describe_omitted([it for index, it in enumerate(points) if index not in shown]),
+        *(_describe_anomaly(kind, own, rows, names) for kind, own in without_column.items()),
+        conditions.convergence,
+        *conditions.notes,
+        *_describe_limits(points, names, deadline_of(manifest)),
+        summarize_unsettled_trials(rows) if show_all and not may_hide_loss else "",
+    )
+    setup = (
+        describe_trials(points),
+        conditions.partition,
+        describe_other_faults(rows),
+        conditions.period,
+        *_explain_cells(table),
+    )
+    return SweepSummary(
+        list(filter(None, opening)),
+        table,
+        list(filter(None, findings)),
+        list(filter(None, setup)),
+        describe_workloads(rows),
+        _choose_replay(rows, names, without_column, manifest, show_all),
+    )
+
+
+def _describe_examples(rows: Sequence[Row], manifest: Manifest) -> list[str]:
+    """Say what the declared examples of CA, CP and AP did in the longest partition of one size."""
+    classes = find_cap_classes(manifest)
+    own = [row for row in rows if row["label"] in classes and row["duration_us"]]
+    if not own:
+        return []
+    point = pick_size_and_duration((it["nodes"], it["duration"], it["duration_us"]) for it in own)
+    summary = summarize_partition(own, *point, deadline_of(manifest), manifest)
+    return describe_examples_at_point(summary)
+
+
+def _describe_omitted(points: Sequence[Trials]) -> str:
+    rows = [row for trials in points for row in trials]
+    if not rows:
+        return ""
+    anomalous = sum(bool(findings_of(row).anomalies) for row in rows)
+    unchecked = sum(not is_fully_checked(row) for row in rows)
+    diverged = sum(never_ended(row, "convergence_us") for row in rows)
+    return (
+        f"The table omits {format_count(len(points), 'point')} with "
+        f"{format_count(len(rows), 'trial')}, of which {anomalous:,} had an anomaly, {unchecked:,} "
+        f"could not be fully checked and {diverged:,} did not converge (--all prints every point)."
+    )
+
+
+def _find_anomalies_without_column(points: Sequence[Trials]) -> dict[Anomaly, list[Row]]:
+    """Return the trials with each kind of anomaly that their point's row does not show."""
+    found: dict[Anomaly, list[Row]] = {kind: [] for kind in Anomaly}
+    for trials in points:
+        is_shown = {
+            Anomaly.LOST_WRITES: lost_writes_cell(trials).is_bad,
+            Anomaly.STALE_READS: stale_reads_cell(trials).is_bad,
+            Anomaly.NOT_LINEARIZABLE: True,
+            Anomaly.DISCARDED_WRITES: True,
+        }
+        for row in trials:
+            stale = findings_of(row).anomalies.keys() & {Anomaly.STALE_READS}
+            for kind in stale.union(anomalies_of(row)):
+                if not is_shown.get(kind):
+                    found[kind].append(row)
+    return {kind: rows for kind, rows in found.items() if rows}
+
+
+def _describe_anomaly(kind: Anomaly, some: Sequence[Row], rows: Sequence[Row], names: Names) -> str:
+    labels = {row["label"] for row in some}
+    total = format_count(sum(row["label"] in labels for row in rows), "trial")
+    predicate = describe_anomaly(kind, len(labels))
+    if kind is Anomaly.STALE_READS:
+        predicate += " only outside the measured period"
+    return f"{_list_names(some, names)} {predicate} in {len(some):,} of {total}."
+
+
+def _list_names(rows: Sequence[Row], names: Names) -> str:
+    own = [bracket_qualifier(names[label]) for label in dict.fromkeys(it["label"] for it in rows)]
+    return join_names(own) if len(own) <= MOST_NAMED else f"{len(own):,} configurations"
+
+
+def _describe_limits(points: Sequence[Trials], names: Names, deadline_us: int) -> Iterator[str]:
+    """Yield the reasons why some trials show less than their rows suggest."""
+    rows = [row for trials in points for row in trials]
+    if idle := sum(
+        it.get("linearizable") == "valid" and not has_reads_and_writes(it) for it in rows
+    ):
+        yield (
+            f"{format_count(idle, 'trial')} had no successful reads or no successful writes, and "
+            "such a trial is no evidence of consistency."
+        )
+    by_reason: dict[str, list[Row]] = {}
+    for row in rows:
+        is_uncounted = row.get("lost_writes") is None and row.get("transfers_lost") is None
+        if is_uncounted or is_lower_bound(row, "lost_writes"):
+            by_reason.setdefault(_explain_unknown_loss(row), []).append(row)
+    for reason, own in by_reason.items():
+        extent = "unknown" if all(it.get("lost_writes") is None for it in own) else "a lower bound"
+        yield f"Lost writes are {extent} for {_list_names(own, names)}, because {reason}."
+    if any(map(has_few_requests, points)):
+        yield f"Fewer than {LEAST_REQUESTS} requests per trial are too few to judge availability."
+    if any(row.get("waited_for_heal") and 0 < row["duration_us"] <= deadline_us for row in rows):
+        yield (
+            "If a partition was no longer than the clients' timeout, some requests succeeded only "
+            "after it had healed."
+        )
+    if lag_us := max(row.get("reader_lag_us") or 0 for row in rows):
+        lag = format_duration(lag_us)
+        yield f"An empty poll of a log is not a stale read. Consumer lag reached {lag}."
+
+
+def _explain_unknown_loss(row: Row) -> str:
+    if row.get(UNAVAILABLE):  # The usual reason has a count, which differs between the trials.
+        return "some acknowledged writes were only on servers that were down at the end"
+    return explain_unknown_loss(row, str(row.get("policy", "")))
+
+
+def _explain_cells(table: PointTable) -> Iterator[str]:
+    """Yield the meaning of those marks and columns of the table that are not obvious."""
+    cells = [cell for column in table.results for cell in column.cells]
+    rows = [row for trials in table.points for row in trials]
+    if any(names != SIDES for trials in table.points for names in shown_sides(trials)):
+        yield "In an even split, the first availability is that of the half with node 0."
+    if any(row.get("discarded_writes") for row in rows):
+        yield "Overwritten writes are those that last-write-wins discarded."
+    if any(cell.is_lower_bound for cell in cells):
+        yield GROWTH_NOTE
+    if omitted := {cell.omitted for cell in cells} - {0}:
+        count = ("up to " if len(omitted) > 1 else "") + format_count(max(omitted), "trial")
+        yield f"A value with {OMISSION_MARK} omits {count} in which it is unknown."
+    if any(cell.text == NO_VALUE for cell in cells):
+        yield f"A value of {NO_VALUE} was not measured or not checked."
+
+
+def _choose_replay(
+    rows: Sequence[Row],
+    names: Names,
+    without_column: Mapping[Anomaly, Sequence[Row]],
+    manifest: Manifest,
+    show_all: bool,
+) -> list[Replay]:
+    """Return the command for the anomalous trial about which the table says the least.
+
+    A custom policy's loss comes first, because only a single trial's output says whether the policy
+    had reported those writes. An anomaly without a column follows, and then the rarest one. The
+    command is long, so an anomaly of all trials of a configuration gets it only with `show_all`.
+    """
+    candidates = [(row, Anomaly.LOST_WRITES) for row in filter(is_loss_of_custom_policy, rows)]
+    candidates += [(own[0], kind) for kind, own in without_column.items()]
+    totals = Counter(row["label"] for row in rows)
+    cases = [(row, kind) for row in rows for kind in anomalies_of(row)]
+    counts = Counter((row["label"], kind) for row, kind in cases)
+
+    def frequency(case: tuple[Row, Anomaly]) -> float:
+        row, kind = case
+        return counts[row["label"], kind] / totals[row["label"]]
+
+    candidates += [it for it in sorted(cases, key=frequency) if show_all or frequency(it) < 1]
+    if not candidates:
+        return []
+    row, kind = candidates[0]
+    trial = f"a trial in which {bracket_qualifier(names[row['label']])} {kind.value}"
+    replay = build_replay(manifest, row, trial)
+    return [replay] if replay else []

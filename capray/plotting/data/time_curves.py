@@ -1,0 +1,265 @@
+"""Pool the stored counts of one point's trials into the lines of the figure over time.
+
+The figure has a column for each configuration. Its rows show each side's availability, with separate
+lines for reads and writes, and the stale reads. `figures/static/time_svg.py` draws it.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from math import lcm
+from statistics import fmean
+from typing import Literal, NamedTuple
+
+from capray.common.plain_data import Row
+from capray.common.text_files import format_csv
+from capray.errors import invalid_value, show_us
+from capray.measures.inputs.phases import Span
+from capray.measures.measure import WINDOW_COUNTS
+from capray.plotting.data.plot_series import names_by_label
+from capray.replica import SECOND
+from capray.sweep.storage.compact_rows import CompactRow
+from capray.sweep.window_counts import Kind, TrialCounts, parse_counts, rank_side
+
+TIME_TITLE = "Availability and stale reads over time"
+MOST_REPORTED_COLUMNS = 48  # A report or an export with more configurations omits the figure.
+CSV_HEADER = (
+    *("name", "label", "nodes", "duration", "source", "trials", "metric", "side"),
+    *("start_s", "end_s", "fraction", "count", "requests", "is_lower_bound"),
+)
+METRICS = {
+    "read": "availability_read",
+    "write": "availability_write",
+    "stale": "stale_read_fraction",
+}
+Source = Literal["simulated", "real", "real (too busy)"]
+
+
+class WindowValue(NamedTuple):
+    """The requests in one window, of which `part` succeeded or, on a line of stale reads, were stale."""
+
+    since_us: int
+    until_us: int
+    part: int
+    whole: int
+
+    @property
+    def fraction(self) -> float:
+        """The plotted value."""
+        return self.part / self.whole
+
+
+class TimeLine(NamedTuple):
+    """The values of one side and kind of request. Windows without requests have no value."""
+
+    source: Source
+    side: str
+    kind: Kind
+    values: Sequence[WindowValue]
+    trials: int
+    is_lower_bound: bool
+
+    @property
+    def last_trouble_us(self) -> int:
+        """The end of the last window with a failed request or a stale read, or else 0."""
+        healthy = 0 if self.kind == "stale" else 1
+        return max((it.until_us for it in self.values if it.fraction != healthy), default=0)
+
+
+class TimeColumn(NamedTuple):
+    """One configuration.
+
+    Attributes:
+        name: The heading of the column.
+        rows: The trials that are drawn as lines.
+        real_rows: The trials on real servers that are drawn over those lines.
+        lines: The pooled counts of all these trials.
+        partitions: The partitioned periods, each with the fraction of `rows` that had it.
+        staleness: The number of trials by what is known about their stale reads.
+        span: The period that all of `rows` reached.
+        is_cut_short: Whether windows were left out, because only some seeds reached them.
+    """
+
+    name: str
+    rows: Sequence[Row]
+    real_rows: Sequence[Row]
+    lines: Sequence[TimeLine]
+    partitions: Mapping[Span, float]
+    staleness: Counter[str]
+    span: Span
+    is_cut_short: bool
+
+    @property
+    def sides(self) -> tuple[str, ...]:
+        """The sides that had requests, in the order of their rows."""
+        return tuple(sorted({it.side for it in self.lines if it.kind != "stale"}, key=rank_side))
+
+
+class TimeCurves(NamedTuple):
+    """The figure of one point. `absent` names the configurations that have no trial there."""
+
+    columns: Sequence[TimeColumn]
+    window_us: int
+    absent: Sequence[str]
+    notes: Sequence[str] = ()  # Further sentences for the caption.
+
+    @property
+    def nodes(self) -> int:
+        """The cluster size."""
+        return int(self.columns[0].rows[0]["nodes"])
+
+    @property
+    def lines(self) -> list[TimeLine]:
+        """The lines of all columns."""
+        return [line for column in self.columns for line in column.lines]
+
+    @property
+    def span(self) -> Span:
+        """The ends of the time axis, which follows longer real trials until they have recovered."""
+        ends = [column.span[1] for column in self.columns]
+        for line in self.lines:
+            if line.values:
+                ends.append(min(line.last_trouble_us + self.window_us, line.values[-1].until_us))
+        return min(column.span[0] for column in self.columns), max(ends)
+
+
+def select_longest_partitions(rows: Sequence[Row]) -> list[list[Row]]:
+    """Return the trials of the longest partition at each cluster size, from the smallest size on."""
+    points: dict[int, dict[str, list[Row]]] = {}
+    for row in rows:
+        points.setdefault(row["nodes"], {}).setdefault(row["duration"], []).append(row)
+    longest = [max(points[nodes].values(), key=_mean_duration_us) for nodes in sorted(points)]
+    return list(filter(_mean_duration_us, longest)) or longest
+
+
+def _mean_duration_us(rows: Sequence[Row]) -> float:
+    return fmean(row["duration_us"] for row in rows)
+
+
+def has_counts(rows: Sequence[Row]) -> bool:
+    """Return whether all these trials have stored counts, which releases up to 0.10.0 lack."""
+    return all(WINDOW_COUNTS in row for row in rows)
+
+
+def build_stored_time_curves(rows: Sequence[Row]) -> Iterator[TimeCurves]:
+    """Yield the figure of each cluster size for a report, which replays nothing for it.
+
+    Partitions of sampled durations are left out, because their seeds heal at different times.
+    """
+    names = names_by_label(rows)
+    for point in select_longest_partitions(rows):
+        has_one_duration = len({row["duration_us"] for row in point} - {0}) == 1
+        fits = len({row["label"] for row in point}) <= MOST_REPORTED_COLUMNS
+        if has_one_duration and fits and has_counts(point):
+            yield build_time_curves(point, names)
+
+
+def build_time_curves(
+    rows: Sequence[Row], names: Mapping[str, str], real: Sequence[Row] = (), window_us: int = 0
+) -> TimeCurves:
+    """Pool the trials of one point, which must have counts, and the `real` trials beside them.
+
+    `names` has the name of every configuration that a reader would expect, by its label. By
+    default, the windows are the shortest that the counts of all trials allow.
+    """
+    counts = {id(row): _read_counts(row) for row in (*rows, *real)}
+    shortest_us = lcm(*(it.window_us for it in counts.values()))
+    if window_us % shortest_us:
+        accepts = f"a multiple of {show_us(shortest_us)}, in which these trials were counted"
+        raise invalid_value("window", show_us(window_us), accepts)
+    window_us = window_us or shortest_us
+    by_label: dict[str, list[Row]] = {label: [] for label in names}
+    for row in rows:
+        by_label[row["label"]].append(row)
+    columns = [
+        _build_column(own, [row for row in real if row["label"] == label], counts, window_us)
+        for label, own in by_label.items()
+        if own
+    ]
+    return TimeCurves(columns, window_us, [names[it] for it in names if not by_label[it]])
+
+
+def _read_counts(row: Mapping[str, object]) -> TrialCounts:
+    stored = row.peek(WINDOW_COUNTS) if isinstance(row, CompactRow) else row[WINDOW_COUNTS]
+    return parse_counts(stored, str(row["key"]))
+
+
+def _build_column(
+    rows: Sequence[Row], real: Sequence[Row], counts: Mapping[int, TrialCounts], window_us: int
+) -> TimeColumn:
+    by_source: dict[Source, list[TrialCounts]] = {}
+    for row in rows:
+        source: Source = "real" if row.get("real_server") else "simulated"
+        by_source.setdefault(source, []).append(counts[id(row)])
+    for row in real:
+        source = "real (too busy)" if row.get("machine_busy") else "real"
+        by_source.setdefault(source, []).append(counts[id(row)])
+    lines = [it for source, own in by_source.items() for it in _pool(own, source, window_us)]
+    # A consumer of a log that lags behind is never stale, so a line at 0 would promise too much.
+    is_log = any(row.get("reader_lag_us") is not None for row in rows)
+    if is_log and not any(it.part for line in lines if line.kind == "stale" for it in line.values):
+        lines = [line for line in lines if line.kind != "stale"]
+    drawn = [counts[id(row)] for row in rows]
+    partitions = Counter(span for trial in drawn for span in set(trial.partitions))
+    [name] = names_by_label(rows).values()
+    return TimeColumn(
+        name,
+        rows,
+        real,
+        lines,
+        {span: trials / len(drawn) for span, trials in partitions.items()},
+        Counter(trial.staleness for own in by_source.values() for trial in own),
+        _common_span(drawn, window_us),
+        any(
+            _common_span(own, window_us)[1] < max(it.until_us for it in own)
+            for own in by_source.values()
+        ),
+    )
+
+
+def _common_span(trials: Sequence[TrialCounts], window_us: int) -> Span:
+    """Return the period of the windows that every trial reached, without time that none reached."""
+    starts = [trial.since_us for trial in trials]
+    ends = [trial.until_us for trial in trials]
+    first_edge = max(starts) - max(starts) % window_us
+    last_edge = min(ends) + -min(ends) % window_us
+    return max(first_edge, min(starts)), min(last_edge, max(ends))
+
+
+def _pool(trials: Sequence[TrialCounts], source: Source, window_us: int) -> Iterator[TimeLine]:
+    """Yield a line for each side and kind, which counts the requests of all trials together."""
+    sums: dict[tuple[str, Kind], tuple[Counter[int], Counter[int]]] = {}
+    trial_counts: Counter[tuple[str, Kind]] = Counter()
+    for trial in trials:
+        for series in trial.series:
+            parts, wholes = sums.setdefault((series.side, series.kind), (Counter(), Counter()))
+            trial_counts[series.side, series.kind] += 1
+            for start_us, total, bad in trial.windows_of(series):
+                edge_us = start_us - start_us % window_us
+                parts[edge_us] += bad if series.kind == "stale" else total - bad
+                wholes[edge_us] += total
+    since_us, until_us = _common_span(trials, window_us)
+    has_bound = any(trial.staleness == "lower bound" for trial in trials)
+    for (side, kind), (parts, wholes) in sums.items():
+        values = [
+            WindowValue(max(edge, since_us), min(edge + window_us, until_us), parts[edge], whole)
+            for edge, whole in sorted(wholes.items())
+            if whole and since_us - window_us < edge < until_us
+        ]
+        is_lower_bound = has_bound and kind == "stale"
+        yield TimeLine(source, side, kind, values, trial_counts[side, kind], is_lower_bound)
+
+
+def time_curves_as_csv(figures: Sequence[TimeCurves]) -> str:
+    """Return a line for each value of the figures, in which `fraction` is `count` / `requests`."""
+    table: list[Sequence[object]] = [CSV_HEADER]
+    for column in (column for figure in figures for column in figure.columns):
+        point = column.name, *(column.rows[0][it] for it in ("label", "nodes", "duration"))
+        for line in column.lines:
+            series = line.source, line.trials, METRICS[line.kind], line.side
+            for value in line.values:
+                times = value.since_us / SECOND, value.until_us / SECOND
+                numbers = value.fraction, value.part, value.whole
+                table.append((*point, *series, *times, *numbers, line.is_lower_bound))
+    return format_csv(table)

@@ -1,0 +1,53 @@
+"""Find the points of a sweep at which only some nodes vote, and say how many do.
+
+The side that has most of the voters decides the outcome of a partition, whatever the sizes of the
+sides. A database's profile declares its voters, and the sweep's specification has their settings.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from capray.common.plain_data import Row
+from capray.common.theme import bracket_qualifier, format_count, join_names
+from capray.plotting.data.plot_series import names_by_label
+from capray.policies.profiles import registered_profile
+from capray.sweep.grid import points, sweep_from_manifest
+from capray.sweep.storage.manifest import Manifest
+from capray.sweep.voting_nodes import Voters, voters_at
+
+VOTERS = "voting nodes"  # The column with a row's `Voters`, unless all its nodes vote.
+
+
+def count_voters(manifest: Manifest) -> dict[tuple[str, int, str], Voters]:
+    """Map the label, size and duration of each point to its voters, unless all its nodes vote."""
+    if manifest.get("kind") != "sweep":
+        return {}
+    sweep = sweep_from_manifest(manifest)
+    return {
+        (point.variant.label, point.nodes, point.duration): voters
+        for point in points(sweep)
+        if (voters := voters_at(sweep, point))
+    }
+
+
+def describe_voters(rows: Sequence[Row]) -> Iterator[str]:
+    """Yield a sentence for each database and number of voters.
+
+    The sentence names single configurations only if the database's other configurations differ.
+    """
+    groups: dict[tuple[str, Voters], list[Row]] = {}
+    for row in rows:
+        if VOTERS in row:
+            groups.setdefault((row["policy"], row[VOTERS]), []).append(row)
+    for (policy, voters), own in groups.items():
+        sizes = sorted({row["nodes"] for row in own})
+        names = list(dict.fromkeys(names_by_label(own).values()))
+        if len(own) == sum(row["policy"] == policy and row["nodes"] in sizes for row in rows):
+            names = [registered_profile(policy).title]
+        subject = join_names([it if "(" in it else bracket_qualifier(it) for it in names])
+        role = "" if voters.role == "voters" else f" (the {voters.role})"
+        yield (
+            f"On {join_names(list(map(str, sizes)))} nodes, {subject} "
+            f"{'has' if len(names) == 1 else 'have'} only {format_count(voters.number, 'voter')}{role}."
+        )

@@ -1,0 +1,219 @@
+"""Build the figures of a sweep for export, each with a CSV table of its main metrics.
+
+Most of these figures also appear in the HTML report. `files.py` writes them to disk. A table can
+cover more cluster sizes and partition durations than its figure shows.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Any
+
+import plotly.graph_objects as go
+
+from capray.common.plain_data import Row
+from capray.common.text_files import format_csv
+from capray.common.theme import DARK, LIGHT
+from capray.plotting.data.cap_points import STALE
+from capray.plotting.data.correction_notes import note_corrections
+from capray.plotting.data.curve_points import summarize_point
+from capray.plotting.data.curves import (
+    AVAILABILITY,
+    STALE_READS,
+    WORST_NODE,
+    Curves,
+    build_curves,
+    curves_as_csv,
+)
+from capray.plotting.data.metric_paths import build_metric_paths, drop_stale_reads_of_logs
+from capray.plotting.data.plot_series import (
+    MEMBERS,
+    best_estimate,
+    build_series,
+    count_missing,
+    deadline_of,
+    names_by_label,
+    normalize_rows,
+    sizes,
+    sort_rows,
+)
+from capray.plotting.data.summary_by_database import (
+    PartitionSummary,
+    default_size_and_duration,
+    durations_by_size,
+    summarize_partition,
+)
+from capray.plotting.data.time_curves import (
+    TIME_TITLE,
+    TimeCurves,
+    build_stored_time_curves,
+    time_curves_as_csv,
+)
+from capray.plotting.figures.interactive.sweep_figures import plot_detail_figures
+from capray.plotting.figures.paper_fit import draw_curves_for_paper
+from capray.plotting.figures.static.by_duration import (
+    ACROSS,
+    BOUND_LEGEND,
+    DURATION_LEGEND,
+    draw_bound_panels,
+    draw_duration_panels,
+    tile_panels,
+)
+from capray.plotting.figures.static.by_duration import (
+    WIDTH as PANEL_WIDTH,
+)
+from capray.plotting.figures.static.canvas import render_svg_versions
+from capray.plotting.figures.static.curves_svg import LEAST_WIDTH, draw_curves_svg
+from capray.plotting.figures.static.headline_bars import draw_headline_bars
+from capray.plotting.figures.static.time_svg import draw_time_svg
+from capray.plotting.pages.labels_and_captions import CAPTIONS, SUMMARY
+from capray.plotting.pages.sweep_page import add_display_names, variants_of
+from capray.plotting.prose.time_caption import describe_time_curves, note_outdated_counts
+
+if TYPE_CHECKING:
+    from capray.sweep.storage.manifest import Manifest
+
+
+NARROW_PX = 500  # Below this width, a figure uses its narrow layout.
+HEAD = (
+    "database",
+    "label",
+    "machines",
+    "cut",
+    "measure",
+    "mean",
+    "low",
+    "high",
+    "trials",
+    "censored",
+    "omitted",
+    "median",
+)
+DOTS = tuple(  # the result columns behind the bar figure
+    f"{measure}_during{side}{kind}"
+    for side in ("", "_minority", "_majority")
+    for measure, kinds in (
+        ("availability", ("", "_write", "_read")),
+        ("stale_share_ordered", ("",)),
+    )
+    for kind in kinds
+)
+TRADE_OFF = (STALE_READS.column, AVAILABILITY.column, WORST_NODE.column)
+
+KEYS = {
+    "answered": "Availability and anomalies by partition duration",
+    "allowed": "The measured and the highest possible availability by partition duration",
+}
+LEGENDS = {"answered": DURATION_LEGEND, "allowed": BOUND_LEGEND}
+COLUMNS = {name: caption.columns for name, caption in CAPTIONS.items()}
+
+
+def build_print_figures(
+    rows: Sequence[Row],
+    manifest: Manifest,
+    width: int = 0,
+    x: str = "",
+    by: str = "",
+    curves: Curves | None = None,
+) -> tuple[dict[str, Any], dict[str, str]]:
+    """Return a sweep's figures (plotly or SVG) by name, and their data as CSV by the same names.
+
+    `width` is the available width in pixels. Without a width, the bar figure is returned in four
+    versions (light and dark, each wide and narrow), and the line plots in two (light and dark). The
+    versions of a figure share one CSV table. `x` and `by` choose the roles in the line plots,
+    unless `curves` replaces those plots.
+    """
+    deadline_us, names = deadline_of(manifest), variants_of(manifest)
+    normalized = normalize_rows(add_display_names(sort_rows(rows, names), manifest))
+    nodes, length = default_size_and_duration(manifest, normalized)
+    summary = summarize_partition(normalized, nodes, length, deadline_us, manifest)
+    svgs = _draw_headline(summary, width)
+    drawn: dict[str, Any] = {
+        name: go.Figure(figure) for name, figure in plot_detail_figures(normalized).items()
+    }
+    lengths = durations_by_size(normalized)[nodes]
+    summaries = [
+        summarize_partition(normalized, nodes, duration, deadline_us) for duration in lengths
+    ]
+    rows_of_size = [row for row in normalized if row["nodes"] == nodes]
+    # The panels are scaled to the width, so a narrow column needs fewer side by side.
+    across = max(1, round(width / PANEL_WIDTH)) if width else ACROSS
+    for name, panels in (
+        ("answered", draw_duration_panels(summaries, LIGHT) if len(summaries) > 1 else []),
+        ("allowed", draw_bound_panels(rows_of_size, lengths, LIGHT)),
+    ):
+        drawn |= {name: tile_panels(panels, KEYS[name], across, LEGENDS[name])} if panels else {}
+    default_rows = [row for row in normalized if (row["nodes"], row["duration"]) == (nodes, length)]
+    named = dict.fromkeys(name for row in default_rows for name in row if MEMBERS.match(name))
+    numbers = {"headline": as_csv(default_rows, [*DOTS, *named, "lost_writes"])}
+    for name in drawn:
+        every = [column for _, column, _ in SUMMARY]
+        columns = every if name in ("lengths", "sizes") else COLUMNS.get(name, DOTS)
+        numbers[name] = as_csv(
+            normalized, [column for column in columns if column != "linearizable"]
+        )
+    shown = [(rows, manifest)]
+    curves = curves or note_corrections(build_curves(normalized, manifest, x=x, by=by), shown)
+    if curves.panels:
+        numbers["curves"] = curves_as_csv(curves)
+        svgs["curves"] = _draw_for_width(curves, width)
+        if not width:
+            svgs["curves-dark"] = draw_curves_svg(curves, colours=DARK)
+    has_reads = any(best_estimate(normalized, column) for column in STALE)
+    if has_reads and any(it.metric == AVAILABILITY for row in curves.panels for it in row):
+        paths = build_metric_paths(normalized, manifest, STALE_READS, [AVAILABILITY])
+        svgs["signature"] = _draw_for_width(note_corrections(paths, shown), width)
+        numbers["signature"] = as_csv(drop_stale_reads_of_logs(normalized), TRADE_OFF)
+    if over_time := next(build_stored_time_curves(normalized), None):
+        numbers["over-time"] = time_curves_as_csv([over_time])
+        svgs |= _draw_over_time(note_outdated_counts(over_time, shown), width)
+    return {**svgs, **drawn}, numbers
+
+
+def _draw_headline(summary: PartitionSummary, width: int) -> dict[str, str]:
+    if width:  # In a paper, the caption replaces the headline.
+        return {"headline": draw_headline_bars(summary, width >= NARROW_PX)}
+    versions = render_svg_versions(
+        "headline", lambda wide, colours: draw_headline_bars(summary, wide, colours, titled=True)
+    )
+    return {name.removesuffix(".svg"): svg for name, svg in versions.items()}
+
+
+def _draw_over_time(curves: TimeCurves, width: int) -> dict[str, str]:
+    if width:
+        return {"over-time": draw_time_svg(curves, max(width, LEAST_WIDTH))}
+    caption = describe_time_curves(curves).text
+    return {
+        name: draw_time_svg(curves, colours=colours, title=TIME_TITLE, caption=caption)
+        for name, colours in (("over-time", LIGHT), ("over-time-dark", DARK))
+    }
+
+
+def _draw_for_width(curves: Curves, width: int) -> str:
+    """Draw an untitled SVG for a paper's column of `width` pixels, or one for a screen if it is 0."""
+    if width:
+        return draw_curves_for_paper(curves._replace(title="", caption=""), width)
+    return draw_curves_svg(curves)
+
+
+def as_csv(rows: Sequence[Row], columns: Sequence[str]) -> str:
+    """Return CSV with one line for each configuration, cluster size, partition duration and metric.
+
+    Each line has the mean over seeds, its 95% confidence interval and the number of trials in the
+    mean. It also counts the trials whose timed event never happened, and the others without a
+    value. The last column is the median.
+    """
+    table: list[Sequence[object]] = [HEAD]
+    for nodes in sizes(rows):
+        configurations = names_by_label(row for row in rows if row["nodes"] == nodes)
+        for label, name in configurations.items():
+            for point in build_series(rows, label, nodes):
+                for column in columns:
+                    estimate = best_estimate(point.rows, column) or (None, None, None, 0)
+                    counts = count_missing(point.rows, column)
+                    if counts.trials or counts.censored:
+                        place = (name, label, nodes, point.duration, column)
+                        summary = summarize_point(point.rows, column)
+                        median = summary.spread.mean if summary.mean else None
+                        table.append((*place, *estimate, counts.censored, counts.omitted, median))
+    return format_csv(table)

@@ -1,0 +1,312 @@
+"""Draw the curves figure with plotly.
+
+`CurvesFigure.to_plotly` returns this form by default. The configurations are overlaid, and one
+legend entry switches a configuration in every panel. Users' programs edit the figure, so the order
+of its traces and the domains of its subplots must not change.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Sequence
+from typing import Any
+
+from capray.common.plain_data import Row
+from capray.plotting.data.curve_axes import CurveAxis, Tick, point_of
+from capray.plotting.data.curve_scales import (
+    axis_fraction,
+    axis_range,
+    is_log_scale,
+    readable_ticks,
+)
+from capray.plotting.data.curves import CurveLine, CurvePoint, Curves, Panel
+from capray.plotting.data.plot_series import describe_missing
+from capray.plotting.figures.interactive.restylable import (
+    layout_with_template,
+    legend_height,
+    linear_range,
+    make_panel_title,
+    set_wrapped_title,
+)
+from capray.plotting.figures.interactive.style import (
+    escape_for_plotly,
+    format_trial_coverage,
+    hollow_marker,
+    make_error_bars,
+    scatter,
+    wrap_for_plotly,
+)
+from capray.plotting.figures.point_notes import NOTE_SIZE, NotePlacer, PointNote
+from capray.plotting.figures.static.curves_svg import shared_value_ticks
+from capray.plotting.figures.static.plot_frame import (
+    BUSY_TRIAL,
+    REAL_TRIAL,
+    format_point,
+    wrap_axis_title,
+)
+
+PLOT_HEIGHT, ABOVE, BELOW = 165, 28, 48  # pixels: a plot area, its title and its axis
+NAME_HEIGHT = 18  # pixels for a configuration's name above a panel's title
+DESKTOP_WIDTH, PHONE_WIDTH = 780, 366  # pixels: the least width that each layout is used at
+RIGHT = 36  # pixels for the titles of the last column, which can be wider than its panels
+LEFT = 62  # pixels for the ticks and the title of a vertical axis
+TEXT_SIDES = {"start": "right", "middle": "center", "end": "left"}
+
+
+def plot_curves_figure(curves: Curves, narrow: bool = False) -> dict[str, Any]:
+    """Return the figure as plotly.js reads it. With `narrow`, the panels form a single column."""
+    by_axis = [[side for panel in row for side in panel.drawn] for row in curves.printed_panels]
+    panels = [panel for row in by_axis for panel in row]
+    drawn = {line for panel in panels for line in curves.lines_on(panel.axis)}
+    lines = [line for line in (*curves.series, *curves.printed_lines) if line in drawn]
+    across, width = (1, PHONE_WIDTH) if narrow else (len(by_axis[0]), DESKTOP_WIDTH)
+    titles = [wrap_axis_title(it.axis._replace(configuration=""), width / across) for it in panels]
+    above = ABOVE + (NAME_HEIGHT if any(panel.axis.configuration for panel in panels) else 0)
+    plot_height = PLOT_HEIGHT if narrow or len(curves.panels) > 1 else 2 * PLOT_HEIGHT
+    row_height = above + plot_height + BELOW + 15 * (max(map(len, titles)) - 1)
+    height = row_height * -(-len(panels) // across)
+    size = 14 if across < 4 else 12
+    headings = [_panel_title(curves, panel, width / across - 8, size) for panel in panels]
+    # Wrapped headings get their room from a taller figure, which leaves the domains as they are.
+    excess = max(0, round(1.3 * size * max(it.count("<br>") + 1 for it in headings)) + 20 - above)
+    stretch = 1 + excess / (row_height - plot_height) if len(panels) > across else 1
+    below = legend_height([line.name for line in lines], width - LEFT - RIGHT) + 14
+    layout = layout_with_template("", excess + round(stretch * height) + below)
+    layout |= {"margin": {"l": LEFT, "r": RIGHT, "t": excess, "b": below}, "annotations": []}
+    layout["legend"]["traceorder"] = "normal"
+    set_wrapped_title(layout, curves.title, width)
+    gap = (LEFT + 10) / (width - LEFT)
+    cell = (1 + gap) / across
+    data = []
+    for number, panel in enumerate(panels):
+        row, column = divmod(number, across)
+        suffix = str(number + 1) if number else ""
+        left, right = column * cell, min(1.0, (column + 1) * cell - gap)
+        top = 1 - (row * row_height + above) / height
+        ticks = shared_value_ticks(
+            [other for other in panels if other.metric == panel.metric], lines
+        )
+        layout[f"xaxis{suffix}"] = {
+            **_scalable_horizontal_axis(panel.axis, (right - left) * (width - LEFT)),
+            "title": _axis_title(*titles[number]),
+            "domain": [left, right],
+            "anchor": f"y{suffix}",
+            "automargin": False,
+        }
+        layout[f"yaxis{suffix}"] = {
+            **_scalable_vertical_axis(panel, ticks),
+            "domain": [top - plot_height / height, top],
+            "anchor": f"x{suffix}",
+            "automargin": False,
+        }
+        heading = make_panel_title(headings[number], (left + right) / 2, top, size)
+        layout["annotations"].append(heading | {"yshift": 8})  # The notes of points fit below.
+        place = {"xaxis": f"x{suffix}", "yaxis": f"y{suffix}"}
+        traces = [
+            {**_with_one_colour(trace, line), **place, "legendrank": rank}
+            for rank, line in enumerate(lines, 1)
+            if panel.has(line.label)
+            for trace in line_traces(panel, line, ticks)
+        ]
+        # Plotly pads an automatic range, which brings the points closer together.
+        inner_width = 0.8 * (right - left) * (width - LEFT)
+        separate_notes(traces, panel, ticks, inner_width, stretch * plot_height)
+        data += traces
+    _list_each_line_once(data)
+    return {"data": data, "layout": layout}
+
+
+def _list_each_line_once(traces: Sequence[dict[str, Any]]) -> None:
+    """Show only the first trace of each line in the legend."""
+    first_traces = {trace["legendgroup"]: trace for trace in reversed(traces)}
+    for trace in traces:
+        trace["showlegend"] = trace is first_traces[trace["legendgroup"]]
+
+
+def _panel_title(curves: Curves, panel: Panel, width: float, size: int) -> str:
+    """Return the metric's title, after the configuration's name if the panel has only one."""
+    name = curves.name_of(panel.axis.configuration) if panel.axis.configuration else ""
+    title = f"<b>{wrap_for_plotly(panel.metric.title, width, 0.62 * size)}</b>"
+    return f"{wrap_for_plotly(name, width, 0.6 * size)}<br>{title}" if name else title
+
+
+def _with_one_colour(trace: dict[str, Any], line: CurveLine) -> dict[str, Any]:
+    """Return a trace whose markers and error bars follow `line.color`, and its text the layout."""
+    plain: dict[str, Any] = {
+        part: {name: value for name, value in trace[part].items() if name != "color"}
+        for part in ("marker", "error_y", "textfont")
+        if part in trace
+    }
+    return {"line": {"color": line.style.colour}, **trace, **plain}
+
+
+def _scalable_horizontal_axis(axis: CurveAxis, width_px: float) -> dict[str, Any]:
+    """Return a horizontal axis without a fixed range, which would break on a change of its type."""
+    scale = horizontal_axis(axis, width_px)
+    lowest, _ = scale.pop("range")
+    del scale["showgrid"]
+    ends = [axis.ticks[0].position, axis.ticks[-1].position]
+    starts_at_zero = lowest == 0 and not axis.is_log
+    mode = "tozero" if starts_at_zero else "normal"
+    return {**scale, "rangemode": mode, "autorangeoptions": {"include": ends}}
+
+
+def _scalable_vertical_axis(panel: Panel, ticks: Sequence[Tick]) -> dict[str, Any]:
+    """Return a vertical axis that includes `ticks`, and whose type a user can change.
+
+    Plotly chooses the ticks, so that they suit any type of axis, unless one of them reads `never`.
+    """
+    scale = vertical_axis(panel, ticks)
+    ends = scale.pop("range")
+    if is_log_scale(ticks):
+        scale["autorangeoptions"] = {"include": [10**end for end in ends]}
+    else:
+        scale |= linear_range(*ends)
+    if not panel.censored:
+        del scale["tickvals"], scale["ticktext"]
+        scale["tickformat"] = ".3~%" if panel.metric.how == "share" else ",~g"
+    return scale
+
+
+def horizontal_axis(axis: CurveAxis, width_px: float) -> dict[str, Any]:
+    """Return the scale of a horizontal axis, with the ticks that fit into its width."""
+    ticks = readable_ticks(axis, width_px)
+    return {
+        "type": "log" if axis.is_log else "linear",
+        "range": axis_range(axis),
+        "tickvals": [tick.position for tick in ticks],
+        "ticktext": [escape_for_plotly(tick.text) for tick in ticks],
+        "tickangle": 0,
+        "showgrid": False,
+    }
+
+
+def vertical_axis(panel: Panel, ticks: Sequence[Tick]) -> dict[str, Any]:
+    """Return the vertical axis, with a further tick at the top if there are censored trials."""
+    if panel.censored:
+        ticks = [*ticks, Tick(_never(ticks), "never")]
+    ends = [tick.position for tick in (ticks[0], ticks[-1])]
+    low, high = map(math.log10, ends) if is_log_scale(ticks) else ends
+    return {
+        "title": _axis_title(panel.metric.unit),
+        "type": "log" if is_log_scale(ticks) else "linear",
+        "range": [low - 0.05 * (high - low), high + 0.05 * (high - low)],
+        "tickvals": [tick.position for tick in ticks],
+        "ticktext": [tick.text for tick in ticks],
+    }
+
+
+def _never(ticks: Sequence[Tick]) -> float:
+    """Return the height at which censored trials are drawn, one step above the highest tick."""
+    last = ticks[-1].position
+    return 10 * last if is_log_scale(ticks) else 2 * last - ticks[-2].position
+
+
+def _axis_title(*lines: str) -> dict[str, Any]:
+    return {"text": "<br>".join(map(escape_for_plotly, lines)), "standoff": 4, "font": {"size": 12}}
+
+
+def line_traces(panel: Panel, line: CurveLine, value_ticks: Sequence[Tick]) -> list[dict[str, Any]]:
+    """Return the trace of a line's centres, and a trace of the trials that are drawn on their own.
+
+    A point that omits trials has the number of the remaining ones beside it, such as `2/3`.
+    """
+    metric, (colour, marker, dash) = panel.metric, line.style
+    by_tick = {point.tick: point for point in panel.points.get(line.label, ())}
+    trials_at = panel.axis.trials[line.label]
+    ticks = sorted(trials_at)
+    points = [by_tick.get(tick) for tick in ticks]  # A tick without a mean interrupts the line.
+    estimates = [point.estimate if point else None for point in points]
+    shared = {
+        "name": escape_for_plotly(line.name),
+        "legendgroup": line.label,
+        "textposition": "top center",
+        "textfont": {"size": NOTE_SIZE, "color": colour},
+        "cliponaxis": False,
+        "hovertemplate": "<b>%{fullData.name}</b><br>%{hovertext}<extra></extra>",
+    }
+    means = scatter(
+        [tick.position for tick in ticks],
+        [estimate and estimate.mean / metric.divisor for estimate in estimates],
+        mode="lines+markers+text",
+        text=[
+            f"{it.growth_mark(metric)} {_count(it.estimate.trials, it.trials)}".strip()
+            if it
+            else ""
+            for it in points
+        ],
+        customdata=[list(point_of(trials_at[tick][0])) for tick in ticks],
+        line={"color": colour, "dash": dash, "width": 2},
+        marker={"symbol": marker, "size": 8, "color": colour},
+        error_y={**make_error_bars(estimates, lambda y: y / metric.divisor), "color": colour},
+        hovertext=[point and describe_point(panel, point) for point in points],
+        **shared,
+    )
+    others = [
+        (tick.position, estimate.mean / metric.divisor, name_trial(trial), "", trial)
+        for group in (panel.singles, panel.real_points)
+        for tick, estimate, [trial], _ in group.get(line.label, ())
+    ]
+    for tick, censored, trials in panel.censored.get(line.label, ()):
+        texts = describe_missing(trials, metric.column), f"{censored}/{len(trials)}"
+        others.append((tick.position, _never(value_ticks), *texts, trials[0]))
+    if not others:
+        return [means]
+    x, y, tooltips, counts, rows = map(list, zip(*others))
+    look = {"symbol": hollow_marker(marker), "size": 7, "color": colour}
+    places = [list(point_of(row)) for row in rows]
+    singles = scatter(x, y, mode="markers+text", marker=look, text=counts, **shared)
+    return [means, {**singles, "hovertext": tooltips, "customdata": places}]
+
+
+def separate_notes(
+    traces: Sequence[dict[str, Any]],
+    panel: Panel,
+    ticks: Sequence[Tick],
+    width: float,
+    height: float,
+) -> None:
+    """Move the texts of a panel's traces apart if they collide in a plot area of this size."""
+    placer = NotePlacer(0, width, 0)
+    ends = axis_range(panel.axis)
+    low, high = vertical_axis(panel, ticks)["range"]
+
+    def place(x: float, y: float, text: str) -> PointNote:
+        if not text:
+            return PointNote()
+        down = (high - (math.log10(y) if is_log_scale(ticks) else y)) / (high - low)
+        return placer.place(width * axis_fraction(panel.axis, x, ends), height * down, text)
+
+    for trace in traces:
+        if any(trace["text"]):
+            trace |= notes_as_trace_text(list(map(place, trace["x"], trace["y"], trace["text"])))
+
+
+def notes_as_trace_text(notes: Sequence[PointNote]) -> dict[str, list[str]]:
+    """Return the texts of a trace and their positions. Blank lines move a text from its point."""
+    texts = []
+    positions = []
+    for text, level, anchor in notes:
+        blanks = [" "] * (abs(level) - 1)
+        texts.append("<br>".join([text, *blanks] if level > 0 else [*blanks, text]))
+        positions.append(f"{'top' if level > 0 else 'bottom'} {TEXT_SIDES[anchor]}")
+    return {"text": texts, "textposition": positions}
+
+
+def describe_point(panel: Panel, point: CurvePoint) -> str:
+    """Return a point's tooltip, with its value, its interval and the number of its trials."""
+    place = escape_for_plotly(f"{panel.axis.title}: {point.tick.text}")
+    value = escape_for_plotly(format_point(point, panel.metric))
+    return f"{place}<br>{value}, {format_trial_coverage(point.estimate, point.trials)}"
+
+
+def name_trial(trial: Row) -> str:
+    """Return a trial's seed, and say if the trial ran on real servers."""
+    seed = f"seed {trial['seed']}"
+    if not trial.get("real_server"):
+        return seed
+    return f"{BUSY_TRIAL if trial.get('machine_busy') else REAL_TRIAL}, {seed}"
+
+
+def _count(known: int, trials: Sequence[Row]) -> str:
+    return "" if known == len(trials) else f"{known}/{len(trials)}"

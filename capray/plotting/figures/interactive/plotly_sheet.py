@@ -1,0 +1,369 @@
+"""Build the Plotly figure that has the layout of the drawn curves figure.
+
+The drawing's own layout code runs on a `PlotlySheet`, whose texts become annotations and whose
+frames become subplots. Horizontal positions are fractions of the width, so the figure can stretch
+to any wider window without collisions. Vertical positions stay in pixels.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any
+
+from capray.common.theme import LIGHT
+from capray.plotting.data.curve_axes import CurveAxis, Tick
+from capray.plotting.data.curve_scales import is_log_scale
+from capray.plotting.data.curves import CurvePoint, Curves, Panel
+from capray.plotting.data.metric_paths import MetricPaths
+from capray.plotting.data.plot_series import describe_missing
+from capray.plotting.figures.interactive.curves_plot import (
+    describe_point,
+    horizontal_axis,
+    name_trial,
+    notes_as_trace_text,
+)
+from capray.plotting.figures.interactive.paths_plot import plot_metric_paths
+from capray.plotting.figures.interactive.restylable import (
+    TOP_LEGEND,
+    layout_with_template,
+    legend_height,
+    set_wrapped_title,
+)
+from capray.plotting.figures.interactive.style import (
+    LineStyle,
+    escape_for_plotly,
+    hollow_marker,
+    make_error_bars,
+    make_line_shape,
+    scatter,
+    with_opacity,
+    wrap_for_plotly,
+)
+from capray.plotting.figures.point_notes import NOTE_SIZE
+from capray.plotting.figures.static.curve_sheet import UNIT_SIZE, CurveSheet
+from capray.plotting.figures.static.curves_svg import lay_out_panels
+from capray.plotting.figures.static.plot_frame import (
+    UNIT_OFFSET,
+    Pen,
+    PlotArea,
+    PlotFrame,
+    real_trial_pen,
+    single_trial_pen,
+    was_busy,
+)
+
+Plain = dict[str, Any]
+SCREEN_WIDTH = 800  # pixels: the least width that the figure is laid out for, half of a screen
+HEADROOM = 3  # pixels above a panel, without which Plotly would cut a line at 100% in half
+X_ANCHORS = {"start": "left", "middle": "center", "end": "right"}
+SHADE = "rgba(128,140,152,0.35)"  # This grey suits both light and dark templates.
+
+
+def plot_curves_as_drawn(curves: Curves) -> Plain:
+    """Return the figure with its title as plotly.js reads it."""
+    if isinstance(curves, MetricPaths):
+        return plot_metric_paths(curves, SCREEN_WIDTH)
+    sheet = PlotlySheet(SCREEN_WIDTH)
+    lay_out_panels(sheet, curves)
+    return sheet.to_plotly(curves.title)
+
+
+class PlotlySheet(CurveSheet):
+    """Collects the parts of a Plotly figure."""
+
+    def __init__(self, width: float) -> None:
+        super().__init__(width, dict(LIGHT))
+        self.annotations: list[Plain] = []
+        self.shapes: list[Plain] = []
+        self.frames: list[PlotlyFrame] = []
+        self.legend: Sequence[tuple[str, Pen]] = ()
+        self.lines: list[tuple[str, LineStyle]] = []  # in the order of the legend
+
+    def text(
+        self,
+        x: float,
+        content: str,
+        size: float = 13,
+        colour: str = "ink",
+        weight: int = 400,
+        anchor: str = "start",
+        down: float = 0.0,
+    ) -> None:
+        """Add an annotation, which takes the template's colour unless it has another than ink."""
+        if not content:
+            return
+        text = escape_for_plotly(content)
+        self.annotations.append(
+            {
+                "text": f"<b>{text}</b>" if weight > 400 else text,
+                "font": {"size": size, **({} if colour == "ink" else {"color": LIGHT[colour]})},
+                "xref": "paper",
+                "x": x / self.width,
+                "xanchor": X_ANCHORS[anchor],
+                "yref": "paper",
+                "y": self.y + down - 0.35 * size,  # `to_plotly` converts this pixel.
+                "yanchor": "middle",
+                "borderpad": 0,
+                "showarrow": False,
+            }
+        )
+
+    def append_unit(self, unit: str) -> None:
+        """Continue the last annotation with a unit."""
+        style = f"font-size:{UNIT_SIZE}px;color:{LIGHT['faint']}"
+        self.annotations[-1]["text"] += f"  <span style='{style}'>{escape_for_plotly(unit)}</span>"
+
+    def add_frame(
+        self, area: PlotArea, axis: CurveAxis, value_ticks: Sequence[Tick], lanes: Sequence[str]
+    ) -> PlotFrame:
+        """Return the frame of a new subplot."""
+        self.frames.append(PlotlyFrame(self, area, axis, value_ticks, lanes))
+        return self.frames[-1]
+
+    def add_legend(self, entries: Sequence[tuple[str, Pen]]) -> None:
+        """Reserve the room for Plotly's own legend."""
+        self.legend = entries
+        self.lines = [(name, pen.style) for name, pen in entries]
+        self.y += legend_height([name for name, _ in entries], self.width)
+
+    def add_strip(self, area: PlotArea, opacity: float) -> None:
+        """Shade the background of a heading."""
+        x = area.left / self.width, (area.left + area.width) / self.width
+        y = self.y + area.top, self.y + area.top + area.height
+        self.shapes.append(_rectangle("paper", x, "paper", y, opacity))
+
+    def identify_line(self, name: str, style: LineStyle) -> Plain:
+        """Return the attributes with which one entry of the legend switches a line in all panels."""
+        if (name, style) not in self.lines:
+            self.lines.append((name, style))
+        rank = self.lines.index((name, style)) + 1
+        text = wrap_for_plotly(name, self.width - 60)
+        return {"name": text, "legendgroup": str(rank), "legendrank": rank, "showlegend": False}
+
+    def to_plotly(self, title: str) -> Plain:
+        """Return the finished figure."""
+        assert not self.parts, "a layout wrote SVG, which this figure would omit"
+        height = math.ceil(self.y + 6)
+
+        def on_paper(part: Plain, *keys: str) -> Plain:
+            return part | {key: 1 - part[key] / height for key in keys if part["yref"] == "paper"}
+
+        layout = layout_with_template("", height)
+        layout["margin"] = {"l": 0, "r": 0, "t": 0, "b": 0, "autoexpand": False}
+        set_wrapped_title(layout, title, self.width)
+        layout["legend"] = dict(TOP_LEGEND)
+        layout["annotations"] = [on_paper(text, "y") for text in self.annotations]
+        layout["shapes"] = [on_paper(shape, "y0", "y1") for shape in self.shapes]
+        for frame in self.frames:
+            domain = [1 - frame.bottom / height, 1 - (frame.top - HEADROOM) / height]
+            layout[f"xaxis{frame.suffix}"] = frame.x_axis
+            layout[f"yaxis{frame.suffix}"] = frame.y_axis | {"domain": domain}
+        return {"data": self._traces_with_legend(), "layout": layout}
+
+    def _traces_with_legend(self) -> list[Plain]:
+        """Return all traces. An entry of the legend that only explains a mark gets an empty one."""
+        traces = [trace for frame in self.frames for trace in frame.traces]
+        lines_first = sorted(traces, key=lambda trace: "lines" not in trace["mode"])
+        first_traces = {trace["legendrank"]: trace for trace in reversed(lines_first)}
+        for rank, (name, pen) in enumerate(self.legend, 1):
+            if rank in first_traces:
+                first_traces[rank]["showlegend"] = True
+            else:
+                traces.append(scatter([None], [None], name=escape_for_plotly(name), **_look(pen)))
+        return traces
+
+
+class PlotlyFrame(PlotFrame):
+    """A subplot, whose ranges put every value at the same height as in the drawing."""
+
+    def __init__(
+        self,
+        sheet: PlotlySheet,
+        area: PlotArea,
+        axis: CurveAxis,
+        value_ticks: Sequence[Tick],
+        lanes: Sequence[str],
+    ) -> None:
+        super().__init__(sheet, area, axis, value_ticks, lanes)
+        self.sheet = sheet
+        self.suffix = str(len(sheet.frames) + 1) if sheet.frames else ""
+        self.x_id = f"x{self.suffix}"
+        self.y_id = f"y{self.suffix}"
+        self.x_axis: Plain = {}
+        self.y_axis: Plain = {}
+        self.traces: list[Plain] = []
+
+    def draw_axes(self, size: float = 11, has_labels: bool = True, has_values: bool = True) -> None:
+        """Define both axes, and tie each to the first one with its scale, so they zoom together."""
+        left, _, width, _ = self.area
+        look = {"tickfont": {"size": size}, "ticklen": 3, "automargin": False}
+        self.x_axis = horizontal_axis(self.axis, width) | look
+        self.x_axis["domain"] = [left / self.sheet.width, (left + width) / self.sheet.width]
+        self.x_axis |= {"anchor": self.y_id, "showticklabels": has_labels}
+        self.y_axis = self._vertical_scale(size) | look
+        self.y_axis |= {"anchor": self.x_id, "showticklabels": has_values}
+        for other in self.sheet.frames[:-1]:
+            if (other.axis.name, other.axis_ends) == (self.axis.name, self.axis_ends):
+                self.x_axis.setdefault("matches", other.x_id)
+            has_same_range = other.y_axis["range"] == self.y_axis["range"]
+            if other.value_ticks is self.value_ticks and has_same_range:
+                self.y_axis.setdefault("matches", other.y_id)
+        if self.lanes:
+            band = self._value_at(self.top), self._value_at(self.top + self.band)
+            self.sheet.shapes.append(
+                _rectangle(f"{self.x_id} domain", (0, 1), self.y_id, band, 0.4)
+            )
+
+    def _vertical_scale(self, size: float) -> Plain:
+        is_log = is_log_scale(self.value_ticks)
+        ends = self._value_at(self.bottom), self._value_at(self.top - HEADROOM)
+        scale = {
+            "type": "log" if is_log else "linear",
+            "range": [float(f"{math.log10(end) if is_log else end:.6g}") for end in ends],
+            "showline": False,
+            "ticks": "",
+            "ticklabelstandoff": 3,
+        }
+        if not is_log and not self.lanes:  # Plotly's own ticks follow a zoom.
+            is_share = self.value_ticks[0].text.endswith("%")
+            most = max(4, min(7, int(self.area.height // 16)))
+            return scale | {"tickformat": ".3~%" if is_share else ",~f", "nticks": most}
+        ticks = list(self.labelled_ticks(size))
+        if self.lanes:
+            ticks.append(Tick(self._value_at(self.top + self.band / 2), "never"))
+        positions, texts = zip(*ticks)
+        return scale | {"tickvals": positions, "ticktext": texts}
+
+    def _value_at(self, pixel: float) -> float:
+        """Invert the method `y`."""
+        lowest = self.value_ticks[0].position
+        highest = self.value_ticks[-1].position
+        fraction = (self.floor - pixel) / (self.floor - self.ceiling)
+        if is_log_scale(self.value_ticks):
+            return lowest * math.pow(highest / lowest, fraction)
+        return lowest + fraction * (highest - lowest)
+
+    def write_unit(self, unit: str, offset: float = UNIT_OFFSET) -> None:
+        """Write the unit along the vertical axis, at the same distance in any window."""
+        if unit:
+            self.write(
+                self.area.left, self.top + self.area.height / 2 + 4, unit, 11, "ink", "middle"
+            )
+            self.sheet.annotations[-1] |= {"textangle": -90, "xshift": -offset - 4}
+
+    def draw_threshold(self, position: float) -> None:
+        """Draw a dotted vertical line."""
+        line = {"color": LIGHT["faint"], "width": 1, "dash": "dot"}
+        place = {"xref": self.x_id, "yref": f"{self.y_id} domain", "opacity": 1}
+        self.sheet.shapes.append(make_line_shape((position, 0), (position, 1), line, **place))
+
+    def shade_from(self, position: float) -> None:
+        """Shade the panel from just before a position to its right end."""
+        low, high = self.axis_ends
+        start = low + (high - low) * (self.x(position) - 6 - self.area.left) / self.area.width
+        x = (10**start, 10**high) if self.axis.is_log else (start, high)
+        self.sheet.shapes.append(_rectangle(self.x_id, x, f"{self.y_id} domain", (0, 1), 0.6))
+
+    def draw_line(
+        self,
+        panel: Panel,
+        label: str,
+        name: str,
+        pen: Pen,
+        break_at: float = math.inf,
+        legend_name: str = "",
+    ) -> None:
+        """Add the traces of one line, which its entry in the legend switches together."""
+        if not panel.has(label):
+            return
+        shared = self.sheet.identify_line(legend_name or name, pen.style) | {
+            "xaxis": self.x_id,
+            "yaxis": self.y_id,
+            "cliponaxis": False,
+            "textfont": {"size": NOTE_SIZE},
+            "meta": [escape_for_plotly(name)],
+            "hovertemplate": "<b>%{meta[0]}</b><br>%{hovertext}<extra></extra>",
+        }
+        traces = [
+            *self._centre_traces(panel, label, pen, break_at),
+            *_trial_traces(panel, label, pen.style.colour),
+            *self._censored_traces(panel, label, pen),
+        ]
+        self.traces += [trace | shared for trace in traces]
+
+    def _centre_traces(
+        self, panel: Panel, label: str, pen: Pen, break_at: float
+    ) -> Iterator[Plain]:
+        notes = self.place_notes(panel, label)
+        for run in self.joined_points(panel, label, break_at):
+            # A line through one point would be invisible without its marker.
+            has_markers = label not in panel.real_points or len(run) == 1
+            trace = _plot_points(panel, run, pen if has_markers else pen._replace(radius=0))
+            trace |= notes_as_trace_text([notes[point.tick] for point in run])
+            trace["mode"] += "+text"
+            trace["hovertext"] = [describe_point(panel, point) for point in run]
+            bars = [it.estimate if it.estimate.low != it.estimate.high else None for it in run]
+            if any(bars):
+                trace["error_y"] = make_error_bars(bars, lambda y: y / panel.metric.divisor)
+            if pen.fills:
+                trace |= {"fill": "tozeroy", "fillcolor": with_opacity(pen.style.colour, 0.22)}
+            yield trace
+
+    def _censored_traces(self, panel: Panel, label: str, pen: Pen) -> Iterator[Plain]:
+        if not (points := panel.censored.get(label)):
+            return
+        counts = [self.count_censored(point) for point in points]
+        yield scatter(
+            [point.tick.position for point in points],
+            [self._value_at(self.lane_y(label))] * len(points),
+            mode="markers+text",
+            line={"color": pen.style.colour},
+            marker={"symbol": hollow_marker(pen.style.marker), "size": 7},
+            text=[text for text, _ in counts],
+            textposition=["middle left" if is_left else "middle right" for _, is_left in counts],
+            hovertext=[describe_missing(point.trials, panel.metric.column) for point in points],
+        )
+
+
+def _trial_traces(panel: Panel, label: str, colour: str) -> Iterator[Plain]:
+    """Yield a trace for each kind of trial that is drawn on its own."""
+    by_pen = {single_trial_pen(colour): list(panel.singles.get(label, ()))}
+    for point in panel.real_points.get(label, ()):
+        by_pen.setdefault(real_trial_pen(colour, was_busy(point)), []).append(point)
+    for pen, points in by_pen.items():
+        if points:
+            texts = [
+                "<br>".join([describe_point(panel, point), *map(name_trial, point.trials)])
+                for point in points
+            ]
+            trace = _plot_points(panel, points, pen) | {"hovertext": texts}
+            marks = [point.growth_mark(panel.metric) for point in points]
+            if any(marks) and pen != single_trial_pen(colour):  # Their mean has the mark.
+                trace |= {"mode": "markers+text", "text": marks, "textposition": "top center"}
+            yield trace
+
+
+def _plot_points(panel: Panel, points: Sequence[CurvePoint], pen: Pen) -> Plain:
+    values = [point.estimate.mean / panel.metric.divisor for point in points]
+    return scatter([point.tick.position for point in points], values, **_look(pen))
+
+
+def _look(pen: Pen) -> Mapping[str, Any]:
+    """Return a pen as the attributes of a trace, whose markers take the colour of its line."""
+    colour, marker, dash = pen.style
+    parts = [part for part, size in (("lines", pen.width), ("markers", pen.radius)) if size]
+    return {
+        "mode": "+".join(parts),
+        "line": {"color": colour, "dash": dash, "width": pen.width},
+        "marker": {"symbol": marker, "size": pen.radius * (3.2 if "-open" in marker else 2.3)},
+        "opacity": pen.opacity,
+    }
+
+
+def _rectangle(
+    xref: str, x: tuple[float, float], yref: str, y: tuple[float, float], opacity: float
+) -> Plain:
+    edges = dict(zip(("x0", "x1", "y0", "y1"), (*x, *y)))
+    look = {"fillcolor": SHADE, "opacity": opacity, "line": {"width": 0}, "layer": "below"}
+    return {"type": "rect", "xref": xref, "yref": yref, **edges, **look}

@@ -1,0 +1,101 @@
+"""Build the Plotly figures that users restyle, so that a template and a colorway take effect.
+
+A figure's own layout overrides its template, so capray's look is the figure's template, which a
+user's template replaces. Plotly hands out a colorway trace by trace, which would give one line
+another colour in each panel. The traces therefore have explicit colours, and a callback assigns
+those colours again whenever the colorway or the template changes.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+import plotly.graph_objects as go
+
+from capray.plotting.figures.interactive.style import page_layout, wrap_for_plotly
+from capray.plotting.figures.static.canvas import text_width
+
+LOOK = ("font", "paper_bgcolor", "plot_bgcolor", "hoverlabel", "xaxis", "yaxis")
+TOP_LEGEND = {
+    "orientation": "h",
+    "traceorder": "normal",
+    "x": 0,
+    "y": 1,
+    "yanchor": "top",
+    "bgcolor": "rgba(0,0,0,0)",
+}
+TOOLBAR = 26  # pixels at the top of a figure, which Plotly's buttons cover
+
+
+def layout_with_template(title: str, height: int) -> dict[str, Any]:
+    """Return the common layout, with its colours, fonts and axis styles moved into a template."""
+    layout = page_layout(title, height)
+    look = {name: layout.pop(name) for name in LOOK}
+    look["xaxis"] |= {"showgrid": False, "showline": True}
+    return {**layout, "template": {"layout": look}}
+
+
+def set_wrapped_title(layout: dict[str, Any], title: str, width: float) -> None:
+    """Give a layout a title that fits `width` pixels, and add the room for it to the top margin."""
+    text = wrap_for_plotly(title, width - 24, 9)
+    room = TOOLBAR + (21 * text.count("<br>") + 22 if text else 0)
+    layout["margin"]["t"] += room
+    layout["height"] += room
+    # Plotly anchors a title of several lines at its first baseline, and not at its top.
+    top = 22 + (12 if "<br>" in text else 0)
+    place = {"xref": "container", "pad": {"l": 12}, "y": 1 - top / layout["height"]}
+    layout["title"] |= {"text": text, **place}
+
+
+def legend_height(names: Sequence[str], width: float) -> int:
+    """Return the pixels for a horizontal legend, which has equal columns if it needs several rows."""
+    if not names:
+        return 0
+    widths = [45 + text_width(name, 12) for name in names]
+    across = len(names) if sum(widths) < width - 10 else max(1, (width - 10) // max(widths))
+    breaks = sum(wrap_for_plotly(name, width - 60).count("<br>") for name in names)
+    return 10 + 19 * (math.ceil(len(names) / across) + breaks)
+
+
+def make_panel_title(text: str, x: float, y: float, size: int = 14) -> dict[str, Any]:
+    """Return an annotation that is centred above a point of the paper, in the template's colour."""
+    place = {"xref": "paper", "yref": "paper", "xanchor": "center", "yanchor": "bottom"}
+    return {"x": x, "y": y, "text": text, "font": {"size": size}, "showarrow": False, **place}
+
+
+def linear_range(lowest: float, highest: float) -> dict[str, Any]:
+    """Return the options that fix an axis's range for as long as the axis is linear.
+
+    A log axis would read a plain `range` as exponents. It ignores these limits instead, provided
+    that `lowest` is not positive.
+    """
+    return {"autorangeoptions": {"minallowed": lowest, "maxallowed": highest}}
+
+
+def build_restylable_figure(plain: Mapping[str, Any]) -> go.Figure:
+    """Return a figure whose lines follow a later colorway or template.
+
+    Each trace of a line needs a `line.color`, and the line's position in the legend as `legendrank`,
+    counted from 1. Markers and error bars without a colour of their own take the line's colour.
+    """
+    figure = go.Figure(plain)
+    assigned = {trace.legendrank: trace.line.color for trace in figure.data if trace.legendrank}
+
+    def recolour(layout: go.Layout, *_: object) -> None:
+        colorway = layout.colorway or layout.template.layout.colorway
+        if not colorway:
+            return
+        # A trace that the user has added or recoloured keeps its colour.
+        own = [
+            trace
+            for trace in figure.select_traces({"type": "scatter"})
+            if trace.legendrank in assigned and trace.line.color == assigned[trace.legendrank]
+        ]
+        assigned.update({rank: colorway[(rank - 1) % len(colorway)] for rank in assigned})
+        for trace in own:
+            trace.line.color = assigned[trace.legendrank]
+
+    figure.layout.on_change(recolour, "colorway", "template")
+    return figure

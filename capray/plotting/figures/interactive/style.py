@@ -1,0 +1,361 @@
+"""Provide the colours, layout, menus and number formats that the plotly figures share.
+
+Most functions return plain dictionaries for plotly.js. Lines differ in marker and dash as well as
+in colour, so that the figures are readable without colour. The colours come from theme.toml.
+"""
+
+from __future__ import annotations
+
+import html
+import math
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any, NamedTuple
+
+import plotly.graph_objects as go
+
+from capray.common.theme import FONT, LIGHT, LINES, format_count, format_duration, percent
+from capray.errors import show_us
+from capray.plotting.data.plot_series import Estimate, SymlogScale
+from capray.plotting.figures.static.canvas import wrap_evenly
+
+
+def with_opacity(colour: str, strength: float) -> str:
+    """Convert a `#rrggbb` colour to `rgba(...)` with the opacity `strength`.
+
+    Before version 7, Plotly refuses the shorter form `#rrggbbaa`.
+    """
+    red, green, blue = (int(colour[i : i + 2], 16) for i in (1, 3, 5))
+    return f"rgba({red},{green},{blue},{strength})"
+
+
+COLOURS = tuple(LINES.values())
+MARKERS = (
+    *("circle", "square", "diamond", "triangle-up", "triangle-down", "pentagon"),
+    *("star", "hexagram", "cross", "x", "bowtie", "hourglass"),
+)
+DASHES = ("solid", "dash", "dot", "dashdot", "longdash")
+INK, FAINT, GRID = LIGHT["ink"], LIGHT["faint"], LIGHT["rule"]
+SHADE = with_opacity(LIGHT["cut"], 0.07)  # the nearly transparent colour that shades a fault
+
+MENU = {  # at the upper right, outside the plot
+    "type": "dropdown",
+    "x": 1,
+    "xanchor": "right",
+    "y": 1,
+    "yanchor": "bottom",
+    "pad": {"b": 26},
+    "bgcolor": "white",
+    "bordercolor": LIGHT["missing"],
+    "showactive": False,
+}
+
+
+class LineStyle(NamedTuple):
+    """The colour, marker and dash that distinguish a line in a plot."""
+
+    colour: str
+    marker: str
+    dash: str
+
+
+def assign_line_styles(
+    names: Sequence[str], results: Mapping[str, str] | None = None
+) -> dict[str, LineStyle]:
+    """Assign a style to each line by its position in `names`.
+
+    When two results are overlaid, `results` maps each line to its result. The lines `label [first]`
+    and `label [second]` then share a colour and a marker. They differ in their dash, and the second
+    line's markers have a dot if plotly has a dotted form of the marker.
+    """
+    result_of = results or {}
+    stem_of = {
+        name: name.replace(f" [{result_of[name]}]", "") if name in result_of else name
+        for name in names
+    }
+    stems, result_names = (
+        list(dict.fromkeys(stem_of.values())),
+        list(dict.fromkeys(result_of.values())),
+    )
+    styles = {}
+    for name in names:
+        i = stems.index(stem_of[name])
+        marker = MARKERS[(i + i // len(COLOURS)) % len(MARKERS)]
+        which = result_names.index(result_of[name]) if name in result_of else 0
+        # plotly has no dotted form of these two markers.
+        dotted = "-dot" if which and marker not in ("bowtie", "hourglass") else ""
+        styles[name] = LineStyle(
+            COLOURS[i % len(COLOURS)],
+            marker + dotted,
+            DASHES[(which if result_of else i) % len(DASHES)],
+        )
+    return styles
+
+
+def hollow_marker(marker: str) -> str:
+    """Return plotly's name for the hollow form of `marker`, which may already be hollow."""
+    if "-open" in marker:
+        return marker
+    return marker.removesuffix("-dot") + "-open" + ("-dot" if marker.endswith("-dot") else "")
+
+
+def page_layout(title: str, height: int, legend: bool = True) -> dict[str, Any]:
+    """Return the common plotly.js layout, with the title above the plot and the legend below it."""
+    axis = {
+        "gridcolor": GRID,
+        "linecolor": FAINT,
+        "ticks": "outside",
+        "tickcolor": FAINT,
+        "zeroline": False,
+        "automargin": True,
+    }
+    return {
+        "title": {
+            "text": title,
+            "x": 0,
+            "xref": "paper",
+            "y": 1 - 22 / height,
+            "yref": "container",
+            "yanchor": "top",
+            "font": {"size": 16},
+        },
+        "height": height,
+        "font": {"family": FONT, "size": 12, "color": INK},
+        "paper_bgcolor": "white",
+        "plot_bgcolor": "white",
+        "margin": {"l": 70, "r": 24, "t": 92, "b": 60},
+        "hovermode": "closest",
+        "hoverlabel": {"align": "left", "font": {"family": FONT}},
+        "showlegend": legend,
+        "legend": {
+            "orientation": "h",
+            "x": 0,
+            "xanchor": "left",
+            "y": 0,
+            "yref": "container",
+            "yanchor": "bottom",
+            "title": {"text": ""},
+        },
+        "xaxis": dict(axis),
+        "yaxis": dict(axis),
+    }
+
+
+def scatter(x: Sequence[Any], y: Sequence[Any], **fields: Any) -> dict[str, Any]:
+    """Return a plotly.js scatter trace. `fields` are further attributes of the trace."""
+    return {"type": "scatter", "x": x, "y": y, **fields}
+
+
+def make_annotation(
+    x: float, y: float, text: str, size: int = 11, colour: str = FAINT, **place: Any
+) -> dict[str, Any]:
+    """Return a plotly.js text annotation. `place` holds further attributes of the annotation."""
+    font = {"size": size, "color": colour}
+    return {"x": x, "y": y, "text": text, "font": font, "showarrow": False, **place}
+
+
+def make_line_shape(
+    start: tuple[float, float], end: tuple[float, float], line: Mapping[str, Any], **place: Any
+) -> dict[str, Any]:
+    """Return a plotly.js shape for a straight line behind the data.
+
+    `line` is the line's style, and `place` holds further attributes of the shape.
+    """
+    ends = dict(zip(("x0", "y0", "x1", "y1"), (*start, *end)))
+    return {"type": "line", **ends, "line": line, "layer": "below", **place}
+
+
+def make_fault_band(left: float, right: float) -> dict[str, Any]:
+    """Return a plotly.js shape that shades the duration of a fault over the whole plot height."""
+    place = {"x0": left, "x1": right, "yref": "paper", "y0": 0, "y1": 1}
+    return {"type": "rect", **place, "fillcolor": SHADE, "line": {"width": 0}, "layer": "below"}
+
+
+def apply_common_layout(
+    figure: go.Figure, title: str, subtitle: str, height: int, legend: bool = True
+) -> go.Figure:
+    """Apply the common layout, a title and a subtitle to a plotly figure, and return the figure."""
+    common = page_layout(format_figure_title(title, subtitle), height, legend)
+    x, y = common.pop("xaxis"), common.pop("yaxis")
+    figure.update_layout(width=None, template="none", **common)
+    figure.update_annotations(font_size=13)  # the facets' titles
+    figure.update_xaxes(**x)
+    figure.update_yaxes(**y)
+    return figure
+
+
+def legend_room(names: Sequence[str], width: int = 1000) -> int:
+    """Estimate the height in pixels of a horizontal legend with these names."""
+    longest = max((len(name) for name in names), default=0) * 7 + 60
+    per_row = max(1, width // longest)
+    return 24 + 20 * -(-len(names) // per_row)
+
+
+def grouped_legend_room(names: Sequence[str], width: int) -> int:
+    """Estimate the height in pixels of a horizontal legend in which each name has its own group.
+
+    Plotly wraps such entries like words, instead of arranging them in columns of equal width.
+    """
+    rows, free = 0, 0
+    for name in names:
+        entry = len(name) * 7 + 40
+        if entry > free:
+            rows, free = rows + 1, width
+        free -= entry
+    return 24 + 20 * rows
+
+
+def value_ticks(scale: SymlogScale, top: float, unit: str) -> dict[str, Any]:
+    """Return the ticks and the range of a symmetric log axis from 0 to at least `top`.
+
+    If `unit` is `us`, the ticks are written as durations, and otherwise as plain numbers.
+    """
+    ticks = scale.decades(top)
+    texts = [show_us(int(tick)) if unit == "us" and tick else f"{tick:g}" for tick in ticks]
+    return {
+        "tickvals": [scale(tick) for tick in ticks],
+        "ticktext": texts,
+        "range": [-0.15, scale(ticks[-1]) + 0.1],
+    }
+
+
+def dodge(index: int, of: int) -> float:
+    """Return a horizontal offset that keeps line `index` visible if `of` lines coincide.
+
+    Neighbouring lines are at most 0.05 axis steps apart, and all lines together span at most 0.4
+    steps.
+    """
+    return 0.0 if of < 2 else (index / (of - 1) - 0.5) * min(0.4, 0.05 * (of - 1))
+
+
+def format_estimate(estimate: Estimate | None, how: str = "share") -> str:
+    """Format an estimate as `mean [low, high]`, or as the mean alone if it has no interval.
+
+    None becomes `not measured`. `how` is `share`, `us` (a duration) or `count`.
+    """
+    if estimate is None:
+        return "not measured"
+    mean, low, high, _ = estimate
+    if low is None or high is None:
+        return show_value(mean, how)
+    return f"{show_value(mean, how)} [{show_value(low, how)}, {show_value(high, how)}]"
+
+
+def format_estimate_briefly(estimate: Estimate | None, how: str = "share") -> str:
+    """Format an estimate as `mean [low, high]`, but omit the interval if all seeds agree."""
+    return format_estimate(
+        estimate
+        if estimate is None or not estimate.low == estimate.high == estimate.mean
+        else estimate._replace(low=None, high=None),
+        how,
+    )
+
+
+def format_trial_coverage(estimate: Estimate, rows: Sequence[Mapping[str, Any]]) -> str:
+    """Say how many trials an estimate covers: `8 trials`, or `3 of 8 trials` if some lack a
+    value.
+    """
+    if estimate.trials < len(rows):
+        return f"{estimate.trials} of {len(rows)} trials"
+    return format_count(estimate.trials, "trial")
+
+
+def format_trial_count(rows: Sequence[Mapping[str, Any]]) -> str:
+    """Return the number of rows as `1 trial` or `8 trials`."""
+    return f"{len(rows)} trial" + ("s" if len(rows) != 1 else "")
+
+
+def show_value(x: float, how: str) -> str:
+    """Format a metric's value as a percentage (`share`), a duration (`us`) or a rounded count."""
+    if how == "us":
+        if abs(x) >= 1000:
+            return ("-" if x < 0 else "") + format_duration(abs(x))
+        return show_us(round(x)) if abs(x) >= 0.5 else "0"
+    if how == "share":
+        return percent(x)
+    return f"{x:,.3g}" if abs(x) < 1000 else f"{x:,.0f}"
+
+
+class MenuChoice(NamedTuple):
+    """An entry in a figure's menu, with the traces that it shows and its changes to the layout."""
+
+    name: str
+    traces: Sequence[int]
+    changes: Mapping[str, Any]
+
+
+def add_choice_menu(
+    figure: dict[str, Any], choices: Sequence[MenuChoice], active: int
+) -> dict[str, Any]:
+    """Apply the choice `active` to `figure` in place, and add a menu if there are several
+    choices.
+    """
+    count, layout = len(figure["data"]), figure["layout"]
+    # A trace that is shown only in the legend stays hidden when its choice is selected.
+    states = [trace.get("visible") == "legendonly" and "legendonly" for trace in figure["data"]]
+    shown = [
+        [i in choice.traces and (states[i] or True) for i in range(count)] for choice in choices
+    ]
+    for trace, visible in zip(figure["data"], shown[active]):
+        trace["visible"] = visible
+    for name, value in choices[active].changes.items():
+        part, _, inner = name.partition(".")
+        layout[part] = {**layout.get(part, {}), inner: value} if inner else value
+    if len(choices) > 1:
+        entries = [
+            {
+                "label": choice.name,
+                "method": "update",
+                "args": [{"visible": visible}, dict(choice.changes)],
+            }
+            for choice, visible in zip(choices, shown)
+        ]
+        layout["updatemenus"] = [{**MENU, "buttons": entries, "active": active}]
+    return figure
+
+
+def escape_for_plotly(name: str) -> str:
+    """Escape markup and templates such as `%{y}`, so that plotly.js shows a text literally.
+
+    Quotes are left alone, because plotly.js does not decode their HTML entities.
+    """
+    return html.escape(name, quote=False).replace("%{", "&#37;{")
+
+
+def wrap_for_plotly(text: str, width: float, letter: float = 7) -> str:
+    """Escape a text, and break it into lines of `width` pixels for letters of the given width."""
+    return "<br>".join(map(escape_for_plotly, wrap_evenly(text, max(1, int(width / letter)))))
+
+
+def contrasting_text_colour(colour: str) -> str:
+    """Return the text colour that is legible on the background `colour`: white or black."""
+    red, green, blue = (int(colour[i : i + 2], 16) for i in (1, 3, 5))
+    return "white" if 0.299 * red + 0.587 * green + 0.114 * blue < 140 else "black"
+
+
+def format_figure_title(title: str, subtitle: str) -> str:
+    """Return plotly markup for a bold title above a smaller subtitle. The title may be empty."""
+    first = f"<b>{title}</b><br>" if title else ""
+    return f"{first}<span style='font-size:12px;color:{FAINT}'>{subtitle}</span>"
+
+
+def make_error_bars(
+    estimates: Sequence[Estimate | None],
+    scale: SymlogScale | Callable[[float], float] | None = None,
+    ceiling: float | None = None,
+) -> dict[str, Any]:
+    """Return plotly error bars for the confidence intervals of `estimates`.
+
+    The intervals are clipped at 0 and at `ceiling`, and are then transformed by `scale`.
+    """
+    place, most = scale or float, math.inf if ceiling is None else ceiling
+    ends: list[tuple[float | None, float | None]] = []
+    for estimate in estimates:
+        if estimate is None or estimate.low is None or estimate.high is None:
+            ends.append((None, None))
+        else:
+            up = place(min(most, estimate.high)) - place(estimate.mean)
+            ends.append(
+                (max(0.0, up), max(0.0, place(estimate.mean) - place(max(0.0, estimate.low))))
+            )
+    plain = {"type": "data", "symmetric": False, "thickness": 1.2, "width": 3}
+    return {**plain, "array": [up for up, _ in ends], "arrayminus": [down for _, down in ends]}

@@ -1,0 +1,312 @@
+"""Lay out the plots of one metric against another, for both the SVG and the Plotly figure.
+
+Every marker lies at its value. A point that lacks one of its values lies in a band beside that
+scale, so that a store without a successful read is still shown. If markers of several paths coincide,
+the later ones are hollow and enclose the earlier ones. Pixels count from the upper left corner
+of the plot area.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator, Sequence
+from itertools import count, groupby, pairwise
+from typing import NamedTuple
+
+from capray.plotting.data.curve_axes import Tick
+from capray.plotting.data.curve_scales import is_log_scale, value_ticks_for
+from capray.plotting.data.curves import CurveLine, CurvePoint, Panel
+from capray.plotting.data.metric_paths import NEVER, NO_VALUE, MetricPaths, find_bands
+from capray.plotting.data.plot_series import describe_missing
+from capray.plotting.figures.interactive.label_placement import (
+    Box,
+    LabelPosition,
+    box_around,
+    place_label,
+)
+from capray.plotting.figures.interactive.style import format_trial_coverage
+from capray.plotting.figures.static.canvas import text_width, wrap_evenly
+from capray.plotting.figures.static.plot_frame import format_point
+
+Pixel = tuple[float, float]
+# The distance of a band from its scale, and the room at each end, as fractions of the scale.
+BAND_GAP, PADDING = 0.2, 0.07
+HEADROOM = 0.2  # The room above a vertical scale, for the name of a path along its top.
+SMALL_RADIUS, LARGE_RADIUS = 2.8, 5.0  # pixels
+RING_GROWTH = 0.65
+NAME_SIZE, NOTE_SIZE = 11, 10  # The font sizes of the names and of the durations.
+DIRECTIONS = (
+    (0, 1),
+    (0, -1),
+    (0.7, 1),
+    (-0.7, -1),
+    (1, 0),
+    (-1, 0),
+)  # from a marker to its duration
+NAME_LENGTHS = (26, 18)  # A name is wrapped at the length that gives it the better place.
+
+
+class Coordinate(NamedTuple):
+    """A marker's position and interval in the unit of an axis. In a band, it has no `point`."""
+
+    value: float
+    low: float
+    high: float
+    description: str
+    point: CurvePoint | None = None
+
+
+class Scale:
+    """The axis of one metric, which all plots share."""
+
+    def __init__(self, paths: MetricPaths, panels: Sequence[Panel], room_at_end: float) -> None:
+        self.metric = panels[0].metric
+        shown = [(panel, line.label) for panel in panels for line in paths.lines_on(panel.axis)]
+        estimates = [value for panel, label in shown for value in panel.estimates([label])]
+        self.ticks = value_ticks_for(self.metric, estimates, 4)
+        self.is_log = is_log_scale(self.ticks)
+        needed = {band for panel, label in shown for band in find_bands(panel, label).values()}
+        places = {NO_VALUE: -BAND_GAP, NEVER: 1 + BAND_GAP}
+        self._bands = {name: place for name, place in places.items() if name in needed}
+        used = [0, 1, *self._bands.values()]
+        self.ends = self._value_at(min(used) - PADDING), self._value_at(max(used) + room_at_end)
+
+    @property
+    def title(self) -> str:
+        """The metric's title with its unit."""
+        unit = ", ".join(filter(None, (self.metric.unit, "log scale" if self.is_log else "")))
+        return self.metric.title + (f" ({unit})" if unit else "")
+
+    @property
+    def labelled_ticks(self) -> list[Tick]:
+        """The ticks of the values and of the bands."""
+        return [*self.ticks, *(Tick(self._value_at(at), name) for name, at in self._bands.items())]
+
+    @property
+    def bands(self) -> list[tuple[float, float]]:
+        """The edges of each band, in the unit of the axis."""
+        places = self._bands.values()
+        return [(self._value_at(at - PADDING), self._value_at(at + PADDING)) for at in places]
+
+    def fraction(self, value: float) -> float:
+        """Return where a value lies between the ends of the axis, from 0 to 1."""
+        value, low, high = (math.log(it) if self.is_log else it for it in (value, *self.ends))
+        return (value - low) / (high - low)
+
+    def locate(self, panel: Panel, label: str) -> Iterator[Coordinate]:
+        """Yield the coordinates of a configuration, from its shortest partition to its longest."""
+        metric = self.metric
+        bands = find_bands(panel, label)
+        points = {point.tick: point for point in panel.points.get(label, ())}
+        for tick, trials in sorted(panel.axis.trials[label].items()):
+            if point := points.get(tick):
+                centre, low, high = (
+                    (point.estimate.mean if it is None else it) / metric.divisor
+                    for it in point.estimate[:3]
+                )
+                low = max(low, self.ticks[0].position)  # An interval may reach below a log scale.
+                coverage = format_trial_coverage(point.estimate, trials)
+                text = f"{metric.title}: {format_point(point, metric)}, {coverage}"
+                yield Coordinate(centre, low, high, text, point)
+            else:
+                value = self._value_at(self._bands[bands[tick]])
+                reason = describe_missing(trials, metric.column) or "no value"
+                yield Coordinate(value, value, value, f"{metric.title}: {reason}")
+
+    def _value_at(self, fraction: float) -> float:
+        return self.interpolate(self.ticks[0].position, self.ticks[-1].position, fraction)
+
+    def interpolate(self, low: float, high: float, fraction: float) -> float:
+        """Return the value that is drawn at a fraction of the way from `low` to `high`."""
+        return (
+            low * math.pow(high / low, fraction) if self.is_log else low + (high - low) * fraction
+        )
+
+
+class PathMarker(NamedTuple):
+    """One point of the sweep. `ring` is 0 for a filled marker, and counts hollow ones outwards."""
+
+    duration: str
+    x: Coordinate
+    y: Coordinate
+    pixel: Pixel
+    size: float
+    ring: int
+    growth_mark: str
+
+    @property
+    def radius(self) -> float:
+        return self.size * (1 + RING_GROWTH * self.ring)
+
+    @property
+    def box(self) -> Box:
+        return box_around(*self.pixel, 2.4 * self.radius)
+
+    @property
+    def tooltip(self) -> list[str]:
+        return [f"Duration: {self.duration}", self.y.description, self.x.description]
+
+
+class ConfigurationPath(NamedTuple):
+    """The markers of one configuration."""
+
+    line: CurveLine
+    markers: Sequence[PathMarker]
+
+    @property
+    def runs(self) -> list[list[PathMarker]]:
+        """The groups of markers that a line joins. No line leads into or out of a band."""
+
+        def bands(marker: PathMarker) -> list[float | None]:
+            return [None if it.point else it.value for it in (marker.x, marker.y)]
+
+        return [list(run) for _, run in groupby(self.markers, bands)]
+
+
+class PathPlot:
+    """One plot with its paths and the places of its texts.
+
+    Attributes:
+        names: Each path with the lines of its name and their position.
+        durations: The markers that have room for their duration, each with the text's centre.
+    """
+
+    def __init__(
+        self,
+        lines: Sequence[CurveLine],
+        panels: tuple[Panel, Panel],
+        scales: tuple[Scale, Scale],
+        area: Box,
+    ) -> None:
+        self.x, self.y = scales
+        self.area = area
+        axis = panels[0].axis
+        ticks = axis.restricted_to([line.label for line in lines]).ticks
+        is_partitioned = any(row["duration_us"] for row in axis.rows)
+        durations = _describe_durations(ticks) if is_partitioned else "no partition"
+        self.heading = ", ".join([*axis.fixed[:1], durations, *axis.fixed[1:]])
+        self.paths: list[ConfigurationPath] = []
+        for line in lines:
+            self.paths.append(self._build_path(line, *panels))
+        self._taken = [marker.box for path in self.paths for marker in path.markers]
+        self._strokes = [
+            box
+            for path in self.paths
+            for start, end in pairwise(path.markers)
+            for box in _boxes_along(start.pixel, end.pixel)
+        ]
+        from_top = sorted(self.paths, key=lambda path: path.markers[-1].pixel[1])
+        self.names = [(path, *self._place_name(path, ticks[-1])) for path in from_top]
+        self.durations = list(self._place_durations())
+
+    def pixel_x(self, value: float) -> float:
+        return round(self.area.right * self.x.fraction(value), 1)
+
+    def pixel_y(self, value: float) -> float:
+        return round(self.area.bottom * (1 - self.y.fraction(value)), 1)
+
+    def values_at(self, x: float, y: float) -> tuple[float, float]:
+        """Convert a pixel to the units of the axes."""
+        across, up = x / self.area.right, 1 - y / self.area.bottom
+        return self.x.interpolate(*self.x.ends, across), self.y.interpolate(*self.y.ends, up)
+
+    def _build_path(self, line: CurveLine, horizontal: Panel, vertical: Panel) -> ConfigurationPath:
+        ticks = sorted(horizontal.axis.trials[line.label])
+        xs, ys = self.x.locate(horizontal, line.label), self.y.locate(vertical, line.label)
+        markers = []
+        for tick, x, y in zip(ticks, xs, ys, strict=True):
+            pixel = self.pixel_x(x.value), self.pixel_y(y.value)
+            size = LARGE_RADIUS if tick == ticks[-1] else SMALL_RADIUS
+            ring = self._find_free_ring(pixel, size)
+            mark = self._growth_mark(x, y)
+            markers.append(PathMarker(_format_duration(tick), x, y, pixel, size, ring, mark))
+        return ConfigurationPath(line, markers)
+
+    def _find_free_ring(self, pixel: Pixel, size: float) -> int:
+        """Return the innermost ring at which a marker hides no marker of an earlier path."""
+        alike = (it for path in self.paths for it in path.markers if it.size == size)
+        used = {it.ring for it in alike if math.dist(it.pixel, pixel) < 0.7 * size}
+        return next(ring for ring in count() if ring not in used)
+
+    def _growth_mark(self, x: Coordinate, y: Coordinate) -> str:
+        points = ((x.point, self.x.metric), (y.point, self.y.metric))
+        return max(point.growth_mark(metric) if point else "" for point, metric in points)
+
+    def _place_name(
+        self, path: ConfigurationPath, longest: Tick
+    ) -> tuple[list[str], LabelPosition]:
+        """Reserve room for a name, which has the path's last duration if other paths go further."""
+        end, name = path.markers[-1], path.line.name
+        if end.duration != _format_duration(longest):
+            name += f" ({end.duration})"
+        obstacles = [box for box in self._taken if not box.shared(box_around(*end.pixel, 1))]
+
+        def leader(spot: LabelPosition) -> Iterator[Box]:
+            return _boxes_along(end.pixel, (end.pixel[0] + spot.dx, end.pixel[1] + spot.dy))
+
+        def count_crossings(spot: LabelPosition) -> float:
+            steps = sum(any(map(step.shared, obstacles)) for step in leader(spot))
+            return steps / 2 + any(map(spot.box.shared, self._strokes))
+
+        def rank(spot: LabelPosition) -> tuple[float, float]:
+            covered = sum(map(spot.box.shared, self._taken))
+            return covered, count_crossings(spot) + math.hypot(spot.dx, spot.dy) / 100
+
+        options = []
+        for length in NAME_LENGTHS:
+            text = wrap_evenly(name, min(length, int(self.area.right / 9))) or [""]
+            spot = place_label(
+                end.box, text, self.area, self._taken, self._strokes, count_crossings
+            )
+            options.append((text, spot))
+        text, position = min(options, key=lambda option: rank(option[1]))
+        self._taken.append(position.box)
+        self._strokes += leader(position)
+        return text, position
+
+    def _place_durations(self) -> Iterator[tuple[PathMarker, Pixel]]:
+        """Yield a free place for each duration that cannot be mistaken for another marker's."""
+        markers = [marker for path in self.paths for marker in path.markers]
+        for marker in (it for path in self.paths if path.markers[1:] for it in path.markers[::-1]):
+            x, y = marker.pixel
+            half_width, half_height = text_width(marker.duration, NOTE_SIZE) / 2 + 1, NOTE_SIZE / 2
+            dx, dy = (half + 1.2 * marker.radius + 2 for half in (half_width, half_height))
+            if any(it is not marker and math.dist(it.pixel, (x, y)) < NOTE_SIZE for it in markers):
+                continue
+            for a, b in ((x + right * dx, y + down * dy) for right, down in DIRECTIONS):
+                box = Box(a - half_width, b - half_height, a + half_width, b + half_height)
+                is_inside = math.isclose(box.shared(self.area), box.area)
+                if is_inside and not any(map(box.shared, (*self._taken, *self._strokes))):
+                    self._taken.append(box)
+                    yield marker, (a, b)
+                    break
+
+
+def lay_out_plots(paths: MetricPaths, width: float, height: float) -> list[PathPlot]:
+    """Return the figure's plots, each for a plot area of this size in pixels."""
+    first, *others = zip(*paths.printed_panels)
+    horizontal = Scale(paths, first, PADDING)
+    vertical = {panels[0].metric: Scale(paths, panels, HEADROOM) for panels in others}
+    area = Box(0, 0, width, height)
+    return [
+        PathPlot(paths.lines_on(x.axis), (x, y), (horizontal, vertical[y.metric]), area)
+        for x, y in paths.pairs
+    ]
+
+
+def _format_duration(tick: Tick) -> str:
+    """Return a duration with its unit, or the name of a distribution of durations."""
+    return f"{tick.text} s" if tick.text[0].isdigit() else tick.text
+
+
+def _describe_durations(ticks: Sequence[Tick]) -> str:
+    shortest, longest = _format_duration(ticks[0]), _format_duration(ticks[-1])
+    return f"partitions of {shortest} to {longest}" if ticks[1:] else f"partition of {longest}"
+
+
+def _boxes_along(start: Pixel, end: Pixel) -> Iterator[Box]:
+    """Yield small squares that cover a straight line."""
+    steps = int(math.dist(start, end) / 5)
+    for step in range(1, steps):
+        x, y = (a + (b - a) * step / steps for a, b in zip(start, end))
+        yield box_around(x, y, 5)

@@ -1,0 +1,249 @@
+"""Draw one small SVG panel for each configuration, with the partition duration on the x axis.
+
+One kind of panel shows availability and anomalies. The other kind compares the measured
+availability with the highest availability that the replica placement allows. This module chooses
+the lines, and `plot_frame.py` draws them as it draws all curves. In the report, each point has a
+tooltip with its interval, and a click lists its trials.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Mapping, Sequence
+from html import escape
+from typing import NamedTuple
+
+from capray.common.plain_data import Row
+from capray.common.theme import LIGHT, format_count
+from capray.errors import duration_us
+from capray.plotting.data.curve_axes import DURATION, CurveAxis, Tick
+from capray.plotting.data.curve_points import summarize_point
+from capray.plotting.data.curves import AVAILABILITY, CurvePoint, Panel
+from capray.plotting.data.plot_series import Estimate, names_by_label
+from capray.plotting.data.summary_by_database import DatabaseSummary, PartitionSummary
+from capray.plotting.figures.interactive.style import LineStyle, format_estimate_briefly
+from capray.plotting.figures.static.canvas import PAGE, Drawing, wrap_evenly
+from capray.plotting.figures.static.plot_frame import Pen, PlotArea, PlotFrame, draw_legend
+from capray.plotting.prose.headline import format_partition_duration
+
+WIDTH, HEIGHT = 246.0, 178.0
+LEFT, RIGHT, TOP, HIGH = 48.0, 234.0, 50.0, 96.0  # the plot area of a panel, in pixels
+ACROSS = 3  # panels per row in an exported figure
+SHARE_TICKS = [Tick(share, f"{share:.0%}") for share in (0.0, 0.5, 1.0)]
+DASHED = 'stroke-dasharray="4 3"'
+BOUND = 'stroke-opacity=".25"'
+
+
+class PanelLine(NamedTuple):
+    """A line in a panel. `tooltip` is its tooltip text, and `points` is keyed by partition
+    duration.
+    """
+
+    colour: str
+    width: float
+    tooltip: str
+    points: Mapping[str, Estimate]
+    look: str = ""
+
+    def pen(self, colours: Mapping[str, str]) -> Pen:
+        """Return the pen that draws the line."""
+        marker, dash = ("circle-open", "dash") if self.look == DASHED else ("circle", "solid")
+        style = LineStyle(colours[self.colour], marker, dash)
+        return Pen(style, self.width, 0.6 * self.width + 0.7, 0.25 if self.look == BOUND else 1)
+
+
+MAJORITY_LINE = PanelLine("answered", 4, "", {})
+MINORITY_LINE = PanelLine("answered", 1.6, "", {})
+STALE_LINE = PanelLine("stale", 3, "of reads were stale", {})
+LOST_LINE = PanelLine("stale", 3, "of acknowledged writes were lost in total", {}, DASHED)
+BOUND_LINE = PanelLine("answered", 8, "", {}, BOUND)
+READ_LINE = PanelLine("answered", 2, "of reads succeeded", {})
+WRITE_LINE = PanelLine("answered", 2, "of writes succeeded", {}, DASHED)
+DURATION_LEGEND = {
+    "Availability, majority side": MAJORITY_LINE,
+    "Availability, minority side": MINORITY_LINE,
+    "Stale, of successful reads": STALE_LINE,
+    "Lost, of acknowledged writes": LOST_LINE,
+}
+BOUND_LEGEND = {
+    "Limit for any protocol": BOUND_LINE,
+    "Availability of reads": READ_LINE,
+    "Availability of writes": WRITE_LINE,
+}
+
+
+class PanelSubject(NamedTuple):
+    """The configuration, the cluster size and the partition durations that a panel shows."""
+
+    name: str
+    label: str
+    nodes: int
+    lengths: Sequence[str]
+    omitted: int = 0  # The most trials without a value that any mean in the panel omits.
+
+
+def draw_duration_panels(
+    cuts: Sequence[PartitionSummary], colours: Mapping[str, str] = PAGE
+) -> list[str]:
+    """Return an SVG panel of availability, stale reads and lost writes for each configuration.
+
+    `cuts` holds one summary for each partition duration at one cluster size, in ascending order.
+    """
+    configurations = {
+        configuration.label: configuration
+        for partition in cuts
+        for configuration in partition.stores
+    }
+    lengths = [partition.length for partition in cuts]
+    panels = []
+    for label in dict.fromkeys(
+        configuration.label for partition in reversed(cuts) for configuration in partition.stores
+    ):
+        by_duration = {
+            partition.length: summary
+            for partition in cuts
+            for summary in partition.stores
+            if summary.label == label
+        }
+        sides = configurations[label].sides
+        lines = []
+        for i, side in enumerate(sides):
+            known = {
+                length: availability
+                for length, summary in by_duration.items()
+                if i < len(summary.sides) and (availability := summary.sides[i].measured)
+            }
+            machines = f"availability on the {side.machines}-node side"
+            line = MAJORITY_LINE if i == len(sides) - 1 else MINORITY_LINE
+            lines.append(line._replace(tooltip=machines, points=known))
+        if any(summary.stale for summary in by_duration.values()):
+            stale = {length: summary.old for length, summary in by_duration.items() if summary.old}
+            lines.append(STALE_LINE._replace(points=stale))
+        if any(summary.lost for summary in by_duration.values()):
+            lost = {length: _lost(summary) for length, summary in by_duration.items()}
+            lines.append(LOST_LINE._replace(points=lost))
+        omitted = (
+            max(
+                by_duration[length].trials - value.trials
+                for line in lines
+                for length, value in line.points.items()
+            )
+            if any(line.points for line in lines)
+            else 0
+        )
+        place = PanelSubject(configurations[label].name, label, cuts[0].nodes, lengths, omitted)
+        panels.append(draw_panel(place, lines, colours))
+    return panels
+
+
+def _lost(configuration: DatabaseSummary) -> Estimate:
+    """Return the fraction of lost writes, which is pooled over all trials and so has no
+    interval.
+    """
+    answered = configuration.sides[0].measured
+    return Estimate(configuration.lost, None, None, answered.trials if answered else 0)
+
+
+def draw_bound_panels(
+    rows: Sequence[Row], lengths: Sequence[str], colours: Mapping[str, str] = PAGE
+) -> list[str]:
+    """Return SVG panels that compare the measured availability with the limit of any protocol.
+
+    The limit follows from the replica placement and the partition. A configuration gets a panel
+    only if its rows contain that limit (the `allowed_availability` columns). All `rows` must have
+    the same cluster size.
+    """
+    panels = []
+    for label, name in names_by_label(rows).items():
+        by_duration = {
+            length: [row for row in rows if (row["label"], row["duration"]) == (label, length)]
+            for length in lengths
+        }
+        lines = []
+        for kind, measured in (("read", READ_LINE), ("write", WRITE_LINE)):
+            bound = BOUND_LINE._replace(tooltip=f"of {kind}s could succeed")
+            for column, line in (
+                (f"allowed_availability_{kind}", bound),
+                (f"availability_during_{kind}", measured),
+            ):
+                summaries = {at: summarize_point(by_duration[at], column) for at in lengths}
+                points = {at: value for at, it in summaries.items() if (value := it.mean)}
+                lines.append(line._replace(points=points))
+        if any(line.points for line in lines if line.look == BOUND):
+            omitted = max(
+                len(by_duration[length]) - value.trials
+                for line in lines
+                for length, value in line.points.items()
+            )
+            place = PanelSubject(name, label, rows[0]["nodes"], lengths, omitted)
+            panels.append(draw_panel(place, lines, colours))
+    return panels
+
+
+def draw_panel(place: PanelSubject, lines: Sequence[PanelLine], colours: Mapping[str, str]) -> str:
+    """Return the SVG panel of one configuration, with `lines` plotted by partition duration."""
+    figure = Drawing(WIDTH, dict(colours))
+    heading = wrap_evenly(place.name, 28)
+    for i, text in enumerate(heading):
+        figure.text(0, text, 13, weight=600, down=14 + 16 * i)
+    figure.y = 16 * max(0, len(heading) - 2)  # `TOP` has room for two lines.
+    is_fixed = all(length[:1].isdigit() for length in place.lengths)  # Others are distributions.
+    ticks = {length: Tick(number, length) for number, length in enumerate(place.lengths)}
+    if is_fixed:
+        seconds = {length: duration_us(length) / 1e6 for length in place.lengths}
+        ticks = {length: Tick(value, f"{value:g}") for length, value in seconds.items()}
+    axis = CurveAxis(DURATION, "", (), False, {"": {tick: [] for tick in ticks.values()}}, is_fixed)
+    frame = PlotFrame(figure, PlotArea(LEFT, TOP, RIGHT - LEFT, HIGH), axis, SHARE_TICKS)
+    frame.draw_axes(10)
+    frame.write_unit("% of requests", LEFT - 11)
+    for line in lines:
+        points = [CurvePoint(ticks[length], value, ()) for length, value in line.points.items()]
+        # Other configurations can have further durations, which must not interrupt this line.
+        panel = Panel(axis._replace(trials={"": {}}), AVAILABILITY, {"": points})
+        frame.draw_line(panel, "", line.tooltip, line.pen(colours))
+        figure.parts += [_spot(frame, ticks[length], length, place, line) for length in line.points]
+    figure.text(RIGHT, "partition duration (s)", 10, "faint", anchor="end", down=TOP + HIGH + 27)
+    measured = {length for line in lines for length in line.points}
+    if len(measured) == 1 < len(place.lengths):
+        text = f"only measured at {format_partition_duration(measured.pop())}"
+        figure.text(LEFT, text, 11, "faint", down=TOP - 5)
+    elif place.omitted:
+        text = f"means omit up to {format_count(place.omitted, 'trial')}"
+        figure.text(LEFT, text, 11, "faint", down=TOP - 5)
+    figure.y += HEIGHT
+    return figure.svg(f"{place.name}, by partition duration")
+
+
+def tile_panels(
+    panels: Sequence[str], key: str, most_across: int = ACROSS, legend: Mapping[str, PanelLine] = {}
+) -> str:
+    """Arrange SVG panels in a grid as one SVG, with a legend or else the text `key` below them."""
+    across = min(most_across, len(panels))
+    sheet = Drawing(across * (WIDTH + 16) - 16, LIGHT)
+    heights = (re.search(r'height="([\d.]+)"', panel) for panel in panels)
+    pitch = 10 + max(float(height[1]) if height else HEIGHT for height in heights)
+    for i, panel in enumerate(panels):
+        place = f'x="{i % across * (WIDTH + 16):g}" y="{i // across * pitch:g}"'
+        sheet.parts.append(panel.replace("<svg ", f"<svg {place} ", 1))
+    sheet.y = -(-len(panels) // across) * pitch
+    draw_legend(sheet, [(name, line.pen(LIGHT)) for name, line in legend.items()])
+    for line in () if legend else wrap_evenly(key, 38 * across):
+        sheet.y += 17
+        sheet.text(0, line, 12, "faint")
+    sheet.y += 6
+    return sheet.svg(key)
+
+
+def _spot(frame: PlotFrame, tick: Tick, length: str, place: PanelSubject, line: PanelLine) -> str:
+    """Return an invisible circle that gives a point its tooltip and its link to the trials."""
+    estimate = line.points[length]
+    x, y = frame.x(tick.position), frame.y(estimate.mean)
+    wanted = {"pick": {"label": place.label, "nodes": str(place.nodes), "duration": length}}
+    trials = f"{estimate.trials} trial{'s' if estimate.trials != 1 else ''}"
+    value = format_estimate_briefly(estimate)
+    tooltip = f"{format_partition_duration(length)}: {value} {line.tooltip}, {trials}"
+    return (
+        f'<circle cx="{x:.1f}" cy="{y:.1f}" r="7" fill="transparent" '
+        f'data-rows="{escape(json.dumps(wanted))}"><title>{escape(tooltip)}</title></circle>'
+    )

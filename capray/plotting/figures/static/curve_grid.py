@@ -1,0 +1,221 @@
+"""Draw panels that share their axes: a row for each metric, and a column for each facet.
+
+A facet is the part of a sweep that one panel holds fixed, such as `9 nodes` or one configuration.
+Each title and scale is written once. Facets that do not fit side by side continue in further bands.
+"""
+
+from __future__ import annotations
+
+import math
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from textwrap import wrap
+from typing import NamedTuple
+
+from capray.common.theme import make_units_nonbreaking
+from capray.plotting.data.applicability import overwrites_conflicting_writes
+from capray.plotting.data.curve_axes import NODES, CurveAxis, Tick
+from capray.plotting.data.curve_scales import is_log_scale
+from capray.plotting.data.curves import Curves, Metric, Panel
+from capray.plotting.figures.static.canvas import text_width
+from capray.plotting.figures.static.curve_rows import describe_zero
+from capray.plotting.figures.static.curve_sheet import UNIT_SIZE, CurveSheet
+from capray.plotting.figures.static.plot_frame import (
+    MARGIN,
+    Pen,
+    PlotArea,
+    PlotFrame,
+    wrap_axis_title,
+)
+from capray.plotting.prose.curves_caption import common_fixed_values
+
+SCALE_WIDTH = 46  # pixels to the left of the first column
+GAP = 12  # pixels between two columns
+LEAST_COLUMN = 70  # pixels, including the gap
+MOST_COLUMNS = 6
+BOLD_LETTER = 7.6  # The width in pixels of a letter of a heading.
+BOLD_SIZE = 13.2  # A heading is as wide as regular text of this size.
+
+
+class Facet(NamedTuple):
+    """A column of the grid, with its heading and its panel for each metric."""
+
+    configuration: str
+    values: str
+    panels: Mapping[Metric, Panel]
+
+    @property
+    def name(self) -> str:
+        """The whole heading."""
+        return ", ".join(filter(None, (self.configuration, self.values)))
+
+    def wrap_name(self, width: float) -> list[str]:
+        """Return the lines of the heading, which have fewer letters if many are capitals."""
+        letters = int(width / BOLD_LETTER)
+        longest_word = max(map(len, self.name.split()), default=1)
+        while letters > longest_word and any(
+            text_width(line, BOLD_SIZE) > width for line in self._wrap(letters)
+        ):
+            letters -= 1
+        return self._wrap(letters)
+
+    def _wrap(self, letters: int) -> list[str]:
+        """Return the lines of the heading. If it needs several, the values begin a new one."""
+        parts = [self.name] if len(self.name) <= letters else [self.configuration, self.values]
+        return [line for part in parts for line in wrap(make_units_nonbreaking(part), letters)]
+
+
+class GridDrawing:
+    """Draws the panels of one or more axes along the same dimension.
+
+    `by_axis` holds the panels of each axis, and `scales` the vertical ticks of each metric.
+    """
+
+    def __init__(
+        self,
+        figure: CurveSheet,
+        curves: Curves,
+        by_axis: Sequence[Sequence[Panel]],
+        scales: Mapping[Metric, Sequence[Tick]],
+    ) -> None:
+        self.figure = figure
+        self.curves = curves
+        self.scales = scales
+        self.axis = _merge_axes([panels[0].axis for panels in by_axis])
+        self.facets = [
+            Facet(*self._name(panels[0].axis), {panel.metric: panel for panel in panels})
+            for panels in by_axis
+        ]
+        rows = (row for panels in by_axis for row in panels[0].axis.rows)
+        # A panel of a single configuration says so itself.
+        self.has_overwrites = not curves.series and any(map(overwrites_conflicting_writes, rows))
+        self.facet_counts = Counter(panels[0].axis.configuration for panels in by_axis)
+        self.across = self._count_columns()
+        self.column_width = (figure.width - SCALE_WIDTH) / self.across
+        self.height = curves.plot_height or round(max(72, min(170, 0.55 * self.column_width)))
+
+    def draw(self) -> None:
+        """Draw every band and the title of the horizontal axis, and move `y` below them."""
+        has_one_metric = len(self.scales) == 1
+        if has_one_metric:
+            self._write_title(next(iter(self.scales)))
+        for start in range(0, len(self.facets), self.across):
+            band = self.facets[start : start + self.across]
+            self._write_headings(band)
+            metrics = [
+                metric for metric in self.scales if any(metric in facet.panels for facet in band)
+            ]
+            for metric in metrics:
+                if not has_one_metric:
+                    self._write_title(metric)
+                self._draw_row(band, metric, has_labels=metric == metrics[-1])
+            self.figure.y += 16
+        centre = (SCALE_WIDTH + self.figure.width - GAP) / 2
+        for text in wrap_axis_title(self.axis, self.figure.width - SCALE_WIDTH):
+            self.figure.y += 14
+            self.figure.text(centre, text, 12, anchor="middle")
+        self.figure.y += 4
+
+    def _name(self, axis: CurveAxis) -> tuple[str, str]:
+        """Return the configuration and the values in which an axis differs from the others."""
+        values = [value for value in axis.fixed if value not in self.axis.fixed]
+        return self.curves.name_of(axis.configuration), ", ".join(values)
+
+    def _count_columns(self) -> int:
+        """Return the number of columns with which the bands are about equally long."""
+        words = [word for facet in self.facets for word in facet.name.split()]
+        least = max([LEAST_COLUMN, *(BOLD_LETTER * len(word) for word in words)])
+        if not self.axis.is_numeric:  # Every category needs its label.
+            widest = max(len(tick.text) for tick in self.axis.ticks)
+            least = max(least, GAP + len(self.axis.ticks) * (BOLD_LETTER * widest + 5))
+        fitting = max(1, int((self.figure.width - SCALE_WIDTH) // least))
+        most = min(fitting, self.curves.across or MOST_COLUMNS)
+        # The facets of one configuration stay side by side if all have equally many.
+        group = math.gcd(*self.facet_counts.values())
+        group = group if group <= most else 1
+        bands = math.ceil(len(self.facets) / (most - most % group))
+        return group * math.ceil(len(self.facets) / group / bands)
+
+    def _area(self, column: int) -> PlotArea:
+        left = round(SCALE_WIDTH + column * self.column_width)
+        return PlotArea(left, 0, round(self.column_width - GAP), self.height)
+
+    def _write_headings(self, band: Sequence[Facet]) -> None:
+        if not any(facet.name for facet in band):
+            return
+        names = [facet.wrap_name(self.column_width) for facet in band]
+        write_column_headings(self.figure, names, list(map(self._area, range(len(band)))))
+
+    def _write_title(self, metric: Metric) -> None:
+        scale = "log scale" if is_log_scale(self.scales[metric]) else ""
+        caveat = "excluding overwritten writes" if metric.is_loss and self.has_overwrites else ""
+        unit = ", ".join(filter(None, (metric.unit, scale, caveat)))
+        write_row_title(self.figure, metric.title, unit)
+
+    def _draw_row(self, band: Sequence[Facet], metric: Metric, has_labels: bool) -> None:
+        """Draw one metric for each facet. All frames get the same lanes, so that their scales agree."""
+        panels = [facet.panels.get(metric) for facet in band]
+        lanes = list(dict.fromkeys(label for panel in panels if panel for label in panel.censored))
+        self.figure.y += 12
+        for column, panel in enumerate(panels):
+            frame = self.figure.add_frame(self._area(column), self.axis, self.scales[metric], lanes)
+            frame.draw_axes(10.5, has_labels, has_values=column == 0)
+            remark = self._draw_lines(frame, panel) if panel else "no values"
+            if remark:
+                frame.write_remark(remark, 10)
+        self.figure.y += self.height + 3
+
+    def _draw_lines(self, frame: PlotFrame, panel: Panel) -> str:
+        """Draw a panel's lines. Return a remark if they are missing or show no anomaly."""
+        lines = [line for line in self.curves.lines_on(panel.axis) if panel.has(line.label)]
+        if not lines:
+            return "no values"
+        radius = 3.2 if len(self.axis.ticks) * 30 < frame.area.width else 2.3
+        for line in lines:
+            mark = self.curves.marks.get((NODES, line.label)) if self.axis.name == NODES else None
+            break_at = mark.position if mark else math.inf
+            frame.draw_line(panel, line.label, line.name, Pen(line.style, 1.6, radius), break_at)
+        labels = [line.label for line in lines]
+        if panel.metric.is_anomaly and all(map(panel.is_zero, labels)):
+            return describe_zero(panel, labels)
+        return ""
+
+
+def write_column_headings(
+    figure: CurveSheet, names: Sequence[Sequence[str]], areas: Sequence[PlotArea]
+) -> None:
+    """Write the lines of each name on a shaded strip above its column."""
+    depth = 14 * max(map(len, names)) + 5
+    figure.y += 6
+    for lines, area in zip(names, areas):
+        figure.add_strip(PlotArea(area.left - 4, 0, area.width + 8, depth), 0.45)
+        centre = area.left + area.width / 2
+        for number, text in enumerate(lines, 1):
+            figure.text(centre, text, 11.5, weight=600, anchor="middle", down=14 * number)
+    figure.y += depth
+
+
+def write_row_title(figure: CurveSheet, title: str, unit: str) -> None:
+    """Write a metric's title and unit, on one line if they fit."""
+    room = figure.width - 2 * MARGIN
+    lines = wrap(title, int(room / BOLD_LETTER)) or [""]
+    figure.y += 3
+    for text in lines:
+        figure.y += 14
+        figure.text(MARGIN, text, 12, weight=600)
+    if BOLD_LETTER * len(lines[-1]) + text_width(unit, UNIT_SIZE) > room:
+        for text in wrap(unit, int(room / 5.6)):
+            figure.y += 13
+            figure.text(MARGIN, text, UNIT_SIZE, "faint")
+    elif unit:
+        figure.append_unit(unit)
+
+
+def _merge_axes(axes: Sequence[CurveAxis]) -> CurveAxis:
+    """Return an axis with the ticks of all `axes`, and with the values that all hold fixed."""
+    return axes[0]._replace(
+        trials={"": {tick: [] for axis in axes for tick in axis.ticks}},
+        fixed=tuple(common_fixed_values(axes)),
+        is_log=all(axis.is_log for axis in axes),
+        configuration="",
+    )

@@ -1,0 +1,354 @@
+"""Draw the curves figure as small multiples, with one row for each configuration.
+
+The columns are the metrics against the sweep's first axis. All rows of a column share their scales.
+The cluster size is one further column, which combines the metrics that are fractions. Any other axis
+gets a block of rows of its own. In a narrow figure each name moves above its row, and the column for
+the cluster size becomes a block of tiles.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Mapping, Sequence
+from textwrap import wrap
+from typing import NamedTuple
+
+from capray.common.plain_data import Row
+from capray.common.theme import LINES
+from capray.plotting.data.applicability import overwrites_conflicting_writes, stale_reads_apply
+from capray.plotting.data.curve_axes import DURATION, NODES, CurveAxis, Tick
+from capray.plotting.data.curve_scales import axis_range, is_log_scale, value_ticks_for
+from capray.plotting.data.curves import (
+    AVAILABILITY,
+    CONVERGENCE,
+    MAJORITY,
+    MINORITY,
+    STALE_READS,
+    WORST_NODE,
+    CurveLine,
+    Curves,
+    Metric,
+    Panel,
+)
+from capray.plotting.figures.interactive.style import LineStyle
+from capray.plotting.figures.static.canvas import text_width, wrap_evenly
+from capray.plotting.figures.static.curve_sheet import CurveSheet
+from capray.plotting.figures.static.plot_frame import (
+    MARGIN,
+    Pen,
+    PlotArea,
+    PlotFrame,
+    trial_legend,
+    wrap_axis_title,
+)
+from capray.policies.profiles import registered_profile
+
+NAMES_BESIDE_FROM = 640  # The least width in pixels that has room for a column of names.
+NAME_WIDTH, SCALE_WIDTH, GAP = 128, 34, 8  # pixels: the names, a vertical scale, between columns
+LEAST_COLUMN = 105  # pixels, including the vertical scale
+SIDE_NAMES = {
+    MINORITY: "Minority side",
+    MAJORITY: "Majority side",
+    WORST_NODE: "Worst node",
+    AVAILABILITY: "All clients",
+}
+MINORITY_COLOUR = "#b558b0"  # A purple that is legible on light and dark backgrounds.
+ABOVE_MARKERS = 9  # pixels from the top of a panel to the baseline of a label
+DOES_NOT_APPLY = "does not apply"
+
+
+class Column(NamedTuple):
+    """A column of panels with its heading and its scale. All `panels` are drawn into one frame."""
+
+    title: str
+    unit: str
+    panels: Sequence[Panel]
+    value_ticks: Sequence[Tick]
+
+    @property
+    def axis(self) -> CurveAxis:
+        """The horizontal axis."""
+        return self.panels[0].axis
+
+
+def draw_configuration_rows(figure: CurveSheet, curves: Curves) -> None:
+    """Draw the legend and every block of the figure, and move `y` below them."""
+    drawing = RowsDrawing(figure, curves)
+    drawing.draw_legend()
+    blocks = [[drawing.column(panel) for panel in row] for row in curves.printed_panels]
+    is_default = bool(curves.panels[0][0].sides)
+    if is_default and [block[0].axis.name for block in blocks[:2]] == [DURATION, NODES]:
+        panels = [panel for column in blocks[1] for panel in column.panels]
+        shares = [panel for panel in panels if panel.metric.how == "share"]
+        unit = "availability, stale reads" if shares[-1].metric == STALE_READS else "availability"
+        by_size = Column("By cluster size", unit, shares, blocks[1][0].value_ticks)
+        blocks[:2] = [[*blocks[0], by_size]] if drawing.is_wide else [blocks[0], [by_size]]
+    room = figure.width - (NAME_WIDTH if drawing.is_wide else 0)
+    across = max(1, int(room // LEAST_COLUMN))
+    for block in blocks:
+        for start in range(0, len(block), across):
+            columns = block[start : start + across]
+            lines = [
+                line
+                for line in curves.printed_lines
+                if any(line.label in column.axis.trials for column in columns)
+            ]
+            if len(columns) == 1:
+                drawing.draw_tiles(columns[0], lines)
+            else:
+                drawing.draw_rows(columns, lines)
+
+
+class RowsDrawing:
+    """Draws the blocks of the figure from top to bottom."""
+
+    def __init__(self, figure: CurveSheet, curves: Curves) -> None:
+        self.figure, self.curves = figure, curves
+        self.is_wide = figure.width >= NAMES_BESIDE_FROM
+
+    def column(self, panel: Panel) -> Column:
+        """Return the column of one metric, with a scale that fits every configuration."""
+        labels = [line.label for line in self.curves.printed_lines]
+        estimates = [estimate for side in panel.drawn for estimate in side.estimates(labels)]
+        ticks = value_ticks_for(panel.metric, estimates, 3)
+        scale_note = "log scale" if is_log_scale(ticks) else ""
+        unit = ", ".join(filter(None, (panel.metric.unit, scale_note)))
+        return Column(panel.metric.title, unit, panel.drawn, ticks)
+
+    def pen(self, metric: Metric) -> Pen:
+        """Return the pen of a metric. The two sides differ in colour, dash and marker."""
+        colours, radius = self.figure.colours, 1.7 if self.is_wide else 1.3
+
+        def solid(colour: str) -> LineStyle:
+            return LineStyle(colour, "circle", "solid")
+
+        if metric in (MINORITY, WORST_NODE):
+            # The line is wider and the marker is open, so that the other side never hides them.
+            return Pen(LineStyle(MINORITY_COLOUR, "square-open", "dash"), 2.4, radius - 0.1)
+        if metric.is_anomaly:
+            colour = LINES["red"] if metric.is_loss else colours["stale"]
+            return Pen(solid(colour), 1.8, radius, fills=True)
+        if metric.column == CONVERGENCE.column:
+            return Pen(solid(LINES["green"]), 1.8, radius)
+        return Pen(solid(colours["answered"]), 1.8, radius)
+
+    def draw_legend(self) -> None:
+        """Explain the sides, the anomalies and the dotted marks, as far as the figure has them."""
+        panels = [panel for row in self.curves.panels for panel in row]
+        metrics = dict.fromkeys(side.metric for panel in panels for side in panel.sides)
+        entries = [(SIDE_NAMES[metric], self.pen(metric)) for metric in metrics]
+        if metrics:
+            anomalies = (panel.metric for panel in self.curves.panels[0][1:])
+            entries += [(metric.title, self.pen(metric)) for metric in anomalies]
+        if any(panel.real_points for panel in panels):  # The lines then have no markers.
+            entries = [(name, pen._replace(radius=0)) for name, pen in entries]
+        entries += trial_legend(panels, self.figure.colours["ink"])
+        if any(axis == DURATION for axis, _ in self.curves.marks):
+            style = LineStyle(self.figure.colours["faint"], "circle", "dot")
+            entries.append(("Configured timeout", Pen(style, 1, 0)))
+        if any(axis == NODES for axis, _ in self.curves.marks):
+            style = LineStyle(self.figure.colours["rule"], "circle", "solid")
+            entries.append(
+                ("Depends on which nodes hold replicas or votes", Pen(style, 12, 0, 0.6))
+            )
+        self.figure.add_legend(entries)
+
+    # ---- blocks ----------------------------------------------------------------------------------
+    def draw_rows(self, columns: Sequence[Column], lines: Sequence[CurveLine]) -> None:
+        """Draw the headings, one row of panels for each configuration, and the axis titles."""
+        figure, left = self.figure, NAME_WIDTH if self.is_wide else 0
+        weights = [1.0 if column.axis is columns[0].axis else 0.85 for column in columns]
+        weights[0] = 1.2 if len(columns[0].panels) > 1 else 1.0
+        unit = (figure.width - left - 4) / sum(weights)
+        height: float = max(54, min(130, 330 // len(lines))) if self.is_wide else 50
+        height = self.curves.plot_height or height
+        areas = [
+            PlotArea(
+                round(left + unit * sum(weights[:index]) + SCALE_WIDTH),
+                0,
+                round(unit * weight - SCALE_WIDTH - (GAP if self.is_wide else 3)),
+                height,
+            )
+            for index, weight in enumerate(weights)
+        ]
+        self.draw_headings(columns, areas)
+        for line in lines:
+            name_end = self.draw_name(line, height)
+            is_marked = any(
+                (column.axis.name, line.label) in self.curves.marks for column in columns
+            )
+            figure.y += 21 if self.is_wide or is_marked else 9
+            for index, (column, area) in enumerate(zip(columns, areas)):
+                frame = self.draw_panel(column, line, area)
+                self.draw_mark(frame, line, not index or column.axis is not columns[0].axis)
+            figure.y = max(figure.y + height + 16, name_end)
+        spans: dict[str, tuple[CurveAxis, float, float]] = {}
+        for column, area in zip(columns, areas):
+            start = spans[column.axis.name][1] if column.axis.name in spans else area.left
+            spans[column.axis.name] = column.axis, start, area.left + area.width
+        self.draw_axis_titles(list(spans.values()))
+
+    def draw_tiles(self, column: Column, lines: Sequence[CurveLine]) -> None:
+        """Draw a single column as a grid of panels, each below the name of its configuration."""
+        figure = self.figure
+        across = min(len(lines), max(1, min(4, int(figure.width // 165))))
+        cell = (figure.width - 4) / across
+        height = self.curves.plot_height or round(max(50, min(180, 0.36 * cell)))
+        whole = PlotArea(SCALE_WIDTH, 0, figure.width - SCALE_WIDTH - MARGIN, 0)
+        self.draw_headings([column], [whole])
+        for start in range(0, len(lines), across):
+            row = lines[start : start + across]
+            names = [wrap(line.name, int(cell / 8.4)) for line in row]
+            is_marked = any((column.axis.name, line.label) in self.curves.marks for line in row)
+            top = 14 * max(map(len, names)) + (27 if is_marked else 13)
+            for index, (line, name) in enumerate(zip(row, names)):
+                left = round(index * cell)
+                for number, text in enumerate(name):
+                    figure.text(left + 4, text, 12, weight=600, down=18 + 14 * number)
+                area = PlotArea(left + SCALE_WIDTH, top, round(cell - SCALE_WIDTH - GAP), height)
+                self.draw_mark(self.draw_panel(column, line, area), line, True)
+            figure.y += top + height + 16
+        self.draw_axis_titles([(column.axis, whole.left, whole.left + whole.width)])
+
+    def draw_headings(self, columns: Sequence[Column], areas: Sequence[PlotArea]) -> None:
+        """Write the title and the unit above each column."""
+        size, depth = 14 if self.is_wide else 12, 0.0
+        for column, area in zip(columns, areas):
+            centre, down, room = area.left + area.width / 2, 6.0, area.width + 20
+            if not self.is_wide:
+                centre -= SCALE_WIDTH / 3
+            for text in wrap_evenly(column.title, int(room / (0.62 * size))):
+                down += size + 2
+                self.figure.text(centre, text, size, weight=700, anchor="middle", down=down)
+            for text in wrap_evenly(column.unit, int(room / 5.4)) if column.unit else ():
+                down += 13
+                self.figure.text(centre, text, 10.5, "faint", anchor="middle", down=down)
+            depth = max(depth, down)
+        self.figure.y += depth + (7 if self.is_wide else 2)
+
+    def draw_axis_titles(self, spans: Sequence[tuple[CurveAxis, float, float]]) -> None:
+        """Write the title of each horizontal axis below the columns that it spans."""
+        titles = [wrap_axis_title(axis, right - left + 30) for axis, left, right in spans]
+        for (_, left, right), title in zip(spans, titles):
+            for number, text in enumerate(title, 1):
+                self.figure.text(
+                    (left + right) / 2, text, 12, anchor="middle", down=14 * number + 2
+                )
+        self.figure.y += 14 * max(map(len, titles)) + 10
+
+    def draw_name(self, line: CurveLine, height: float) -> float:
+        """Write a configuration's name beside its row, or above the row in a narrow figure.
+
+        Return the vertical pixel at which the name ends, which a long name puts below its panels.
+        """
+        figure = self.figure
+        if not self.is_wide:
+            for number, text in enumerate(wrap(line.name, int(figure.width / 8.2))):
+                figure.y += 15 if number else 19
+                figure.text(4, text, 13, weight=700)
+            return figure.y
+        product, settings = self._split_name(line)
+        texts = [(text, 13.0, "ink", 700) for text in wrap(product, 14)]
+        texts += [(text, 11.5, "faint", 400) for text in wrap(settings, 18)]
+        top = max(15, 21 + (height - 15 * len(texts)) / 2)
+        for number, (text, size, colour, weight) in enumerate(texts):
+            figure.text(MARGIN, text, size, colour, weight, down=top + 15 * number + 11)
+        return figure.y + top + 15 * len(texts)
+
+    def _split_name(self, line: CurveLine) -> tuple[str, str]:
+        """Return the database's name and the rest, or the whole name if it begins otherwise."""
+        axes = (row[0].axis for row in self.curves.panels)
+        trials = (rows[0] for axis in axes for rows in axis.trials.get(line.label, {}).values())
+        title = registered_profile(str(next(trials).get("policy", ""))).title.partition(",")[0]
+        rest = line.name.removeprefix(title)
+        return (title, rest.lstrip(", ")) if title and rest[:1] in ", " else (line.name, "")
+
+    # ---- panels ----------------------------------------------------------------------------------
+    def draw_panel(self, column: Column, line: CurveLine, area: PlotArea) -> PlotFrame:
+        """Draw one configuration's lines of a column, and return their frame."""
+        lanes = [line.label] if any(line.label in own.censored for own in column.panels) else []
+        frame = self.figure.add_frame(area, column.axis, column.value_ticks, lanes)
+        mark = self.curves.marks.get((NODES, line.label)) if column.axis.name == NODES else None
+        if mark:  # The placement of the replicas decides from this size on, and not the size.
+            frame.shade_from(mark.position)
+        frame.draw_axes(10)
+        is_alone = len(column.panels) == 1
+        for panel in column.panels:
+            is_anomaly = panel.metric.is_anomaly
+            is_zero = panel.is_zero(line.label)
+            if is_anomaly and is_zero and not is_alone:
+                continue  # The line would hide a side that is unavailable.
+            if is_anomaly and is_zero and describe_zero(panel, [line.label]) == DOES_NOT_APPLY:
+                continue
+            pen = self.pen(panel.metric)
+            pen = pen._replace(fills=pen.fills and is_alone)
+            name = f"{line.name}. {panel.metric.title}"
+            break_at = mark.position if mark else math.inf
+            legend_name = SIDE_NAMES.get(panel.metric, panel.metric.title)
+            frame.draw_line(panel, line.label, name, pen, break_at, legend_name)
+        if is_alone:
+            self.annotate(frame, column.panels[0], line.label)
+        return frame
+
+    def annotate(self, frame: PlotFrame, panel: Panel, label: str) -> None:
+        """Say if a line has no values or no anomaly, or from which duration on writes were lost."""
+        right = frame.area.left + frame.area.width
+        if not panel.has(label):
+            frame.write_remark("no values", 10.5)
+        elif panel.metric.is_anomaly:
+            points = (*panel.points.get(label, ()), *panel.singles.get(label, ()))
+            harmful = [point.tick for point in points if point.estimate.mean]
+            if panel.is_zero(label):
+                frame.write_remark(describe_zero(panel, [label]), 10.5)
+            elif harmful and panel.metric.is_loss and panel.axis.name == DURATION:
+                text = _describe_first_loss(min(harmful), panel.axis.trials[label])
+                self.figure.text(
+                    right, text, 11, "said", 700, "end", frame.area.top - ABOVE_MARKERS
+                )
+
+    def draw_mark(self, frame: PlotFrame, line: CurveLine, has_text: bool) -> None:
+        """Draw a labelled, dotted line at the x value of the database's decisive setting, such as
+        its failover timeout on the axis of the partition duration.
+        """
+        mark, axis = self.curves.marks.get((frame.axis.name, line.label)), frame.axis
+        if mark is None:
+            return
+        least = 10 ** axis_range(axis)[0] if axis.is_log else 0
+        is_inside = least < mark.position <= axis.ticks[-1].position
+        left, right = frame.area.left, frame.area.left + frame.area.width
+        if is_inside:
+            x = frame.x(mark.position)
+        elif mark.position <= least:
+            x = left
+        else:
+            x = right
+        if is_inside and axis.name == DURATION:
+            frame.draw_threshold(mark.position)
+        if has_text:
+            half = text_width(mark.text, 10.5) / 2
+            # A text that is wider than the panel extends to the left first, above the scale.
+            centre = max(left + half - SCALE_WIDTH + 4, min(max(x, left + half), right - half))
+            frame.write(centre, frame.top - ABOVE_MARKERS, mark.text, 10.5, "faint", "middle")
+
+
+def describe_zero(panel: Panel, labels: Sequence[str]) -> str:
+    """Say what it means that these lines' trials show no stale read or no lost write."""
+    rows = panel.axis.restricted_to(labels).rows
+    if not panel.metric.is_loss:
+        return "none seen" if stale_reads_apply(rows) else DOES_NOT_APPLY
+    return "overwritten" if any(map(overwrites_conflicting_writes, rows)) else "none seen"
+
+
+def _describe_first_loss(first: Tick, ticks: Mapping[Tick, Sequence[Row]]) -> str:
+    """Say at which duration a loss was first seen, as a range if the ticks do not resolve that.
+
+    The text says if the shorter partitions ran with one seed, because others may lose writes sooner.
+    """
+    last_safe = max((tick for tick in ticks if tick < first), default=Tick(0, "0"))
+    if not (first.text[:1].isdigit() and last_safe.text[:1].isdigit()):
+        return ""  # Each seed drew its own duration from a distribution.
+    if first == min(ticks):
+        return f"already at {first.text} s"
+    is_resolved = last_safe.position >= 0.75 * first.position
+    seen = first.text if is_resolved else f"{last_safe.text}\N{EN DASH}{first.text}"
+    return f"from {seen} s (1 seed)" if len(ticks[last_safe]) == 1 else f"first seen at {seen} s"

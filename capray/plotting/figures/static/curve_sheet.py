@@ -1,0 +1,38 @@
+"""Provide `CurveSheet`, on which the layouts of the curves figure place their texts and panels.
+
+The layouts decide what the figure says and where, and never write SVG themselves. This sheet turns
+their calls into SVG, and its subclass in `interactive/plotly_sheet.py` turns the same calls into a
+Plotly figure, so that neither form can lack a panel or a warning of the other.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from capray.plotting.data.curve_axes import CurveAxis, Tick
+from capray.plotting.figures.static.canvas import Drawing
+from capray.plotting.figures.static.plot_frame import Pen, PlotArea, PlotFrame, draw_legend, shade
+
+UNIT_SIZE = 10.5  # pixels
+
+
+class CurveSheet(Drawing):
+    """A drawing with panels and a legend. The `top` of an area counts from the current `y`."""
+
+    def add_frame(
+        self, area: PlotArea, axis: CurveAxis, value_ticks: Sequence[Tick], lanes: Sequence[str]
+    ) -> PlotFrame:
+        """Return the frame of a new panel. Panels that share a scale pass the same `value_ticks`."""
+        return PlotFrame(self, area, axis, value_ticks, lanes)
+
+    def add_legend(self, entries: Sequence[tuple[str, Pen]]) -> None:
+        """Draw the legend, and move `y` below it."""
+        draw_legend(self, entries)
+
+    def add_strip(self, area: PlotArea, opacity: float) -> None:
+        """Shade the background of a heading."""
+        shade(self, area._replace(top=self.y + area.top), opacity)
+
+    def append_unit(self, unit: str) -> None:
+        """Continue the text that was written last with a unit in small, faint letters."""
+        self.go_on(unit, "faint", f'font-size="{UNIT_SIZE}" font-weight="400" dx="4"')

@@ -1,0 +1,335 @@
+"""Draw the first figure of a sweep: what each configuration gave up during one partition.
+
+Each configuration has a row, and the rows are grouped by their worst result. The availability of
+the largest side is a bar to the right of the partition line, and that of each other side is a bar
+to the left. The parts of a bar that were stale reads or lost writes have their own fill. The wide
+layout has columns for the anomalies, and the narrow layout writes them below the bars. The numbers
+come from `plotting/data/summary_by_database.py`, and the texts from `plotting/prose/headline_cells.py`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from statistics import fmean
+from textwrap import wrap
+from typing import NamedTuple
+
+from capray.common.theme import (
+    LIGHT,
+    LINES,
+    format_count,
+    make_units_nonbreaking,
+    percent,
+)
+from capray.plotting.data.outcomes import has_distinct_outcomes
+from capray.plotting.data.summary_by_database import (
+    DatabaseSummary,
+    PartitionSummary,
+    SideSummary,
+)
+from capray.plotting.figures.static.canvas import Drawing
+from capray.plotting.prose.headline import (
+    format_partition_duration,
+    headline,
+)
+from capray.plotting.prose.headline_cells import (
+    NOT_MEASURED,
+    describe_figure,
+    explain_terms,
+    format_loss_in_figure,
+    format_stale_reads,
+    format_verdict,
+    has_rpo,
+    list_results,
+)
+from capray.plotting.prose.unsettled_trials import GROWTH_MARK
+
+TITLE = "Availability, stale reads and lost writes of each configuration"
+MARGIN, ROW, BAR_HEIGHT, GAP = 4, 21, 13, 5  # pixels; `GAP` lies beside the partition line
+BELOW_BAR = 19.5  # pixels from the top of a row to its single trials
+LEGEND_SAMPLE, LEGEND_LETTER = 34, 6.5  # pixels of a legend's sample, and of each letter after it
+MOST_EXPLAINED = 8  # With more configurations, the rows have no line that explains their behaviour.
+# The columns of the wide layout: the right end of the stale reads and of the lost writes, the bar
+# of the lost writes, and the centre of the verdict.
+STALE_END, LOST_END, LOST_LEFT, LOST_WIDTH, VERDICT_CENTRE = 606, 658, 666, 64, 784
+
+
+class BarLayout(NamedTuple):
+    """The figure's width, the position of the partition line and a full bar's length, in pixels."""
+
+    width: int
+    centre: int
+    length: int
+
+
+WIDE, NARROW = BarLayout(830, 404, 92), BarLayout(358, 179, 122)
+
+
+def draw_headline_bars(
+    cut: PartitionSummary,
+    wide: bool = True,
+    colours: Mapping[str, str] = LIGHT,
+    titled: bool = False,
+    clicks: bool = True,
+    real: PartitionSummary | None = None,
+    explains_terms: bool = True,
+) -> str:
+    """Return the figure as SVG.
+
+    `titled` adds the headline, for a picture that is used alone. With `clicks`, a click on a row in
+    the report shows one of its trials. `real` summarizes trials of the same configurations on real
+    servers, which become markers. A page that explains the terms itself turns off `explains_terms`.
+    """
+    figure = BarsDrawing(cut, WIDE if wide else NARROW, colours, real)
+    if titled:
+        figure.title(headline(cut)[0], wide)
+    figure.draw_legend()
+    figure.draw_headings()
+    for heading, members in cut.groups:
+        if heading:
+            figure.y += 20
+            figure.text(MARGIN, heading, 14 if wide else 13.5, weight=700)
+        figure.y += 5
+        for configuration in members:
+            first, top = len(figure.parts), figure.y
+            figure.draw_row(configuration)
+            if clicks and figure.in_page:
+                label = (
+                    f" ({configuration.label})" if configuration.label != configuration.name else ""
+                )
+                tooltip = f"{configuration.name}{label}, second by second"
+                figure.make_button(first, top, tooltip, store=configuration.name)
+    figure.draw_caption(explains_terms)
+    figure.parts.insert(0, f'<rect width="100%" height="100%" fill="{colours["paper"]}"/>')
+    return figure.svg(TITLE)
+
+
+class BarsDrawing(Drawing):
+    """A drawing of the figure, with one method for each of its parts."""
+
+    def __init__(
+        self,
+        cut: PartitionSummary,
+        layout: BarLayout,
+        colours: Mapping[str, str],
+        real: PartitionSummary | None,
+    ) -> None:
+        super().__init__(layout.width, {**colours, "lost": LINES["red"]})
+        self.cut, self.layout, self.is_wide = cut, layout, layout is WIDE
+        self.real = (
+            {configuration.label: configuration for configuration in real.stores} if real else {}
+        )
+        configurations = (*cut.stores, *self.real.values())
+        self.shows_rpo = has_rpo(configurations)
+        self.most_lost = max(max(self._losses(it), default=0) for it in configurations)
+
+    def _losses(self, store: DatabaseSummary) -> tuple[float, ...]:
+        """Return each trial's lost writes in the figure's unit, which is seconds or writes."""
+        if self.shows_rpo:
+            return tuple(time_us / 1e6 for time_us in store.lost_times_us)
+        return store.lost_counts
+
+    def draw_legend(self) -> None:
+        """Explain every fill and marker that the figure has."""
+        sides = [side for configuration in self.cut.stores for side in configuration.sides]
+        entries = (
+            ("answered", "Succeeded", True),
+            ("stale", "Stale read", any(any(side.stale_parts) for side in sides)),
+            ("lost", "Acknowledged, later lost", any(it.lost_writes for it in self.cut.stores)),
+            ("missing", "Rejected or timed out", True),
+            ("trials", "Single trials", any(map(self._shows_trials, self.cut.stores))),
+            ("real", "Real servers", bool(self.real)),
+        )
+        x = float(self.width)
+        for kind, name in ((kind, name) for kind, name, is_used in entries if is_used):
+            width = LEGEND_SAMPLE + LEGEND_LETTER * len(name)
+            if x + width > self.width:
+                x, self.y = MARGIN, self.y + 18
+            if kind == "real":
+                self._draw_marker(x + 8, self.y - 4)
+            elif kind == "trials":
+                self._draw_trials([x + 1, x + 10, x + 15], self.y - 4)
+            else:
+                self._draw_box(kind, x, x + 16, self.y - 11)
+            self.text(x + 21, name, 12)
+            x += width + 4
+        self.y += 6
+
+    def draw_headings(self) -> None:
+        """Write the headings of the bars and of the columns."""
+        centre, sizes = self.layout.centre, self.cut.sides
+        title, left, right = "Availability", "", "all clients"
+        if any(len(configuration.sides) > 1 for configuration in self.cut.stores):
+            title += f" in a partition for {format_partition_duration(self.cut.length)}"
+            left, right = "other sides", "largest side"
+        if len(sizes) == 2:
+            left, right = (format_count(nodes, "node") for nodes in sizes)
+            if sizes[0] < sizes[1]:
+                left, right = f"minority, {left}", f"majority, {right}"
+        self.y += 20
+        if left:
+            self.text(centre, title, 12, weight=700, anchor="middle")
+            self.text(centre - 8, left, 12, anchor="end", down=16)
+        else:
+            self.text(centre + 8, title, 12, weight=700)
+        self.text(centre + 8, right, 12, down=16)
+        if self.is_wide:
+            self.text(STALE_END, "Stale", 12, weight=700, anchor="end")
+            self.text(STALE_END, "reads", 12, weight=700, anchor="end", down=16)
+            self.text(LOST_END - 26, "Writes", 12, weight=700)
+            self.text(
+                LOST_END - 26, "lost (RPO)" if self.shows_rpo else "lost", 12, weight=700, down=16
+            )
+            self.text(VERDICT_CENTRE, "Linearizable", 12, weight=700, anchor="middle", down=16)
+        self.y += 22
+        self.path(f"M{MARGIN} {self.y:g}H{self.width - MARGIN:g}", "rule", 1)
+
+    def draw_row(self, store: DatabaseSummary) -> None:
+        """Draw one configuration, and move `y` below it."""
+        names = wrap(store.name, 36 if self.is_wide else 44) or [""]
+        if self.is_wide:
+            top = self.y
+            for number, text in enumerate(names):
+                self.text(MARGIN + 8, text, 12.5, down=15 + 15 * number)
+            self._draw_columns(store)
+            self._draw_sides(store)
+            self.y = max(self.y, top + ROW + 15 * (len(names) - 1))
+        else:
+            self._write_lines(names, 13, "ink")
+            self.y += 3
+            self._draw_sides(store)
+            self.y -= 4
+            is_wrong = store.truth is False or store.overwrites
+            results = list_results(store, self.shows_rpo)
+            self._write_lines(wrap(results, 52), 12, "said" if is_wrong else "faint")
+        notes = [
+            line for note in self._explain(store) for line in wrap(note, self.layout.width // 7)
+        ]
+        self._write_lines(notes, 11.5, "faint")
+        self.y += 6 if notes or not self.is_wide else 0
+
+    def draw_caption(self, explains_terms: bool) -> None:
+        """State the conditions, and what the numbers and markers stand for."""
+        sentences = list(describe_figure(self.cut, bool(self.real)))
+        if explains_terms:
+            sentences += explain_terms(self.cut)
+        if not self.in_page:  # A page has these sentences beside the figure.
+            sentences += [self.cut.never_worked.finding, *self.cut.hidden.findings]
+            sentences.append(self.cut.hidden.counts)
+        text = make_units_nonbreaking(" ".join(filter(None, sentences)))
+        self.y += 6
+        self._write_lines(wrap(text, int(self.width / 6.3)), 11.5, "faint", MARGIN)
+        self.y += 6
+
+    def _explain(self, store: DatabaseSummary) -> list[str]:
+        """Return how a configuration's faults differ from the others', and why it behaved so."""
+        sizes = "|".join(str(side.machines) for side in store.sides)
+        parts = (
+            f"split {sizes}" if len(store.sides) > 1 and len(self.cut.sides) != 2 else "",
+            f"with {store.broke or 'no other fault'}" if store.broke != self.cut.broke else "",
+            store.why if len(self.cut.stores) <= MOST_EXPLAINED else "",
+        )
+        return list(filter(None, parts))
+
+    def _write_lines(
+        self, lines: Sequence[str], size: float, colour: str, x: float = MARGIN + 8
+    ) -> None:
+        for line in lines:
+            self.y += 15
+            self.text(x, line, size, colour)
+
+    def _draw_columns(self, store: DatabaseSummary) -> None:
+        """Write the stale reads, the lost writes and the verdict beside the bars."""
+
+        def write(x: float, text: str, is_wrong: bool, anchor: str) -> None:
+            colour, weight = ("said", 700) if is_wrong else ("faint", 400)
+            self.text(x, text, 12 if len(text) < 9 else 11, colour, weight, anchor, 15)
+
+        write(STALE_END, format_stale_reads(store), bool(store.stale), "end")
+        verdict = format_verdict(store)
+        write(VERDICT_CENTRE, verdict, verdict == "no", "middle")
+        lost = format_loss_in_figure(store, self.shows_rpo)
+        if len(lost.replace(GROWTH_MARK, "")) > 5:  # Words take the place of the bar.
+            write(LOST_END - 26, lost, bool(store.lost_writes or store.overwrites), "start")
+            return
+        write(LOST_END, lost, bool(store.lost_writes), "end")
+        scale = LOST_WIDTH / (self.most_lost or 1)
+        losses = self._losses(store)
+        self._draw_box("lost", LOST_LEFT, LOST_LEFT + scale * _mean(losses), self.y + 4)
+        if has_distinct_outcomes(losses, is_fraction=False):
+            places = [LOST_LEFT + scale * loss for loss in losses]
+            self._draw_trials(places, self.y + BELOW_BAR)
+        if (real := self.real.get(store.label)) and real.lost_counts and self.most_lost:
+            x = LOST_LEFT + scale * _mean(self._losses(real))
+            self._draw_marker(x, self.y + ROW / 2)
+
+    def _draw_sides(self, store: DatabaseSummary) -> None:
+        """Draw the largest side to the right, and the other sides below each other to the left."""
+        top, real = self.y, self.real.get(store.label)
+        for index in (-1, *range(len(store.sides) - 1)):
+            self.y = top + ROW * max(0, index)
+            real_side = real.sides[index] if real and len(real.sides) == len(store.sides) else None
+            self._draw_bar(store.sides[index], 1 if index < 0 else -1, real_side)
+        self.y += ROW
+        if len(store.sides) > 1:
+            line = f"M{self.layout.centre} {top + 2:g}V{self.y:g}"
+            self.path(line, "cut", 1.5, 'stroke-dasharray="4 3"')
+
+    def _draw_bar(self, side: SideSummary, direction: int, real: SideSummary | None) -> None:
+        def x(share: float) -> float:
+            return self.layout.centre + direction * (GAP + share * self.layout.length)
+
+        anchor = "start" if direction > 0 else "end"
+        if not side.values:
+            self.text(x(0), NOT_MEASURED, 11, "faint", anchor=anchor, down=15)
+            return
+        succeeded = _mean(side.values)
+        kept = max(0.0, succeeded - _mean(side.lost_parts))
+        correct = max(0.0, kept - _mean(side.stale_parts))
+        for kind, start, end in (
+            ("missing", succeeded, 1),
+            ("answered", 0, correct),
+            ("stale", correct, kept),
+            ("lost", kept, succeeded),
+        ):
+            self._draw_box(kind, x(start), x(end), self.y + 4)
+        if has_distinct_outcomes(side.values, is_fraction=True):
+            self._draw_trials([x(share) for share in side.values], self.y + BELOW_BAR)
+        if real and real.values:
+            self._draw_marker(x(_mean(real.values)), self.y + ROW / 2)
+        self.text(x(1) + 9 * direction, percent(succeeded), 12, anchor=anchor, down=15)
+
+    def _draw_box(self, kind: str, start: float, end: float, top: float) -> None:
+        """Draw one part of a bar. Lost writes are striped, and unsuccessful requests are hollow."""
+        left, width = round(min(start, end), 1), round(abs(end - start), 1)
+        if not width:
+            return
+        paint = f'fill="{self.colours[kind]}"'
+        if kind == "missing":
+            paint = f'fill="none" stroke="{self.colours[kind]}" stroke-width=".6"'
+        place = f'x="{left:g}" y="{top:g}" width="{width:g}" height="{BAR_HEIGHT}"'
+        self.parts.append(f'<rect class="{kind}" {place} {paint}/>')
+        if kind == "lost":
+            stripes = (f"M{left + at:g} {top:g}v{BAR_HEIGHT}" for at in range(3, int(width), 4))
+            self.path("".join(stripes), "paper", 1)
+
+    def _shows_trials(self, store: DatabaseSummary) -> bool:
+        """Return whether any bar of a configuration has its single trials below it."""
+        if self.is_wide and has_distinct_outcomes(self._losses(store), is_fraction=False):
+            return True
+        return any(has_distinct_outcomes(side.values, is_fraction=True) for side in store.sides)
+
+    def _draw_trials(self, places: Sequence[float], y: float) -> None:
+        """Draw a dot for each trial, on a line that spans their range."""
+        self.path(f"M{min(places):.1f} {y:g}H{max(places):.1f}", "ink", 0.6, 'class="trials"')
+        self.marks("ink", [(x, y) for x in places], 2.8)
+
+    def _draw_marker(self, x: float, y: float) -> None:
+        paint = f'fill="{self.colours["ink"]}" stroke="{self.colours["paper"]}"'
+        self.parts.append(
+            f'<path class="real" d="M{x - 4.5:.1f} {y:g}l4.5 -4.5 4.5 4.5 -4.5 4.5z" {paint}/>'
+        )
+
+
+def _mean(values: Sequence[float]) -> float:
+    return fmean(values) if values else 0.0

@@ -1,0 +1,422 @@
+"""Draw the axes, lines and markers of one panel of the curves figure as SVG.
+
+Both layouts of the figure use `PlotFrame`. The markers have
+the shapes that plotly gives to the same names. Every marker lies at its value. Trials in which the
+timed event never happened have no value, so they are counted in a band above the vertical axis.
+"""
+
+from __future__ import annotations
+
+import json
+import math
+from collections.abc import Sequence
+from html import escape
+from itertools import groupby, pairwise
+from typing import NamedTuple
+
+from capray.common.plain_data import Row
+from capray.plotting.data.curve_axes import CurveAxis, Tick
+from capray.plotting.data.curve_dimensions import label_in_result, result_name
+from capray.plotting.data.curve_scales import (
+    axis_fraction,
+    axis_range,
+    is_log_scale,
+    readable_ticks,
+)
+from capray.plotting.data.curves import CensoredPoint, CurvePoint, Metric, Panel
+from capray.plotting.data.plot_series import describe_missing
+from capray.plotting.figures.interactive.style import LineStyle, format_estimate_briefly
+from capray.plotting.figures.point_notes import NOTE_SIZE, NotePlacer, PointNote
+from capray.plotting.figures.static.canvas import Drawing, text_width, wrap_evenly
+
+MARK_GAP = 7  # The pixels that two growth marks need between their centres.
+MARGIN = 12  # pixels around a figure
+LETTER = 0.58  # the average width of a letter in the widest of the fonts, relative to its size
+LANE = 13  # the height in pixels that one line takes in the band of censored trials
+UNIT_OFFSET = 44  # pixels from a vertical axis to the baseline of its unit
+DASH_ARRAYS = {
+    "dash": "7 5",
+    "dot": "2 3",
+    "dashdot": "8 3 2 3",
+    "longdash": "13 5",
+    "longdashdot": "14 3 2 3 2 3",
+}
+
+
+def _star(corners: int, inner: float) -> list[tuple[float, float]]:
+    """Return a star around the origin whose inner corners lie at `inner` times its radius."""
+    radii = [1.35, 1.35 * inner] * corners
+    angles = [math.pi * turn / corners for turn in range(2 * corners)]
+    return [(r * math.sin(angle), -r * math.cos(angle)) for r, angle in zip(radii, angles)]
+
+
+_CROSS = [(0.4, 1.2), (0.4, 0.4), (1.2, 0.4), (1.2, -0.4), (0.4, -0.4), (0.4, -1.2)]
+_CROSS += [(-x, -y) for x, y in _CROSS]
+MARKER_CORNERS: dict[str, list[tuple[float, float]]] = {
+    "square": [(-1, -1), (1, -1), (1, 1), (-1, 1)],
+    "diamond": [(0, -1.3), (1.3, 0), (0, 1.3), (-1.3, 0)],
+    "triangle-up": [(0, -1.2), (1.2, 0.8), (-1.2, 0.8)],
+    "triangle-down": [(0, 1.2), (1.2, -0.8), (-1.2, -0.8)],
+    "pentagon": _star(5, 0)[::2],
+    "star": _star(5, 0.45),
+    "hexagram": _star(6, 0.58),
+    "cross": _CROSS,
+    "x": [((x - y) * 0.71, (x + y) * 0.71) for x, y in _CROSS],
+    "bowtie": [(-1, -1), (1, 1), (1, -1), (-1, 1)],
+    "hourglass": [(-1, -1), (1, 1), (-1, 1), (1, -1)],
+}
+
+
+class PlotArea(NamedTuple):
+    """The rectangle inside a panel's axes, in pixels."""
+
+    left: float
+    top: float
+    width: float
+    height: float
+
+
+REAL_RADIUS = 3.6  # The radius of a real trial's marker, in pixels.
+REAL_TRIAL, BUSY_TRIAL = "Trial on real servers", "Real trial on a busy machine (unreliable)"
+
+
+class Pen(NamedTuple):
+    """How a line is drawn. `radius` is that of its markers, and `fills` shades the area below it."""
+
+    style: LineStyle
+    width: float = 2
+    radius: float = 4
+    opacity: float = 1
+    fills: bool = False
+
+    def stroke(self, path: str) -> str:
+        """Return an SVG path as a line."""
+        look = f'stroke="{self.style.colour}" stroke-width="{self.width:g}" stroke-linejoin="round"'
+        if self.style.dash in DASH_ARRAYS:
+            look += f' stroke-dasharray="{DASH_ARRAYS[self.style.dash]}"'
+        return f'<path d="{path}" fill="none" {look}/>'
+
+    def marker(self, x: float, y: float, is_open: bool = False) -> str:
+        """Return a marker. A marker that the style calls open is larger, to enclose a filled one."""
+        shape, radius = self.style.marker.removesuffix("-open"), self.radius
+        paint = f'fill="{self.style.colour}"'
+        if shape != self.style.marker:
+            is_open, radius = True, 1.5 * radius
+        if is_open:
+            paint = (
+                f'fill="none" stroke="{self.style.colour}" stroke-width="{radius / 8 + 0.6:.2g}"'
+            )
+        if shape not in MARKER_CORNERS:
+            return f'<circle cx="{x:g}" cy="{y:g}" r="{radius * 1.1:.2g}" {paint}/>'
+        corners = (f"{x + radius * a:.1f} {y + radius * b:.1f}" for a, b in MARKER_CORNERS[shape])
+        return f'<path d="M{"L".join(corners)}z" {paint}/>'
+
+    def sample(self, x: float, y: float) -> str:
+        """Return the short line with a marker that stands for the pen in a legend."""
+        return self.group(self.stroke(f"M{x:g} {y:g}h28") + self.marker(x + 14, y))
+
+    def group(self, elements: str, kind: str = "sample") -> str:
+        """Return SVG elements as one group with the pen's opacity."""
+        opacity = f' opacity="{self.opacity:g}"' if self.opacity < 1 else ""
+        return f'<g class="{kind}"{opacity}>{elements}</g>'
+
+
+def single_trial_pen(colour: str) -> Pen:
+    """Return the pen of the small ring that stands for one simulated trial."""
+    return Pen(LineStyle(colour, "circle-open", "solid"), 0, 1.3)
+
+
+def real_trial_pen(colour: str, is_busy: bool = False) -> Pen:
+    """Return the pen of one trial on real servers: a dot, or an open diamond on a busy machine."""
+    if is_busy:
+        return Pen(LineStyle(colour, "diamond-open", "solid"), 0, 2.8)
+    return Pen(LineStyle(colour, "circle", "solid"), 0, REAL_RADIUS)
+
+
+def was_busy(point: CurvePoint) -> bool:
+    """Return whether a real trial of the point ran on a machine that was too busy."""
+    return any(trial.get("machine_busy") for trial in point.trials)
+
+
+def trial_legend(panels: Sequence[Panel], colour: str) -> list[tuple[str, Pen]]:
+    """Return the legend's entries for the kinds of single trials that the panels draw."""
+    drawn = [side for panel in panels for side in panel.drawn]
+    entries = []
+    if any(points for side in drawn for points in side.singles.values()):
+        entries.append(("Single trial", single_trial_pen(colour)))
+    if any(side.real_points.keys() & {*side.points} for side in drawn):  # Others have an entry.
+        entries.append((REAL_TRIAL, real_trial_pen(colour)))
+    real = (point for side in drawn for points in side.real_points.values() for point in points)
+    if any(map(was_busy, real)):
+        entries.append((BUSY_TRIAL, real_trial_pen(colour, is_busy=True)))
+    return entries
+
+
+def format_point(point: CurvePoint, metric: Metric) -> str:
+    """Format a point with its interval, and say if it is a median with a range."""
+    text = format_estimate_briefly(point.estimate, metric.how)
+    if point.growth_mark(metric):
+        text += " (lower bound)"
+    return f"median and range {text}" if point.is_median else text
+
+
+class PlotFrame:
+    """A plot area with its scales. `area.top` counts from the drawing's `y` at construction.
+
+    `lanes` lists the labels of the lines that have censored trials.
+    """
+
+    def __init__(
+        self,
+        figure: Drawing,
+        area: PlotArea,
+        axis: CurveAxis,
+        value_ticks: Sequence[Tick],
+        lanes: Sequence[str] = (),
+    ) -> None:
+        self.figure, self.area, self.axis = figure, area, axis
+        self.axis_ends = axis_range(axis)
+        self.value_ticks, self.lanes = value_ticks, lanes
+        self.top = figure.y + area.top
+        self.bottom = self.top + area.height
+        self.band = LANE * len(lanes) + 2 if lanes else 0
+        self.ceiling = self.top + (self.band + 9 if lanes else 0)  # where the highest tick is
+        self.floor = self.bottom - min(8, area.height / 14)  # A line at 0 stays off the axis.
+        self.notes = NotePlacer(area.left, area.left + area.width, self.ceiling)
+
+    def x(self, position: float) -> float:
+        """Return the horizontal pixel of a position on the axis."""
+        fraction = axis_fraction(self.axis, position, self.axis_ends)
+        return round(self.area.left + self.area.width * fraction, 1)
+
+    def y(self, value: float) -> float:
+        """Return the vertical pixel of a value in the unit of the axis."""
+        lowest, highest = self.value_ticks[0].position, self.value_ticks[-1].position
+        if is_log_scale(self.value_ticks):  # A confidence interval may reach below the scale.
+            value, lowest, highest = (math.log(max(v, lowest)) for v in (value, lowest, highest))
+        fraction = (value - lowest) / (highest - lowest)
+        return round(self.floor - fraction * (self.floor - self.ceiling), 1)
+
+    def write(
+        self, x: float, y: float, text: str, size: float, colour: str, anchor: str = "start"
+    ) -> None:
+        """Write a text whose baseline is at the pixel `y` of the whole drawing."""
+        down = round(y - self.figure.y, 1)
+        self.figure.text(round(x, 1), text, size, colour, anchor=anchor, down=down)
+
+    def write_unit(self, unit: str, offset: float = UNIT_OFFSET) -> None:
+        """Write the unit along the vertical axis, `offset` pixels to its left."""
+        place = f"translate({self.area.left - offset:g} {self.top + self.area.height / 2:g})"
+        self.figure.parts.append(
+            f'<text transform="{place} rotate(-90)" font-size="11" text-anchor="middle" '
+            f'fill="{self.figure.colours["ink"]}">{escape(unit)}</text>'
+        )
+
+    def write_remark(self, text: str, size: float) -> None:
+        """Write a remark such as `none seen` into the lower right corner, above any notes there."""
+        right = self.area.left + self.area.width
+        note = self.notes.place(right, self.floor - 2, text, size)
+        self.write(right, self.floor - 2 + note.down, text, size, "faint", "end")
+
+    def draw_threshold(self, position: float) -> None:
+        """Draw a dotted vertical line."""
+        way = f"M{self.x(position):g} {self.top - 2:g}V{self.bottom:g}"
+        self.figure.path(way, "faint", 1, f'stroke-dasharray="{DASH_ARRAYS["dot"]}"')
+
+    def shade_from(self, position: float) -> None:
+        """Shade the panel from just before a position to its right end."""
+        left = self.x(position) - 6
+        width = self.area.left + self.area.width - left
+        shade(self.figure, PlotArea(left, self.top, width, self.area.height), 0.6)
+
+    def labelled_ticks(self, size: float) -> Sequence[Tick]:
+        """Return the vertical ticks that have room for a text of this size."""
+        spacing = max(1, self.floor - self.ceiling) / (len(self.value_ticks) - 1)
+        return self.value_ticks[:: math.ceil(size / spacing)]
+
+    def draw_axes(self, size: float = 11, has_labels: bool = True, has_values: bool = True) -> None:
+        """Draw the grid and both scales.
+
+        `has_labels` writes the ticks of the horizontal axis, and `has_values` those of the vertical.
+        """
+        left, _, width, _ = self.area
+        if self.lanes:
+            shade(self.figure, PlotArea(left, self.top, width, self.band), 0.4)
+        if self.lanes and has_values:
+            self.write(left - 4, self.top + self.band / 2 + 4, "never", size, "faint", "end")
+        grid = "".join(f"M{left:g} {self.y(t.position):g}h{width:g}" for t in self.value_ticks)
+        self.figure.path(grid, "rule", 0.6)
+        for tick in self.labelled_ticks(size) if has_values else ():
+            self.write(
+                left - 4, self.y(tick.position) + 0.35 * size, tick.text, size, "faint", "end"
+            )
+        ticks = readable_ticks(self.axis, width)
+        marks = "".join(f"M{self.x(tick.position):g} {self.bottom:g}v3" for tick in ticks)
+        self.figure.path(f"M{left:g} {self.bottom:g}h{width:g}{marks}", "faint", 0.8)
+        for tick in ticks if has_labels else ():
+            y = self.bottom + size + 4
+            self.write(self.x(tick.position), y, tick.text, size, "faint", "middle")
+
+    def draw_line(
+        self,
+        panel: Panel,
+        label: str,
+        name: str,
+        pen: Pen,
+        break_at: float = math.inf,
+        legend_name: str = "",
+    ) -> None:
+        """Draw the points of one line with their intervals, and its single trials.
+
+        The points from the position `break_at` on are not joined to the earlier points. `name`
+        heads the tooltips, and `legend_name` is the line's entry in the legend if that differs.
+        """
+        if not panel.has(label):
+            return
+        points = panel.points.get(label, ())
+        parts = [self._connect(panel, label, pen, break_at)]
+        notes = self.place_notes(panel, label)
+        for point in points:
+            x, y = self._place(panel, point)
+            _, low, high, _ = point.estimate
+            if low is not None and high is not None and low < high:
+                top, base = (self.y(end / panel.metric.divisor) for end in (high, low))
+                bar = f"M{x - 2:g} {top:g}h4m-2 0V{base:g}m-2 0h4"
+                parts.append(f'<path d="{bar}" fill="none" stroke="{pen.style.colour}"/>')
+            if label not in panel.real_points:
+                parts.append(pen.marker(x, y))
+            if (note := notes[point.tick]).text:
+                self.write(x, y + note.down, note.text, NOTE_SIZE, "faint", note.anchor)
+        places = dict.fromkeys(self._place(panel, trial) for trial in panel.singles.get(label, ()))
+        parts += [single_trial_pen(pen.style.colour).marker(*place) for place in places]
+        self.figure.parts.append(pen.group("".join(parts), "curve"))
+        for point in panel.real_points.get(label, ()):  # The outline sets it off from its line.
+            real_pen = real_trial_pen(pen.style.colour, was_busy(point))
+            marker = real_pen.marker(*self._place(panel, point))
+            self.figure.parts.append(f'<g stroke="{self.figure.colours["ink"]}">{marker}</g>')
+            if mark := point.growth_mark(panel.metric):
+                x, y = self._place(panel, point)
+                self.write(x, y + PointNote().down, mark, NOTE_SIZE, "faint", "middle")
+        self._draw_censored(panel, label, name, pen)
+        for point in points if self.figure.in_page else ():
+            if point.trials:
+                text = f"{name}: {format_point(point, panel.metric)}"
+                self._add_tooltip(*self._place(panel, point), panel, point.trials, text)
+
+    def _place(self, panel: Panel, point: CurvePoint) -> tuple[float, float]:
+        return self.x(point.tick.position), self.y(point.estimate.mean / panel.metric.divisor)
+
+    def place_notes(self, panel: Panel, label: str) -> dict[Tick, PointNote]:
+        """Note at each point of a line whether it could still grow, and whether it omits trials."""
+        notes = {}
+        marked = (-math.inf, 0.0)  # Points that lie close together share one growth mark.
+        for point in panel.points.get(label, ()):
+            place = self._place(panel, point)
+            known = point.estimate.trials
+            count = f"{known} of {len(point.trials)}" if known < len(point.trials) else ""
+            mark = point.growth_mark(panel.metric) if math.dist(marked, place) > MARK_GAP else ""
+            if mark:
+                marked = place
+            notes[point.tick] = self.notes.place(*place, f"{mark} {count}".strip())
+        return notes
+
+    def joined_points(self, panel: Panel, label: str, break_at: float) -> list[list[CurvePoint]]:
+        """Split a line's points at `break_at` and at every tick without a value."""
+        points = {point.tick: point for point in panel.points.get(label, ())}
+        runs = groupby(
+            sorted({*panel.axis.trials[label], *points}),  # A computed line has no trials.
+            lambda tick: (tick in points, tick.position < break_at),
+        )
+        return [[points[tick] for tick in ticks] for (has_value, _), ticks in runs if has_value]
+
+    def _connect(self, panel: Panel, label: str, pen: Pen, break_at: float) -> str:
+        """Return the line through the points."""
+        drawn = ""
+        for points in self.joined_points(panel, label, break_at):
+            run = [self._place(panel, point) for point in points]
+            path = "M" + "L".join(f"{x:g} {y:g}" for x, y in run)
+            if pen.fills:
+                outline = f"{path}V{self.y(0):g}H{run[0][0]:g}z"
+                drawn += f'<path d="{outline}" fill="{pen.style.colour}" opacity=".22"/>'
+            drawn += pen.stroke(path)
+        return drawn
+
+    def lane_y(self, label: str) -> float:
+        """Return the vertical pixel of a line's markers in the band of censored trials."""
+        return self.top + 1 + LANE * (self.lanes.index(label) + 0.5)
+
+    def count_censored(self, point: CensoredPoint) -> tuple[str, bool]:
+        """Return the count beside a marker in the band, and whether it is left of the marker."""
+        if len(point.trials) == 1:
+            return "", False
+        places = [self.x(tick.position) for tick in self.axis.ticks]
+        room = 9 + text_width(f"{len(point.trials)}/{len(point.trials)}", NOTE_SIZE)
+        gaps = [right - left for left, right in pairwise(places)]
+        # The last count is left of its marker, and so shares a gap with the one before it.
+        is_crowded = bool(gaps) and (min(gaps) < room + 4 or gaps[-1] < 2 * room)
+        text = str(point.censored) if is_crowded else f"{point.censored}/{len(point.trials)}"
+        if is_crowded:  # Only one digit fits between a panel and the axis of the next.
+            room = 6 + text_width(text, NOTE_SIZE) if len(text) > 1 else 0
+        return text, self.x(point.tick.position) + room > self.area.left + self.area.width
+
+    def _draw_censored(self, panel: Panel, label: str, name: str, pen: Pen) -> None:
+        """Put a marker into the line's lane at each tick with censored trials, and count them."""
+        for point in panel.censored.get(label, ()):
+            x = self.x(point.tick.position)
+            y = self.lane_y(label)
+            self.figure.parts.append(pen._replace(radius=3.2).marker(x, y, True))
+            text, is_left = self.count_censored(point)
+            if text:
+                place, anchor = (x - 6, "end") if is_left else (x + 6, "start")
+                self.write(place, y + 3.2, text, NOTE_SIZE, "ink", anchor)
+            if self.figure.in_page:
+                self._add_tooltip(x, y, panel, point.trials, name)
+
+    def _add_tooltip(
+        self, x: float, y: float, panel: Panel, trials: Sequence[Row], text: str
+    ) -> None:
+        """Add an invisible circle that describes a point, and that lists its trials on a click."""
+        pick = {column: str(trials[0][column]) for column in ("label", "nodes", "duration")}
+        if result := result_name(trials[0]):
+            pick["label"] = label_in_result(pick["label"], result)
+        place = f"{pick['nodes']} nodes, {pick['duration']} partition"
+        lines = filter(None, (text, place, describe_missing(trials, panel.metric.column)))
+        self.figure.parts.append(
+            f'<circle cx="{x:g}" cy="{y:g}" r="5" fill="transparent" '
+            f'data-rows="{escape(json.dumps({"pick": pick}))}">'
+            f"<title>{escape(chr(10).join(lines))}</title></circle>"
+        )
+
+
+def shade(figure: Drawing, area: PlotArea, opacity: float) -> None:
+    """Fill a rectangle with grey. Its `top` counts from the top of the drawing."""
+    place = f'x="{area.left:g}" y="{area.top:g}" width="{area.width:g}" height="{area.height:g}"'
+    figure.parts.append(f'<rect {place} fill="{figure.colours["rule"]}" opacity="{opacity:g}"/>')
+
+
+def draw_legend(figure: Drawing, entries: Sequence[tuple[str, Pen]]) -> None:
+    """Draw a sample and a name for each line, in as many rows as needed, and move `y` below them."""
+    x = math.inf
+    for name, pen in entries:
+        width = 34 + text_width(name, 12)
+        if x + width > figure.width:
+            x, figure.y = MARGIN, figure.y + 18
+        figure.parts.append(pen.sample(x, figure.y - 4))
+        first, *more = wrap_evenly(name, int((figure.width - MARGIN - 34) / 6.8)) or [""]
+        figure.text(x + 33, first, 12)
+        for text in more:  # A name that is wider than the figure continues below.
+            figure.y += 14
+            figure.text(x + 33, text, 12)
+        x = round(x + width + 10)
+    figure.y += 6
+
+
+def wrap_axis_title(axis: CurveAxis, width: float) -> list[str]:
+    """Return the full title of a horizontal axis, in several lines if one line is too wide."""
+    lines: list[str] = []
+    for part in axis.full_title.split(", "):
+        if lines and text_width(f"{lines[-1]}, {part}", 12) <= width:
+            lines[-1] += f", {part}"
+        else:
+            lines += wrap_evenly(part, max(12, int(width / 6.6)))
+    return lines

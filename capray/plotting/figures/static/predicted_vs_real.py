@@ -1,0 +1,111 @@
+"""Draw predicted against real values, with one square panel for each metric.
+
+Each marker is one trial on real servers, and its vertical line is the range of the simulated trials.
+experiments/differential.py uses this figure.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from textwrap import wrap
+from typing import NamedTuple
+
+from capray.common.theme import LIGHT, format_count
+from capray.plotting.data.configuration_styles import assign_configuration_styles
+from capray.plotting.data.curve_scales import round_ticks
+from capray.plotting.figures.interactive.style import LineStyle
+from capray.plotting.figures.static.canvas import Drawing
+from capray.plotting.figures.static.plot_frame import MARGIN, Pen, draw_legend
+
+WIDTH, SIDE, SCALE, INSET = 830, 222, 48, 6  # pixels
+TITLE = "Predicted against real values under random fault schedules"
+
+
+class ScatterPoint(NamedTuple):
+    """One real value with the median and the range of the simulated values."""
+
+    database: str
+    policy: str
+    real: float
+    predicted: float
+    lowest: float
+    highest: float
+    is_busy: bool
+
+
+class ScatterPanel(NamedTuple):
+    """The points of one metric. `title` includes the unit."""
+
+    title: str
+    points: Sequence[ScatterPoint]
+
+
+def draw_predicted_vs_real(panels: Sequence[ScatterPanel], trials: int) -> str:
+    """Return the figure as SVG. A panel says so if it has fewer points than there are `trials`."""
+    figure = Drawing(WIDTH, dict(LIGHT))
+    figure.y = 24
+    figure.text(MARGIN, TITLE, 17, weight=700)
+    points = [point for panel in panels for point in panel.points]
+    policies = {it.database: it.policy for it in sorted(points, key=lambda it: it.database.lower())}
+    styles = assign_configuration_styles(policies)
+    pens = {name: _pen(styles[name]) for name in policies}
+    draw_legend(figure, list(pens.items()))
+    figure.y += 20
+    for number, panel in enumerate(panels):
+        left = MARGIN + SCALE + number * (SIDE + SCALE)
+        figure.text(left, panel.title, 12.5, weight=700)
+        if len(panel.points) < trials:
+            known = f"known in {len(panel.points)} of {trials} trials"
+            figure.text(left + SIDE - 4, known, 11, "faint", anchor="end", down=SIDE)
+        if panel.points:
+            _draw_panel(figure, left, panel.points, pens)
+    figure.y += SIDE + 50
+    caption = (
+        f"Each marker is one of {format_count(trials, 'trial')} on three real servers. Its height is "
+        "the median of the simulated trials, and its vertical line is their range. A perfect "
+        "prediction lies on the diagonal."
+    )
+    if any(point.is_busy for point in points):
+        caption += " An open marker is a trial for which the machine was too busy."
+    for line in wrap(caption, 132):
+        figure.y += 15
+        figure.text(MARGIN, line, 11.5, "faint")
+    figure.y += MARGIN
+    figure.parts.insert(0, f'<rect width="100%" height="100%" fill="{LIGHT["paper"]}"/>')
+    return figure.svg(TITLE)
+
+
+def _pen(style: LineStyle) -> Pen:
+    """Return a pen with a filled marker, because an open marker stands for a busy machine."""
+    return Pen(LineStyle(style.colour, style.marker.removesuffix("-open"), "solid"), 1, 3, 0.85)
+
+
+def _draw_panel(
+    figure: Drawing, left: float, points: Sequence[ScatterPoint], pens: Mapping[str, Pen]
+) -> None:
+    """Draw a panel whose two axes have the same scale, below the title at the drawing's `y`."""
+    values = [value for it in points for value in (it.real, it.lowest, it.highest)]
+    lowest, highest = min(values), max(values)
+    ticks = round_ticks(lowest, highest, 5) if lowest < highest else round_ticks(0, highest or 1, 5)
+    first, last, bottom = ticks[0].position, ticks[-1].position, figure.y + 8 + SIDE
+
+    def along(value: float) -> float:
+        return round(INSET + (SIDE - 2 * INSET) * (value - first) / (last - first), 1)
+
+    for tick in ticks:
+        x, y = left + along(tick.position), bottom - along(tick.position)
+        figure.path(f"M{x:g} {bottom:g}v{-SIDE}M{left:g} {y:g}h{SIDE}", "rule", 0.6)
+        figure.text(x, tick.text, 11, "faint", anchor="middle", down=SIDE + 22)
+        figure.text(left - 4, tick.text, 11, "faint", anchor="end", down=y - figure.y + 4)
+    figure.path(f"M{left:g} {bottom:g}l{SIDE} {-SIDE}", "faint", 0.8)
+    figure.text(left + SIDE / 2, "Real servers", 12, anchor="middle", down=SIDE + 39)
+    figure.text(left - 30, "Predicted", 12, anchor="middle", down=8 + SIDE / 2)
+    turn = f"rotate(-90 {left - 30:g} {bottom - SIDE / 2:g})"
+    figure.parts[-1] = f'<g transform="{turn}">{figure.parts[-1]}</g>'
+    for point in points:
+        pen, x = pens[point.database], left + along(point.real)
+        line = pen.stroke(
+            f"M{x:g} {bottom - along(point.lowest):g}V{bottom - along(point.highest):g}"
+        )
+        marker = pen.marker(x, bottom - along(point.predicted), point.is_busy)
+        figure.parts.append(pen.group(line + marker, "trial"))

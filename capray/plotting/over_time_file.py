@@ -1,0 +1,357 @@
+"""Provide `capray.plot_over_time`, which follows a partition through results or through records."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any, TypedDict, Unpack, overload
+
+import plotly.graph_objects as go
+
+from capray.common.atomic_write import clear_links, write_file
+from capray.common.plain_data import Row
+from capray.common.theme import DARK, LIGHT, join_names
+from capray.errors import InputError, duration_us, invalid_value, warn_unitless_duration
+from capray.plotting.curves_file import as_list, is_from_run_sweep, require_figure_format
+from capray.plotting.data.curve_axes import line_label, select_trials
+from capray.plotting.data.curve_results import rows_for_plotting
+from capray.plotting.data.plot_series import names_by_label
+from capray.plotting.data.time_curves import (
+    TIME_TITLE,
+    TimeCurves,
+    build_time_curves,
+    has_counts,
+    select_longest_partitions,
+    time_curves_as_csv,
+)
+from capray.plotting.figures.files import (
+    POINT,
+    PictureFormat,
+    apply_picture_format,
+    require_picture_options,
+    write_pictures,
+)
+from capray.plotting.figures.interactive import over_time as of_records
+from capray.plotting.figures.static.curves_svg import LEAST_WIDTH, WIDE
+from capray.plotting.figures.static.time_svg import draw_time_svg
+from capray.plotting.pages.html import page_text
+from capray.plotting.pages.over_time_section import time_figure_as_html, with_size_menu
+from capray.plotting.pages.sweep_page import load_report_rows
+from capray.plotting.prose.time_caption import describe_time_curves, note_outdated_counts
+from capray.record.record import Record
+from capray.record.stored_records import is_real, load_record
+from capray.sweep.results import LazyRows, Results, require_coordinate_columns
+from capray.sweep.storage.rows import results_directory
+from capray.sweep.trial_replay import replay, scenario_of_row
+from capray.sweep.window_counts import add_window_counts
+
+NamedRecords = Mapping[str, Record | Iterable[Record]]
+StoredResults = str | Path | Results | LazyRows
+TimeSource = StoredResults | Sequence[StoredResults]
+
+
+@dataclass
+class TimeFigure:
+    """A figure of results from `plot_over_time`. Assign to an attribute to change it.
+
+    Attributes:
+        title: The title above the figure. An empty title takes no room.
+        caption: The conditions of the trials at the first cluster size.
+        shows_caption: Whether the caption is drawn below the figure.
+        width: The width in points, or 0 for the width of a screen.
+        font: The font family, or "" for the system's font.
+        dark: Whether the figure is drawn for a dark background.
+    """
+
+    _sizes: Sequence[TimeCurves] = field(repr=False)
+    title: str
+    caption: str = field(repr=False)
+    shows_caption: bool
+    width: float
+    font: str
+    dark: bool
+    _unreplayed_sizes: Sequence[int] = field(default=(), repr=False)
+
+    def save(self, path: str | Path) -> Path:
+        """Write the figure, and write its numbers beside it into a file that ends in `.csv`.
+
+        Args:
+            path: A file that ends in `.svg`, `.html`, `.pdf` or `.png`.
+
+        Returns:
+            The path of the figure.
+
+        Raises:
+            InputError: An attribute is invalid, or the file cannot be written.
+        """
+        path = Path(path)
+        is_page = require_figure_format(path, self.width, self.font, 0) == "html"
+        if is_page:
+            is_in_results = path.with_name("manifest.json").exists()  # It may be someone else's.
+            target = clear_links(path.parent, path.name) if is_in_results else path
+            write_file("path", target, self._render_page())
+        elif problem := write_pictures({path: self._draw()}, PictureFormat(self.width, self.font)):
+            raise InputError(f"path: {problem}")
+        numbers = time_curves_as_csv(self._sizes if is_page else self._sizes[:1])
+        write_file("path", clear_links(path.parent, f"{path.stem}.csv"), numbers)
+        return path
+
+    def to_svg(self, width_px: float = WIDE, colours: Mapping[str, str] = LIGHT) -> str:
+        """Return the figure as SVG for a width in pixels, in the colours of `capray.common.theme`."""
+        caption = self.caption if self.shows_caption else ""
+        return draw_time_svg(self._sizes[0], width_px, colours, self.title, caption)
+
+    def _repr_svg_(self) -> str:
+        return apply_picture_format(self._draw(), PictureFormat(self.width, self.font))
+
+    def _draw(self) -> str:
+        require_picture_options((), self.width)
+        width_px = max(LEAST_WIDTH, round(self.width * POINT)) if self.width else WIDE
+        return self.to_svg(width_px, DARK if self.dark else LIGHT)
+
+    def _render_page(self) -> str:
+        captions = [self.caption, *(describe_time_curves(it).text for it in self._sizes[1:])]
+        figures = {
+            curves.nodes: time_figure_as_html(curves, caption if self.shows_caption else "")
+            for curves, caption in zip(self._sizes, captions)
+        }
+        body = f"<div class='{'' if self.title else 'untitled'}'>{with_size_menu(figures)}</div>"
+        if self._unreplayed_sizes:
+            sizes = join_names([f"{nodes:d}" for nodes in self._unreplayed_sizes])
+            body += (
+                f"<p class=hint>This page omits the trials on {sizes} nodes, whose counts were not "
+                "stored. To replay them, pass their size to <code>plot_over_time</code>, as in "
+                f'<code>where={{"nodes": {self._unreplayed_sizes[0]:d}}}</code>.</p>'
+            )
+        return page_text(self.title or TIME_TITLE, "", (), [body])
+
+
+class _Options(TypedDict, total=False):
+    title: str
+    window: str | int
+    labels: Sequence[str]
+    where: Mapping[str, object]
+    dark: bool
+    width: float
+    font: str
+
+
+@overload
+def plot_over_time(records: TimeSource, path: str | Path, **options: Unpack[_Options]) -> Path: ...
+@overload
+def plot_over_time(records: TimeSource, **options: Unpack[_Options]) -> TimeFigure: ...
+@overload
+def plot_over_time(records: NamedRecords, window: str | int, /, title: str = ...) -> go.Figure: ...
+@overload
+def plot_over_time(
+    records: NamedRecords, *, window: str | int = ..., title: str = ...
+) -> go.Figure: ...
+def plot_over_time(
+    records: TimeSource | NamedRecords,
+    path: Any = None,
+    title: str | None = None,
+    *,
+    window: str | int | None = None,
+    labels: Sequence[str] = (),
+    where: Mapping[str, object] = {},
+    dark: bool = False,
+    width: float = 0,
+    font: str = "",
+) -> Path | TimeFigure | go.Figure:
+    """Plot the availability of each side of a partition and the stale reads over time.
+
+    For results, each configuration gets a column, with separate lines for reads and writes. The
+    figure counts the requests of all seeds of one point together. By default, that point is the
+    longest partition on the fewest nodes, and a page has a menu of the cluster sizes. Results from
+    before version 0.11.0 have no stored counts, so that one point is replayed.
+
+    For records, the configurations are overlaid in a Plotly figure, and only `window` and `title`
+    apply.
+
+    A request counts in the window in which it was scheduled. A window without requests is a gap in
+    the line. For results, a window that only some seeds reached is left out.
+
+    Args:
+        records: A results directory, a `Results` object or what `run_sweep` returns. With a list
+            such as `[simulated, real]`, the real trials of the same label, size and duration are
+            drawn as markers over the simulated lines. Records are passed as a dictionary, which has
+            a name for each line with the record of one trial or the records of several seeds.
+        path: The file to write, beside which the numbers are written as CSV. The formats `.html` and
+            `.svg` need no further packages, and `.pdf` and `.png` need the optional extra `png`.
+            For records, the second argument is `window` instead.
+        title: The title of the figure.
+        window: The length of the windows in which requests are counted, such as `"5s"`. The default
+            is 1 s for records. For results, it is the stored length, of which any multiple works.
+        labels: The configurations to plot, in this order. By default, all are plotted.
+        where: The point to plot, as in `plot_curves`. An example is
+            `{"nodes": 21, "duration": "20s"}`.
+        dark: Whether a picture is drawn for a dark background. A page follows the browser.
+        width: The width of a picture in points. The picture then has no caption and no default
+            title, because a paper has its own.
+        font: The font family of a picture.
+
+    Returns:
+        For results, the path of the figure. Without `path`, a `TimeFigure` that a notebook shows,
+        with the attributes `title` and `caption` and the method `save`. For records, a Plotly figure.
+
+    Raises:
+        InputError: There are no trials, an argument is invalid, an older trial cannot be replayed,
+            or the file cannot be written.
+
+    Example:
+        >>> plot_over_time("results/mine", "over-time.svg").name
+        'over-time.svg'
+        >>> partition = {"shape": "majority", "at": "2s", "for": "2s"}
+        >>> scenario = {"policy": "abd", "nodes": 3, "faults": [partition], "duration": "6s"}
+        >>> figure = plot_over_time({"ABD": simulate(scenario)}, window="2s")
+        >>> figure.data[0].y[1]  # The minority's availability from 2 s to 4 s.
+        0.0
+    """
+    if isinstance(records, Mapping):
+        if any(isinstance(it, StoredResults) for it in records.values()):
+            accepts = (
+                "records in a dictionary, and results only in a list such as [simulated, real]"
+            )
+            raise invalid_value("records", list(records), accepts)
+        if window is None:
+            window, path = path, None
+        _refuse_for_records(
+            path=path, labels=labels, where=where, dark=dark, width=width, font=font
+        )
+        title = of_records.TITLE if title is None else title
+        return of_records.plot_over_time(records, "1s" if window is None else window, title)
+    drawn, real = _open_results(records)
+    require_picture_options((), width)
+    if path is not None:
+        require_figure_format(Path(path), width, font, 0)
+    sizes, unreplayed = _build_sizes(drawn, real, as_list(labels), where, _require_window(window))
+    if title is None:
+        title = "" if width else TIME_TITLE
+    caption = describe_time_curves(sizes[0]).text
+    figure = TimeFigure(sizes, title, caption, not width, width, font, dark, unreplayed)
+    return figure if path is None else figure.save(path)
+
+
+def _refuse_for_records(**options: object) -> None:
+    for name, value in options.items():
+        if value:
+            raise invalid_value(name, value, "a value only for results, and not for records")
+
+
+def _require_window(window: str | int | None) -> int:
+    """Return the window's length in microseconds, or 0 for the stored length."""
+    if window is None:
+        return 0
+    if not (window_us := duration_us(window, "window")):
+        raise invalid_value("window", window, "a duration above 0")
+    if isinstance(window, int):
+        warn_unitless_duration("window", window)
+    return window_us
+
+
+class _PlottedTrials:
+    """The normalized rows of one results directory."""
+
+    def __init__(self, directory: Path) -> None:
+        results = Results(directory)
+        self.directory = directory
+        self.manifest = results.manifest()
+        rows = load_report_rows(results.ordered())
+        if not rows or self.manifest["kind"] not in ("sweep", "run"):
+            accepts = "the results of a sweep or of `capray run` with at least one trial"
+            raise invalid_value("records", str(directory), accepts)
+        self.rows = rows_for_plotting(require_coordinate_columns(rows, directory), self.manifest)
+
+    def with_counts(self, row: Row) -> Row:
+        """Return a row with its counts, which an older trial gets from its record or a replay."""
+        if has_counts([row]):
+            return row
+        if is_real(self.manifest):
+            record = load_record(self.directory, row["record"])
+        else:
+            record = replay(self.manifest, row)
+        return add_window_counts(row, scenario_of_row(self.manifest, row), record)
+
+
+def _open_results(given: Any) -> tuple[_PlottedTrials, list[_PlottedTrials]]:
+    """Return the result that becomes the lines, and the real results that become markers."""
+    is_several = isinstance(given, list | tuple) and given and not is_from_run_sweep(given)
+    try:
+        directories = [
+            results_directory(it, "records") for it in (given if is_several else [given])
+        ]
+    except InputError:
+        accepts = 'results, or a dictionary with names and their records, such as {"mine": record}'
+        raise invalid_value("records", type(given).__name__, accepts) from None
+    opened = map(_PlottedTrials, dict.fromkeys(directories))
+    first, *others = sorted(opened, key=lambda it: is_real(it.manifest))
+    if others and (is_real(first.manifest) or not is_real(others[0].manifest)):
+        accepts = "one result, or a list of one simulated result and results of real servers"
+        raise invalid_value("records", list(map(str, directories)), accepts)
+    return first, others
+
+
+def _select_labels(rows: Sequence[Row], labels: Sequence[str]) -> list[Row]:
+    """Return the trials of `labels` in that order. A label may include the values of swept settings."""
+    selected: dict[int, Row] = {}
+    for label in labels:
+        own = {id(row): row for row in rows if label in (row["label"], line_label(row))}
+        if not own:
+            known = dict.fromkeys(map(line_label, rows))
+            raise invalid_value("labels", label, "one of " + "; ".join(known))
+        selected |= own
+    return list(selected.values() if labels else rows)
+
+
+def _place(row: Row) -> tuple[str, int, int]:
+    return row["label"], row["nodes"], row["duration_us"]
+
+
+def _select_points_with_real_trials(
+    rows: Sequence[Row], real: Sequence[_PlottedTrials]
+) -> list[Row]:
+    """Keep the sizes and durations at which some configuration also ran on real servers."""
+    points = set()
+    for result in real:
+        places = set(map(_place, result.rows))
+        shared = {(row["nodes"], row["duration"]) for row in rows if _place(row) in places}
+        if not shared:
+            accepts = "real trials with a label, size and duration of the selected simulated trials"
+            raise invalid_value("records", str(result.directory), accepts)
+        points |= shared
+    return [row for row in rows if (row["nodes"], row["duration"]) in points]
+
+
+def _build_sizes(
+    drawn: _PlottedTrials,
+    real: Sequence[_PlottedTrials],
+    labels: Sequence[str],
+    where: Mapping[str, object],
+    window_us: int,
+) -> tuple[list[TimeCurves], list[int]]:
+    """Return the figure of each selected size, and the sizes that are left out.
+
+    Only the smallest size is replayed if its counts are not stored.
+    """
+    rows = _select_labels(drawn.rows, labels)
+    every_name = names_by_label(rows)
+    rows = select_trials(rows, where or {})
+    expected = {*labels, *(row["label"] for row in rows)}
+    names = {label: name for label, name in every_name.items() if label in expected}
+    if real:
+        rows = _select_points_with_real_trials(rows, real)
+    sizes: list[TimeCurves] = []
+    unreplayed = []
+    for point in select_longest_partitions(rows):
+        if sizes and not has_counts(point) and not is_real(drawn.manifest):
+            unreplayed.append(point[0]["nodes"])
+            continue
+        places = set(map(_place, point))
+        beside = {it: [row for row in it.rows if _place(row) in places] for it in real}
+        markers = [it.with_counts(row) for it, own in beside.items() for row in own]
+        counted = list(map(drawn.with_counts, point))
+        curves = build_time_curves(counted, names, markers, window_us)
+        shown = [(point, drawn.manifest), *((own, it.manifest) for it, own in beside.items())]
+        sizes.append(note_outdated_counts(curves, shown))
+    return sizes, unreplayed

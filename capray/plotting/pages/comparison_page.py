@@ -1,0 +1,175 @@
+"""Write the page of `capray compare`: both results overlaid, then the differences as tables."""
+
+from __future__ import annotations
+
+import html
+from collections.abc import Mapping, Sequence
+from itertools import groupby
+from pathlib import Path
+from typing import Any
+
+from capray.common.display_table import DisplayTable, TableCell, TableRow
+from capray.common.plain_data import Row
+from capray.common.theme import join_names
+from capray.plotting.data.curve_comparison import build_comparison_curves
+from capray.plotting.data.curve_dimensions import label_in_result
+from capray.plotting.data.curve_results import PlottedResult, rows_for_plotting
+from capray.plotting.data.curves import Curves
+from capray.plotting.data.plot_series import DEFAULT_DEADLINE_US, OF_RESULT, sort_rows
+from capray.plotting.figures.static.canvas import PAGE, render_responsive
+from capray.plotting.figures.static.headline_bars import draw_headline_bars
+from capray.plotting.pages.curves_html import curves_as_html
+from capray.plotting.pages.html import collapsible_section, write_page
+from capray.plotting.pages.sections import definitions_section
+from capray.plotting.pages.trial_table import trials_table
+from capray.plotting.prose.comparison import NarratedComparison, count_differences
+from capray.sweep.comparison.point_differences import describe_left_out_trials, is_significant
+from capray.sweep.storage.manifest import NO_MANIFEST
+
+MOST_DIFFERENCES = 500
+NUMBER = {"class": "n"}  # The attributes of a right-aligned cell.
+COLUMNS = (
+    *("label", "nodes", "duration", "measure", "first", "second", "difference", "low", "high"),
+    *("trials", "paired", "told_apart", "in_every_pair", "undecided", "worse", "verdict"),
+    "left_out",
+)
+ALL = """
+<p>The difference is the second result minus the first, and low and high are the ends of its
+95% confidence interval. The comparison is paired if both results used the same seeds, and otherwise
+it uses Welch's interval. A difference is significant if its whole interval lies beyond the
+threshold, which is 0 by default, and it survives the correction for the number of tests. A paired
+difference can also be significant over all points of its configuration.
+New anomalies need no test. A tolerated change does not fail a regression test. Durations are in microseconds.{more}</p>"""
+HEADINGS = {
+    "in_every_pair": "large in every pair",
+    "told_apart": "significant",
+    "measure": "metric",
+    "left_out": "trials left out",
+}
+
+
+def write_comparison(
+    first: Sequence[Row],
+    second: Sequence[Row],
+    first_name: str,
+    second_name: str,
+    table: Sequence[Mapping[str, Any]],
+    path: Path,
+    narration: NarratedComparison | None = None,
+) -> None:
+    """Write the page that compares the rows `first` with the rows `second`.
+
+    `table` has the compared values, and `narration` their description.
+    """
+    names = first_name, second_name if second_name != first_name else f"{second_name} (second)"
+    lines = [dict(line) for line in table]
+    results = [
+        PlottedResult(rows_for_plotting(rows, NO_MANIFEST), NO_MANIFEST, name=name)
+        for rows, name in zip((first, second), names)
+    ]
+    if narration is None:
+        narration = NarratedComparison(
+            names, count_differences(lines), None, [], 0, " and ".join(names)
+        )
+    curves = build_comparison_curves(results, (), ())
+    write_comparisons(path, (first, second), curves, [(narration, lines)])
+
+
+def write_comparisons(
+    path: Path,
+    rows: Sequence[Sequence[Row]],
+    curves: Curves,
+    comparisons: Sequence[tuple[NarratedComparison, Sequence[Mapping[str, Any]]]],
+) -> None:
+    """Write a page with the figure of all results, and the description and values of each pair."""
+    ticks = sorted({tick for row in curves.panels for tick in row[0].axis.ticks})
+    # The results are either the figure's lines or the values of its horizontal axis.
+    legend = [line.name for line in curves.series] or [tick.text for tick in ticks]
+    sections = [f"<section id=overlay>{curves_as_html(curves)}</section>" if curves.panels else ""]
+    for number, (narration, table) in enumerate(comparisons, 1):
+        suffix = f"-{number}" if number > 1 else ""
+        sections.append(comparison_section(narration, f"answer{suffix}"))
+        sections.append(
+            collapsible_section(f"differences{suffix}", "All compared values", _all_values(table))
+        )
+    sections += [_list_trials(rows, legend), definitions_section()]
+    title = join_names(legend)
+    heading = (
+        comparisons[0][0].headline if len(rows) == 2 else f"A comparison of {len(rows)} results"
+    )
+    write_page(path, f"capray: {title}", html.escape(title), [], sections, heading)
+
+
+def _list_trials(results: Sequence[Sequence[Row]], names: Sequence[str]) -> str:
+    """Return the table of all trials, in which each label ends with the name of its result."""
+    rows = [
+        {**row, "label": label_in_result(row["label"], name), OF_RESULT: name}
+        for result_rows, name in zip(results, names)
+        for row in sort_rows(result_rows)
+    ]
+    rows.sort(key=lambda row: str(row["label"]))
+    return trials_table(rows, NO_MANIFEST, DEFAULT_DEADLINE_US)
+
+
+def comparison_section(narration: NarratedComparison, anchor: str = "answer") -> str:
+    """Return the HTML section with the table of changes, and a figure if there is only one point."""
+    figure = ""
+    if narration.partition is not None:
+        partition = narration.partition._replace(forced=False)
+        figure = render_responsive(
+            lambda is_wide: draw_headline_bars(partition, is_wide, PAGE, clicks=False)
+        )
+    head = (*narration.axes, *narration.names, "Verdict", "Difference (uncorrected 95% CI)")
+    rows: list[TableRow] = []
+    for configuration, changes in groupby(narration.changes, lambda it: it.configuration):
+        whole_row = {"colspan": str(len(head)), "class": ""}
+        rows.append([TableCell(html=f"<b>{html.escape(configuration)}</b>", attributes=whole_row)])
+        for name, own in groupby(changes, lambda it: it.name):
+            rows.append([TableCell(name, attributes=whole_row)])
+            rows += [(*it.point, it.first, it.second, it.change, it.between) for it in own]
+    align = ">" * (len(narration.axes) + 2) + "<>"
+    table = DisplayTable(rows, [head], align).html() if rows else ""
+    first, second = map(html.escape, narration.names)
+    opening = html.escape(f"{narration.opening} {narration.scope}")
+    notes = "".join(f"<p>{html.escape(note)}</p>" for note in narration.notes)
+    heading = f"<h2>Changes from {first} to {second}</h2>"
+    return f"<section id={anchor}>{heading}<p>{opening}</p>{figure}{table}{notes}</section>"
+
+
+def _all_values(table: Sequence[Mapping[str, Any]]) -> str:
+    """Return the table of compared values, significant ones first, up to `MOST_DIFFERENCES`
+    rows.
+    """
+    lines = sorted(
+        table,
+        key=lambda line: (
+            not is_significant(line),
+            not line.get("in_every_pair"),
+            not line.get("undecided"),
+        ),
+    )
+    more = ""
+    if len(lines) > MOST_DIFFERENCES:
+        more = f" The table shows the first {MOST_DIFFERENCES} of {len(table):,} values."
+    return ALL.format(more=more) + _value_table(lines)
+
+
+def _value_table(lines: Sequence[Mapping[str, Any]]) -> str:
+    shown = (
+        {
+            **line,
+            "told_apart": is_significant(line) or line["told_apart"],
+            "verdict": line.get("verdict", "").replace("_", " "),
+            "left_out": describe_left_out_trials(line),
+        }
+        for line in lines[:MOST_DIFFERENCES]
+    )
+    rows = [[_cell(line.get(name)) for name in COLUMNS] for line in shown]
+    return DisplayTable(rows, [[HEADINGS.get(name, name) for name in COLUMNS]]).html()
+
+
+def _cell(value: Any) -> TableCell:
+    text = f"{value:.5g}" if isinstance(value, float) else str(value)
+    if value is None or isinstance(value, bool):
+        text = {None: "null", True: "yes", False: "no"}[value]
+    return TableCell(text, attributes={"class": "w"} if isinstance(value, str) else NUMBER)

@@ -1,0 +1,48 @@
+"""Put the curves figure into a page, in a version for desktops and a version for phones."""
+
+from __future__ import annotations
+
+from html import escape
+
+from capray.common.theme import make_units_nonbreaking
+from capray.plotting.data.curves import Curves
+from capray.plotting.figures.interactive.plotly_sheet import plot_curves_as_drawn
+from capray.plotting.figures.static.canvas import PAGE, render_responsive
+from capray.plotting.figures.static.curves_svg import NARROW, draw_curves_svg
+from capray.plotting.pages.html import embed_plot, figure_page_text, folded_notes
+
+HINT = " Click a point to list its trials."
+DESKTOP = 1040  # pixels
+OWN_PAGE = 830  # With this width, the text stays legible in a window of half a screen.
+
+
+def curves_as_html(curves: Curves) -> str:
+    """Return the drawing and its caption."""
+    return _with_caption(_draw(curves, DESKTOP), curves.caption + HINT)
+
+
+def _draw(curves: Curves, width: int) -> str:
+    return render_responsive(
+        lambda is_wide: draw_curves_svg(curves, width if is_wide else NARROW, PAGE, titled=False)
+    )
+
+
+def _with_caption(drawn: str, text: str) -> str:
+    caption = f"<figcaption class=hint>{escape(make_units_nonbreaking(text))}</figcaption>"
+    return f"<figure class=curves id=curves>{drawn}{caption}</figure>"
+
+
+def curves_in_report(curves: Curves) -> str:
+    """Return the figure with a short caption, and the rest of its caption as folded notes."""
+    figure = curves_as_html(curves._replace(caption=curves.caption_in_report))
+    return figure + folded_notes(curves.folded_notes)
+
+
+def curves_as_page(curves: Curves) -> str:
+    """Return an offline page with the Plotly figure.
+
+    In a narrow window or without JavaScript, the page shows the drawing instead.
+    """
+    plot = embed_plot("curves", plot_curves_as_drawn(curves._replace(title="")))
+    forms = f"<div class=interactive>{plot}</div><div class=still>{_draw(curves, OWN_PAGE)}</div>"
+    return figure_page_text(curves.title, _with_caption(forms, curves.caption))

@@ -1,0 +1,148 @@
+"""List the metrics that the report shows, with their titles and the captions of the figures.
+
+The metrics themselves are defined in `capray.measures`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any, NamedTuple
+
+from capray.common.vocabulary import metric_column
+from capray.measures.definition import Definition
+from capray.measures.measure import DEFINITIONS, definition_of
+from capray.plotting.data.plot_series import (
+    BROKE,
+    LINE_NAME,
+    OF_RESULT,
+    TOTAL_WORKLOAD,
+    WORKLOAD,
+    ZONES,
+)
+from capray.plotting.data.voters import VOTERS
+from capray.sweep.stats import is_censored
+from capray.sweep.storage.compact_rows import column_names
+from capray.sweep.user_measures import is_user_measure_column
+
+__all__ = ["DEFINITIONS", "Definition", "definition_of"]
+
+
+class MeasureColumn(NamedTuple):
+    """A result column and its display title. `how` is `share`, `us` (a duration) or `count`."""
+
+    title: str
+    column: str
+    how: str
+
+
+SUMMARY = tuple(
+    MeasureColumn(*fields)
+    for fields in (
+        ("availability", "availability_during", "share"),
+        ("availability, minority side", "availability_during_minority", "share"),
+        ("availability, majority side", "availability_during_majority", "share"),
+        ("availability, worst node", "availability_worst_node_during", "share"),
+        ("timed out", "unanswered_share_during", "share"),
+        ("stale reads", "stale_share_ordered_during", "share"),
+        ("stale reads (lower bound)", "stale_share_during", "share"),
+        ("maximum staleness", "staleness_max_ordered_us", "us"),
+        ("maximum staleness (lower bound)", "staleness_max_us", "us"),
+        ("lost writes", "lost_writes", "count"),
+        ("RPO", "lost_write_time_us", "us"),
+        ("writes never visible", "never_visible_writes", "count"),
+        ("conflicts", "conflicts", "count"),
+        ("time to converge", "convergence_us", "us"),
+        ("leader changes", "leader_changes", "count"),
+        ("time without a leader", "no_leader_us", "us"),
+    )
+)
+# Maps a lower bound that needs only the history to the exact metric, which needs the database's
+# order of writes. The bound is hidden if the exact metric was measured.
+BOUNDS = {
+    "stale_share_during": "stale_share_ordered_during",
+    "staleness_max_us": "staleness_max_ordered_us",
+}
+
+
+def select_measure_columns(rows: Sequence[Mapping[str, Any]]) -> list[MeasureColumn]:
+    """Return the metrics of `SUMMARY` that have values in these rows, then any custom metrics.
+
+    A lower bound, such as the stale reads that the history alone proves, is omitted if the exact
+    metric has values.
+    """
+    columns = column_names(rows)
+    custom = [
+        MeasureColumn(
+            name.removesuffix("_us").replace("_", " "),
+            name,
+            "us" if name.endswith("_us") else "count",
+        )
+        for name in columns
+        if name not in (OF_RESULT, BROKE, LINE_NAME, WORKLOAD, TOTAL_WORKLOAD, ZONES, VOTERS)
+        and is_user_measure_column(name)
+    ]
+    lines = [*SUMMARY, *custom]
+    known = {
+        column
+        for _, column, _ in lines
+        if any(row.get(column) is not None or is_censored(row, column) for row in rows)
+    }
+    return [
+        metric
+        for metric in lines
+        if metric.column in known and BOUNDS.get(metric.column) not in known
+    ]
+
+
+class Caption(NamedTuple):
+    """The heading of a figure, its explanation, and the result columns that it plots."""
+
+    heading: str
+    text: str
+    columns: tuple[str, ...]
+
+
+OUTAGES = ("read_outage_us", "write_outage_us")
+POINT_RULE = "Each point is a mean over seeds with its 95% confidence interval."
+MENU_CAPTION = (
+    f"{POINT_RULE} Hollow markers are single trials. A count such as 2/3 says how many trials have "
+    "a value or, at “never”, in how many the event did not happen."
+)
+CAPTIONS = {
+    "times": Caption(
+        "Failover time by timeout",
+        "The plot shows the time from the start of the partition to the first successful request on "
+        "the largest side, and the longest outage, for the longest partition of the sweep. "
+        f"{POINT_RULE} A count at the right edge says in how many trials the outage never ended.",
+        ("failover_read_us", "failover_write_us", *map(metric_column, OUTAGES)),
+    ),
+    "signature": Caption(
+        "Consistency and availability",
+        "Each configuration is a path through its partition durations.",
+        ("stale_share_ordered_during", "availability_worst_node_during", "linearizable"),
+    ),
+    "lengths": Caption(
+        "Further metrics by duration",
+        MENU_CAPTION,
+        ("availability_during", "stale_share_ordered_during", "lost_writes", "convergence_us"),
+    ),
+    "sizes": Caption(
+        "Further metrics by cluster size",
+        MENU_CAPTION,
+        ("availability_during", "stale_share_ordered_during", "lost_writes", "convergence_us"),
+    ),
+    "allowed": Caption(
+        "Availability limits from replica placement",
+        "If the replication factor is smaller than the cluster, a node can serve a key only if it "
+        "reaches enough replicas of that key. The pale lines show the highest availability that "
+        "any protocol could reach. The thin lines show the measured availability of reads (solid) "
+        "and writes (dashed). The gap comes from the protocol, for example from timeouts or from "
+        "asking an unreachable replica.",
+        (
+            "availability_during_read",
+            "availability_during_write",
+            "allowed_availability_read",
+            "allowed_availability_write",
+        ),
+    ),
+}

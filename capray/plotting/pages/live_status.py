@@ -1,0 +1,40 @@
+"""The status line of a live report, which says how far its sweep is and whether it still runs."""
+
+from __future__ import annotations
+
+import html
+import re
+from pathlib import Path
+from typing import Any
+
+from capray.common.atomic_write import replace_generated_file
+from capray.plotting.pages.html import Status, read_status_message, replace_status
+from capray.sweep.storage.manifest import Manifest
+
+RUNNING = "the sweep is running"
+
+
+def status_words(where: dict[str, Any], running: bool, manifest: Manifest) -> str:
+    """Return the status line of the live report as HTML."""
+    done, total, failed = (f"{where[name]:,}" for name in ("done", "total", "failed"))
+    counts = f"<b>{done} of {total} trials</b>" + (f", {failed} failed" if where["failed"] else "")
+    if running and where.get("missing"):
+        return f"{counts}: {RUNNING}, and this page updates as trials finish."
+    if running:
+        return f"{counts}: {RUNNING}. Every point has a trial, and more seeds will follow."
+    return f"{counts}: {describe_how_to_resume(manifest)}"
+
+
+def describe_how_to_resume(manifest: Manifest) -> str:
+    """Say in HTML that the sweep was stopped, and give the command that resumes the sweep."""
+    command = re.sub(r" --fresh(?= |$)", "", str(manifest.get("command", "")))
+    return f"the sweep was stopped. To resume it, run <code>{html.escape(command)}</code>"
+
+
+def mark_page_as_stopped(page: Path, manifest: Manifest) -> None:
+    """Make a live report say that its sweep was stopped, without rendering the report again."""
+    text = page.read_text("utf-8")
+    counts, is_running, _ = read_status_message(text).partition(f": {RUNNING}")
+    if is_running:
+        stopped = Status(f"{counts}: {describe_how_to_resume(manifest)}")
+        replace_generated_file(page, replace_status(text, stopped))

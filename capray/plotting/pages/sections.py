@@ -1,0 +1,168 @@
+"""Build the HTML sections that several reports share.
+
+These are a figure with its caption, the instructions for reproducing the results, and the
+definitions of the metrics.
+"""
+
+from __future__ import annotations
+
+import html
+import json
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from capray.common.display_table import DisplayTable, TableCell, TableRow
+from capray.common.plain_data import Row
+from capray.plotting.data.plot_series import normalize_rows
+from capray.plotting.figures.interactive.sweep_figures import length_axis
+from capray.plotting.pages.figure_html import adapt_for_phone, figure_as_html
+from capray.plotting.pages.html import collapsible_section, embed_plot
+from capray.plotting.pages.labels_and_captions import CAPTIONS, DEFINITIONS, definition_of
+from capray.plotting.prose.curves_caption import describe_real_servers
+from capray.plotting.prose.unsettled_trials import summarize_unsettled_trials
+from capray.sweep.storage.manifest import Manifest
+from capray.sweep.trial_locations import describe_default_engine, describe_where_trials_ran
+
+CAPTION = """
+<p class=caption>{text}</p>
+<p class=caption>Click a point to see <a href='#trials' data-rows="{rows}">the trials</a>. The metrics
+are {links}.</p>"""
+
+RUN = """
+<section id=run><h2>Reproducing these results</h2>{command}{replay}
+<details><summary>Details of this run</summary>{engines}{unsettled}<dl class=run>{items}</dl></details>
+<details><summary>The full specification</summary><pre>{spec}</pre></details></section>"""
+COMMAND = "<div class=copied><pre>{command}</pre><button data-copy>Copy</button></div>"
+REPLAY = """
+<p>Every trial is deterministic. Click a trial in <a href='#trials'>the table</a> to see the command
+that replays it.</p>"""
+REAL = """
+<p>{servers} Real trials are not deterministic, so the command gives similar but not identical
+results.{table}</p>"""
+SIMULATED_REPLAY = " The command of each trial in the table runs its scenario in the simulation."
+
+MEANINGS = """
+<p>A column name begins with the name of a metric. It can go on with a phase of the fault
+(<code>before</code>, <code>during</code>, <code>after</code>), a side of the partition
+(<code>majority</code>, <code>minority</code>, <code>largest</code>), a kind of request
+(<code>read</code>, <code>write</code>) and a unit. An example is
+<code>availability_during_minority_write</code>. A value that was not measured is null, never 0.</p>
+<p>A request that did not succeed was either rejected or timed out. Both count against availability,
+and <code>unanswered_share</code> counts only the timeouts.</p>
+<p>Each point is a mean over seeds with its 95% confidence interval. The interval is Student's t, or
+a BCa bootstrap from 20 trials on, or Wilson's interval for a fraction of trials. Intervals are
+computed over seeds only, because the requests of one trial are not independent.</p>
+{table}"""
+KINDS = {
+    "H": "the history and the faults",
+    "V": "the versions that replicas applied",
+    "C": "the trial's counters and replica placement",
+}
+
+
+def figure_section(name: str, figure: Mapping[str, Any], fold: bool = False) -> str:
+    """Return an HTML section with a figure, its heading and its caption. `fold` collapses it."""
+    titled = figure["layout"]["title"]["text"]
+    drawn = (
+        figure_as_html(name, figure)[1]
+        if titled
+        else embed_plot(name, figure, adapt_for_phone(figure))
+    )
+    body = drawn + caption(name)
+    heading = CAPTIONS[name].heading
+    if fold:
+        return collapsible_section(name, heading, body)
+    return f"<section id={name}><h2>{html.escape(heading)}</h2>{body}</section>"
+
+
+def caption(name: str) -> str:
+    """Return the HTML caption of the figure `name`, with links to its data and its definitions."""
+    figure_caption = CAPTIONS[name]
+    wanted = json.dumps({"columns": figure_caption.columns, "figure": f"fig-{name}"})
+    defined = dict.fromkeys(
+        definition.measure
+        for column in figure_caption.columns
+        if (definition := definition_of(column))
+    )
+    return CAPTION.format(
+        text=html.escape(figure_caption.text),
+        rows=html.escape(wanted, quote=True),
+        links=", ".join(f"<a href='#def-{measure}'>{measure}</a>" for measure in defined),
+    )
+
+
+def run_section(rows: Sequence[Row], manifest: Manifest) -> str:
+    """Return the HTML section with the command, the manifest and the specification of the
+    results.
+    """
+    first = ("name", "digest", "kind", "engine", "version")
+    details = {name: manifest.get(name) for name in first if manifest.get(name)}
+    details["trials"] = len(rows)
+    for name, value in manifest.items():
+        plain = isinstance(value, (str, int, float)) and value != ""
+        if plain and name not in {*first, "command", "trials", "format"}:
+            details[name] = value
+    filled = normalize_rows(rows)
+    shapes = dict.fromkeys(row["shape"] for row in filled if row["shape"] != "none")
+    if shapes:
+        details["partition durations"] = ", ".join(length_axis(filled).values)
+    details["partition topologies"] = ", ".join(shapes) or "none"
+    untouched = sum(row.get("fault_touched_nothing") is True for row in rows)
+    if untouched:
+        details["warning"] = (
+            f"In {untouched} trials, a fault had no effect because it hit no message."
+        )
+    plain_text = (
+        (html.escape(str(name)), html.escape(str(detail))) for name, detail in details.items()
+    )
+    items = "".join(f"<dt>{name}</dt><dd class='{name}'>{text}</dd>" for name, text in plain_text)
+    spec = json.dumps(manifest.get("spec", {}), indent=1, ensure_ascii=False)
+    command = html.escape(str(manifest.get("command") or ""))
+    engines = f"{describe_default_engine(manifest)} {describe_where_trials_ran(manifest)}".strip()
+    unsettled = summarize_unsettled_trials(filled) if manifest.get("kind") != "run" else ""
+    return RUN.format(
+        command=COMMAND.format(command=command) if command else "",
+        replay=_describe_repetition(rows, manifest),
+        engines=f"<p id=engines>{html.escape(engines)}</p>" if engines else "",
+        unsettled=f"<p id=unsettled>{html.escape(unsettled)}</p>" if unsettled else "",
+        items=items,
+        spec=html.escape(spec),
+    )
+
+
+def summarize_engines(manifest: Manifest) -> str:
+    """Say in one sentence how many trials ran on Ray actors. `run_section` gives the details."""
+    ran_on = manifest.get("ran_on")
+    if not isinstance(ran_on, Mapping) or not (on_actors := ran_on.get("actors")):
+        return describe_where_trials_ran(manifest)
+    total = sum(ran_on.values())
+    trials = "Every trial" if on_actors == total else f"{on_actors:,} of the {total:,} trials"
+    is_checked = manifest.get("cross_checked") == on_actors
+    agreement = ", with the same results as without actors" if is_checked else ""
+    return f"{trials} ran on Ray actors{agreement}."
+
+
+def _describe_repetition(rows: Sequence[Row], manifest: Manifest) -> str:
+    """Return a paragraph that says whether running the command again gives the same results.
+
+    Return "" for a single simulated trial.
+    """
+    if manifest.get("engine") == "real":
+        table = SIMULATED_REPLAY if len(rows) > 1 else ""
+        return REAL.format(servers=html.escape(describe_real_servers(rows)), table=table)
+    return REPLAY if len(rows) > 1 else ""
+
+
+def definitions_section() -> str:
+    """Return the folded HTML section that defines every metric."""
+    rows: list[TableRow] = [
+        (TableCell(html=f"<code>{it.measure}</code>"), KINDS[it.of], it.text, it.source)
+        for it in DEFINITIONS
+    ]
+    table = DisplayTable(rows, [("metric", "computed from", "definition", "source")])
+    anchors = [{"id": f"def-{definition.measure}"} for definition in DEFINITIONS]
+    return collapsible_section(
+        "definitions",
+        "Definitions of the metrics",
+        MEANINGS.format(table=table.html(row_attributes=anchors)),
+    )

@@ -1,0 +1,448 @@
+"""Write the HTML report of a sweep from its result rows and a few full trial records.
+
+The report opens with the headline and the main figures, and the details follow. This module orders
+the sections, which the other modules of this package build. `write_early_report` writes a shorter
+report while the sweep is running.
+
+The page is meant to stay below 10 MB, of which the compressed plotly.js takes 2 MB. The table of
+trials is limited to `trial_table.TABLE_BYTES` before compression. The single trials are limited to
+`trial_section.TRIAL_BYTES`, but one trial is always included, whatever its size. Custom figures
+have no limit.
+"""
+
+from __future__ import annotations
+
+import html
+from collections import Counter
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from pathlib import Path
+
+from capray.common.plain_data import Row
+from capray.plotting.data.cap_points import LARGEST
+from capray.plotting.data.correction_notes import correction_paragraph
+from capray.plotting.data.curve_dimensions import describe_setting, describe_swept_values
+from capray.plotting.data.curves import Curves, build_curves
+from capray.plotting.data.plot_series import (
+    BROKE,
+    LINE_NAME,
+    TOTAL_WORKLOAD,
+    WORKLOAD,
+    ZONES,
+    deadline_of,
+    expand_columns,
+    labels,
+    normalize_rows,
+    sort_rows,
+)
+from capray.plotting.data.summary_by_database import (
+    PartitionSummary,
+    default_size_and_duration,
+    summarize_each_size,
+)
+from capray.plotting.data.voters import VOTERS, count_voters
+from capray.plotting.figures.interactive import sweep_figures as plots
+from capray.plotting.figures.interactive.measure_vs_setting import plot_measures_vs_settings
+from capray.plotting.figures.interactive.outage_vs_timeout import (
+    is_timeout_sweep,
+    plot_outage_vs_timeout,
+)
+from capray.plotting.figures.static.by_duration import draw_bound_panels
+from capray.plotting.pages.curves_html import curves_in_report
+from capray.plotting.pages.figure_html import adapt_for_phone, figure_as_html
+from capray.plotting.pages.first_screen import SweepOverview, build_sweep_overview
+from capray.plotting.pages.html import (
+    LESSON,
+    Status,
+    collapsible_section,
+    embed_plot,
+    write_page,
+)
+from capray.plotting.pages.labels_and_captions import CAPTIONS, MENU_CAPTION
+from capray.plotting.pages.sections import (
+    caption,
+    definitions_section,
+    figure_section,
+    run_section,
+    summarize_engines,
+)
+from capray.plotting.pages.stored_answer import StoredAnswer, load_stored_answer
+from capray.plotting.pages.theory_section import theorem_section
+from capray.plotting.pages.trial_section import trial_section
+from capray.plotting.pages.trial_table import (
+    COORDINATES,
+    FIRST,
+    MOST_ROWS,
+    average_rows_by_point,
+    trials_table,
+)
+from capray.plotting.prose.conditions import CONDITION_COLUMNS
+from capray.plotting.prose.sweep_faults import describe_sweep_faults
+from capray.plotting.prose.trial_faults import FaultDetails
+from capray.plotting.prose.unsettled_trials import UNSETTLED_COLUMNS
+from capray.plotting.prose.workload import describe_sweep_workloads
+from capray.policies.display_names import database_name
+from capray.record.record import Record
+from capray.sweep.grid import (
+    build_scenario_dict,
+    points,
+    sweep_from_manifest,
+    variant_display_names,
+)
+from capray.sweep.storage.manifest import Manifest
+from capray.sweep.storage.rows import LazyRows
+
+DRAWN_FROM = (  # the columns that are kept in memory, besides those of `expand_columns`
+    *(
+        "key",
+        "policy",
+        "record",
+        "duration_us",
+        "fault_touched_nothing",
+        "real_server",
+        "machine_busy",
+    ),
+    *("never_worked_read", "never_worked_write", "waited_for_heal", "waited_for_heal_minority"),
+    *UNSETTLED_COLUMNS,
+    *CONDITION_COLUMNS,
+    *COORDINATES,
+    *FIRST,
+    *LARGEST,
+)
+
+
+NEW = (
+    f"<p>New to the CAP theorem? <a href={LESSON}>Play the lesson</a>, which takes two minutes.</p>"
+)
+BY = f"{{drawn}}<p class=caption>{MENU_CAPTION}</p>"
+
+
+def _choose_drawn_columns(names: Iterable[str]) -> list[str]:
+    return expand_columns(DRAWN_FROM, names)
+
+
+def load_report_rows(rows: LazyRows) -> list[Row]:
+    """Load the columns that the report needs, which are all columns if it lists every trial."""
+    return rows.load(_choose_drawn_columns if len(rows) > MOST_ROWS else None)
+
+
+def write_report(
+    rows: Sequence[Row],
+    manifest: Manifest,
+    trials: Sequence[tuple[str, Record]],
+    path: Path,
+    own: Sequence[tuple[str, str]] = (),
+    notes: Sequence[str] = (),
+    at_last: Callable[[], Manifest] | None = None,
+    asked: Sequence[FaultDetails] = (),
+    x: str = "",
+    by: str = "",
+    trial_notes: Sequence[Sequence[str]] = (),
+    curves: Curves | None = None,
+) -> None:
+    """Write the HTML report of a finished sweep.
+
+    Args:
+        rows: The result rows, one for each trial.
+        manifest: The manifest of the results directory.
+        trials: The records to draw request by request, each with a title.
+        path: The file to write.
+        own: A script's custom figures, as pairs of name and plotly JSON.
+        notes: Warnings about the faults in `trials`.
+        at_last: A function that returns the final manifest with the digest. It is called after the
+            figures are drawn.
+        asked: The fault details from the scenario of each of `trials`.
+        x: The dimension on the horizontal axis of the curves, or "" for the default.
+        by: The dimension whose values become the lines, or "" for the default.
+        trial_notes: The warnings about each of `trials`.
+        curves: The curves to show instead of those of the default metrics.
+    """
+    deadline_us, names = deadline_of(manifest), variants_of(manifest)
+    if isinstance(rows, LazyRows):
+        rows = load_report_rows(rows)
+    if len(rows) > MOST_ROWS:
+        means = sort_rows(average_rows_by_point(rows, manifest), names)
+        table = trials_table(means, manifest, deadline_us, len(rows))
+        rows = sort_rows(rows, names)
+    else:
+        rows = sort_rows(rows, names)
+        table = trials_table(rows, manifest, deadline_us)
+    normalized = normalize_rows(add_display_names(rows, manifest))
+    curves = curves or build_curves(normalized, manifest, x=x, by=by)
+    overview = build_sweep_overview(normalized, manifest, curves.varies)
+    plotted = {
+        row[0].axis.name: [side.metric.column for panel in row for side in panel.drawn]
+        for row in curves.panels[:1]
+    }
+    further = plots.plot_detail_figures(normalized, overview.shown, plotted)
+    sections = {
+        "curves": _curves(curves),
+        **_timeout_section(normalized, manifest),
+        "single": trial_section(
+            _with_display_names(trials, manifest),
+            notes=notes,
+            trial_notes=trial_notes,
+            fault_details=asked,
+            among=_count_trials_by_digest(rows),
+        ),
+        "theorem": theorem_section(normalized, manifest, overview.shown),
+        "numbers": overview.numbers(),
+        **_setting_sections(normalized, overview.shown),
+        **{name: figure_section(name, figure, fold=True) for name, figure in further.items()},
+        "allowed": _limits_section(normalized, overview),
+        "trials": table,
+        "definitions": definitions_section(),
+    }
+    manifest = manifest if at_last is None else at_last()
+    sections["run"] = run_section(normalized, manifest)
+    answer = load_stored_answer(path.parent, manifest, rows)
+    _write(path, overview, sections, rows, manifest, own, answer=answer)
+
+
+def write_early_report(
+    rows: Sequence[Row],
+    manifest: Manifest,
+    trials: Sequence[tuple[str, Record]],
+    path: Path,
+    status: Status,
+) -> None:
+    """Write the preliminary report of an unfinished sweep, without the expensive sections."""
+    rows = sort_rows(rows, variants_of(manifest))
+    normalized = normalize_rows(add_display_names(rows, manifest))
+    curves = build_curves(normalized, manifest)
+    overview = build_sweep_overview(normalized, manifest, curves.varies)
+    sections = {
+        "curves": _curves(curves),
+        **_timeout_section(normalized, manifest),
+        "single": trial_section(trials, light=True),
+        "numbers": overview.numbers(),
+        "run": run_section(normalized, manifest),
+    }
+    _write(path, overview, sections, rows, manifest, (), status)
+
+
+def _count_trials_by_digest(rows: Sequence[Row]) -> dict[str, int]:
+    """Map each trial's digest to the number of trials at the same grid point."""
+    places = [(row.get("label"), row.get("nodes"), row.get("duration")) for row in rows]
+    runs = Counter(places)
+    return {str(row.get("record")): runs[place] for row, place in zip(rows, places)}
+
+
+def _timeout_section(tidied: Sequence[Row], manifest: Manifest) -> dict[str, str]:
+    """Return the section on failover times by its name, or an empty dictionary unless the sweep
+    varies timing settings and has a partition longer than the clients' timeout.
+    """
+    if not is_timeout_sweep(manifest):
+        return {}
+    times = plot_outage_vs_timeout(tidied, deadline_of(manifest))
+    return {} if times is None else {"times": figure_section("times", times)}
+
+
+def _setting_sections(tidied: Sequence[Row], shown: tuple[int, str]) -> dict[str, str]:
+    """Return a folded section with every metric for each setting that the sweep varies."""
+    rows = [row for row in tidied if (row["nodes"], row["duration"]) == shown]
+    return {
+        f"by-{i}": collapsible_section(
+            f"by-{i}",
+            f"Every metric by {describe_setting(name.replace(' ', '_'))[0]}",
+            BY.format(drawn=embed_plot(f"by-{i}", figure, adapt_for_phone(figure))),
+        )
+        for i, (name, figure) in enumerate(plot_measures_vs_settings(rows).items())
+    }
+
+
+def _curves(curves: Curves) -> str:
+    """Return the curves figure, or nothing if the trials do not vary along any axis."""
+    return curves_in_report(curves) if curves.varies else ""
+
+
+def _limits_section(tidied: Sequence[Row], overview: SweepOverview) -> str:
+    """Return the section on availability limits, or "" if the rows of the default cluster size
+    contain no such limit.
+    """
+    nodes, _ = overview.shown
+    lengths = [length for size, length in overview.cuts if size == nodes]
+    rows_of_size = [row for row in tidied if row["nodes"] == nodes]
+    drawn = "".join(draw_bound_panels(rows_of_size, lengths))
+    if not drawn:
+        return ""
+    body = f"<div class=panels>{drawn}</div>{caption('allowed')}"
+    return collapsible_section("allowed", CAPTIONS["allowed"].heading, body)
+
+
+def _write(
+    path: Path,
+    overview: SweepOverview,
+    sections: Mapping[str, str],
+    rows: Sequence[Row],
+    manifest: Manifest,
+    own: Sequence[tuple[str, str]],
+    status: Status | None = None,
+    answer: StoredAnswer | None = None,
+) -> None:
+    """Assemble the sections and write the report.
+
+    An experiment's stored `answer` and a script's custom figures (`own`) come first, and give the
+    page its heading.
+    """
+    drawn = [figure_as_html(f"own-{i}", text) for i, (_, text) in enumerate(own)]
+    heading = drawn[0][0] if drawn else ""
+    figures = "".join(figure for _, figure in drawn)
+    # The nine-database sweep's answer is the usual headline, and its plot is the usual curves.
+    if (
+        answer
+        and html.escape(overview.sentence) not in html.escape(answer.heading) + answer.section
+    ):
+        heading = answer.heading
+        figures = answer.section + figures
+    elif figures and (failure := overview.cuts[overview.shown].never_worked).finding:
+        figures = f"<p class=lead>{html.escape(str(failure))}</p>{figures}"
+    lesson = NEW if (path.parent / LESSON).exists() else ""
+    first = overview.first(lesson, not heading, sections["curves"])
+    write_page(
+        path,
+        f"capray: {manifest.get('name', 'report')}",
+        _kicker(rows, manifest),
+        [],
+        [
+            correction_paragraph(rows, manifest),
+            *([f"<section id=own>{figures}</section>"] if figures else []),
+            first,
+            *(text for name, text in sections.items() if text and name != "curves"),
+        ],
+        heading or overview.sentence,
+        status,
+        subtitle=summarize_engines(manifest),
+    )
+
+
+def _kicker(rows: Sequence[Row], manifest: Manifest) -> str:
+    """Return the line above the heading, such as `9 configurations of 4 databases, 1,224
+    trials`.
+    """
+    configurations = len(labels(normalize_rows(rows)))
+    databases = len({row.get("policy", row.get("label")) for row in rows})
+    counted = ((configurations, "configuration"), (databases, "database"), (len(rows), "trial"))
+    configurations_text, databases_text, trials_text = (
+        f"{count:,} {what}{'s' if count != 1 else ''}" for count, what in counted
+    )
+    note = f". Note: {manifest['read as']}" if manifest.get("read as") else ""
+    source = {"sweep": ", simulated", "recorded": ", recorded"}.get(manifest.get("kind", ""), "")
+    if manifest.get("engine") == "real":
+        source = " on real servers"
+    return html.escape(f"{configurations_text} of {databases_text}, {trials_text}{source}{note}")
+
+
+def summarize_default_partition(rows: Sequence[Row], manifest: Manifest) -> PartitionSummary:
+    """Summarize a sweep at the cluster size and partition duration that its report opens with."""
+    return summarize_default_and_sizes(rows, manifest)[0]
+
+
+def summarize_default_and_sizes(
+    rows: Iterable[Row], manifest: Manifest
+) -> tuple[PartitionSummary, list[PartitionSummary]]:
+    """Summarize a sweep at its default partition duration: for the default size and for each
+    size.
+    """
+    tidied = prepare_summary_rows(rows, manifest)
+    nodes, length = default_size_and_duration(manifest, tidied)
+    sizes = summarize_each_size(tidied, length, deadline_of(manifest), manifest)
+    return next(cut for cut in sizes if cut.nodes == nodes), sizes
+
+
+def prepare_summary_rows(rows: Iterable[Row], manifest: Manifest) -> list[Row]:
+    """Load the columns that a summary needs, and sort, name and normalize the rows."""
+    if isinstance(rows, LazyRows):
+        rows = rows.load(_choose_drawn_columns)
+    return normalize_rows(add_display_names(sort_rows(rows, variants_of(manifest)), manifest))
+
+
+def add_display_names(rows: Sequence[Row], manifest: Manifest) -> list[Row]:
+    """Add each row's display name, zones and voters, and describe its workload and other faults.
+
+    A display name is left out if two configurations of the same cluster size would share it. The
+    values of swept settings follow the name in words, as in `etcd (packet loss 10%)`.
+    """
+    names, faults = {}, describe_sweep_faults(manifest)
+    workloads, swept = describe_sweep_workloads(manifest), describe_swept_values(rows)
+    total_workloads = describe_sweep_workloads(manifest, in_total=True)
+    zones = _count_zones(manifest)
+    voters = count_voters(manifest)
+    for nodes in {row.get("nodes") or 0 for row in rows}:
+        # Only configurations that ran at this size can be confused with each other.
+        present = {str(row.get("label")) for row in rows if (row.get("nodes") or 0) == nodes}
+        every_name = _names(manifest, nodes)
+        by_label = {label: name for label, name in every_name.items() if label in present}
+        used_names = list(by_label.values())
+        names[nodes] = {
+            label: name for label, name in by_label.items() if used_names.count(name) == 1
+        }
+
+    def named(row: Row) -> Row:
+        label, nodes = str(row.get("label")), row.get("nodes") or 0
+        place = label, nodes, str(row.get("duration"))
+        name = names[nodes].get(label)
+        line_name = ""
+        if label in swept:
+            raw, in_words = swept[label]
+            line_name = (name or label).removesuffix(raw)
+            name = line_name + in_words
+        words = {
+            "name": name,
+            LINE_NAME: line_name,
+            BROKE: faults.get(place),
+            WORKLOAD: workloads.get(place),
+            TOTAL_WORKLOAD: total_workloads.get(place),
+            ZONES: zones.get(place),
+            VOTERS: voters.get(place),
+        }
+        more = {column: text for column, text in words.items() if text}
+        return row | more if more else row
+
+    return list(map(named, rows))
+
+
+def _count_zones(manifest: Manifest) -> dict[tuple[str, int, str], int | tuple[int, ...]]:
+    """Return the number of zones, or their sizes, at each point of a sweep."""
+    if manifest.get("kind") != "sweep":
+        return {}
+    sweep = sweep_from_manifest(manifest)
+    counts = {}
+    for point in points(sweep):
+        scenario = build_scenario_dict(sweep, point, 0)
+        zones = scenario.get("zones", 0)
+        place = point.variant.label, point.nodes, point.duration
+        counts[place] = zones if isinstance(zones, int) else tuple(zones)
+    return counts
+
+
+def _names(manifest: Manifest, nodes: int) -> dict[str, str]:
+    """Map the labels of a sweep or a single run to display names for clusters of `nodes` nodes."""
+    ran = (manifest.get("spec") or {}).get("scenario") if manifest.get("kind") == "run" else None
+    if not isinstance(ran, dict) or not isinstance(policy := ran.get("policy"), str):
+        return variant_display_names({"kind": "", **manifest}, nodes)
+    return {policy: database_name(policy, ran.get("settings") or {}, nodes)}
+
+
+def _with_display_names(
+    trials: Sequence[tuple[str, Record]], manifest: Manifest
+) -> list[tuple[str, Record]]:
+    """Replace the label of each record with its configuration's display name."""
+    return [(_names(manifest, record.nodes).get(title, title), record) for title, record in trials]
+
+
+def variants_of(manifest: Manifest) -> list[str]:
+    """Return a sweep's configuration labels in the order of its specification.
+
+    The list is empty if the manifest does not describe a sweep.
+    """
+    spec = manifest.get("spec") or {}
+    if any(isinstance(grid, dict) and grid.get("over") for grid in spec.get("grids") or ()):
+        sweep = sweep_from_manifest(manifest)
+        order = {variant.label: index for index, variant in enumerate(sweep.variants)}
+        declared = sorted(points(sweep), key=lambda point: order[point.line])
+        return list(dict.fromkeys(point.variant.label for point in declared))
+    return [
+        str(variant.get("label"))
+        for variant in spec.get("variants") or ()
+        if isinstance(variant, dict)
+    ]

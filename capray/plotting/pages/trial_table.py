@@ -1,0 +1,194 @@
+"""Embed the table of all trials in the report.
+
+The rows are stored as compact JSON columns, which `page.js` sorts, filters and paginates. A sweep
+with more than `MOST_ROWS` trials is shown as one row of means for each grid point.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import chain, groupby
+from typing import Any
+
+from capray.common.plain_data import Row
+from capray.measures.measure import WINDOW_COUNTS
+from capray.plotting.pages.html import collapsible_section, embed_json
+from capray.plotting.pages.labels_and_captions import CAPTIONS, DEFINITIONS, SUMMARY, definition_of
+from capray.sweep.storage.compact_rows import column_names
+from capray.sweep.storage.manifest import Manifest
+from capray.sweep.trial_replay import replay_command
+
+COORDINATES = ("label", "nodes", "duration", "shape", "seed")
+OMITTED = "trials_without_a_value"  # For a row of means, how many trials each mean omits.
+PICKERS = ("label", "nodes", "duration", "shape")
+SECTION = """
+<p class=caption>Click a heading to sort the table. Click a row to see all metrics of that trial and
+the command that replays it. Numbers are rounded to five digits, and columns without any value are
+left out.{note}</p>
+<div class=controls><span id=pickers></span><select id=cut aria-label=Partition>
+<option value=''>with or without a partition</option><option value=healthy>no partition</option>
+<option value=partitioned>partition longer than the timeout</option></select>
+<input id=find type=search placeholder=Search aria-label=Search>
+<label><input type=checkbox id=all-columns> All columns</label><button id=reset>Reset</button>
+<span class=turn><button id=before>Previous</button> <button id=after>Next</button></span>
+<span id=matching class=faint></span></div>
+<div class=scroll><table id=trials-table></table></div><div id=trial-detail></div>
+{data}"""
+TABLE_BYTES = 4_000_000
+MOST_ROWS = 4_000
+ESSENTIAL = (
+    "availability_during",
+    "availability_during_minority",
+    "availability_during_majority",
+    "availability_worst_node_during",
+    "linearizable",
+    "stale_share",
+    "staleness_max_us",
+    "lost_writes",
+    "never_visible_writes",
+    "divergence_area",
+    "convergence_us",
+)
+FIRST = (  # the columns that have priority if not all columns fit
+    *ESSENTIAL,
+    *(name for caption in CAPTIONS.values() for name in caption.columns),
+    *(
+        name
+        for definition in DEFINITIONS
+        for name in (definition.measure, definition.measure + "_us")
+    ),
+    *(metric.column for metric in SUMMARY),
+)
+
+
+def trials_table(
+    rows: Sequence[Row], manifest: Manifest, deadline_us: int, stand_for: int = 0
+) -> str:
+    """Return the folded HTML section with the table of trials.
+
+    If the rows are means of grid points, `stand_for` is the total number of trials behind them.
+    """
+    unit = f"points (each the mean over its trials, {stand_for} in all)" if stand_for else "trials"
+    replaced: dict[str, list[Any]] = {
+        "label": [row.get("label") or row.get("policy") for row in rows],
+        "replay": list(_replay_templates(manifest, rows)),
+    }
+    packed, left = packed_columns(rows, **replaced)
+    coordinates = [name for name in COORDINATES if name in packed]
+    meta = {
+        "deadline_us": deadline_us,
+        "coordinates": coordinates,
+        "pickers": [name for name in PICKERS if name in packed],
+        "unit": unit,
+        "command": str(manifest.get("command", "")),
+        "columns": coordinates + [name for name in (*ESSENTIAL, OMITTED) if name in packed],
+        "titles": {name: definition.text for name in packed if (definition := definition_of(name))},
+    }
+    note = f" Another {left} columns do not fit here, and are in table.csv and table.parquet."
+    data = embed_json("rows", {"count": len(rows), "columns": packed}) + embed_json("meta", meta)
+    return collapsible_section(
+        "trials", "All trials", SECTION.format(note=note if left else "", data=data)
+    )
+
+
+def _replay_templates(manifest: Manifest, rows: Iterable[Row]) -> Iterator[str]:
+    """Yield each row's replay command, which is built once for all seeds of the same scenario."""
+    shared: dict[tuple[Any, ...], str] = {}
+    for row in rows:
+        place = tuple(map(row.get, ("scenario", "duration_us", *PICKERS)))
+        template = row.get("replay") or shared.get(place)
+        if not template:
+            template = _template(manifest, row)
+            if row.get("scenario") and "--seed {seed} --toml" in template:
+                shared[place] = template
+        yield template
+
+
+def _template(manifest: Manifest, row: Row) -> str:
+    """Return a trial's replay command with `{seed}` in place of the seed, so that seeds share
+    it.
+    """
+    command, seed = replay_command(manifest, row), f"--seed {row.get('seed')} "
+    return command.replace(seed, "--seed {seed} ", 1) if command.count(seed) == 1 else command
+
+
+def average_rows_by_point(rows: Iterable[Row], manifest: Manifest) -> list[Row]:
+    """Average the main metrics over the trials of each grid point, whose rows must be adjacent."""
+    out = []
+    for _, group in groupby(rows, key=lambda row: tuple(row.get(name) for name in PICKERS)):
+        first = next(group)
+        place = {name: first.get(name) for name in (*COORDINATES, "policy", "duration_us")}
+        trials = 0
+        sums = {name: [0.0, 0] for name in FIRST if name not in place}  # [sum, count]
+        for trials, row in enumerate(chain([first], group), 1):
+            for name, total in sums.items():
+                if isinstance(value := row.get(name), (int, float)):
+                    total[0] += value
+                    total[1] += 1
+        means: Row = {name: total / known for name, (total, known) in sums.items() if known}
+        omitted = (f"{name}: {trials - n}" for name, (_, n) in sums.items() if 0 < n < trials)
+        means[OMITTED] = ", ".join(omitted) or None
+        out.append({**place, "replay": _template(manifest, first), "trials": trials, **means})
+    return out
+
+
+def packed_columns(rows: Sequence[Row], **replaced: list[Any]) -> tuple[dict[str, Any], int]:
+    """Encode rows as JSON columns within `TABLE_BYTES`, and count the columns that did not fit.
+
+    The important columns come first. A text column is stored as indices into a list of its distinct
+    values. A column that equals an earlier column refers to that column. `key`, `wall_rounds` and
+    the columns without any value are omitted. `replaced` gives further columns or other values.
+    """
+    names = dict.fromkeys([*column_names(rows), *replaced])
+    first = dict.fromkeys(
+        (*COORDINATES, "policy", "duration_us", "replay", "trials", OMITTED, *FIRST)
+    )
+    unlisted = ("key", "wall_rounds", WINDOW_COUNTS)
+    packed: dict[str, Any] = {}
+    seen: dict[str, str] = {}
+    spent = left = 0
+    for name in [
+        *(name for name in first if name in names),
+        *(name for name in names if name not in first and name not in unlisted),
+    ]:
+        column = replaced.get(name) or [row.get(name) for row in rows]
+        if column.count(None) == len(column):
+            continue
+        entry = _packed(_rounded(column))
+        text = json.dumps(entry, separators=(",", ":"))
+        same = seen.get(text)
+        entry, size = ({"same": same}, 40) if same else (entry, len(text) + len(name) + 8)
+        if spent + size > TABLE_BYTES:
+            left += 1
+            continue
+        seen.setdefault(text, name)
+        packed[name] = entry
+        spent += size
+    return packed, left
+
+
+def _packed(column: list[Any]) -> dict[str, Any]:
+    if any(issubclass(kind, str) for kind in set(map(type, column))):
+        words = list(dict.fromkeys(str(value) for value in column if value is not None))
+        place = {word: i for i, word in enumerate(words)}
+        return {
+            "words": words,
+            "at": [-1 if value is None else place[str(value)] for value in column],
+        }
+    return {"values": column}
+
+
+def _rounded(column: list[Any]) -> list[Any]:
+    """Round a column's floats to five significant digits, and serialize nested values as JSON."""
+    kinds = set(map(type, column))
+    if kinds & {dict, list}:
+        column = [json.dumps(cell) if isinstance(cell, (dict, list)) else cell for cell in column]
+    if float not in kinds:
+        return column
+    short = {value: _short(value) for value in {cell for cell in column if type(cell) is float}}
+    return [short[value] if type(value) is float else value for value in column]
+
+
+def _short(value: float) -> float:
+    return int(value) if value.is_integer() and abs(value) < 1e15 else float(f"{value:.5g}")

@@ -1,0 +1,153 @@
+"""Describe where a trial's nodes are: in which zone, and on which side of its faults.
+
+Some roles exist on only a few nodes, such as a failover tool or Kafka's controllers. The same
+partition can then end in a failover or in an outage, so the output says where those roles were.
+"""
+
+from __future__ import annotations
+
+import warnings
+from collections.abc import Collection, Iterator, Sequence
+from itertools import groupby
+
+from capray.common.theme import bracket_qualifier, format_count, join_names
+from capray.errors import InputWarning
+from capray.plotting.prose.trial_headline import is_partial_partition
+from capray.policies.profiles import profile_of
+from capray.record.record import FaultWindow, Record
+from capray.replica.profile import Placement
+from capray.replica.sites import ZONE
+from capray.scenario.scenario import Scenario
+from capray.sweep.grid import Sweep, build_trial_scenario, points
+
+MOST_RANGES = 12  # A longer list of nodes is only counted, and `capray run --all` prints it.
+
+
+def name_nodes(nodes: Collection[int]) -> str:
+    """List node numbers, and abbreviate a run of more than three.
+
+    >>> name_nodes([4]), name_nodes([7, 0, 1, 2, 3]), name_nodes(range(0, 99, 3))
+    ('node 4', 'nodes 0-3,7', '33 nodes')
+    """
+    parts = []
+    for _, pairs in groupby(enumerate(sorted(nodes)), lambda pair: pair[1] - pair[0]):
+        run = [str(node) for _, node in pairs]
+        parts += [f"{run[0]}-{run[-1]}"] if len(run) > 3 else run
+    if len(parts) > MOST_RANGES:
+        return format_count(len(nodes), "node")
+    return f"{'node' if len(nodes) == 1 else 'nodes'} {','.join(parts)}"
+
+
+def name_zones(nodes: Collection[int], scenario: Scenario | None) -> str:
+    """Return a name such as `zones b,c` if `nodes` are exactly those zones, and otherwise ""."""
+    if scenario is None or not scenario.zones:
+        return ""
+    members = dict(zip(scenario.regions, scenario.sites[ZONE]))
+    zones = [name for name, own in members.items() if own[0] in nodes]
+    if set(nodes) != {node for name in zones for node in members[name]}:
+        return ""
+    names = ",".join(zones)
+    return f"{'zone' if len(zones) == 1 else 'zones'} {names}"
+
+
+def placements_of(scenario: Scenario) -> tuple[Placement, ...]:
+    """Return the roles that only some of the scenario's nodes have."""
+    return profile_of(scenario.policy_class).placements(scenario.policy_settings, scenario.nodes)
+
+
+def describe_placements(scenario: Scenario, record: Record) -> Iterator[str]:
+    """Yield a phrase for each role whose place can decide the outcome of the trial's faults.
+
+    If the trial has a single fault, the phrase also says how that fault divided the role's nodes.
+    """
+    faults = record.scheduled_faults
+    if not faults:
+        return
+    for placement in placements_of(scenario):
+        text = f"{placement.role} on {name_nodes(placement.nodes)}"
+        if len(faults) == 1 and (sides := _describe_sides(placement.nodes, faults[0])):
+            text += f": {sides}"
+        source = "an assumption that you can change with" if placement.alternatives else "set by"
+        yield f"{text} ({source} {placement.setting})" if placement.setting else text
+
+
+def placement_notes(scenario: Scenario, record: Record) -> list[str]:
+    """Return one note with all placements for an HTML report, or no note if there are none."""
+    phrases = "; ".join(describe_placements(scenario, record))
+    return [f"Placement: {phrases}"] if phrases else []
+
+
+def _describe_sides(nodes: Sequence[int], fault: FaultWindow) -> str:
+    """Say how many of `nodes` were on each side of a partition, or were hit by another fault."""
+    counts = [
+        (count, place)
+        for side, place in _name_places(fault)
+        if (count := len(set(side).intersection(nodes)))
+    ]
+    if counts and counts[0][0] == len(nodes):
+        return counts[0][1] if len(nodes) == 1 else f"all {counts[0][1]}"
+    return join_names([f"{count} {place}" for count, place in counts]) if counts else ""
+
+
+def _name_places(fault: FaultWindow) -> Iterator[tuple[Sequence[int], str]]:
+    """Yield each set of nodes that a fault sets apart, with a phrase for being in that set."""
+    if not fault.groups:
+        yield fault.nodes, "hit by the fault"
+    if is_partial_partition(fault):
+        return
+    total = sum(map(len, fault.groups))
+    for group in fault.groups:
+        if name := fault.name_of(group):
+            yield group, f"in {name}"
+        elif 2 * len(group) > total:
+            yield group, "on the majority side"
+        elif 2 * len(group) < total and len(fault.groups) == 2:
+            yield group, "on the minority side"
+        else:
+            yield group, f"on node {min(group)}'s side"
+
+
+def describe_sampling(scenario: Scenario) -> str:
+    """Return a warning if too few keys or tokens make the effect of faults unrepresentative."""
+    if not scenario.faults or not any(scenario.rates):
+        return ""
+    profile = profile_of(scenario.policy_class)
+    return profile.sampling_warning(
+        scenario.policy_settings, scenario.nodes, scenario.workload.keys
+    )
+
+
+def describe_sweep_placements(sweep: Sweep, nodes: int | None) -> list[str]:
+    """Return the placements of a sweep's configurations on `nodes` nodes, and their warnings.
+
+    A configuration gets the sampling warning of its largest cluster that has one. Configurations
+    with the same text share a line. If `nodes` is None, the result has only the warnings.
+    """
+    placed: dict[str, str] = {}
+    warned: dict[str, str] = {}
+    for name, scenario in _one_faulty_scenario_per_size(sweep):
+        roles = [f"{it.role} on {name_nodes(it.nodes)}" for it in placements_of(scenario)]
+        if roles and scenario.nodes == nodes:
+            placed[name] = f"{'; '.join(roles)}."
+        if warning := describe_sampling(scenario):
+            warned[name] = warning
+    lines = []
+    for opening, texts in (("Placement in", placed), ("Warning for", warned)):
+        for text in dict.fromkeys(texts.values()):
+            names = [name for name in texts if texts[name] == text]
+            lines.append(f"{opening} {join_names(names)}: {text}")
+    return lines
+
+
+def _one_faulty_scenario_per_size(sweep: Sweep) -> Iterator[tuple[str, Scenario]]:
+    """Yield each configuration's name and a scenario with faults, for its sizes in rising order."""
+    done: set[tuple[str, int]] = set()
+    for point in sorted(points(sweep), key=lambda point: point.nodes):
+        if (point.variant.label, point.nodes) in done:
+            continue
+        with warnings.catch_warnings():  # The sweep has already printed the scenario's notes.
+            warnings.simplefilter("ignore", InputWarning)
+            scenario = build_trial_scenario(sweep, point, sweep.first_seed)
+        if scenario.faults:
+            done.add((point.variant.label, point.nodes))
+            yield bracket_qualifier(point.variant.name_at(point.nodes)), scenario

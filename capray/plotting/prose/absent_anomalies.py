@@ -1,0 +1,37 @@
+"""Write the sentence that replaces a panel of lost writes or stale reads whose values are all zero.
+
+Zeros in a panel do not prove that the anomaly was absent. A trial may have no value or only a lower
+bound, and the anomaly may have occurred outside the period that the panel measures.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from capray.common.plain_data import Row
+from capray.common.theme import format_count
+from capray.measures.definition import Anomaly
+from capray.measures.findings import anomaly_kind_of, findings_of
+from capray.plotting.data.applicability import is_loss_measurable
+from capray.plotting.data.plot_series import measure_value
+
+
+def describe_absent_anomaly(rows: Sequence[Row], column: str) -> str:
+    """Say what it proves that `column` is zero in all the trials that have a value for it."""
+    is_loss = anomaly_kind_of(column) is Anomaly.LOST_WRITES
+    kind = Anomaly.LOST_WRITES if is_loss else Anomaly.STALE_READS
+    noun = "lost write" if is_loss else "stale read"
+    trials = format_count(len(rows), "plotted trial")
+    if seen := sum(kind in findings_of(row).anomalies for row in rows):
+        return f"The figure does not show the {noun}s that occurred in {seen:,} of {trials}."
+    if is_loss:
+        unknown = sum(map(_may_hide_loss, rows))
+    else:
+        unknown = sum(measure_value(row, column) is None for row in rows)
+    if unknown:
+        return f"No {noun} was seen, but the check was incomplete in {unknown:,} of {trials}."
+    return f"No plotted trial {'lost an acknowledged write' if is_loss else 'had a stale read'}."
+
+
+def _may_hide_loss(row: Row) -> bool:
+    return Anomaly.LOST_WRITES in findings_of(row).unchecked or not is_loss_measurable(row)

@@ -1,0 +1,71 @@
+"""Say what an experiment's own answer must not hide.
+
+capray cannot tell which anomalies a script's text mentions, so these sentences count all of them.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+
+from capray.common.plain_data import Row
+from capray.common.theme import join_names
+from capray.measures.definition import Anomaly
+from capray.measures.findings import findings_of
+from capray.sweep.grid import points, sweep_from_manifest
+from capray.sweep.never_worked_text import describe_failed_sweep
+from capray.sweep.storage.manifest import Manifest
+
+MOST_NAMED = 3  # More configurations than this are counted, with one example.
+
+
+def describe_answer_caveats(rows: Sequence[Row], manifest: Manifest) -> str:
+    """Describe the clusters that failed before any fault, and the anomalies of all trials."""
+    rows = [row if "label" in row else row | {"label": str(row.get("policy"))} for row in rows]
+    names = {row["label"]: row["label"] for row in rows} | _unambiguous_names(manifest)
+    failure = str(describe_failed_sweep(rows, names))
+    return " ".join(filter(None, [failure, *_describe_anomalies(rows, names)]))
+
+
+def _describe_anomalies(rows: Sequence[Row], names: Mapping[str, str]) -> Iterator[str]:
+    """Yield a sentence for each kind of anomaly that occurred, with the worst kind first."""
+    labels: dict[Anomaly, list[str]] = {}
+    undercounted: set[Anomaly] = set()
+    for row in rows:
+        findings = findings_of(row)
+        # A trial's further anomalies of reads are other views of its first one.
+        repeated = [kind for kind in findings.anomalies if kind.is_of_reads][1:]
+        for kind in findings.anomalies.keys() - repeated:
+            labels.setdefault(kind, []).append(row["label"])
+        undercounted.update(findings.unchecked, repeated)
+    configurations = len({row["label"] for row in rows})
+    for kind in (kind for kind in Anomaly if kind in labels):
+        bound = "at least " if kind in undercounted else ""
+        trials = f"{bound}{len(labels[kind]):,} of {len(rows):,} trials"
+        scope = trials if len(rows) > 1 else "the only trial"
+        place = _list_configurations(
+            [names[it] for it in dict.fromkeys(labels[kind])], configurations
+        )
+        yield f"In {scope}, the database {kind.value} ({place})."
+
+
+def _list_configurations(names: Sequence[str], total: int) -> str:
+    """Name some of `total` configurations. The quotes are needed because a name can be a phrase."""
+    if len(names) == total > 1:
+        return "every configuration"
+    if len(names) > MOST_NAMED:
+        return f'"{names[0]}" and {len(names) - 1:,} other configurations'
+    return join_names([f'"{name}"' for name in names])
+
+
+def _unambiguous_names(manifest: Manifest) -> dict[str, str]:
+    """Return each label's display name, unless it depends on the size or another label has it."""
+    if manifest.get("kind") != "sweep":
+        return {}
+    pairs = {
+        (point.variant.label, point.variant.name_at(point.nodes))
+        for point in points(sweep_from_manifest(manifest))
+    }
+    labels = Counter(label for label, _ in pairs)
+    names = Counter(name for _, name in pairs)
+    return {label: name for label, name in pairs if labels[label] == names[name] == 1}

@@ -1,0 +1,266 @@
+"""Describe the conditions under which a sweep's trials ran.
+
+The terminal, the report and the captions all call `describe_conditions`. It reads the facts that
+capray.sweep.trial_conditions stored with each trial, and replays nothing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from typing import NamedTuple
+
+from capray.common.plain_data import Row
+from capray.common.theme import bracket_qualifier, format_count, format_duration, join_names
+from capray.measures.measure import CONDITION_COLUMNS as CONDITION_COLUMNS  # noqa: PLC0414
+from capray.measures.measure import censoring_of, definition_of
+from capray.plotting.data.metric_titles import join_titles, title_of
+from capray.plotting.data.plot_series import ZONES, names_by_label
+from capray.plotting.data.voters import describe_voters
+from capray.policies.profiles import registered_profile
+from capray.sweep.partition_side_sizes import describe_zones, puts_leader_in_minority
+from capray.sweep.trial_conditions import (
+    Split,
+    format_split,
+    read_flapping_period_us,
+    read_notes,
+    read_splits,
+)
+
+MOST_NAMED = 2  # More configurations than this are only counted.
+MOST_SPLITS = 6  # Of more splits than this, only the first and the last are given.
+NOUNS = {  # The metrics whose titles do not fit into a sentence.
+    "lost_write_time": "The RPO",
+    "linearizable": "Linearizability",
+    "lost_writes": "Lost writes",
+    "lost_writes_during": "Lost writes",
+}
+
+
+class Conditions(NamedTuple):
+    """The conditions of some trials in sentences, each of which is empty if it does not apply.
+
+    Attributes:
+        partition: What the partition isolated, how it split the nodes, and whether it flapped.
+        period: Which part of a trial the metrics cover.
+        convergence: How many trials did not converge, and for how long they were observed.
+        notes: The numbers of voters and the notes that the policies declare for these trials.
+        splits: A phrase for the heading of each label, such as `split 1|4`. There are none unless
+            the configurations were split differently at one cluster size.
+    """
+
+    partition: str
+    period: str
+    convergence: str
+    notes: tuple[str, ...]
+    splits: Mapping[str, str]
+
+    @property
+    def sentences(self) -> list[str]:
+        """The texts that apply, in the order in which they are shown."""
+        return list(filter(None, (self.partition, self.period, self.convergence, *self.notes)))
+
+
+def describe_conditions(
+    rows: Sequence[Row], columns: Iterable[str] = (), has_headings: bool = False
+) -> Conditions:
+    """Describe the conditions of these trials, for a table or a figure of the metrics `columns`.
+
+    With `has_headings`, the caller shows `splits`, so the sentences do not repeat them.
+    """
+    partitioned = [row for row in rows if _splits_of(row) != []]
+    differing = _find_differing_splits(partitioned)
+    partition = (
+        _describe_topology([row for row in partitioned if row["duration_us"]]),
+        "" if differing and has_headings else _describe_splits(partitioned, differing),
+        _describe_unknown_splits(partitioned),
+        _describe_flapping(partitioned),
+    )
+    return Conditions(
+        " ".join(filter(None, partition)),
+        _describe_period(rows, columns),
+        _describe_convergence(rows),
+        (*describe_voters(rows), *_describe_notes(rows)),
+        {label: f"split {text}" for label, text in differing.items()},
+    )
+
+
+def split_of(row: Row) -> Split:
+    """Return the number of nodes on each side of a trial's partition, smallest side first.
+
+    The result is empty if the split is unknown or partial, or if the trial had none or several.
+    """
+    splits = _splits_of(row) or []
+    return splits[0] if len(splits) == 1 else ()
+
+
+def convergence_window_us(rows: Iterable[Row]) -> int | None:
+    """Return for how long after the heal all trials that did not converge were observed.
+
+    The result is None if every trial converged, or if older results do not tell.
+    """
+    return min(_observed_times_us(rows), default=None)
+
+
+def _observed_times_us(rows: Iterable[Row]) -> list[int]:
+    times = [row.get("condition_observed_us") for row in rows if row.get("convergence_censored")]
+    known = sorted(us for us in times if us is not None)
+    return known if len(known) == len(times) else []
+
+
+def _splits_of(row: Row) -> list[Split] | None:
+    return read_splits(row, row.get(ZONES, 0))
+
+
+# ---- The partition -------------------------------------------------------------------------------
+def _describe_topology(rows: Sequence[Row]) -> str:
+    if not rows:
+        return ""
+    shapes = sorted({str(row["shape"]) for row in rows})
+    with_leader = [row for row in rows if registered_profile(str(row.get("policy", ""))).leader]
+    has_logs = any(row.get("reader_lag_us") is not None for row in with_leader)
+    leaders = "including a leader" if has_logs else "including any leader"  # Each log has its own.
+    [zones, *other_layouts] = {row.get(ZONES) for row in rows}
+    if zones and not other_layouts and shapes == ["leader-zone"]:
+        return f"The partition isolates one of {describe_zones(zones)}, {leaders}."
+    is_symmetric = "one-way" not in shapes
+    if is_symmetric and all(split_of(row) == (row["nodes"] / 2,) * 2 for row in rows):
+        return "The partition separates two halves of the cluster."
+    if not is_symmetric or not all(map(_has_minority, rows)):
+        return f"The partition topology is {join_names(shapes, 'or')}."
+    if with_leader and all(map(_has_leader_in_minority, with_leader)):
+        return f"The partition isolates a minority of the nodes, {leaders}."
+    return "The partition isolates a minority of the nodes."
+
+
+def _has_minority(row: Row) -> bool:
+    if split := split_of(row):
+        return len(split) == 2 and split[0] < split[1]
+    return _splits_of(row) is None and _has_leader_in_minority(row)
+
+
+def _has_leader_in_minority(row: Row) -> bool:
+    return puts_leader_in_minority(str(row["shape"]), row["nodes"], row.get(ZONES, 0))
+
+
+def _splits_by_size(rows: Iterable[Row]) -> dict[int, set[Split]]:
+    """Return the known splits of complete partitions at each cluster size."""
+    by_size: dict[int, set[Split]] = {}
+    for row in rows:
+        for split in filter(None, _splits_of(row) or ()):
+            by_size.setdefault(row["nodes"], set()).add(split)
+    return by_size
+
+
+def _list_splits(by_size: Mapping[int, set[Split]]) -> str:
+    """List splits by ascending cluster size, as in `1|2 and 1|4 or 2|3`."""
+    texts = [" or ".join(map(format_split, sorted(by_size[nodes]))) for nodes in sorted(by_size)]
+    return join_names(texts) if len(texts) <= MOST_SPLITS else f"from {texts[0]} to {texts[-1]}"
+
+
+def _find_differing_splits(rows: Sequence[Row]) -> dict[str, str]:
+    """Map each label to its splits, or return nothing if all have the same splits at each size."""
+    by_label: dict[str, list[Row]] = {}
+    for row in rows:
+        by_label.setdefault(row["label"], []).append(row)
+    overall = _splits_by_size(rows)
+    splits = {label: _splits_by_size(own) for label, own in by_label.items()}
+    is_mixed = any(_splits_of(row) == [()] for row in rows)  # Some partitions were partial.
+    if not is_mixed and all(own.items() <= overall.items() for own in splits.values()):
+        return {}
+    return {label: _list_splits(own) for label, own in splits.items() if own}
+
+
+def _describe_splits(rows: Sequence[Row], differing: Mapping[str, str]) -> str:
+    if not (by_size := _splits_by_size(rows)):
+        return ""
+    overall = f"The nodes were split {_list_splits(by_size)}"
+    if not differing:
+        return f"{overall}."
+    groups: dict[str, list[Row]] = {}
+    for row in rows:
+        if row["label"] in differing:
+            groups.setdefault(differing[row["label"]], []).append(row)
+    if len(groups) > 2:
+        return f"{overall}, depending on the configuration."
+    clauses = (f"{text} for {_name_configurations(own)}" for text, own in groups.items())
+    return f"The nodes were split {', but '.join(clauses)}."
+
+
+def _describe_unknown_splits(rows: Sequence[Row]) -> str:
+    """Name the trials to which the stated splits may not apply."""
+    unknown = [row for row in rows if _splits_of(row) is None]
+    if not unknown or not _splits_by_size(rows):
+        return ""
+    return f"The split was not recorded in {_name_trials(unknown, rows)}."
+
+
+def _describe_flapping(rows: Sequence[Row]) -> str:
+    periods_us = list(map(read_flapping_period_us, rows))
+    flapping = [row for row, us in zip(rows, periods_us) if us]
+    if not flapping:
+        return ""
+    subject = "The" if all(periods_us) else f"In {_name_trials(flapping, rows)}, the"
+    lengths = join_names([format_duration(us) for us in sorted(set(periods_us) - {0})], "or")
+    return (
+        f"{subject} partition flaps on and off every {lengths}, and its healed phases count as "
+        "part of the partition."
+    )
+
+
+# ---- The metrics and the notes -------------------------------------------------------------------
+def _describe_period(rows: Sequence[Row], columns: Iterable[str]) -> str:
+    partitioned = [bool(row["duration_us"]) for row in rows]
+    if not any(partitioned):
+        return ""
+    during: dict[str, None] = {}
+    whole: dict[str, None] = {}
+    for column in columns:
+        definition = definition_of(column)
+        parts = set(column.split("_"))
+        # A custom metric's period is unknown, and the titles of these others imply theirs.
+        if definition is None or censoring_of(column) or parts & {"before", "after", "final"}:
+            continue
+        noun = NOUNS.get(definition.measure) or title_of(definition.measure)
+        (during if "during" in parts else whole)[noun] = None
+    otherwise = "" if all(partitioned) else " (or the whole trial if there is none)"
+    periods = (during, f"during the partition{otherwise}"), (whole, "over the whole trial")
+    clauses = [f"{_join_nouns(nouns)} {period}" for nouns, period in periods if nouns]
+    return f"The trials measure {', and '.join(clauses)}." if clauses else ""
+
+
+def _join_nouns(titles: Iterable[str]) -> str:
+    text = join_titles(list(titles))
+    return text if text[:2].isupper() else text[0].lower() + text[1:]
+
+
+def _describe_convergence(rows: Sequence[Row]) -> str:
+    diverged = [row for row in rows if row.get("convergence_censored")]
+    if not diverged:
+        return ""
+    text = f"In {_name_trials(diverged, rows)}, the replicas had not converged"
+    if not (times_us := _observed_times_us(diverged)):
+        return f"{text} by the end."
+    span = " to ".join(dict.fromkeys(map(format_duration, (times_us[0], times_us[-1]))))
+    return f"{text} when the observation ended, {span} after the last fault healed."
+
+
+def _describe_notes(rows: Sequence[Row]) -> tuple[str, ...]:
+    by_text: dict[str, list[Row]] = {}
+    for row in rows:
+        for note in read_notes(row):
+            by_text.setdefault(note.text, []).append(row)
+    return tuple(f"In {_name_trials(own, rows)}, {text}" for text, own in by_text.items())
+
+
+def _name_trials(some: Sequence[Row], rows: Sequence[Row]) -> str:
+    """Count `some` of the trials, as in `2 of 6 trials of etcd` if only that database has any."""
+    labels = {row["label"] for row in some}
+    own = sum(row["label"] in labels for row in rows)
+    if own == len(rows) or len(labels) > MOST_NAMED:
+        return f"{len(some):,} of {format_count(len(rows), 'trial')}"
+    return f"{len(some):,} of {format_count(own, 'trial')} of {_name_configurations(some)}"
+
+
+def _name_configurations(rows: Sequence[Row]) -> str:
+    names = [it if "(" in it else bracket_qualifier(it) for it in names_by_label(rows).values()]
+    return join_names(names) if len(names) <= MOST_NAMED else f"{len(names)} configurations"

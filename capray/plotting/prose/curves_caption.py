@@ -1,0 +1,345 @@
+"""Write the caption of the curves figure: the fixed values, the workload and the statistics."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from typing import TYPE_CHECKING, NamedTuple
+
+from capray.common.plain_data import Row
+from capray.common.theme import format_count, join_names
+from capray.measures.definition import Anomaly
+from capray.measures.findings import anomaly_kind_of
+from capray.plotting.data.curve_axes import CurveAxis, distinct_trials, line_label, point_of
+from capray.plotting.data.curve_dimensions import RESULT, find_dimensions
+from capray.plotting.data.metric_titles import title_of
+from capray.plotting.data.plot_series import (
+    BROKE,
+    TOTAL_WORKLOAD,
+    WORKLOAD,
+    count_missing,
+    describe_missing,
+    measure_value,
+    names_by_label,
+)
+from capray.plotting.prose.conditions import describe_conditions
+from capray.plotting.prose.unsettled_trials import (
+    GROWTH_NOTE,
+    can_grow,
+    describe_unsettled_trials,
+    may_hide_first_loss,
+)
+from capray.policies.profiles import registered_profile
+from capray.sweep.anomalous_trials import HiddenTrials, find_hidden_trials
+from capray.sweep.never_worked_text import describe_failed_sweep
+
+if TYPE_CHECKING:
+    from capray.sweep.storage.manifest import Manifest
+
+CONVERGENCE = "convergence_us"
+LINEARIZABLE_TRIALS = "linearizable_trials"  # A comparison plots the verdict as this number.
+MOST_SETTINGS = 6  # A result's further settings are only counted.
+
+
+class CurvesCaption(NamedTuple):
+    """The sentences of a caption, for each place in which the figure can appear."""
+
+    standalone: Sequence[str]
+    of_lines: Sequence[str]  # For a figure whose markers are real trials.
+    # A report has already named the source of its trials and counted all their anomalies.
+    in_report: Sequence[str]
+
+    @property
+    def folded(self) -> list[str]:
+        """The sentences that a report shows only on request."""
+        return [sentence for sentence in self.standalone if sentence not in self.in_report]
+
+    def extended(self, sentences: Sequence[str], is_folded: bool = False) -> CurvesCaption:
+        """Return the caption with further sentences at its end."""
+        longer = CurvesCaption(*([*own, *sentences] for own in self))
+        return longer._replace(in_report=self.in_report) if is_folded else longer
+
+
+def merge_captions(captions: Mapping[str, CurvesCaption]) -> CurvesCaption:
+    """State each sentence once, after the names of the results for which it holds."""
+    first, *others = captions.values()
+    if not others:
+        return first
+    by_names: dict[tuple[str, ...], list[str]] = {}
+    for sentence in dict.fromkeys(it for own in captions.values() for it in own.standalone):
+        names = tuple(name for name, own in captions.items() if sentence in own.standalone)
+        by_names.setdefault(names, []).append(sentence)
+    sentences = []
+    for names in sorted(by_names, key=len, reverse=True):
+        quoted = join_names([f"\u201c{name}\u201d" for name in sorted(names)])
+        sentences.append("In each result:" if len(names) == len(captions) else f"In {quoted}:")
+        sentences += by_names[names]
+    return CurvesCaption(sentences, sentences, sentences)
+
+
+def describe_curves(
+    axes: Sequence[CurveAxis],
+    manifest: Manifest,
+    columns: Sequence[str],
+    has_medians: bool = False,
+    omitted: Sequence[Row] = (),
+    as_markers: bool = False,
+) -> CurvesCaption:
+    """Return the caption for a figure of the metrics `columns` against these axes.
+
+    `omitted` has the trials that the figure leaves out, whose anomalies the caption counts too.
+    With `as_markers`, the figure shows single trials instead of their means.
+    """
+    points = [rows for axis in axes for ticks in axis.trials.values() for rows in ticks.values()]
+    rows = distinct_trials(axes)
+    seed_counts = [len({row["seed"] for row in point}) for point in points]
+    every_row = [*rows, *omitted]
+    failure = describe_failed_sweep(every_row, names_by_label(every_row)).finding
+    conditions = describe_conditions(rows, columns)
+    fixed = _describe_result(rows) if RESULT in rows[0] else _describe_fixed_values(axes)
+    faults = "The trials also contain other faults." if any(BROKE in row for row in rows) else ""
+    missing = describe_missing_values(rows, (it for it in columns if it != CONVERGENCE))
+    # The conditions already count the trials that did not converge.
+    if CONVERGENCE in columns and (unknown := count_missing(rows, CONVERGENCE).omitted):
+        trials = f"{unknown:,} of {format_count(len(rows), 'trial')}"
+        missing.append(f"{title_of(CONVERGENCE)}: {trials} had no value.")
+    missing += [conditions.convergence, *conditions.notes]
+    unsettled = [
+        GROWTH_NOTE if any(can_grow(rows, column) for column in columns) else "",
+        describe_unsettled_trials(rows, with_example=False) if may_hide_first_loss(rows) else "",
+    ]
+
+    def assemble(
+        source: str, anomalies: Sequence[str], opening: str = "Points are", is_brief: bool = False
+    ) -> list[str]:
+        scenario = conditions.period, *fixed, *_describe_scenario(axes, is_brief), faults
+        seeds = _describe_seeds(seed_counts, has_medians, opening)
+        if as_markers:
+            seeds = "Each marker is a single trial."
+        sentences = failure, source, *scenario, seeds, *missing, *anomalies, *unsettled
+        return list(filter(None, sentences))
+
+    hidden = of_drawn_lines = _find_unplotted_anomalies(rows, omitted, columns)
+    drawn_labels = set(map(line_label, rows))
+    further_points = [row for row in omitted if line_label(row) in drawn_labels]
+    if len(further_points) < len(omitted):
+        of_drawn_lines = _find_unplotted_anomalies(rows, further_points, columns)
+    anomalies = [*hidden.findings, hidden.counts]
+    return CurvesCaption(
+        assemble(_describe_source(manifest, rows, "trials"), anomalies),
+        assemble(_describe_source(manifest, rows, "lines"), anomalies, "The lines join"),
+        assemble(_warn_of_busy_machine(rows), of_drawn_lines.findings, is_brief=True),
+    )
+
+
+def _find_unplotted_anomalies(
+    drawn: Sequence[Row], omitted: Sequence[Row], columns: Sequence[str]
+) -> HiddenTrials:
+    """Count the anomalous trials in which no plotted metric shows the anomaly.
+
+    With several results, one trial that shows it stands for its configuration. Otherwise an anomaly
+    that all results have could be named for only one of them, which would suggest a difference.
+    """
+    rows = [*drawn, *omitted]
+    drawn_ids = set(map(id, drawn))
+    kinds = {column: anomaly_kind_of(column) for column in columns}
+
+    def is_shown(row: Row, anomaly: Anomaly) -> bool:
+        signs = {anomaly}
+        if anomaly.is_of_reads or anomaly is Anomaly.DISCARDED_WRITES:
+            signs |= {Anomaly.LOST_WRITES, Anomaly.STALE_READS}
+        evidence = (measure_value(row, column) for column, kind in kinds.items() if kind in signs)
+        is_counted = anomaly.is_of_reads and LINEARIZABLE_TRIALS in kinds
+        return id(row) in drawn_ids and (
+            any(evidence) or (is_counted and row[LINEARIZABLE_TRIALS] is False)
+        )
+
+    names = names_by_label(rows)
+    if RESULT not in rows[0]:
+        return find_hidden_trials(rows, names, is_shown)
+    shown = {(row["label"], kind) for row in drawn for kind in Anomaly if is_shown(row, kind)}
+    return find_hidden_trials(rows, names, lambda row, kind: (row["label"], kind) in shown)
+
+
+def _describe_scenario(axes: Sequence[CurveAxis], is_brief: bool) -> list[str]:
+    """Describe the first dimension's partition and workload, and those of the others that differ.
+
+    A brief description says only that they differ.
+    """
+    by_noun: dict[str, list[Row]] = {}
+    for axis in axes:
+        by_noun.setdefault(axis.noun, []).extend(axis.rows)
+    sentences: list[str] = []
+    differences: dict[str, dict[str, str]] = {}
+    for topic, describe in (("partition", _describe_partition), ("workload", describe_workload)):
+        texts = {noun: text for noun, rows in by_noun.items() if (text := describe(rows))}
+        first = next(iter(texts.values()), "")
+        sentences += re.split(r"(?<=\.) (?=The )", first)  # Results may share only some of them.
+        for noun, text in texts.items():
+            if text != first:
+                clause = text[0].lower() + text[1:].removesuffix(".")
+                differences.setdefault(noun, {})[topic] = clause
+    for noun, clauses in differences.items():
+        if is_brief:
+            sentences.append(f"The plots by {noun} have a different {' and '.join(clauses)}.")
+        else:
+            sentences.append(f"In the plots by {noun}, {', and '.join(clauses.values())}.")
+    if not is_brief:  # A report says this with its first figure.
+        sentences += [
+            f"{name} has a leader for each key, so the partition may isolate only some leaders."
+            for name in _name_logs(row for rows in by_noun.values() for row in rows)
+        ]
+    return sentences
+
+
+def describe_missing_values(
+    rows: Sequence[Row], columns: Iterable[str], group: str = ""
+) -> list[str]:
+    """Return a sentence for each metric that some trials have no value for.
+
+    `group` introduces the sentence if the rows are only some of a figure's trials.
+    """
+    notes = ((title_of(column), describe_missing(rows, column)) for column in columns)
+    return [f"{title}: {group}{', ' if group else ''}{note}." for title, note in notes if note]
+
+
+def describe_unknown_loss(rows: Sequence[Row]) -> list[str]:
+    """Say if no trial has a count of lost writes, because a missing panel would suggest no loss."""
+    columns = ("lost_writes", "lost_writes_during", "lost_write_time_us")
+    if any(row.get(column) is not None for row in rows for column in columns):
+        return []
+    return ["Whether writes were lost is unknown, because no plotted trial has a count of them."]
+
+
+def describe_omitted_points(omitted: Sequence[Row], shown: Collection[str]) -> list[str]:
+    """Count what a figure leaves out, given those trials and the labels that the figure shows."""
+    hidden: dict[str, set[tuple[str, int, str]]] = {}
+    healthy: set[tuple[str, int, str]] = set()
+    others: set[tuple[str, int, str]] = set()
+    for row in omitted:
+        if line_label(row) not in shown:
+            hidden.setdefault(line_label(row), set()).add(point_of(row))
+        else:
+            (others if row["duration_us"] else healthy).add(point_of(row))
+    lone = sum(len(points) == 1 for points in hidden.values())
+    others.update(*(points for points in hidden.values() if len(points) > 1))
+    counts = (
+        (lone, "configuration", "with only one point"),
+        (len(healthy), "point", "without a partition"),
+        (len(others), "further point", "for lack of room"),
+    )
+    parts = [f"{format_count(count, noun)} {which}" for count, noun, which in counts if count]
+    return [f"The figure omits {join_names(parts)}."] if parts else []
+
+
+def common_fixed_values(axes: Sequence[CurveAxis]) -> list[str]:
+    """Return the phrases of the values that every axis holds fixed."""
+    return [value for value in axes[0].fixed if all(value in axis.fixed for axis in axes)]
+
+
+def _describe_fixed_values(axes: Sequence[CurveAxis]) -> list[str]:
+    if len({axis.name for axis in axes}) < len(axes) or axes[0].configuration:
+        common = common_fixed_values(axes)
+        return [f"All points use {_join_values(axes[0], common)}."] if common else []
+    return [
+        f"The plots by {axis.noun} use {_join_values(axis, axis.fixed)}."
+        for axis in axes
+        if len(axis.fixed) > 1  # A single value is easy to see in the axis's title.
+    ]
+
+
+def _describe_result(rows: Sequence[Row]) -> list[str]:
+    """State the values that one of several results holds fixed, and its distinctive settings."""
+    values = [
+        dimension.in_sentence.get(tick, phrase)
+        for dimension in reversed(find_dimensions(rows)[:2])
+        for tick, phrase in dimension.phrases.items()
+        if not dimension.varies and phrase != rows[0][RESULT].name
+    ]
+    sentences = [f"All points use {value}." for value in values]
+    if settings := rows[0][RESULT].settings:
+        more = len(settings) - MOST_SETTINGS
+        rest = [format_count(more, "other")] if more > 0 else []
+        sentences.append(f"The settings include {join_names([*settings[:MOST_SETTINGS], *rest])}.")
+    return sentences
+
+
+def _join_values(axis: CurveAxis, values: Collection[str]) -> str:
+    return join_names([words for value, words in axis.fixed_in_sentence if value in values])
+
+
+def name_real_servers(rows: Sequence[Row]) -> str:
+    """Name the real servers that produced the rows, or return "" if there were none."""
+    servers = list(dict.fromkeys(str(row["real_server"]) for row in rows if row.get("real_server")))
+    return f"The real trials ran on {join_names(servers)}." if servers else ""
+
+
+def describe_real_servers(rows: Sequence[Row]) -> str:
+    """Name the real servers that produced the rows, and warn if the machine was too busy.
+
+    The text is empty for simulated or imported rows.
+    """
+    return f"{name_real_servers(rows)} {_warn_of_busy_machine(rows)}".strip()
+
+
+def warn_of_other_scenarios(simulated: Iterable[Row], real: Sequence[Row]) -> str:
+    """Count the real trials whose scenario no simulated trial of their label has, or return "".
+
+    Markers are placed by label, size and duration, which say nothing about settings or faults.
+    Rows that were not stored by a sweep may lack their scenario, and then give no warning.
+    """
+    known = {(row["label"], row["scenario"]) for row in simulated if "scenario" in row}
+    others = sum((row["label"], row["scenario"]) not in known for row in real if "scenario" in row)
+    if known and others:
+        return (
+            f"In {others} of {format_count(len(real), 'real trial')}, the scenario differs from "
+            "the simulated one. The command capray compare lists the differences."
+        )
+    return ""
+
+
+def _warn_of_busy_machine(rows: Sequence[Row]) -> str:
+    if busy := sum(bool(row.get("machine_busy")) for row in rows):
+        return f"The machine was too busy in {busy} of {len(rows)} trials, which are unreliable."
+    return ""
+
+
+def _describe_source(manifest: Manifest, rows: Sequence[Row], subject: str) -> str:
+    sources = {"sweep": f"The {subject} are simulated.", "recorded": "The histories were recorded."}
+    return describe_real_servers(rows) or sources.get(manifest.get("kind", ""), "")
+
+
+def _describe_partition(rows: Sequence[Row]) -> str:
+    return describe_conditions(rows).partition
+
+
+def _name_logs(rows: Iterable[Row]) -> list[str]:
+    """Name the partitioned databases that are logs, in which each key has its own leader."""
+    logs = (row for row in rows if row["duration_us"] and row.get("reader_lag_us") is not None)
+    profiles = map(registered_profile, {str(row.get("policy", "")) for row in logs})
+    return sorted(profile.title for profile in profiles if profile.leader)
+
+
+def describe_workload(rows: Sequence[Row]) -> str:
+    """Return a sentence on the workload of these trials, or "" if it is unknown."""
+    workloads = list(dict.fromkeys(row[WORKLOAD] for row in rows if WORKLOAD in row))
+    totals = {row.get(TOTAL_WORKLOAD) for row in rows}
+    if len(workloads) > 1 and len(totals) == 1 and None not in totals:
+        workloads = list(totals)
+    if len(workloads) > 2:
+        return "The workload differs between the points."
+    if len(workloads) == 2:
+        return (
+            f"Depending on the point, the workload is either ({workloads[0]}) or ({workloads[1]})."
+        )
+    return f"The workload is {workloads[0]}." if workloads else ""
+
+
+def _describe_seeds(counts: Sequence[int], has_medians: bool, opening: str) -> str:
+    fewest, most = min(counts), max(counts)
+    if most == 1:
+        return "Each point is a single trial and therefore has no confidence interval."
+    seeds = str(most) if fewest == most else f"{fewest} to {most}"
+    if has_medians:
+        return f"{opening} medians of {seeds} seeds, and bars show their range."
+    return f"{opening} means of {seeds} seeds with 95% confidence intervals."

@@ -1,0 +1,145 @@
+"""Complete the caption of the curves with what their panels do not show, for each result."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from itertools import chain
+from statistics import fmean
+from typing import TYPE_CHECKING
+
+from capray.common.plain_data import Row
+from capray.common.theme import bracket_qualifier, join_names
+from capray.plotting.data.applicability import (
+    overwrites_conflicting_writes,
+)
+from capray.plotting.data.curve_axes import (
+    CurveAxis,
+    distinct_trials,
+    line_label,
+    name_own_configurations,
+    own_line_label,
+)
+from capray.plotting.data.curve_dimensions import RESULT, Tick, result_name
+from capray.plotting.data.curve_sides import (
+    column_of_all_clients,
+    explain_missing_sides,
+    lacks_majority,
+    mixes_even_and_uneven_splits,
+)
+from capray.plotting.prose.absent_anomalies import describe_absent_anomaly
+from capray.plotting.prose.curves_caption import (
+    CurvesCaption,
+    describe_curves,
+    describe_omitted_points,
+    describe_unknown_loss,
+    merge_captions,
+)
+from capray.record.stored_records import is_real
+from capray.sweep.storage.manifest import Manifest
+
+if TYPE_CHECKING:
+    from capray.plotting.data.curves import Metric, Panel
+
+# For each availability, the column with the part of it that succeeded only after the heal.
+WAITED_FOR_HEAL = {
+    "availability_during_minority": "waited_for_heal_minority",
+    "availability_during": "waited_for_heal",
+}
+NOTABLE_RISE = 0.02  # A smaller part is hardly visible in a figure.
+
+
+def write_caption(
+    axes: Sequence[CurveAxis],
+    manifest: Manifest,
+    metrics: Sequence[Metric],
+    columns: Sequence[Sequence[Panel]],
+    absent: Sequence[Metric],
+    omitted: Sequence[Row],
+    has_markers: bool,
+) -> CurvesCaption:
+    """Describe the trials of each result on their own, and merge these captions.
+
+    `metrics` are those that the user chose, `columns` has the panels of each plotted metric, and
+    `absent` the metrics that have no panel because they are zero. With `has_markers`, results from
+    real servers are drawn as single trials.
+    """
+    panels = list(chain(*columns))
+    plotted = list(dict.fromkeys(own[0].metric.column for own in columns))
+    every_row = distinct_trials(axes)
+    captions = {}
+    for name, example in {result_name(row): row for row in (*every_row, *omitted)}.items():
+        own_axes = [own for axis in axes if (own := axis.of_result(name)).trials]
+        own_axes = _with_shared_names(own_axes) if name else own_axes
+        own_omitted = [row for row in omitted if result_name(row) == name]
+        drawn = distinct_trials(own_axes)
+        notes = describe_omitted_points(own_omitted, set(map(line_label, drawn)))
+        if not drawn:
+            captions[name] = CurvesCaption(notes, notes, notes)
+            continue
+        notes += [describe_absent_anomaly(drawn, metric.column) for metric in absent]
+        if not metrics and mixes_even_and_uneven_splits(axes):
+            reason = explain_missing_sides(every_row)
+            notes.append(f"Availability covers all clients, because {reason}.")
+        elif any(column_of_all_clients(it) != it for it in plotted) and any(
+            map(lacks_majority, drawn)
+        ):
+            notes.append(f"The two sides lack values because {explain_missing_sides(drawn)}.")
+        notes += _describe_waiting_for_heal(panels, name)
+        source = example[RESULT].manifest if name else manifest
+        as_markers = has_markers and is_real(source)
+        caption = describe_curves(
+            own_axes, source, plotted, _has_medians(panels), own_omitted, as_markers
+        )
+        caption = caption.extended(notes)
+        if not metrics or any(metric.is_loss for metric in metrics):
+            caption = caption.extended(describe_unknown_loss(drawn))
+            is_in_panel = any(panel.metric.is_loss for panel in panels)
+            if "discarded_writes" not in plotted:
+                caption = caption.extended(_describe_overwriting(drawn), is_folded=is_in_panel)
+        captions[name] = caption
+    return merge_captions(captions)
+
+
+def _with_shared_names(axes: Sequence[CurveAxis]) -> list[CurveAxis]:
+    """Name a configuration alike in all results, so that the same fact gives the same sentence."""
+    renamed = {
+        id(row): row | {"name": row[RESULT].shared_name} if row["label"] == line_label(row) else row
+        for row in distinct_trials(axes)
+    }
+
+    def rename(ticks: Mapping[Tick, list[Row]]) -> dict[Tick, list[Row]]:
+        return {tick: [renamed[id(row)] for row in rows] for tick, rows in ticks.items()}
+
+    return [it._replace(trials={key: rename(own) for key, own in it.trials.items()}) for it in axes]
+
+
+def _has_medians(panels: Iterable[Panel]) -> bool:
+    """Return whether the drawn points are medians."""
+    lines = (points for panel in panels for side in panel.drawn for points in side.points.values())
+    return any(point.is_median for points in lines for point in points)
+
+
+def _describe_waiting_for_heal(panels: Iterable[Panel], result: str) -> list[str]:
+    """Say by how much the requests that succeeded after the heal raise a result's availability."""
+    rises = [0.0]
+    for panel in (side for whole in panels for side in whole.drawn):
+        if column := WAITED_FOR_HEAL.get(panel.metric.column):
+            for point in chain(*panel.points.values()):
+                if result_name(point.trials[0]) == result:
+                    rises.append(fmean(row.get(column) or 0 for row in point.trials))
+    if max(rises) < NOTABLE_RISE:
+        return []
+    cause = "Requests that succeeded only after the heal"
+    return [f"{cause} raise the availability by up to {100 * max(rises):.0f} percentage points."]
+
+
+def _describe_overwriting(rows: Sequence[Row]) -> list[str]:
+    """Name the configurations that discarded writes which do not count as lost."""
+    # In a linearizable trial, no client can tell a discarded write from an ordinary overwrite.
+    suspect = (row for row in rows if row.get("linearizable") != "valid")
+    labels = {own_line_label(row) for row in suspect if overwrites_conflicting_writes(row)}
+    known = name_own_configurations(rows)
+    names = list(dict.fromkeys(bracket_qualifier(known[it]) for it in known if it in labels))
+    if not names:
+        return []
+    return [f"{join_names(names)} overwrote conflicting writes, which do not count as lost."]

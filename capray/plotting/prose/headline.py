@@ -1,0 +1,172 @@
+"""The sentences around the results of one point of a sweep, in the bar figure and the grouped table.
+
+The numbers come from capray.plotting.data.summary_by_database.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Sequence
+
+from capray.common.theme import (
+    bracket_qualifier,
+    format_count,
+    join_names,
+    with_article,
+)
+from capray.plotting.data.applicability import LEAST_REQUESTS
+from capray.plotting.data.summary_by_database import (
+    DatabaseSummary,
+    PartitionSummary,
+)
+from capray.plotting.prose.headline_examples import describe_cap_examples
+from capray.plotting.prose.mean_text import format_mean_count as format_mean_count  # noqa: PLC0414
+from capray.plotting.prose.sweep_faults import describe_partition
+from capray.policies.profiles import registered_profile
+
+UNITS = {"us": "microsecond", "ms": "millisecond", "s": "second", "min": "minute", "h": "hour"}
+MOST_NAMED = 3  # A headline counts the configurations if a sweep has more than this.
+THEOREM = "None stayed both available and linearizable, as the CAP theorem predicts."
+MINUTE = ("60s", "1min")
+_DURATION = re.compile(r"([\d.]+)(us|ms|s|min|h)")
+
+
+def headline(cut: PartitionSummary, sizes: Sequence[PartitionSummary] = ()) -> tuple[str, str]:
+    """Return the sentence that opens a sweep's summary, and the further lines about one point.
+
+    Those lines also name the anomalies that the point does not show, and say if unsettled trials
+    may hide a configuration's first loss. If a cluster failed before any fault, the sentence says
+    that instead. `sizes` has no effect, and remains for programs that pass it.
+    """
+    lines = (
+        *cut.never_worked,
+        cut.verdict or f"These are the results with {describe_summarized_faults(cut)}.",
+        *describe_examples_at_point(cut),
+        _describe_too_few_requests(cut),
+        *cut.hidden.findings,
+        cut.unsettled,
+    )
+    bold, *others = filter(None, lines)
+    return bold, "\n".join(others)
+
+
+def describe_examples_at_point(cut: PartitionSummary) -> list[str]:
+    """Return a line that names the point, and an indented line for each example of CA, CP or AP."""
+    lines = list(describe_cap_examples(cut))
+    if cut.is_grouped and cut.shows_theorem:
+        lines.append(THEOREM)
+    if not lines:
+        return []
+    point = f"On {format_count(cut.nodes, 'node')}, during {describe_partition_length(cut.length)}:"
+    return [point, *(f"  {line}" for line in lines)]
+
+
+def describe_partition_length(length: str) -> str:
+    """Return a phrase such as `a 60 s network partition`."""
+    duration = format_partition_duration(length)
+    if _DURATION.fullmatch(length):
+        return with_article(f"{duration} network partition")
+    return f"network partitions ({duration})"
+
+
+def describe_summarized_faults(cut: PartitionSummary) -> str:
+    """Return the faults as a phrase that follows "with": `2 of 5 nodes partitioned for 60 s`."""
+    if not cut.length:
+        return cut.broke or f"{format_count(cut.nodes, 'node')} and no faults"
+    splits = {configuration.split for configuration in cut.stores}
+    what = describe_partition((splits.pop() if len(splits) == 1 else ()) or (cut.nodes,), cut.nodes)
+    partition = f"{what} for {format_partition_duration(cut.length)}"
+    return f"{partition}, and {cut.broke}" if cut.broke else partition
+
+
+def describe_cluster_and_workload(cut: PartitionSummary, separator: str = " ") -> str:
+    """Return the dot figure's caption, which states the cluster, the sides of the partition and the
+    workload. `separator` precedes the sentence that states the workload.
+    """
+    # The workload of an imported history is not known.
+    has_workload = any(configuration.workload for configuration in cut.stores)
+    if cut.is_real:
+        kind = "real node"
+    elif has_workload:
+        kind = "simulated node"
+    else:
+        kind = "node"
+    cluster = format_count(cut.nodes, kind)
+    faults = [describe_partition_length(cut.length)] if cut.length else []
+    faults += [cut.broke] if cut.broke else []
+    sentences = [f"{cluster}, with {' and '.join(faults) or 'no faults'}."]
+    sentences += [cut.conditions.partition] if cut.conditions.partition else []
+    sentences += _describe_further_leaders(cut.stores)
+    if workload := cut.workload or _describe_different_workloads(cut.stores):
+        return f"{' '.join(sentences)}{separator}Workload: {workload}."
+    if has_workload:
+        sentences.append("The configurations have different workloads.")
+    return " ".join(sentences)
+
+
+def _describe_further_leaders(configurations: Sequence[DatabaseSummary]) -> list[str]:
+    """Name the databases that have more leaders than the one that the partition isolates."""
+    logs = [it for it in configurations if it.log_leaders > 1 and it.leader_in_minority]
+    if not logs:
+        return []
+    owners = join_names(sorted({f"{registered_profile(it.policy).title}'s" for it in logs}))
+    is_certain = all(it.log_leaders > it.sides[0].machines for it in logs)
+    return [
+        f"The minority has {'only some' if is_certain else 'not necessarily all'} of {owners} leaders."
+    ]
+
+
+def _describe_different_workloads(configurations: Sequence[DatabaseSummary]) -> str:
+    """Return the usual workload and its exception, or "" unless exactly two workloads are known."""
+    workloads = [
+        text
+        for text, _ in Counter(
+            configuration.workload for configuration in configurations
+        ).most_common()
+    ]
+    if len(workloads) != 2 or not all(workloads):
+        return ""
+    usual, other = workloads
+    changes = [part for part in other.split(", ") if part not in usual.split(", ")]
+    names = join_names(
+        [configuration.name for configuration in configurations if configuration.workload == other]
+    )
+    return f"{usual} ({', '.join(changes) or other} for {names})"
+
+
+def describe_other_sizes(cut: PartitionSummary) -> str:
+    """Return a sentence that names the sweep's other cluster sizes, or an empty string."""
+    if not cut.other_sizes:
+        return ""
+    sizes = join_names([str(nodes) for nodes in cut.other_sizes])
+    return f"The sweep also has results for {sizes} nodes (--all prints every point)."
+
+
+def _describe_too_few_requests(summary: PartitionSummary) -> str:
+    """Name the configurations whose availability rests on a handful of requests, or return ""."""
+    names = [bracket_qualifier(it.name) for it in summary.stores if it.has_few_requests]
+    if not names:
+        return ""
+    subject = join_names(names) if len(names) <= MOST_NAMED else f"{len(names)} configurations"
+    return (
+        f"{subject} received fewer than {LEAST_REQUESTS} requests per trial in the measured period, "
+        "which is too few to judge availability."
+    )
+
+
+def format_partition_duration(length: str) -> str:
+    """Return `60s` as `60 s`, and the name of a distribution as `durations drawn from NAME`."""
+    match = _DURATION.fullmatch(length)
+    return " ".join(match.groups()) if match else f"durations drawn from {length}"
+
+
+def spell_out_duration(length: str) -> str:
+    """Return `20s` as `20 seconds`, and the name of a distribution as `times drawn from NAME`."""
+    match = _DURATION.fullmatch(length)
+    if match is None:
+        return f"times drawn from {length}"
+    if length in MINUTE:
+        return "a minute"
+    number, unit = match.groups()
+    return f"{number} {UNITS[unit]}" + ("" if number == "1" else "s")

@@ -1,0 +1,186 @@
+"""Describe how the sides of a fault served requests: their outages, and writes on several sides.
+
+capray.measures.service.outages finds the outage. It is attributed to the whole cluster only if all
+other nodes had about the same outage.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from itertools import combinations
+
+import numpy as np
+
+from capray.common.theme import format_duration, join_names
+from capray.measures.conditions import describe_idle_gap, describe_sparse_requests
+from capray.measures.inputs.history_columns import with_columns
+from capray.measures.inputs.leadership_spans import leadership_spans, records_by_shard
+from capray.measures.inputs.phases import FaultTimeline, span_of
+from capray.measures.inputs.serving_side import ServingSide
+from capray.measures.inputs.trial_data import TrialData
+from capray.measures.service.outages import OutageFinder
+from capray.measures.service.request_gaps import Outage
+from capray.plotting.prose.story_formatting import is_partial
+from capray.record.record import FaultWindow, Record
+
+SAME_US = 1_000_000  # Outages whose starts and ends differ by less than this are the same outage.
+MOST_SIDES = 3  # Further sides that acknowledged writes are only counted.
+
+
+def describe_outage_length(outage: Outage) -> str:
+    """Return an outage's length, as in `32 s`, or `at least 20 s` if it never ended."""
+    return f"{'' if outage.ended else 'at least '}{format_duration(outage.length_us)}"
+
+
+def describe_outage(
+    record: Record, kind: str, gap_us: int, finder: OutageFinder | None = None
+) -> str:
+    """Return a phrase such as `32 s on the majority side, ended by a failover`, followed by the
+    outage of another side of a partition if that outage was longer. `gap_us` is the trial's `gap`
+    for this kind of request, and `finder` is that of the trial's summary."""
+    if finder is None:
+        calendar = FaultTimeline(record.faults, record.nodes)
+        finder = OutageFinder(TrialData(record.history, calendar, record=record))
+    seen, main = finder.seen, finder.write_outage if kind == "write" else finder.longest(kind)
+    assert main is not None, "the metric has a value only if the side received requests"
+    main = main._replace(until=main.since + gap_us)
+    middle_us = (main.since + main.until) // 2
+    serving = finder.side_at(middle_us)
+    cut, side = serving.partition, serving.running if serving.partition is None else serving.side
+    rest = [group for group in (cut.groups if cut else ()) if side.isdisjoint(group)]
+    others = {
+        nodes: outage
+        for nodes in rest or [tuple(frozenset(range(record.nodes)) - side)]
+        if (outage := finder.longest(kind, nodes))
+    }
+    is_shared = all(
+        abs(other.since - main.since) < SAME_US and abs(other.until - main.until) < SAME_US
+        for other in others.values()
+    )
+    where = "the running nodes" if len(side) > 1 else "the running node"
+    if is_shared and len(side) + sum(map(len, others)) == record.nodes:
+        where = "every node"
+    elif cut is not None:
+        where = _name_side(record, cut, side)
+    if main.nodes and main.nodes != serving.side and not _is_common(finder, kind, main, serving):
+        where = _name_side(record, cut, main.nodes) if cut else _name_nodes(main.nodes)
+        if main.nodes not in serving.groups:
+            where = f"the worst data centre ({_name_nodes(main.nodes)})"
+    where = f"for the client group {main.group}" if main.group else f"on {where}"
+    if main.shard is not None:
+        shard = "shard" if seen.logs is None else "topic partition"
+        where += f" on its worst {shard}" if main.group else f" for the worst {shard}"
+    text = _describe_where(main, where)
+    if main.ended and main.is_idle:
+        text = f"at most {text} ({describe_idle_gap(kind)})"
+    elif main.is_unresolved and main.proven_us is not None:
+        reason = describe_sparse_requests(kind, main.proven_us, main.ended)
+        text = f"at most {text} ({reason})" if main.ended else f"unknown ({reason})"
+    elif (
+        main.ended
+        and _led_anew(record, middle_us, main.until)
+        and not _outlasts_fault(record, main)
+    ):
+        text += ", ended by a failover"
+    # The clients of a side that lost writes saw no outage, and the loss has a line of its own.
+    losers = {seen.history[position].node for position in seen.lost}
+    nodes = max(
+        filter(losers.isdisjoint, others), key=lambda it: others[it].length_us, default=None
+    )
+    # The servers that named clients have left had no outage that a client experienced.
+    has_clients = (finder.from_other_side & finder.ops.of[kind]).any()
+    if cut and rest and nodes and has_clients and others[nodes].length_us >= gap_us + SAME_US:
+        bound = "at most " if others[nodes].ended and others[nodes].is_idle else ""
+        where = f"on {_name_side(record, cut, nodes)}"
+        text += f"; {bound}{_describe_where(others[nodes], where)}"
+    return text
+
+
+def _is_common(finder: OutageFinder, kind: str, outage: Outage, serving: ServingSide) -> bool:
+    """Return whether the whole serving side had about the same outage as its worst part."""
+    pooled = finder.longest(kind, serving.side)
+    return pooled is not None and outage.length_us - pooled.length_us < SAME_US
+
+
+def _describe_where(outage: Outage, where: str) -> str:
+    return f"{describe_outage_length(outage)} {where}{'' if outage.ended else ' (never ended)'}"
+
+
+def _name_side(record: Record, fault: FaultWindow, side: Collection[int]) -> str:
+    """Name the nodes on one side of a fault, for example as `the majority side`."""
+    if name := fault.name_of(side):
+        return f"the {name} side"
+    sizes = [len(group) for group in fault.groups]
+    if sizes.count(len(side)) == 1 and set(side) in map(set, fault.groups):
+        if len(side) == max(sizes):
+            return "the majority side" if 2 * len(side) > record.nodes else "the largest side"
+        if len(sizes) == 2:
+            return "the minority side"
+    return _name_nodes(side)
+
+
+def _name_nodes(side: Collection[int]) -> str:
+    return f"{'nodes' if len(side) > 1 else 'node'} {','.join(map(str, sorted(side)))}"
+
+
+def _outlasts_fault(record: Record, outage: Outage) -> bool:
+    """Return whether a node or a link returned during an outage, and so may have ended it."""
+    ends = [until for since, until in map(span_of, record.faults) if since < until]
+    ends += [begins for _, begins, _ in record.whole]
+    return any(outage.since < end <= outage.until for end in ends)
+
+
+def _led_anew(record: Record, since: int, until: int) -> bool:
+    """Return whether a node other than the first leader became leader between `since` and
+    `until`.
+    """
+    if record.shard_roles:
+        return any(_led_anew(shard, since, until) for shard in records_by_shard(record))
+    first, *others = sorted(leadership_spans(record)) or [(0, 0, 0)]
+    return any(node != first[2] and since <= begins <= until for begins, _, node in others)
+
+
+def describe_writes_on_both_sides(record: Record) -> str:
+    """Count the writes that each side acknowledged in the first partition with more than one such
+    side, as in `acknowledged writes: 517 on the minority side and 220 on the majority side`.
+
+    The result is "" if there is no such partition. A write counts only if it began and ended while
+    the links were blocked. The phrase names a split brain if two sides had a leader at once.
+    """
+    ops = with_columns(record.history)
+    for number, fault in enumerate(record.faults):
+        if len(fault.groups) < 2:
+            continue
+        since, until = span_of(fault)
+        during = ops.of["write"] & ops.acknowledged & (ops.invoke >= since) & (ops.complete < until)
+        for index, begins, ends in record.whole:
+            if index == number:
+                during &= (ops.complete < begins) | (ops.invoke >= ends)
+        counts = {side: int((during & np.isin(ops.node, side)).sum()) for side in fault.groups}
+        sides = sorted((side for side in counts if counts[side]), key=len)
+        if len(sides) > 1:
+            return _describe_counts(record, fault, {side: counts[side] for side in sides})
+    return ""
+
+
+def _describe_counts(record: Record, fault: FaultWindow, counts: dict[tuple[int, ...], int]) -> str:
+    parts = [f"{count:,} on {_name_side(record, fault, side)}" for side, count in counts.items()]
+    if len(parts) > MOST_SIDES:
+        parts = [f"{sum(counts.values()):,} on {len(parts)} sides"]
+    when = "" if len(record.faults) == 1 else f" in the partition at {format_duration(fault.at)}"
+    remarks = ["split brain"] if _had_two_leaders(record, fault) else []
+    remarks += ["partial partition"] if fault.blocked and is_partial(fault) else []
+    remark = f" ({', '.join(remarks)})" if remarks else ""
+    return f"acknowledged writes{when}{remark}: {join_names(parts)}"
+
+
+def _had_two_leaders(record: Record, fault: FaultWindow) -> bool:
+    if record.shard_roles:
+        return any(_had_two_leaders(shard, fault) for shard in records_by_shard(record))
+    since, until = span_of(fault)
+    spans = [span for span in leadership_spans(record) if span[0] < until and span[1] > since]
+    return any(
+        max(one[0], other[0]) < min(one[1], other[1])
+        and not any({one[2], other[2]} <= set(side) for side in fault.groups)
+        for one, other in combinations(spans, 2)
+    )

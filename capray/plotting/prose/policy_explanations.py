@@ -1,0 +1,24 @@
+"""Explain in one short line why a database behaved as it did during a network partition.
+
+The dot figure shows the line below the configuration's name. Each database's profile lists its
+explanations, each with a condition on the measurements, and the first match is used.
+"""
+
+from __future__ import annotations
+
+from capray.common.theme import format_duration
+from capray.policies.profiles import registered_profile
+from capray.replica.partition_facts import PartitionFacts
+
+__all__ = ["PartitionFacts", "explain_behaviour"]
+
+
+def explain_behaviour(policy: str, facts: PartitionFacts) -> str:
+    """Return the first explanation that matches the policy and its measurements, or ""."""
+    for fits, explanation in registered_profile(policy).explanations:
+        if fits(facts):
+            return explanation.format(
+                no_leader=format_duration(facts.no_leader_us),
+                oldest=format_duration(facts.oldest_us),
+            )
+    return ""

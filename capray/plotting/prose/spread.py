@@ -1,0 +1,76 @@
+"""Say what the numbers of a sweep's summary hide: their range, missing trials and reasons.
+
+The terminal, the report and the README put these sentences below their tables.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+
+from capray.common.theme import bracket_qualifier, join_names, percent
+from capray.plotting.data.summary_by_database import TWO, DatabaseSummary
+from capray.plotting.prose.unsettled_trials import GROWTH_NOTE
+
+MOST_NAMED = 3  # More configurations than this are only counted.
+
+
+def format_range(values: Sequence[float], show: Callable[[float], str], dash: str = "-") -> str:
+    """Return the lowest and the highest value with their unit once, or "" if both look the same.
+
+    >>> format_range([0.65, 0.82, 0.8], percent), format_range([0.5, 0.501], percent)
+    ('65-82%', '')
+    """
+    if not values or (low := show(min(values))) == (high := show(max(values))):
+        return ""
+    unit = high.lstrip("<>0123456789.,")
+    return f"{low.removesuffix(unit)}{dash}{high}"
+
+
+def format_share_range(shares: Sequence[float], dash: str = "-") -> str:
+    """Return the range of fractions. Both ends get a decimal if one is close to 0% or 100%.
+
+    >>> format_share_range([0.97, 0.9934]), format_share_range([0.0004, 0.03])
+    ('97.0-99.3%', '0.1-3.0%')
+    """
+
+    def with_decimal(share: float) -> str:
+        return f"{min(99.9, max(0.1, 100 * share)) if 0 < share < 1 else 100 * share:.1f}%"
+
+    whole = format_range(shares, percent, dash)
+    return format_range(shares, with_decimal, dash) if "<" in whole or ">" in whole else whole
+
+
+def describe_hidden_results(stores: Sequence[DatabaseSummary]) -> Iterator[str]:
+    """Yield a sentence for each mean that omits trials, and say why lost writes are unknown."""
+    for configuration in stores:
+        for metric, note in configuration.missing:
+            yield f"{configuration.name}, {metric}: {note}."
+    for reason in dict.fromkeys(it.why_loss_is_unknown for it in stores if it.why_loss_is_unknown):
+        names = _list_names([it for it in stores if it.why_loss_is_unknown == reason])
+        yield f"Lost writes are unknown for {names}, because {reason}."
+
+
+def explain_growth_mark(stores: Sequence[DatabaseSummary]) -> Iterator[str]:
+    """Yield the meaning of the mark on numbers that could still grow, if any number has it."""
+    if any(it.can_lose_more or it.can_discard_more or it.may_miss_stale_reads for it in stores):
+        yield GROWTH_NOTE
+
+
+def explain_inconsistency_without_stale_reads(stores: Sequence[DatabaseSummary]) -> Iterator[str]:
+    """Yield why configurations are listed as inconsistent although they show no stale read."""
+    unexplained = [it for it in stores if it.group == TWO and not it.stale]
+    if outside := [it for it in unexplained if it.has_any_stale_read]:
+        yield f"{_list_names(outside)} served stale reads only before or after the partition."
+    if others := [
+        it for it in unexplained if not it.has_any_stale_read and it.linearizable < it.checked
+    ]:
+        yield (
+            f"{_list_names(others)} violated linearizability without a stale read, as when a read "
+            "returns an unacknowledged write that a later read misses."
+        )
+
+
+def _list_names(stores: Sequence[DatabaseSummary]) -> str:
+    if len(stores) > MOST_NAMED:
+        return f"{len(stores)} configurations"
+    return join_names([bracket_qualifier(it.name) for it in stores])

@@ -1,0 +1,57 @@
+"""Write the sentence that opens every summary of a sweep, from all trials of the sweep."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from capray.common.plain_data import Row
+from capray.common.theme import bracket_qualifier, format_count
+from capray.measures.conditions import never_ended
+from capray.measures.findings import findings_of
+from capray.plotting.data.applicability import is_loss_measurable
+from capray.sweep.anomalous_trials import count_anomalies, describe_anomaly, describe_configuration
+
+
+def is_fully_checked(row: Row) -> bool:
+    """Return whether it is known if a trial was linearizable and if it lost writes."""
+    return not findings_of(row).unchecked and is_loss_measurable(row)
+
+
+def describe_sweep_verdict(rows: Sequence[Row], names: Mapping[str, str]) -> str:
+    """Count the configurations that had anomalies, and those that were not fully checked.
+
+    `names` has the name of each label.
+    """
+    worst = next(iter(count_anomalies(rows)), None)
+    if worst is None:
+        return _describe_absence(rows, names)
+    if len(names) == 1:
+        return describe_configuration(bracket_qualifier(*names.values()), [worst], rows)
+    anomalous = {row["label"] for row in rows if findings_of(row).anomalies}
+    unchecked = {row["label"] for row in rows if not is_fully_checked(row)} - anomalous
+    count = f"{len(anomalous):,} of {len(names):,} configurations"
+    sentence = f"Across {len(rows):,} trials, {count} had anomalies"
+    if len(anomalous) == 1:
+        sentence += f": {bracket_qualifier(names[anomalous.pop()])} {worst.value}"
+    else:
+        with_worst = len({row["label"] for row in rows if findings_of(row).worst is worst})
+        sentence += f" ({with_worst:,} {describe_anomaly(worst, with_worst)})"
+    if unchecked:
+        sentence += f", and {format_count(len(unchecked), 'other')} could not be fully checked"
+    return f"{sentence}."
+
+
+def _describe_absence(rows: Sequence[Row], names: Mapping[str, str]) -> str:
+    """Return the sentence for a sweep in which no check found an anomaly."""
+    trials = format_count(len(rows), "trial")
+    subject = bracket_qualifier(*names.values()) if len(names) == 1 else ""
+    if unchecked := sum(not is_fully_checked(row) for row in rows):
+        scope = f"{unchecked:,} of {trials}" if len(rows) > 1 else "The only trial"
+        scope += f" of {subject}" if subject else ""
+        return f"{scope} could not be fully checked, so anomalies are not ruled out."
+    sentence = f"Across {trials}, none of the {len(names):,} configurations had an anomaly"
+    if subject:
+        sentence = f"{subject} had no anomaly in {trials}"
+    if diverged := sum(never_ended(row, "convergence_us") for row in rows):
+        sentence += f", but the replicas did not converge in {format_count(diverged, 'trial')}"
+    return f"{sentence}."

@@ -1,0 +1,133 @@
+"""Write the caption of the figure over time: its point, its conditions and what it leaves out."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Sequence
+from itertools import pairwise
+from typing import NamedTuple
+
+from capray.common.theme import format_count, join_names
+from capray.errors import warn_input
+from capray.measures.measure import WINDOW_COUNTS
+from capray.plotting.data.correction_notes import ShownResult, describe_pending_corrections
+from capray.plotting.data.plot_series import BROKE
+from capray.plotting.data.time_curves import TimeCurves
+from capray.plotting.prose.conditions import describe_conditions
+from capray.plotting.prose.curves_caption import (
+    describe_real_servers,
+    describe_workload,
+    warn_of_other_scenarios,
+)
+from capray.plotting.prose.headline import format_partition_duration
+from capray.replica import SECOND
+
+MOST_NAMED = 4  # More configurations than this are only counted.
+
+
+class TimeCaption(NamedTuple):
+    """The sentences of a caption. A report folds `conditions`, because its table states them too."""
+
+    opening: Sequence[str]
+    conditions: Sequence[str]
+    caveats: Sequence[str]
+
+    @property
+    def text(self) -> str:
+        """The whole caption."""
+        return " ".join([*self.opening, *self.conditions, *self.caveats])
+
+
+def describe_time_curves(curves: TimeCurves) -> TimeCaption:
+    """Return the caption of one point's figure."""
+    rows = [row for column in curves.columns for row in column.rows]
+    real = [row for column in curves.columns for row in column.real_rows]
+    source = "real" if rows[0].get("real_server") else "simulated"
+    trials = _count_trials([len(column.rows) for column in curves.columns], source)
+    point = f"on {format_count(curves.nodes, 'node')}"
+    if any(row["duration_us"] for row in rows):
+        point += f" with a partition of {format_partition_duration(rows[0]['duration'])}"
+    window = f"{curves.window_us / SECOND:g} s"
+    opening = [f"Each line counts the requests of {trials} {point}, in windows of {window}."]
+    if real:
+        counts = [len(column.real_rows) for column in curves.columns if column.real_rows]
+        opening.append(f"The markers count {_count_trials(counts, 'real')} in the same way.")
+    opening.append(describe_real_servers(real or rows))
+    opening.append(warn_of_other_scenarios(rows, real))
+    conditions = [*describe_conditions(rows).sentences, describe_workload(rows)]
+    if real and (workload := describe_workload(real)) not in ("", conditions[-1]):
+        conditions.append(f"In the real trials, {workload[0].lower()}{workload[1:]}")
+    caveats = [*_describe_other_faults(curves), *_describe_omissions(curves)]
+    caveats += _describe_real_trials(curves) if real else ()
+    caveats += curves.notes
+    return TimeCaption(list(filter(None, opening)), list(filter(None, conditions)), caveats)
+
+
+def note_outdated_counts(curves: TimeCurves, results: Sequence[ShownResult]) -> TimeCurves:
+    """Name a correction that may apply to the stored counts, in the caption and in a note."""
+    counted = [([it for it in rows if WINDOW_COUNTS in it], manifest) for rows, manifest in results]
+    if not (line := describe_pending_corrections(counted, [WINDOW_COUNTS])):
+        return curves
+    warn_input(line)
+    return curves._replace(notes=[line])
+
+
+def _count_trials(counts: Collection[int], source: str) -> str:
+    most = format_count(max(counts), f"{source} trial")
+    return most if min(counts) == max(counts) else f"{min(counts)} to {most}"
+
+
+def _name(names: Sequence[str]) -> str:
+    return join_names(names) if len(names) <= MOST_NAMED else f"{len(names)} configurations"
+
+
+def _trials_of(names: Sequence[str], curves: TimeCurves) -> str:
+    """Return "trials of" and the names, or only "trials" if the names cover the whole figure."""
+    return "trials" if len(names) == len(curves.columns) else f"trials of {_name(names)}"
+
+
+def _describe_other_faults(curves: TimeCurves) -> Iterator[str]:
+    """Name the faults that the shading does not show, with the configurations that had them."""
+    names: dict[str, list[str]] = {}
+    for column in curves.columns:
+        if faults := column.rows[0].get(BROKE):
+            names.setdefault(faults, []).append(column.name)
+    for faults, own in names.items():
+        yield f"The {_trials_of(own, curves)} ran with {faults}."
+
+
+def _describe_omissions(curves: TimeCurves) -> Iterator[str]:
+    columns = curves.columns
+    if any(a.until_us < b.since_us for line in curves.lines for a, b in pairwise(line.values)):
+        yield "A gap is a window without requests or, for the stale reads, without successful reads."
+    if any(column.is_cut_short for column in columns):
+        yield "A line ends with its shortest trial."
+    if any(share < 1 for column in columns for share in column.partitions.values()):
+        yield "The shading is paler while only some trials were partitioned."
+    if names := [column.name for column in columns if column.staleness["lower bound"]]:
+        trials = format_count(sum(it.staleness["lower bound"] for it in columns), "trial")
+        reason = "because the replicas' versions are unknown"
+        yield f"The stale reads are a lower bound in {trials} of {_name(names)}, {reason}."
+    if names := [column.name for column in columns if column.staleness["unknown"]]:
+        trials = format_count(sum(it.staleness["unknown"] for it in columns), "trial")
+        yield f"Stale reads are unknown in {trials} of {_name(names)}."
+    if 0 < len(names := [it.name for it in columns if not it.partitions]) < len(columns):
+        yield f"The trials of {_name(names)} had no partition, so their time counts from their start."
+    if curves.absent:
+        yield f"The results have no trial of {_name(curves.absent)} at this point."
+
+
+def _describe_real_trials(curves: TimeCurves) -> Iterator[str]:
+    if names := [column.name for column in curves.columns if not column.real_rows]:
+        yield f"There is no real trial of {_name(names)} at this point."
+    since_us, until_us = curves.span
+    values = [value for line in curves.lines for value in line.values]
+    if any(value.until_us <= since_us - curves.window_us for value in values):
+        yield "The earlier part of the real trials is not shown."
+    longer = [
+        column.name
+        for column in curves.columns
+        if any(value.since_us >= until_us for line in column.lines for value in line.values)
+    ]
+    if longer:
+        trials = _trials_of(longer, curves)
+        yield f"The real {trials} ran longer, without further failed requests or stale reads."

@@ -1,0 +1,43 @@
+"""List the regressions that `capray compare --worse` tolerates, so that none passes unmentioned."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from capray.measures.findings import unit_of
+from capray.plotting.data.compared_values import name_metric
+from capray.sweep.comparison.point_differences import Line
+from capray.sweep.comparison.verdicts import Verdict
+
+TOLERANCE_REASONS = {
+    Verdict.TOLERATED: "because the change is small",
+    Verdict.TOLERATED_ANOMALY: "because the first result also has trials that are not linearizable",
+}
+
+
+def describe_tolerated_changes(tolerated: Sequence[Line]) -> list[str]:
+    """Return a sentence for each configuration and reason, with each metric's largest change."""
+    groups: dict[tuple[str, Verdict], dict[str, list[Line]]] = {}
+    for line in tolerated:
+        by_metric = groups.setdefault((line["configuration"], Verdict(line["verdict"])), {})
+        by_metric.setdefault(line["measure"], []).append(line)
+    return [
+        f"Tolerated for {label}, {TOLERANCE_REASONS[verdict]}: "
+        f"{'; '.join(map(_describe_tolerated_metric, by_metric.values()))}."
+        for (label, verdict), by_metric in groups.items()
+    ]
+
+
+def _describe_tolerated_metric(lines: Sequence[Line]) -> str:
+    """Return for example `p99 latency (up to +5% at 2 points)`."""
+    measure = lines[0]["measure"]
+    changes = [line["difference"] for line in lines]
+    if unit_of(measure) == "share":
+        size = f"{100 * max(changes, key=abs):+.3g} pp"
+    elif all(line["first"] for line in lines):
+        ratios = (line["difference"] / abs(line["first"]) for line in lines)
+        size = f"{100 * max(ratios, key=abs):+.3g}%"
+    else:
+        size = f"{max(changes, key=abs):+.3g}"
+    extent = f"up to {size} at {len(lines)} points" if len(lines) > 1 else size
+    return f"{name_metric(measure)} ({extent})"

@@ -1,0 +1,495 @@
+"""Render the HTML report and the figures of a results directory from the files in it.
+
+`capray report`, every command that writes results, and `capray.write_report` use this module. It
+chooses the kind of page for the directory, replays the trials that the page shows in detail, and
+stores a script's own figures. The figures themselves are drawn in `figures/`.
+"""
+
+from __future__ import annotations
+
+import json
+import sys
+from collections.abc import Callable, Collection, Iterator, Sequence
+from contextlib import suppress
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from msgspec.structs import asdict
+
+from capray.common.addon_hooks import AddonHook
+from capray.common.atomic_write import (
+    clear_links,
+    make_generated_folder,
+    replace_generated_file,
+)
+from capray.common.plain_data import Row
+from capray.errors import InputError, invalid_value, warn_input
+from capray.plotting.data.curve_axes import arrange_trials
+from capray.plotting.data.plot_series import normalize_rows
+from capray.plotting.data.summary_by_database import default_size_and_duration
+from capray.plotting.fault_caveats import (
+    describe_lasting_effects,
+    extract_fault_details,
+    fault_notes,
+)
+from capray.plotting.pages.html import LESSON
+from capray.plotting.pages.run_page import write_run
+from capray.plotting.parallel_replays import replay_in_parallel
+from capray.plotting.placements import placement_notes
+from capray.plotting.study_reports.page import write_study_report
+from capray.policies.display_names import database_name
+from capray.record.record import Record
+from capray.record.stored_records import is_real, load_record
+from capray.scenario.scenario import Scenario
+from capray.sweep.grid import variant_display_names
+from capray.sweep.results import LazyRows, Results, require_coordinate_columns
+from capray.sweep.run import message_trace_window
+from capray.sweep.storage.manifest import Manifest
+from capray.sweep.storage.rows import results_directory
+from capray.sweep.study_framework.measured_vs_published import as_csv
+from capray.sweep.study_framework.study import PAGE_WITHOUT_CODE, StudyResults, read_study_results
+from capray.sweep.trial_replay import replay, scenario_of_row
+
+if TYPE_CHECKING:
+    from capray.plotting.curves_file import StoredPlot
+    from capray.plotting.data.curves import Curves
+
+ResultsLike = str | Path | Results | LazyRows | tuple[str, LazyRows]
+PLACE = ("label", "nodes", "duration")  # the columns that identify a grid point
+WHY = "why.json"  # the findings of `capray why`, stored with a single trial
+PLOT = "plot"  # the name under which the figure of a script's plot.html is exported
+FEW = 16  # the most configurations for which a study's report shows individual trials
+# The file names of a sweep's exported figures, by each figure's key in the report. Earlier versions
+# used the keys as file names.
+FIGURE_FILE_NAMES = {
+    "allowed": "availability-bound",
+    "answered": "availability-by-duration",
+    "lengths": "metrics-by-duration",
+    "signature": "availability-vs-staleness",
+    "sizes": "metrics-by-cluster-size",
+}
+
+
+def replay_featured_trials(
+    manifest: Manifest, rows: Collection[Row], known: dict[str, Record] | None = None
+) -> list[tuple[str, Record]]:
+    """Replay the trial of each configuration that the report shows as a timeline.
+
+    This is the lowest seed at the report's default cluster size and partition duration. If a
+    configuration lacks that point, `distance_from_featured` chooses another point. Messages are
+    traced around the start of the first fault. `known` is a cache of replayed records by digest,
+    and is updated in place. Returns each trial's title and record.
+    """
+    return [(title, record) for _, title, record in _chosen(manifest, rows, known)]
+
+
+def _chosen(
+    manifest: Manifest,
+    rows: Collection[Row],
+    known: dict[str, Record] | None,
+    directory: Path | None = None,
+) -> Iterator[tuple[Row, str, Record]]:
+    known = {} if known is None else known
+    opened = default_size_and_duration(manifest, rows)
+
+    def far(row: Row) -> tuple[Any, ...]:
+        us = row.get("duration_us") or 0
+        return *distance_from_featured(row["nodes"], row["duration"], us, opened), row["seed"]
+
+    chosen: dict[str, Row] = {}
+    for row in rows:
+        if row["label"] not in chosen or far(row) < far(chosen[row["label"]]):
+            chosen[row["label"]] = row
+    if not is_real(manifest):
+        known |= _replay_ahead(manifest, [r for r in chosen.values() if r["record"] not in known])
+    for label, row in sorted(chosen.items()):
+        try:
+            if directory is not None and is_real(manifest):
+                record = load_record(directory, row["record"])
+            else:
+                record = known.get(row["record"]) or _traced(manifest, row)
+        except InputError as error:  # the rows remain valid without this timeline
+            print(f"note: the report omits a timeline: {error}", file=sys.stderr)
+            continue
+        known[row["record"]] = record
+        yield dict(row), variant_display_names(manifest, row["nodes"]).get(label, label), record
+
+
+def distance_from_featured(
+    nodes: int, length: str, duration_us: int, opened: tuple[int, str]
+) -> tuple[bool, int, int]:
+    """Return a sort key that ranks points by how well they represent a sweep.
+
+    The report's default point (`opened`) comes first. Other points rank by the length of their
+    partition, the longest first, and then by how close their size is to five nodes.
+    """
+    is_default = (nodes, length) == opened
+    return not is_default, -duration_us, abs(nodes - 5)
+
+
+def _replay_ahead(manifest: Manifest, rows: list[Row]) -> dict[str, Record]:
+    """Replay the rows' trials in parallel, and return the records that succeeded, by digest."""
+    replays = {}
+    for row in rows:
+        with suppress(InputError):  # The caller replays such a trial again and reports the error.
+            scenario_of_row(manifest, row)  # This imports the policy once, and not in every child.
+            replays[row["record"]] = partial(_traced, manifest, row)
+    return replay_in_parallel(replays)
+
+
+def _traced(manifest: Manifest, row: Row) -> Record:
+    """Replay a row's trial with messages traced around the start of the first fault."""
+    return replay(manifest, row, message_trace_window(scenario_of_row(manifest, row)))
+
+
+def draw_study(found: StudyResults, directory: Path) -> Path:
+    """Render the HTML report of a study, and return its path.
+
+    The report includes a timeline of each configuration if the study's page asks for trials and
+    there are at most `FEW` configurations.
+    """
+    from capray.plotting.pages.trial_section import trial_section
+
+    few = found.page.trials and len(found.manifest["spec"]["variants"]) <= FEW
+    trials = replay_featured_trials(found.manifest, found.rows) if few else []
+    return write_study_report(found, directory, trial_section(trials))
+
+
+def save_figures(
+    directory: ResultsLike,
+    *formats: str,
+    width: float = 0,
+    font: str = "",
+    x: str = "",
+    by: str = "",
+    metrics: Sequence[str] = (),
+) -> list[Path]:
+    """Write the figures of a results directory into its `figures/` folder.
+
+    The data of the standard figures, or the results that a study computed, are written beside the
+    figures as CSV. A sweep's figures are named after what they plot, such as
+    `availability-by-duration`. The file names of earlier versions, such as `answered.svg`, are
+    links to these files. The figure `plot` is the one that `plot_curves` saved as `plot.html` in
+    the directory.
+
+    Args:
+        directory: A results directory, a `Results` object or what `run_sweep` returns.
+        formats: Any of `svg`, `pdf` and `png`. Without a format, only the CSV files are written.
+            The line plots of the metrics and the bar chart of request outcomes can be written as
+            SVG without further packages. All other images need capray's optional extra `png`. A
+            note lists the SVG files that were skipped because the extra is missing.
+        width: The width of each figure in points, for example the width of a column in a paper.
+            If a figure is then too narrow for its labels or taller than 650 points, a note says
+            which width the figure needs.
+        font: The font family of the figures' text.
+        x: The horizontal axis of the figure `curves`, as in `plot_curves`.
+        by: The axis whose values become the lines of that figure, or `configuration`.
+        metrics: The metrics of that figure, as in `plot_curves`.
+
+    Returns:
+        The paths of the files and the links that were written.
+
+    Raises:
+        InputError: A format or the width is invalid, or capray's optional extra `png` is needed but
+            is not installed.
+
+    Example:
+        >>> "curves.csv" in [file.name for file in save_figures("results/mine")]
+        True
+    """
+    from capray.plotting.data.curves import curves_as_csv
+    from capray.plotting.figures import files
+    from capray.plotting.figures.paper_fit import adapt_for_paper, describe_needed_widths
+
+    files.require_picture_options(formats, width)
+    results = Results(results_directory(directory, "directory"))
+    _require_roles(results, x, by)
+    curves = _load_chosen_curves(results, metrics, x, by)
+    drawn, numbers = _figures(results, width, x, by, curves)
+    plot = _find_script_plot(results, drawn)
+    if plot:
+        numbers[PLOT] = curves_as_csv(plot.curves)
+
+    def complete(figures: dict[str, Any], width_pt: float) -> dict[str, Any]:
+        adapted = {name: adapt_for_paper(figure, width_pt) for name, figure in figures.items()}
+        return adapted | ({PLOT: plot.draw(width_pt)} if plot else {})
+
+    def redraw(width_pt: float) -> dict[str, Any]:
+        return complete(_figures(results, width_pt, x, by, curves)[0], width_pt)
+
+    drawn = complete(drawn, width)
+    folder = results.path / "figures"
+    wanted = {
+        folder / f"{name}.{extension}": figure
+        for name, figure in drawn.items()
+        for extension in formats
+    }
+    if set(formats) == {"svg"} and not files.has_kaleido():
+        wanted = _drop_plotly_figures(wanted)
+    make_generated_folder(results.path, folder.name)
+    for path in wanted:
+        clear_links(folder, path.name)
+    for name, text in numbers.items():
+        replace_generated_file(folder / f"{name}.csv", text)
+    problem = files.write_pictures(wanted, files.PictureFormat(width, font))
+    if problem:
+        raise InputError(problem)
+    pictures = {name: drawn[name] for name in drawn if any(it.stem == name for it in wanted)}
+    for note in describe_needed_widths(pictures, width, redraw):
+        warn_input(note)
+    written = [*wanted, *(folder / f"{name}.csv" for name in numbers)]
+    return sorted([*written, *_link_earlier_names(written)])
+
+
+def _find_script_plot(results: Results, exported: Collection[str]) -> StoredPlot | None:
+    """Return the curves of `plot.html`, and say in a note if the export will lack its figure."""
+    from capray.plotting.curves_file import load_stored_plot
+    from capray.plotting.pages.plot_page import PLOT_PAGE
+
+    omits = f"the export omits the figure of {PLOT_PAGE}"
+    try:
+        plot = load_stored_plot(results.path)
+    except InputError as error:
+        warn_input(f"{omits}: {error}")
+        return None
+    if PLOT in exported:
+        if plot:
+            warn_input(f"{omits}, because another figure has the name `{PLOT}`")
+        return None
+    manifest = results.manifest()
+    # The page of a study shows one of the figures of its report.
+    is_exported = exported and (manifest["spec"].get("study") or manifest["kind"] == "pbs")
+    if not plot and not is_exported and (results.path / PLOT_PAGE).exists():
+        warn_input(
+            f"{omits}, because no arguments of `plot_curves` are stored for it. A script can store "
+            f"any Plotly figure with `store_custom_figures(directory, {PLOT}=figure)`."
+        )
+    return plot
+
+
+def _link_earlier_names(files: Collection[Path]) -> Iterator[Path]:
+    """Make each renamed figure available under its earlier file name, and yield those paths."""
+    earlier_names = {name: earlier for earlier, name in FIGURE_FILE_NAMES.items()}
+    for file in files:
+        if file.stem not in earlier_names:
+            continue
+        link = file.with_stem(earlier_names[file.stem])
+        link.unlink(missing_ok=True)
+        try:
+            link.symlink_to(file.name)
+        except OSError:  # Some file systems have no symbolic links.
+            replace_generated_file(link, file.read_bytes())
+        yield link
+
+
+def _drop_plotly_figures(wanted: dict[Path, Any]) -> dict[Path, Any]:
+    """Keep the figures that capray draws itself, and name the others in a note.
+
+    Raises InputError if all requested figures need plotly.
+    """
+    from capray.plotting.figures.files import EXTRA
+
+    kept = {path: figure for path, figure in wanted.items() if isinstance(figure, str)}
+    if missing := ", ".join(path.name for path in wanted if path not in kept):
+        if not kept:
+            raise InputError(f"figures: writing {missing} needs {EXTRA}")
+        warn_input(f"these figures were not written, because they need {EXTRA}: {missing}")
+    return kept
+
+
+def _require_curves(manifest: Manifest, field: str, value: str) -> None:
+    if manifest["spec"].get("study") or manifest["kind"] not in ("sweep", "recorded"):
+        accepts = "a value only for the results of a sweep that is not a study"
+        raise invalid_value(field, value, accepts)
+
+
+def _load_chosen_curves(results: Results, metrics: Sequence[str], x: str, by: str) -> Curves | None:
+    """Return the curves of the metrics that a user chose, or None for the default metrics."""
+    if not metrics:
+        return None
+    from capray.plotting.curves_file import load_curves
+
+    names = [metrics] if isinstance(metrics, str) else metrics
+    _require_curves(results.manifest(), "metrics", ",".join(names))
+    return load_curves(results, names, x=x, by=by)
+
+
+def _require_roles(results: Results, x: str, by: str) -> None:
+    """Raise InputError if the directory's report has no curves to which `x` and `by` apply."""
+    if not x and not by:
+        return
+    from capray.plotting.pages.sweep_page import load_report_rows
+
+    manifest = results.manifest()
+    _require_curves(manifest, "x" if x else "by", x or by)
+    rows = normalize_rows(load_report_rows(results.ordered()))
+    if rows:
+        arrange_trials(rows, default_size_and_duration(manifest, rows), x, by)
+
+
+def _figures(
+    results: Results, width: float, x: str = "", by: str = "", curves: Curves | None = None
+) -> tuple[dict[str, Any], dict[str, str]]:
+    """Build the figures of a results directory and the CSV tables to write beside them, both by
+    name.
+
+    The standard figures of a sweep each have a table. A study has the single table `answers`, and
+    PBS results and custom figures have no table.
+    """
+    import plotly.graph_objects as go
+
+    from capray.plotting.figures.files import POINT
+    from capray.plotting.figures.for_print import build_print_figures
+
+    manifest = results.manifest()
+    custom = {
+        name.removesuffix(".figure.json"): go.Figure(json.loads(text))
+        for name, text in load_custom_figures(results.path)
+    }
+    if manifest["spec"].get("study"):
+        study = read_study_results(results.path)
+        store_custom_figures(results.path, **study.page.figures)  # `--fresh` finds exports by name.
+        numbers = {} if study.page is PAGE_WITHOUT_CODE else {"answers": as_csv(study.answers)}
+        return {**custom, **study.page.figures}, numbers
+    if manifest["kind"] == "pbs":
+        return {**custom, **AddonHook.PBS_FIGURES.load()(results)}, {}
+    drawn, numbers = build_print_figures(
+        results.rows(), manifest, round(width * POINT), x, by, curves
+    )
+    drawn, numbers = (
+        {FIGURE_FILE_NAMES.get(key, key): value for key, value in by_key.items()}
+        for by_key in (drawn, numbers)
+    )
+    return {**custom, **drawn}, numbers
+
+
+def keep_lesson(directory: Path) -> None:
+    """Write the lesson of `capray play` into `directory` if it is missing, because the report links
+    to the lesson.
+    """
+    if not (directory / LESSON).exists():
+        replace_generated_file(directory / LESSON, AddonHook.LESSON.load()())
+
+
+def store_custom_figures(directory: Path, **drawn: Any) -> None:
+    """Store a script's Plotly figures by name in a results directory, so that `write_report`
+    includes them in the report before the standard figures.
+    """
+    make_generated_folder(directory, "figures")
+    for name, figure in drawn.items():
+        file = directory / "figures" / f"{name}.figure.json"
+        replace_generated_file(file, figure.to_json())
+
+
+def load_custom_figures(directory: Path) -> list[tuple[str, str]]:
+    """Return the file name and Plotly JSON of each figure that `store_custom_figures` stored."""
+    return [
+        (path.name, path.read_text(encoding="utf-8"))
+        for path in sorted((directory / "figures").glob("*.figure.json"))
+        # A link in another person's results could copy one of the reader's files into the report.
+        if path.resolve().name.endswith(".figure.json")
+    ]
+
+
+def _notes_on_trial(scenario: Scenario, record: Record) -> list[str]:
+    """Return the warnings that the report shows beside a single trial."""
+    return [
+        *fault_notes(scenario, record),
+        *placement_notes(scenario, record),
+        *describe_lasting_effects(scenario, record),
+    ]
+
+
+def write_report(
+    directory: ResultsLike,
+    known: dict[str, Record] | None = None,
+    ended: Callable[[], None] = lambda: None,
+    *,
+    x: str = "",
+    by: str = "",
+    metrics: Sequence[str] = (),
+) -> Path:
+    """Render the HTML report of a results directory, as `capray report` does.
+
+    `capray.draw` is an earlier name of this function.
+
+    Args:
+        directory: A results directory, a `Results` object or what `run_sweep` returns.
+        known: A cache of trial records, keyed by each record's hash. A cached trial does not have
+            to be simulated again to draw its timeline.
+        ended: A function that blocks until a running sweep has written its final manifest.json.
+            Passing the function lets the report be rendered while the sweep is still writing its
+            tables.
+        x: The horizontal axis of the curves, as in `plot_curves`.
+        by: The axis whose values become the lines, or `configuration`.
+        metrics: The metrics of the curves, as in `plot_curves`.
+
+    Returns:
+        The path of the report, which is `report.html` in the directory.
+
+    Raises:
+        InputError: The directory is not a valid results directory or has no finished trial.
+
+    Example:
+        >>> write_report("results/mine").name
+        'report.html'
+    """
+    from capray.plotting.pages import sweep_page
+
+    directory = results_directory(directory, "directory")
+    results = Results(directory)
+    manifest = results.manifest()
+    rows = require_coordinate_columns(sweep_page.load_report_rows(results.ordered()), directory)
+    if not len(rows):
+        accepts = "a results directory with at least one finished trial"
+        raise invalid_value("directory", str(directory), accepts)
+    _require_roles(results, x, by)
+    curves = _load_chosen_curves(results, metrics, x, by)
+    if curves and not curves.varies:
+        warn_input("the report has no curves for these metrics, because the trials vary no axis")
+    if manifest["spec"].get("study"):
+        del rows  # A study reads the rows itself, as dictionaries.
+        return draw_study(read_study_results(directory), directory)
+    if manifest["kind"] == "pbs":
+        return Path(AddonHook.PBS_REPORT.load()(directory))
+    keep_lesson(directory)
+    has_trials = manifest["kind"] in ("run", "sweep")
+    shown = list(_chosen(manifest, rows, known, directory)) if has_trials else []
+    page = clear_links(directory, "report.html")
+    if manifest["kind"] == "run" and shown:
+        [(row, _, record)] = shown
+        return _write_trial_report(page, manifest, row, record)
+    trials = [(title, record) for _, title, record in shown]
+    scenarios = [scenario_of_row(manifest, row) for row, _, _ in shown]
+    fault_details = [
+        extract_fault_details(scenario, record)
+        for scenario, (_, _, record) in zip(scenarios, shown)
+    ]
+    notes = [_notes_on_trial(scenario, record) for scenario, (_, record) in zip(scenarios, trials)]
+    if manifest["kind"] == "recorded":
+        from capray.sweep.import_runs import iter_first_record_per_label
+
+        trials = list(iter_first_record_per_label(manifest, directory))
+
+    def at_last() -> Manifest:
+        ended()
+        return results.manifest()
+
+    custom_figures = load_custom_figures(directory)
+    contents = rows, manifest, trials, page, custom_figures
+    sweep_page.write_report(*contents, (), at_last, fault_details, x, by, notes, curves)
+    return page
+
+
+def _write_trial_report(page: Path, manifest: Manifest, row: Row, record: Record) -> Path:
+    """Write the report of a directory that holds a single trial, and return its path."""
+    scenario = scenario_of_row(manifest, row)
+    name = database_name(row["policy"], asdict(scenario.policy_settings), record.nodes)
+    notes = _notes_on_trial(scenario, record)
+    fault_details = extract_fault_details(scenario, record)
+    has_why = (page.parent / WHY).exists()
+    why = AddonHook.WHY_SECTION.load()(page.parent / WHY, row, record) if has_why else ""
+    story = AddonHook.STORY_SECTION.load()(told) if (told := manifest.get("told")) else None
+    write_run(row, manifest, (name, record), page, notes, fault_details, story, why)
+    return page

@@ -1,0 +1,161 @@
+"""Show the range of a metric over the trials of each configuration, as text and as a figure.
+
+A sentence that gives a range stays true for every trial, whereas a rounded mean can hide a rare
+loss. The answers here have the fields `least` and `most`, which `summarize_range` adds.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from decimal import Decimal
+from textwrap import wrap
+from typing import Any, NamedTuple
+
+import plotly.graph_objects as go
+
+from capray.common.theme import format_count
+from capray.plotting.figures.interactive.style import (
+    COLOURS,
+    INK,
+    LineStyle,
+    apply_common_layout,
+    with_opacity,
+)
+from capray.plotting.study_reports.drawing import make_panels, make_scatter
+from capray.sweep.stats import summarize
+from capray.sweep.study_framework.measured_vs_published import (
+    Answer,
+    answer_from_summary,
+    clamp_summary_interval,
+)
+
+Values = Sequence[float | None]  # One value for each simulated trial.
+MEAN_STYLE = LineStyle(COLOURS[0], "circle", "solid")
+RANGE_STYLE = LineStyle(with_opacity(COLOURS[0], 0.25), "", "solid")
+REAL_STYLE = LineStyle(INK, "line-ns-open", "")
+
+
+def summarize_range(metric: str, simulated: Values, place: str = "", **about: Any) -> Answer:
+    """Return the mean, the minimum and the maximum of a metric over several trials."""
+    known = [float(value) for value in simulated if value is not None]
+    least = min(known, default=None)
+    summary = summarize(simulated)
+    if least is None or least >= 0:  # Only a few metrics, such as a balance, can be negative.
+        summary = clamp_summary_interval(summary)
+    return answer_from_summary(
+        metric, summary, place, **about, least=least, most=max(known, default=None)
+    )
+
+
+def format_rounded(value: float) -> str:
+    """Format a number with at most one decimal, or with two significant digits if it is below 1.
+
+    >>> [format_rounded(value) for value in (1204.0, 10.26, 0.00004)]
+    ['1,204', '10.3', '0.00004']
+    """
+    return f"{Decimal(f'{value:.2g}'):f}" if abs(value) < 1 else f"{value:,.1f}".removesuffix(".0")
+
+
+def format_range(answer: Answer, unit: str = "") -> str:
+    """Format an answer's range over the trials, and say how many trials had no value.
+
+    >>> format_range(summarize_range("outage", [3, 7.25, None]), "s")
+    '3 to 7.2 s (1 of 3 trials had no value)'
+    """
+    if answer["least"] is None:
+        return "not observed"
+    ends = dict.fromkeys(format_rounded(answer[end]) for end in ("least", "most"))
+    return answer.with_left_out(f"{' to '.join(ends)} {unit}".rstrip())
+
+
+def describe_trials(answers: Iterable[Answer]) -> str:
+    """Return the sentence that says how many trials are behind the answers' ranges."""
+    trials = format_count(max(answer["trials"] for answer in answers), "simulated trial")
+    return f"The numbers cover {trials} of each configuration."
+
+
+class RangePlot(NamedTuple):
+    """A figure with a row for each `place` of the answers, and a panel for each metric.
+
+    `headings` maps the metrics to their axis titles. An expected value is drawn as a real median.
+    """
+
+    answers: Sequence[Answer]
+    headings: Mapping[str, str]
+    title: str
+    caption: str
+
+    def draw(self, narrow: bool = False) -> go.Figure:
+        """Draw the panels side by side, or below each other for a `narrow` window."""
+        shown = [answer for answer in self.answers if answer.measure in self.headings]
+        places = list(dict.fromkeys(answer.place for answer in shown))
+        letters = 24 if narrow or len(self.headings) > 3 else 40
+        names = [wrap(place, letters, break_long_words=narrow) for place in places]
+        across = 1 if narrow else len(self.headings)
+        panel_px = len(places) * (20 + 16 * max(map(len, names))) + 90
+        height = 110 + panel_px * len(self.headings) // across
+        figure, panels = make_panels(
+            [""] * len(self.headings),
+            across,
+            shared_yaxes=True,
+            horizontal_spacing=0.06,
+            vertical_spacing=110 / height,
+        )
+        in_legend = set()
+        for (metric, heading), panel in zip(self.headings.items(), panels):
+            marked = {
+                places.index(answer.place): answer for answer in shown if answer.measure == metric
+            }
+            for trace in _draw_marks(marked):
+                trace.update(legendgroup=trace.name, showlegend=trace.name not in in_legend)
+                in_legend.add(trace.name)
+                figure.add_trace(trace, **panel)
+            title = {"text": "<br>".join(wrap(heading, 17)), "font": {"size": 12}}
+            figure.update_xaxes(title=title, rangemode="tozero", nticks=4, tickangle=0, **panel)
+        figure.update_yaxes(
+            tickvals=list(range(len(places))),
+            ticktext=list(map("<br>".join, names)),
+            range=[len(places) - 0.5, -0.5],
+        )
+        caption = f"{self.caption} {describe_trials(shown)}"
+        if any(answer.left_out for answer in shown):
+            caption += " Trials without a value are not drawn, and the report's tables count them."
+        return apply_common_layout(figure, self.title, caption, height)
+
+
+def _draw_marks(by_row: Mapping[int, Answer]) -> list[go.Scatter]:
+    """Return one panel's traces: the trials' ranges, their means, and any real medians."""
+    ends = [x for answer in by_row.values() for x in (answer["least"], answer["most"], None)]
+    rows = [y for row in by_row for y in (row, row, None)]
+    means = [(answer.simulated, answer.low, answer.high) for answer in by_row.values()]
+    texts = [f"{answer.place}<br>range: {format_range(answer)}" for answer in by_row.values()]
+    traces = [
+        make_scatter("range of the trials", ends, rows, RANGE_STYLE, 0, line=14, hoverinfo="skip"),
+        make_scatter(
+            "mean, 95% confidence interval",
+            means,
+            by_row,
+            MEAN_STYLE,
+            text=texts,
+            hover="%{text}<br>mean: %{x:.4g}",
+            cliponaxis=False,
+        ),
+    ]
+    if real := {
+        row: answer.published
+        for row, answer in by_row.items()
+        if isinstance(answer.published, float)
+    }:
+        traces.append(
+            make_scatter(
+                "real servers",
+                real.values(),
+                real,
+                REAL_STYLE,
+                14,
+                marker={"line": {"width": 2}},
+                hover="real servers: %{x:.4g}",
+                cliponaxis=False,
+            )
+        )
+    return traces

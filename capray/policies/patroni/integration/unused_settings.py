@@ -1,8 +1,0 @@
-"""The settings of PostgreSQL with Patroni that have no effect in some modes."""
-
-from __future__ import annotations
-
-from capray.policies.postgres.integration.unused_settings import SERVER_RULES
-
-RULES = SERVER_RULES
-NODE_CLIENT_SETTINGS = ("query_timeout", "standby_reads")

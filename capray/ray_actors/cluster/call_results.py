@@ -1,0 +1,32 @@
+"""Fetch the results of finished Ray calls, in a single round trip if the cluster is distant."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from typing import Any
+
+import ray
+from ray.exceptions import RayError
+
+from capray.ray_actors.cluster.ray_internals import current_client
+
+_fetched: dict[Any, Any] = {}
+
+
+@contextmanager
+def fetch_together(finished: list[Any]) -> Iterator[None]:
+    """Let `get_result` return the results of the calls `finished` at once during the block."""
+    if len(finished) > 1 and current_client() is not None:
+        with suppress(RayError):  # Ray does not say which call has failed, so each is asked alone.
+            _fetched.update(zip(finished, ray.get(finished)))
+    try:
+        yield
+    finally:
+        for call in finished:
+            _fetched.pop(call, None)
+
+
+def get_result(call: Any) -> Any:
+    """Return the result of a Ray call or raise its error, as `ray.get` does."""
+    return _fetched.pop(call) if call in _fetched else ray.get(call)

@@ -1,0 +1,94 @@
+"""Watch the link of a `ray://` connection while an engine uses it.
+
+Ray's client blocks without a word while its link is down, which can last minutes if the packets are
+only dropped. A thread therefore pings the head, reports a silence, and finally makes the blocked
+calls fail. Every question to Ray also costs a round trip on this link, so another thread asks the
+questions whose answers may be slightly stale.
+"""
+
+from __future__ import annotations
+
+import threading
+import time
+from collections.abc import Callable
+from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import ExitStack
+from typing import Any, TypeVar, cast
+
+from capray.ray_actors.cluster.ray_internals import RayClient
+
+GRACE_VARIABLE = "RAY_CLIENT_RECONNECT_GRACE_PERIOD"
+# The client and the head wait this long for a lost link. Ray's default of 30 s is too short for a
+# router's restart, but a long wait keeps the CPUs of an abandoned sweep reserved.
+GRACE_S = 90
+PING_EVERY_S = 1.0
+PING_TIMEOUT_S = 4.0
+OLDEST_ANSWER_S = 10.0  # `recent_answer` waits for a new answer instead of returning an older one.
+Answer = TypeVar("Answer")
+
+
+class ClientLink:
+    """The link of one Ray client, which is watched until `close`."""
+
+    def __init__(
+        self, client: RayClient, may_abort: bool, report_silence: Callable[[float], None]
+    ) -> None:
+        """Start to watch `client`, and call `report_silence` with the seconds of each silence.
+
+        `may_abort` is false for the user's own connection, which only Ray itself may give up.
+        """
+        self.client = client
+        self.may_abort = may_abort
+        self.report_silence = report_silence
+        self.is_silent = False
+        self._answers: dict[Callable[..., Any], tuple[float, Any]] = {}
+        self._questions: dict[Callable[..., Any], Future[None]] = {}
+        self._closed = threading.Event()
+        self._scope = ExitStack()
+        self._scope.enter_context(client.tolerate_outages(self._closed))
+        self._background = self._scope.enter_context(ThreadPoolExecutor(1))
+        threading.Thread(target=self._watch, daemon=True).start()
+
+    def _watch(self) -> None:
+        last_answer = time.monotonic()
+        while not self._closed.wait(PING_EVERY_S):
+            if self.client.has_ended:
+                self.client.abort()  # Some calls would otherwise retry without end.
+                return
+            self.is_silent = not self.client.ping(PING_TIMEOUT_S)
+            if not self.is_silent:
+                last_answer = time.monotonic()
+            elif not self._closed.is_set():
+                silence_s = time.monotonic() - last_answer
+                self.report_silence(silence_s)
+                if silence_s > self.client.grace_s:
+                    self.abort_if_silent()
+
+    def abort_if_silent(self) -> None:
+        """Stop waiting for a link that is down, so that all calls to Ray fail at once."""
+        if self.is_silent and self.may_abort:
+            self.client.abort()
+
+    def explains(self, error: BaseException) -> bool:
+        """Return whether `error` comes from losing the link, for which Ray raises many types."""
+        return self.client.has_ended or self.client.is_transport_error(error)
+
+    def recent_answer(self, question: Callable[..., Answer], *arguments: object) -> Answer:
+        """Return the latest answer to `question`, and ask it again in the background."""
+
+        def ask() -> None:
+            answer = question(*arguments)
+            self._answers[question] = time.monotonic(), answer
+
+        known = self._answers.get(question)
+        if known is None or time.monotonic() - known[0] > OLDEST_ANSWER_S:
+            ask()  # This also raises any error that keeps occurring in the background.
+        elif question not in self._questions or self._questions[question].done():
+            self._questions[question] = self._background.submit(ask)
+        return cast(Answer, self._answers[question][1])
+
+    def close(self) -> None:
+        """Stop watching. The connection stays open unless the link is down."""
+        self.abort_if_silent()
+        self._closed.set()
+        self._scope.close()

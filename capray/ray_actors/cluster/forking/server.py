@@ -1,0 +1,156 @@
+"""The fork server, which imports Ray and capray once and then forks a worker for each launcher.
+
+If the server cannot fork safely, it writes the reason to its log and exits. Later workers then start
+in Ray's usual way.
+"""
+
+from __future__ import annotations
+
+import gc
+import marshal
+import os
+import runpy
+import select
+import signal
+import socket
+import sys
+import time
+from contextlib import suppress
+from importlib import import_module
+from pathlib import Path
+from typing import NamedTuple
+
+from capray.ray_actors.cluster.forking.launcher import SCRIPT_VARIABLE
+from capray.ray_actors.cluster.worker_bootstrap import (
+    digest_of_package,
+    find_problem,
+    loaded_source_digest,
+)
+
+CHECK_RAYLET_EVERY_S = 0.2
+CHECK_SOURCES_AFTER_S = 5.0  # Reading the sources takes 0.1 s, which is too long for every fork.
+# NumPy's linear algebra would otherwise start threads as soon as it is imported.
+ONE_THREAD = {"OMP_NUM_THREADS": "1", "OPENBLAS_NUM_THREADS": "1"}
+# The raylet, Ray's setup hook and the shell that enters a runtime environment set these variables.
+WORKER_VARIABLES = {
+    *("RAY_JOB_ID", "RAY_RAYLET_PID", "RAY_LD_PRELOAD_ON_WORKERS", "SPT_NOENV"),
+    *("__RAY_WORKER_PROCESS_SETUP_HOOK_ENV_VAR", "_", "OLDPWD", "PWD", "SHLVL"),
+}
+
+
+class WorkerRequest(NamedTuple):
+    """How the raylet has started a launcher."""
+
+    launcher_pid: int
+    executable: str
+    arguments: list[str]
+    variables: dict[str, str]
+
+    def needs_own_interpreter(self, server_variables: dict[str, str]) -> bool:
+        """Return whether a runtime environment could change what the server has imported."""
+        if "--runtime-env-hash=0" in self.arguments:
+            return False
+        changed = {name for name, _ in self.variables.items() ^ server_variables.items()}
+        return self.executable != sys.executable or not changed <= WORKER_VARIABLES
+
+
+def serve(raylet_pid: int, modules: list[str], policies: list[str]) -> None:
+    """Load `modules` and `policies`, and fork a worker for each connection to standard input."""
+    variables = dict(os.environ)
+    script = variables[SCRIPT_VARIABLE]
+    os.environ.update(ONE_THREAD)
+    gc.disable()
+    runpy.run_path(script)  # Under another name than `__main__`, the script only does its imports.
+    for name in modules:
+        import_module(name)
+    # No import of NumPy may precede `ONE_THREAD`.
+    from capray.policies import load
+    from capray.ray_actors.cluster.ray_internals import call_when_worker_connects
+
+    for name in policies:
+        load(name)  # This also validates the policy, which takes longer than its import.
+    find_problem(loaded_source_digest())  # The workers inherit the result if there is no problem.
+    gc.freeze()  # Otherwise a worker's garbage collection would touch, and so copy, every page.
+    gc.enable()
+    with _fork_for_each_launcher(raylet_pid) as launcher:
+        request = _take_over_from_launcher(launcher, variables)
+        connection = launcher.detach()  # It must stay open while Ray's exit handlers run.
+    call_when_worker_connects(lambda: os.write(connection, b"."))
+    sys.argv = [script, *request.arguments]
+    runpy.run_path(script, run_name="__main__")
+
+
+def _fork_for_each_launcher(raylet_pid: int) -> socket.socket:
+    """Return a launcher's connection in each forked child. In the server, exit with the raylet."""
+    if sys.platform != "linux":
+        raise NotImplementedError("Only Linux forks workers")
+    signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # Linux then reaps the workers.
+    sources_checked_at = time.monotonic()
+    with socket.socket(fileno=os.dup(0)) as listener:
+        while _is_running(raylet_pid):
+            if not select.select([listener], [], [], CHECK_RAYLET_EVERY_S)[0]:
+                continue
+            if len(os.listdir("/proc/self/task")) > 1:
+                _stop("An import has started a thread, which would not survive a fork.")
+            if time.monotonic() > sources_checked_at + CHECK_SOURCES_AFTER_S:
+                if digest_of_package(str(Path(__file__).parents[3])) != loaded_source_digest():
+                    _stop("The sources of capray have changed since they were imported.")
+                sources_checked_at = time.monotonic()
+            launcher, _ = listener.accept()
+            if not os.fork():
+                signal.signal(signal.SIGCHLD, signal.SIG_DFL)
+                return launcher
+            launcher.close()
+    # After SIGKILL of the driver, the raylet's agent would try to reach the head for another minute.
+    with suppress(ProcessLookupError):
+        os.killpg(raylet_pid, signal.SIGKILL)
+    os._exit(0)
+
+
+def _stop(reason: str) -> None:
+    print(reason, file=sys.stderr, flush=True)
+    os._exit(1)  # `sys.exit` would wait for other threads, and leave the launchers waiting too.
+
+
+def _is_running(pid: int) -> bool:
+    """Return whether the process `pid` exists and is not a zombie."""
+    try:
+        return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] != "Z"
+    except OSError:
+        return False
+
+
+def _take_over_from_launcher(launcher: socket.socket, variables: dict[str, str]) -> WorkerRequest:
+    """Give this child the state that the raylet has given the launcher, or exit to decline."""
+    if sys.platform != "linux":
+        raise NotImplementedError("Only Linux forks workers")
+    *streams, lifeline = socket.recv_fds(launcher, 1, 4)[1]
+    with launcher.makefile("rb") as reader:
+        request = WorkerRequest(*marshal.load(reader))
+    if request.needs_own_interpreter(variables):
+        os._exit(0)
+    _die_when_pipe_closes(lifeline)
+    os.setpgid(0, 0)  # The raylet kills a dead worker's whole process group.
+    with suppress(OSError):  # The raylet asks Linux to kill workers first if memory runs out.
+        score = Path(f"/proc/{request.launcher_pid}/oom_score_adj").read_text()
+        Path("/proc/self/oom_score_adj").write_text(score)
+    for name in ONE_THREAD:
+        del os.environ[name]
+    os.environ.update(request.variables)
+    if numpy_random := sys.modules.get("numpy.random"):
+        numpy_random.seed()  # Python reseeds only its own generator after a fork.
+    launcher.sendall(b".")  # This fails if the launcher has ended before the pipe was watched.
+    for number, stream in enumerate(streams):
+        os.dup2(stream, number)
+        os.close(stream)
+    return request
+
+
+def _die_when_pipe_closes(read_end: int) -> None:
+    """Let Linux kill this process when the pipe's other end closes, whatever the process is doing."""
+    if sys.platform == "linux":
+        import fcntl
+
+        fcntl.fcntl(read_end, fcntl.F_SETOWN, os.getpid())
+        fcntl.fcntl(read_end, fcntl.F_SETSIG, signal.SIGKILL)
+        fcntl.fcntl(read_end, fcntl.F_SETFL, os.O_ASYNC)

@@ -1,0 +1,48 @@
+"""End the driver with a clear message if the head node of its Ray cluster dies.
+
+Ray would exit after a minute with a message about its internals. Until then every call to the head
+hangs, so an exception could not reach the main thread. A thread therefore watches the head, and
+exits the process itself.
+"""
+
+from __future__ import annotations
+
+import os
+import socket
+import sys
+import time
+from collections.abc import Callable
+
+from capray.ray_actors.cluster.ray_address import split_address
+
+HEAD_TIMEOUT_S = 30.0  # Half of Ray's gcs_rpc_server_reconnect_timeout_s.
+CHECK_EVERY_S = 5.0
+
+
+def exit_if_head_node_goes_silent(
+    gcs: str,
+    is_connected_to: Callable[[str], bool],
+    report_silence: Callable[[float], None],
+    describe_stored_trials: Callable[[], str],
+) -> None:
+    """Exit with code 2 if the control store at `gcs` (host:port) is silent for `HEAD_TIMEOUT_S`.
+
+    The function returns once this process has disconnected from that cluster.
+    """
+    last_reached = time.monotonic()
+    while is_connected_to(gcs):
+        try:
+            socket.create_connection(split_address(gcs), timeout=CHECK_EVERY_S).close()
+            last_reached = time.monotonic()
+        except OSError:
+            silence_s = time.monotonic() - last_reached
+            report_silence(silence_s)
+            if silence_s > HEAD_TIMEOUT_S:
+                print(
+                    f"\ncapray: engine: The Ray cluster's head node, {gcs}, has died. "
+                    + describe_stored_trials(),
+                    file=sys.stderr,
+                    flush=True,
+                )
+                os._exit(2)
+        time.sleep(CHECK_EVERY_S)

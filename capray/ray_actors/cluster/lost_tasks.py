@@ -1,0 +1,53 @@
+"""Find the Ray tasks that a dead machine has taken with it, and keep new tasks from waiting for it.
+
+If a machine freezes or loses its network, the head declares it dead after about a minute, but Ray
+fails the machine's tasks only when their connections time out, five minutes later. Ray does not tell
+the driver where a task runs, so each worker stores the number of its current task on the head.
+Running every pending task again instead would discard long trials on the healthy machines.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import secrets
+from collections.abc import Collection
+from typing import Any
+
+import ray
+
+from capray.ray_actors.cluster.ray_internals import delete_from_head, read_from_head, store_on_head
+
+
+class TaskLocations:
+    """The machines on which the tasks of one run have started. Each task receives a copy."""
+
+    def __init__(self) -> None:
+        self.prefix = f"tasks/{secrets.token_hex(8)}/"
+
+    def report_start(self, task_number: int) -> None:
+        """Store on the head that this worker has started the task `task_number`."""
+        context = ray.get_runtime_context()
+        location = f"{task_number} {context.get_node_id()}"
+        store_on_head(self.prefix + context.get_worker_id(), location.encode())
+
+    def read(self) -> dict[int, str]:
+        """Return Ray's id of the machine of each worker's latest task, by the task's number."""
+        locations = (value.decode().split() for value in read_from_head(self.prefix))
+        return {int(task_number): machine for task_number, machine in locations}
+
+    def delete(self) -> None:
+        """Remove what the workers have stored, because the head outlives the run."""
+        delete_from_head(self.prefix)
+
+
+def options_after_deaths(dead_machines: Collection[str]) -> dict[str, Any]:
+    """Return Ray options that keep a task from queueing behind requests to `dead_machines`.
+
+    Ray requests workers for each kind of task separately, and requests no more while enough requests
+    are unanswered, even if they went to a dead machine. A label selector that every machine satisfies,
+    but that changes with each death, makes the task a new kind.
+    """
+    if not dead_machines:
+        return {}
+    no_machine = hashlib.sha256(" ".join(sorted(dead_machines)).encode()).hexdigest()[:16]
+    return {"label_selector": {"ray.io/node-id": f"!{no_machine}"}}

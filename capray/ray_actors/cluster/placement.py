@@ -1,0 +1,71 @@
+"""Choose the machine of an actor or task, and return the Ray options that start it there."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import ray
+from ray.util import get_current_placement_group
+from ray.util.scheduling_strategies import (
+    NodeAffinitySchedulingStrategy,
+    PlacementGroupSchedulingStrategy,
+)
+
+from capray.ray_actors.cluster.ray_internals import is_ray_worker
+
+# A bundle of a placement group admits 1,000 actors, and replaced actors leave it late.
+MOST_IN_GROUP = 900
+
+
+def current_ray_node_id() -> str:
+    """Return Ray's id of the machine that runs this process, or "" outside a Ray cluster."""
+    return str(ray.get_runtime_context().get_node_id()) if ray.is_initialized() else ""
+
+
+def machines() -> list[dict[str, Any]]:
+    """Return Ray's descriptions of the cluster's live nodes, ordered by id."""
+    return sorted(
+        (machine for machine in ray.nodes() if machine["Alive"]),
+        key=lambda machine: str(machine["NodeID"]),
+    )
+
+
+def machine_of_calling_worker() -> str:
+    """Return this machine's id if this process is a Ray task or actor, and "" in a driver."""
+    return current_ray_node_id() if is_ray_worker() else ""
+
+
+def node_actor_scheduling_strategy(placement: str, number: int) -> Any:
+    """Return the scheduling strategy of the node actor `number` outside a placement group.
+
+    `pack` chooses this process's machine. `spread` takes the machines with CPUs in turn, and this
+    one last.
+    """
+    here = ray.get_runtime_context().get_node_id()
+    if placement == "spread":
+        with_cpus = [machine["NodeID"] for machine in machines() if machine["Resources"].get("CPU")]
+        others = [machine for machine in with_cpus if machine != here]
+        here = [*others, here][number % (len(others) + 1)]
+    return NodeAffinitySchedulingStrategy(here, soft=True)
+
+
+def actor_placement_options(machine: str, group: Any = None, bundle: int = 0) -> dict[str, Any]:
+    """Return the options that start an actor in a bundle of `group`, or else on `machine`."""
+    if group is not None:
+        return {"scheduling_strategy": PlacementGroupSchedulingStrategy(group, bundle)}
+    # Request one byte, because Ray ignores the affinity of an actor that requests nothing.
+    return {"memory": 1, "scheduling_strategy": NodeAffinitySchedulingStrategy(machine, soft=True)}
+
+
+def node_actor_options(placement: str, number: int) -> dict[str, Any]:
+    """Return the Ray options with which the network actor starts its node actor `number`.
+
+    The node actors take the bundles of the fleet's placement group in turn, and the network actor's
+    own bundle last. A network actor that a program has started by hand has no such group.
+    """
+    group = get_current_placement_group()
+    if group is not None:
+        bundles = group.bundle_count if placement == "spread" else 1
+        if number < MOST_IN_GROUP * bundles:
+            return actor_placement_options("", group, (number + 1) % bundles)
+    return actor_placement_options(node_actor_scheduling_strategy(placement, number).node_id)

@@ -1,0 +1,118 @@
+"""Make sure that Ray's workers run the same code of capray as the driver.
+
+When capray joins a cluster, it sends its sources in Ray's runtime environment, together with the
+user's files (`sent_files.py`). That is impossible if the user's program has connected to Ray
+itself, so every worker also compares the digest of its sources with the driver's before its first
+trial. `worker_bootstrap.py` is the workers' side.
+"""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Any
+
+import ray
+from ray import cloudpickle
+
+from capray.errors import InputError
+from capray.ray_actors.cluster import worker_bootstrap
+from capray.ray_actors.cluster.call_results import get_result
+from capray.ray_actors.cluster.pickle_by_value import discard_outdated_pickles
+from capray.ray_actors.cluster.placement import actor_placement_options, current_ray_node_id
+from capray.ray_actors.cluster.ray_address import CLIENT_SCHEME
+from capray.ray_actors.cluster.ray_internals import current_client
+from capray.ray_actors.cluster.ray_job import runtime_env_of_job
+from capray.ray_actors.cluster.worker_bootstrap import (
+    call_if_code_matches,
+    find_problem,
+    import_matching_copy,
+    loaded_source_digest,
+)
+from capray.ray_actors.user_files.sent_files import working_dir_with_user_files
+
+# Compiled modules stay behind, because they fit only the driver's platform and C library.
+UNSENT_FILES = ("*.so", "*.pyd", "__pycache__", ".*")
+
+cloudpickle.register_pickle_by_value(worker_bootstrap)
+# By default, Ray must not retry a task, because the trial that killed it would run beside others.
+_verified_task = ray.remote(num_cpus=1, max_retries=0, name="capray")(call_if_code_matches)
+
+
+@contextmanager
+def runtime_env_with_capray(address: str) -> Iterator[dict[str, Any]]:
+    """Provide a runtime environment with capray's and the user's files, for `ray.init(address)`."""
+    digest = loaded_source_digest()
+
+    def import_drivers_capray() -> None:  # A nested function is pickled by value.
+        import_matching_copy(digest)
+
+    of_job = runtime_env_of_job()
+    with TemporaryDirectory() as folder, working_dir_with_user_files(of_job) as user_fields:
+        sources = Path(folder, "capray")
+        unsent = shutil.ignore_patterns(*UNSENT_FILES)
+        shutil.copytree(Path(__file__).parents[2], sources, ignore=unsent)
+        fields: dict[str, Any] = {"py_modules": [str(sources)], **user_fields}
+        if not address.startswith(CLIENT_SCHEME):  # Ray's client cannot send a function as a hook.
+            fields["worker_process_setup_hook"] = import_drivers_capray
+        # Ray refuses a field that the job has set too. The workers then get the job's own modules.
+        yield {name: value for name, value in fields.items() if name not in of_job}
+    discard_outdated_pickles()
+
+
+def start_verified_task(function: Callable[..., Any], *arguments: Any, **options: Any) -> Any:
+    """Call `function` in a Ray task with Ray's `options`, after its worker has verified its code.
+
+    Returns the Ray call, which `get_verified_result` reads.
+    """
+    task = _verified_task.options(**options) if options else _verified_task
+    return task.remote(loaded_source_digest(), cloudpickle.dumps((function, arguments)))
+
+
+def get_verified_result(call: Any) -> Any:
+    """Return the result of `start_verified_task`.
+
+    Raises InputError if the worker has other code than this process, or lacks a package.
+    """
+    problem, result = get_result(call)
+    if problem:
+        raise InputError(problem)
+    return result
+
+
+def verify_machine(needed: object, **options: Any) -> Any:
+    """Start a task that verifies a machine's code, unpickles `needed` and returns the machine's id.
+
+    This precedes the start of actors, because Ray cannot even create an actor whose class a machine
+    fails to import.
+    """
+    return start_verified_task(_identify_machine, needed, **options)
+
+
+def verify_head_of_client() -> None:
+    """Raise InputError if the head of a `ray://` connection cannot run the driver's capray.
+
+    Ray unpickles a client's actor classes and results on the head, even if the head has no CPUs.
+    """
+    if current_client() is None:
+        return
+    options = actor_placement_options(current_ray_node_id())
+    problem, _ = ray.get(verify_machine(None, num_cpus=0, **options))
+    if problem:
+        raise InputError(
+            f"{problem} That machine is the head, which needs the same packages as the workers if "
+            "you connect through ray://."
+        ) from None
+
+
+def _identify_machine(needed: object) -> str:
+    return str(ray.get_runtime_context().get_node_id())
+
+
+def require_source_digest(digest: str) -> None:
+    """Raise InputError unless this process runs the code of capray that has `digest`."""
+    if problem := find_problem(digest):
+        raise InputError(problem)

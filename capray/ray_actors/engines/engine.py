@@ -1,0 +1,308 @@
+"""One interface to all the engines, which give identical results at different costs.
+
+- `local` runs trials one after another in this process (`trial_jobs.py`).
+- `tasks` runs each trial whole in a Ray task (`tasks.py`).
+- `actors` runs every node and the network as Ray actors (see the parent package).
+- `mixed` runs trials in tasks, and repeats some on actors to compare them (`mixed_engine.py`).
+
+This module imports Ray only when an engine needs it, because the import takes about a second.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import ExitStack
+from importlib.util import find_spec
+from typing import TYPE_CHECKING, Any, Self, cast
+
+import msgspec
+
+from capray.common.install_advice import command_to_install_extra
+from capray.errors import InputError, invalid_value, warn_input
+from capray.ray_actors.cluster.ray_address import LOCAL_ADDRESS
+from capray.ray_actors.engines.mixed_engine import MixedEngine
+from capray.ray_actors.engines.ray_session import RaySession
+from capray.ray_actors.jobs.job_ledger import require_each_job_once
+from capray.ray_actors.jobs.trial_jobs import (
+    DEFAULT_IN_FLIGHT,
+    LOCAL,
+    Job,
+    JobResult,
+    JobTuple,
+    Site,
+    Then,
+    as_jobs,
+    run_local,
+)
+
+if TYPE_CHECKING:
+    from capray.ray_actors.fleet.fleets import Fleets
+
+ENGINES = ("mixed", "actors", "tasks", "local")
+REAL = "real"  # This engine runs real servers. `capray.addons.real_servers.engine` implements it.
+PLACEMENTS = ("pack", "spread")
+ON_ACTORS = ("first-seed", "sample", "large")
+# Ray's dashboard imports these modules, which only `ray[default]` installs.
+DASHBOARD_MODULES = ("aiohttp", "aiohttp_cors", "opencensus", "prometheus_client")
+
+
+# Ray's warnings that capray hides. Many workers are normal, because node actors request no CPU, and
+# capray reports a dead machine itself.
+HIDDEN_RAY_WARNINGS = (
+    r"worker processes have been started on node|types of tasks seen|has been marked dead"
+    r"|Raylet is terminated"
+)
+
+
+class EngineConfig(msgspec.Struct, frozen=True, kw_only=True):
+    """The choice of an engine and its options, which are those of `capray sweep`.
+
+    Attributes:
+        engine: One of `mixed`, `actors`, `tasks` and `local`, or `real` for real servers.
+        address: The address of a running Ray cluster, `auto`, or `local` to start Ray on this
+            machine. None joins the cluster in `RAY_ADDRESS`, and otherwise acts like `local`.
+        in_flight: The most trials that run on the actors at once.
+        nodes_per_actor: The number of simulated nodes that each node actor hosts.
+        fleets: The number of network actors, each with its own node actors. The default, 0, starts
+            one for every two CPUs, or fewer if there are few trials or little memory.
+        placement: `pack` keeps a fleet on one machine, and `spread` distributes its node actors.
+        on_actors: The trials of a sweep that `mixed` runs on actors: the `first-seed` of every
+            point whose nodes fit on `MOST_NODE_ACTORS` actors, the same for `large` clusters of up
+            to `MOST_LARGE_ACTORS` actors, or a `sample`.
+        ray_calls: Whether every turn of a node actor is a plain Ray call, even within one machine.
+        dashboard: Whether a Ray that capray starts gets a dashboard.
+        databases: For the engine `real`, the user's own databases, each as `module:Class`.
+        server_path: For the engine `real`, directories that are searched for server programs.
+    """
+
+    engine: str = "mixed"
+    address: str | None = None
+    in_flight: int = DEFAULT_IN_FLIGHT
+    nodes_per_actor: int = 1
+    fleets: int = 0
+    placement: str = "pack"
+    on_actors: str = "first-seed"
+    ray_calls: bool = False
+    dashboard: bool = False
+    databases: tuple[str, ...] = ()
+    server_path: tuple[str, ...] = ()
+
+    def validate(self) -> None:
+        """Raise InputError for an invalid option, and warn about options that have no effect."""
+        if self.engine not in (*ENGINES, REAL):
+            raise invalid_value("engine", self.engine, "one of " + ", ".join((*ENGINES, REAL)))
+        for option, values in (("database", self.databases), ("server-path", self.server_path)):
+            if values and self.engine != REAL:
+                raise invalid_value(option, values[0], "--engine real beside it")
+        if self.engine == REAL and self.address not in (None, LOCAL_ADDRESS):
+            accepts = (
+                "a simulated engine, because real servers run in a private Ray on this machine"
+            )
+            raise invalid_value("address", self.address, accepts)
+        if self.placement not in PLACEMENTS:
+            raise invalid_value("placement", self.placement, "one of " + ", ".join(PLACEMENTS))
+        if self.on_actors not in ON_ACTORS:
+            raise invalid_value("on-actors", self.on_actors, "one of " + ", ".join(ON_ACTORS))
+        for name in ("in_flight", "nodes_per_actor"):
+            if not 1 <= getattr(self, name) <= 1_000_000:
+                raise invalid_value(
+                    name.replace("_", "-"), getattr(self, name), "a whole number from 1 to 1000000"
+                )
+        if not 0 <= self.fleets <= 10_000:
+            raise invalid_value("fleets", self.fleets, "auto, or a whole number from 1 to 10000")
+        for name in IGNORED_OPTIONS.get(self.engine, ()):
+            if (value := getattr(self, name)) != getattr(DEFAULT_CONFIG, name):
+                option = f"--{name.replace('_', '-')}" + ("" if value is True else f" {value}")
+                warn_input(f"{option} has no effect with the engine {self.engine}.")
+        if self.dashboard and self.engine not in ("local", REAL):
+            if self.address not in (None, LOCAL_ADDRESS):
+                warn_input(
+                    "--dashboard has no effect with --address, because Ray is already running."
+                )
+            elif not all(map(find_spec, DASHBOARD_MODULES)):
+                raise InputError(
+                    "dashboard: Ray's dashboard is not installed. Install capray's extra `cluster` "
+                    f"with: {command_to_install_extra('cluster')}"
+                )
+
+
+ACTOR_OPTIONS = ("in_flight", "nodes_per_actor", "fleets", "placement", "ray_calls")
+# For each engine, the options that have no effect on it.
+IGNORED_OPTIONS = {
+    "local": ("address", *ACTOR_OPTIONS, "on_actors", "dashboard"),
+    "tasks": (*ACTOR_OPTIONS, "on_actors"),
+    "actors": ("on_actors",),
+    REAL: ("in_flight", "nodes_per_actor", "placement", "ray_calls", "on_actors", "dashboard"),
+}
+DEFAULT_CONFIG = EngineConfig()
+
+
+def parse_fleet_count(text: str) -> int:
+    """Parse the option `--fleets`, returning 0 for `auto`. Raises InputError for other text."""
+    if text != "auto" and not (text.isdecimal() and int(text) > 0):
+        raise invalid_value("fleets", text, "auto, or a whole number from 1 to 10000")
+    return 0 if text == "auto" else int(text)
+
+
+def make_engine_config(where: EngineConfig | str, **parts: object) -> EngineConfig:
+    """Return a config from `where`, a config or an engine's name, and the `parts` that are not
+    None.
+    """
+    config = EngineConfig(engine=where) if isinstance(where, str) else where
+    overrides = {name: part for name, part in parts.items() if part is not None}
+    return msgspec.structs.replace(config, **overrides)
+
+
+def run(
+    jobs: Sequence[JobTuple],
+    where: EngineConfig | str = EngineConfig(engine="actors"),
+    address: str | None = None,
+    in_flight: int | None = None,
+    nodes_per_actor: int | None = None,
+    fleets: int | None = None,
+    placement: str | None = None,
+    *,
+    engine: str | None = None,
+) -> Iterator[JobResult]:
+    """Run jobs (key, scenario, seed), and yield (key, outcome, windows) as each job finishes.
+
+    The outcome is a record or a TrialFailure. `where` is an engine's name or an `EngineConfig`, and
+    the other arguments override its fields. Raises InputError if an option is invalid.
+    """
+    parts = {"address": address, "in_flight": in_flight, "nodes_per_actor": nodes_per_actor}
+    parts |= {"fleets": fleets, "placement": placement, "engine": engine}
+    with Engine(make_engine_config(where, **parts)) as opened:
+        yield from opened.run(jobs)
+
+
+class Engine:
+    """A context manager for an engine that serves several runs and stops its work on exit."""
+
+    def __init__(
+        self, where: EngineConfig, title: str = "", show_status: Callable[[str], None] | None = None
+    ) -> None:
+        """Create the engine that `where` describes, or raise InputError if `where` is invalid.
+
+        `title` prefixes the actors' names in Ray, and `show_status` receives the state of the Ray
+        cluster as a text for the progress line.
+        """
+        where.validate()
+        if where.engine == REAL:
+            accepts = f"one of {', '.join(ENGINES)} here, because real runs only trials and sweeps"
+            raise invalid_value("engine", REAL, accepts)
+        self.where = where
+        self.title = title
+        self.fleets: Fleets | None = None
+        self.session = RaySession(where.address, where.dashboard, show_status)
+        self.mixed = MixedEngine(
+            self.session, self._get_fleets, where.on_actors, where.nodes_per_actor, where.in_flight
+        )
+        self.compared_policies = self.mixed.compared_policies
+
+    def __enter__(self) -> Self:
+        if self.where.engine != "local":
+            # Ray reads this variable when it is imported.
+            os.environ.setdefault("RAY_DEDUP_LOGS_SKIP_REGEX", HIDDEN_RAY_WARNINGS)
+            with ExitStack() as on_error:
+                on_error.enter_context(self.session)
+                self.session.join_running_cluster()
+                if self.session.is_connected and self.where.engine != "tasks":
+                    from capray.ray_actors.cluster.worker_code import verify_head_of_client
+
+                    verify_head_of_client()
+                on_error.pop_all()
+        return self
+
+    def __exit__(self, *exception: object) -> None:
+        steps = ExitStack()  # The session comes last, and also sees an error of the other steps.
+        steps.enter_context(self.session)
+        if self.fleets is not None:
+            steps.callback(self.fleets.close)
+        steps.callback(self.session.stop_runs)
+        steps.__exit__(*cast("tuple[Any, Any, Any]", exception or (None, None, None)))
+
+    def run(self, jobs: Sequence[JobTuple], then: Then | None = None) -> Iterator[JobResult]:
+        """Run jobs, and yield the result of each job once, when it finishes.
+
+        The engine `mixed` compares a random sample of the jobs on node actors.
+        """
+        listed = as_jobs(jobs)
+        if self.where.engine == "mixed":
+            results = self.mixed.run_with_sample(listed, then)
+        else:
+            results = (result for result, _ in self.run_and_report_where_jobs_ran(listed, then))
+        return require_each_job_once(listed, results)
+
+    def run_on_all_cores(self, jobs: Sequence[JobTuple], then: Then) -> Iterator[JobResult]:
+        """Run jobs like `run`, except that the engine `local` uses one process for each CPU core.
+
+        Jobs that cannot be pickled run in this process. Raises TrialsFailed if a worker dies.
+        """
+        if self.where.engine != "local":
+            return self.run(jobs, then)
+        from capray.ray_actors.engines.process_pool import can_send_to_workers, run_in_process_pool
+
+        run = run_in_process_pool if can_send_to_workers(jobs, then) else self.run
+        return run(jobs, then)
+
+    def choose_jobs_to_repeat_on_actors(
+        self, jobs: list[Job], first_seed: int | None = None
+    ) -> list[Job]:
+        """Return the jobs of a sweep that this engine repeats on node actors, as `mixed` does."""
+        is_mixed = self.where.engine == "mixed"
+        return self.mixed.choose_jobs_to_repeat(jobs, first_seed) if is_mixed else []
+
+    def require_memory_for(self, jobs: list[Job]) -> None:
+        """Raise InputError if the engine `actors` has machines that are too small for `jobs`."""
+        if self.where.engine == "actors" and jobs:
+            from capray.ray_actors.cluster.cluster_state import read_cluster
+
+            self.session.connect()
+            self._get_fleets().plan_fleet(max(job.scenario.hosts for job in jobs), read_cluster())
+
+    def run_and_report_where_jobs_ran(
+        self, jobs: Sequence[JobTuple], then: Then | None = None, on_actors: Sequence[Job] = ()
+    ) -> Iterator[tuple[JobResult, Site]]:
+        """Run jobs, and yield each result together with the place where the job ran.
+
+        The engine `mixed` runs the jobs `on_actors`, which must be among `jobs`, a second time on
+        node actors. Such a job can be yielded twice, as `merge_results_of_repeated_jobs` describes.
+        Other engines ignore `on_actors`.
+        """
+        if self.where.engine == "actors":
+            return self._run_on_actors(as_jobs(jobs), then)
+        if self.where.engine == "tasks":
+            return self._run_in_tasks(as_jobs(jobs), then)
+        if self.where.engine == "mixed":
+            return self.mixed.run_sweep(as_jobs(jobs), then, list(on_actors))
+        return ((result, LOCAL) for result in run_local(jobs, then))
+
+    def _run_on_actors(
+        self, jobs: list[Job], then: Then | None
+    ) -> Iterator[tuple[JobResult, Site]]:
+        if jobs:
+            self.session.connect()
+            sites: dict[int, Site] = {}
+            fleets = self._get_fleets()
+            results = fleets.run(jobs, self.where.in_flight, then, sites, self.session.show_status)
+            yield from self.session.follow_run(results, sites)
+
+    def _run_in_tasks(self, jobs: list[Job], then: Then | None) -> Iterator[tuple[JobResult, Site]]:
+        left = yield from self.session.run_until_connected(jobs, jobs, then)
+        if left:
+            from capray.ray_actors.jobs.tasks import run_tasks
+
+            sites: dict[int, Site] = {}
+            results = run_tasks(left, 0, then, sites, self.session.show_status)
+            yield from self.session.follow_run(results, sites)
+
+    def _get_fleets(self) -> Fleets:
+        from capray.ray_actors.fleet.fleets import Fleets
+
+        where = self.where
+        if self.fleets is None:
+            self.fleets = Fleets(
+                where.fleets, where.nodes_per_actor, where.placement, self.title, where.ray_calls
+            )
+        return self.fleets

@@ -1,0 +1,78 @@
+"""Run trials in a pool of local processes, which is how `Engine.run_on_all_cores` avoids Ray.
+
+`capray choose` and `capray run --config` use the pool, because Ray takes longer to start than their
+first round of trials takes to run.
+"""
+
+from __future__ import annotations
+
+import pickle
+import signal
+from collections.abc import Iterator, Sequence
+from concurrent.futures import ProcessPoolExecutor, as_completed
+from concurrent.futures.process import BrokenProcessPool
+from contextlib import contextmanager
+
+from capray.common.this_machine import may_fork, most_pool_workers
+from capray.errors import TrialsFailed
+from capray.ray_actors.jobs.shared_prefix import (
+    group_jobs_by_shared_prefix,
+    run_jobs_with_shared_prefix,
+)
+from capray.ray_actors.jobs.trial_jobs import (
+    Job,
+    JobResult,
+    JobTuple,
+    Then,
+    reduce_gc_frequency,
+)
+
+
+def _initialize_worker() -> None:
+    """Prepare a pool worker. It ignores Ctrl-C, because the parent process handles interrupts."""
+    signal.signal(signal.SIGINT, signal.SIG_IGN)
+    reduce_gc_frequency()
+
+
+@contextmanager
+def open_process_pool(most_workers: int) -> Iterator[ProcessPoolExecutor]:
+    """Yield a pool with one worker for each CPU core, but at most `most_workers`.
+
+    Leaving the block cancels the work that has not begun. Raises TrialsFailed if a worker dies.
+    """
+    workers = max(1, min(most_workers, most_pool_workers()))
+    with ProcessPoolExecutor(workers, initializer=_initialize_worker) as pool:
+        try:
+            yield pool
+        except BrokenProcessPool:
+            raise TrialsFailed(
+                "a worker process died, perhaps because it was killed or ran out of memory"
+            ) from None
+        finally:
+            pool.shutdown(cancel_futures=True)
+
+
+def can_send_to_workers(jobs: Sequence[JobTuple], then: Then) -> bool:
+    """Return whether the jobs can be pickled. A pool never shuts down after a job that cannot."""
+    try:
+        pickle.dumps((then, [scenario for _, scenario, _ in jobs]))
+    except Exception:  # noqa: BLE001 (A user's class can raise anything while it is pickled.)
+        return False
+    return True
+
+
+def run_in_process_pool(jobs: Sequence[JobTuple], then: Then) -> Iterator[JobResult]:
+    """Run jobs on all CPU cores of this machine, and yield their results as they finish.
+
+    `then` runs inside the worker, so that no whole record is sent back. On Linux, trials that differ
+    only in their partition's duration share their beginning. Raises TrialsFailed if a worker dies.
+    """
+    largest = len(jobs) if may_fork() else 1
+    families = group_jobs_by_shared_prefix(jobs, largest)
+    with open_process_pool(len(families)) as pool:
+        for future in as_completed([pool.submit(_run_family, one, then) for one in families]):
+            yield from future.result()
+
+
+def _run_family(family: list[Job], then: Then) -> list[JobResult]:
+    return [result for result, _ in run_jobs_with_shared_prefix(family, then)]

@@ -1,0 +1,154 @@
+"""Start or join Ray when an engine first needs it, and run trials without Ray until then.
+
+This module imports Ray only when it connects, because the import takes about a second.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable, Generator, Iterable, Iterator, Sized
+from typing import Any, Self
+from weakref import WeakSet
+
+from capray.errors import InputError, TrialsFailed, print_note, warn_input
+from capray.ray_actors.cluster.ray_address import LOCAL_ADDRESS, resolve_address
+from capray.ray_actors.jobs.cross_check import PredictionStore
+from capray.ray_actors.jobs.trial_jobs import LOCAL, Job, JobResult, Site, Then, run_local
+
+
+def _is_connected_to_ray() -> bool:
+    """Return whether this process is connected to Ray, without importing Ray."""
+    ray = sys.modules.get("ray")
+    return ray is not None and bool(ray.is_initialized())
+
+
+class RaySession:
+    """An engine's use of the connection to Ray, which lasts from `connect` until `__exit__`."""
+
+    def __init__(
+        self, address: str | None, dashboard: bool, show_status: Callable[[str], None] | None
+    ) -> None:
+        """`show_status` receives the state of the cluster, as a text for the progress line."""
+        self.address = address
+        self.dashboard = dashboard
+        self.show_status = show_status
+        self.timed_out = False  # Whether Ray's start timed out, so that trials run locally.
+        self.runs: WeakSet[Generator[JobResult, None, None]] = WeakSet()
+        self.stored_rows: Sized | None = None  # The trials that the caller has stored so far.
+        self.used_cluster = ""  # The address, once trials have gone to a running cluster.
+        self.is_connected = False
+        self._cluster_address = ""
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, _: object, error: BaseException | None, __: object) -> None:
+        """Release the connection. Raises InputError if the link or the head has caused `error`."""
+        if not self.is_connected:
+            return
+        from capray.ray_actors.cluster.connection_owner import CONNECTION
+
+        self.is_connected = False
+        is_explained = isinstance(error, InputError | TrialsFailed)
+        CONNECTION.remove_session(self, None if is_explained else error)
+        if isinstance(error, ImportError):  # The head may have failed to unpickle a task's result.
+            from capray.ray_actors.cluster.worker_code import verify_head_of_client
+
+            verify_head_of_client()
+
+    def follow_run(
+        self, run: Generator[JobResult, None, None], sites: dict[int, Site]
+    ) -> Iterator[tuple[JobResult, Site]]:
+        """Yield the results of `run` as `pair_with_sites` does, until `stop_runs` ends the run."""
+        self.runs.add(run)
+        self.used_cluster = self._cluster_address
+        return pair_with_sites(run, sites)
+
+    def stop_runs(self) -> None:
+        """End the unfinished runs, each of which then cancels its work on the cluster.
+
+        Garbage collection would not end them, because a notebook keeps an interrupt's traceback.
+        """
+        for run in list(self.runs):
+            run.close()
+
+    def join_running_cluster(self) -> None:
+        """Connect now if there is an address, so that a wrong one fails before a file is written."""
+        was_connected = _is_connected_to_ray()
+        if was_connected and self.dashboard and self.address in (None, LOCAL_ADDRESS):
+            warn_input("--dashboard has no effect, because this program has already started Ray.")
+        if was_connected or resolve_address(self.address) != LOCAL_ADDRESS:
+            self.connect()
+
+    def connect(self) -> None:
+        """Start or join Ray as `start_ray` does. Raises InputError if that is impossible."""
+        from capray.ray_actors.cluster.connection_owner import CONNECTION
+        from capray.ray_actors.cluster.ray_cluster import start_ray
+
+        # A lost link must end the session, whose actors would not exist on a new connection.
+        if self.is_connected and (CONNECTION.link or _is_connected_to_ray()):
+            return
+        start_ray(self.address, self.dashboard)
+        CONNECTION.add_session(self)
+        self.is_connected = True
+        self._cluster_address = CONNECTION.cluster_address()
+
+    def map_in_tasks(
+        self, function: Callable[..., Any], arguments: Iterable[tuple[Any, ...]]
+    ) -> Iterator[Any]:
+        """Connect, and yield the results of `tasks.map_in_tasks`."""
+        from capray.ray_actors.jobs.tasks import map_in_tasks
+
+        self.connect()
+        for result in map_in_tasks(function, arguments, self.show_status):
+            self.used_cluster = self._cluster_address
+            yield result
+
+    def try_to_connect(self) -> bool:
+        """Connect like `connect`, but print a note and return False if Ray's start times out."""
+        from capray.ray_actors.cluster.ray_cluster import RayStartTimeout
+
+        try:
+            if not self.timed_out:
+                self.connect()
+        except RayStartTimeout:
+            self.timed_out = True
+            print_note(
+                "Ray did not start in time, so the remaining trials run locally without Ray."
+            )
+        return not self.timed_out
+
+    def run_until_connected(
+        self,
+        jobs: list[Job],
+        early: list[Job],
+        then: Then | None,
+        predictions: PredictionStore | None = None,
+    ) -> Generator[tuple[JobResult, Site], None, list[Job]]:
+        """Yield the results that are ready before Ray, and return the jobs that are left for Ray.
+
+        The jobs `early`, which are among `jobs`, may run in child processes while a local Ray
+        starts. If Ray does not start in time, all other jobs run in this process.
+        """
+        done = set()
+        is_local = resolve_address(self.address) == LOCAL_ADDRESS
+        if early and is_local and not self.timed_out and not _is_connected_to_ray():
+            from capray.ray_actors.jobs.early_trials import run_while_ray_starts
+
+            for result in run_while_ray_starts(early, then, self.try_to_connect, predictions):
+                done.add(result.key)
+                yield result, LOCAL
+        left = [job for job in jobs if job.key not in done]
+        if left and self.try_to_connect():
+            return left
+        yield from ((result, LOCAL) for result in run_local(left, then))
+        return []
+
+
+def pair_with_sites(
+    results: Iterable[JobResult], sites: dict[int, Site]
+) -> Iterator[tuple[JobResult, Site]]:
+    """Yield each result of a run on Ray with the place that the run has stored in `sites`."""
+    for result in results:
+        # A job has no site if every process that tried to run it died.
+        yield result, sites.pop(result.key, Site("tasks"))

@@ -1,0 +1,299 @@
+"""Distribute a list of trials over fleets of actors.
+
+Trials wait in one queue, which deals them out by their estimated cost (`family_queue.py`).
+
+The trials of a dead fleet return to the queue. If actors or machines die repeatedly during one
+trial, that trial runs alone in a Ray task, and fails if that task also keeps dying.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from math import ceil
+from pickle import PicklingError
+from typing import Any, NamedTuple, Protocol
+
+import msgspec
+from ray import cloudpickle
+from ray.exceptions import RayError, RayTaskError, RuntimeEnvSetupError
+
+from capray.errors import InputError, print_note, trial_failure
+from capray.ray_actors.cluster.call_results import get_result
+from capray.ray_actors.cluster.cluster_state import read_cluster
+from capray.ray_actors.cluster.connection_owner import CONNECTION
+from capray.ray_actors.cluster.pickle_by_value import wrap_user_function_for_pickling
+from capray.ray_actors.fleet.family_queue import FamilyQueue
+from capray.ray_actors.fleet.fleet_handle import FleetHandle, FleetState
+from capray.ray_actors.jobs.tasks import (
+    MACHINE_DEATHS,
+    MOST_MACHINE_DEATHS,
+    TaskRun,
+    first_line_of_error,
+)
+from capray.ray_actors.jobs.trial_jobs import (
+    DEFAULT_IN_FLIGHT,
+    Job,
+    JobResult,
+    JobTuple,
+    Site,
+    Then,
+    apply_postprocess,
+    as_jobs,
+)
+from capray.ray_actors.links import MachineUnreachable
+from capray.ray_actors.network_actor import SUSPECT_AFTER_DEATHS, TrialResult
+from capray.record.record import Record
+from capray.simulation.arrival_recorder import Prediction
+
+MOST_STARTS = 5  # The run fails if its fleets start this often each without finishing a trial.
+_record_decoder = msgspec.msgpack.Decoder(Record)
+
+
+class Demand(NamedTuple):
+    """What a run needs from its fleets.
+
+    Attributes:
+        hosts: The number of simulated machines in the largest trial.
+        jobs: The number of all trials of the run.
+        waiting: The number of trials that no fleet has yet.
+        has_tasks: Whether the same sweep has unfinished Ray tasks, which need CPUs too.
+        families: The number of families that the waiting trials form. Each goes to one fleet.
+    """
+
+    hosts: int
+    jobs: int
+    waiting: int
+    has_tasks: bool
+    families: int
+
+
+class FleetPool(Protocol):
+    """A list of fleets that follows the demand and the cluster, which `Fleets` implements."""
+
+    members: list[FleetHandle]
+
+    def resize(self, demand: Demand) -> list[Job]:
+        """Add and remove members, and return the unfinished jobs of the removed fleets."""
+
+    def close(self) -> None:
+        """Stop all members."""
+
+    def stop_spreading(self, reason: str) -> list[Job]:
+        """Keep each fleet on one machine from now on, and return the removed fleets' jobs."""
+
+
+class FleetRun:
+    """A queue of trials that are distributed over groups of actors (fleets).
+
+    `drive_runs_and_yield_finished_jobs` alternately submits waiting jobs and collects results.
+    """
+
+    def __init__(
+        self,
+        fleets: list[FleetHandle] | FleetPool,
+        jobs: Iterable[JobTuple],
+        in_flight: int = DEFAULT_IN_FLIGHT,
+        then: Then | None = None,
+        sites: dict[int, Site] | None = None,
+        predictions: dict[int, Prediction] | None = None,
+        beside: TaskRun | None = None,
+    ) -> None:
+        """Queue the trials `jobs` for `fleets`, which is a fixed list or a pool.
+
+        Args:
+            in_flight: The most trials that run at once on all fleets. Each may run at least one.
+            then: A function that the network actor or the driver applies to each trial's record.
+            sites: A dictionary that receives the place where each trial ran.
+            predictions: The message arrivals from an earlier run of each trial, by its job's key,
+                with which the actors need to synchronize less often.
+            beside: The Ray tasks of the same sweep, which share the cluster with the fleets.
+        """
+        self.pool = None if isinstance(fleets, list) else fleets
+        self.fleets = fleets if isinstance(fleets, list) else fleets.members
+        self.predictions = predictions or {}
+        named = as_jobs(jobs)
+        self.waiting = FamilyQueue(named, self.predictions, max(1, in_flight))
+        self.job_count = len(named)
+        self.hosts = max((job.scenario.hosts for job in named), default=0)
+        self.in_flight = in_flight
+        self.then = then
+        self.then_on_actors = _if_picklable(wrap_user_function_for_pickling(then))
+        # A machine must be able to unpickle the metrics and every policy before it gets actors.
+        scenarios = {job.scenario.policy: job.scenario for job in named}
+        self.needed_code = self.then_on_actors, list(scenarios.values())
+        self.sites = sites
+        self.beside = beside
+        # Each death is stored as the fleet's machines, because Ray notices a dead machine late.
+        self.job_deaths: dict[int, list[frozenset[str]]] = {}
+        self.fleet_deaths: list[frozenset[str]] = []  # The deaths since a trial last finished.
+        self.suspect_tasks = TaskRun([], 1, then, sites)
+
+    @property
+    def in_flight_per_fleet(self) -> int:
+        """The most trials that one fleet runs at once."""
+        return max(1, self.in_flight // max(1, len(self.fleets)))
+
+    @property
+    def awaited_resources(self) -> str:
+        """The resources of the smallest fleet if Ray has granted none yet, and otherwise ""."""
+        pending = [it.reservation for it in self.fleets if it.reservation and it.is_pending]
+        return min(pending).describe() if pending and len(pending) == len(self.fleets) else ""
+
+    @property
+    def activity(self) -> str:
+        """The number of actors that are starting or running, or "" if only tasks are running."""
+        started = sum(fleet.started_node_actors for fleet in self.fleets)
+        if any(fleet.state is FleetState.STARTING_NODES for fleet in self.fleets):
+            wanted = sum(max(it.wanted_node_actors, it.started_node_actors) for it in self.fleets)
+            return f"starting node actors: {started}/{wanted}"
+        if networks := sum(fleet.takes_jobs for fleet in self.fleets):
+            return f"{networks + started} actors running"
+        return "" if self._demand().has_tasks else "starting actors"
+
+    def submit_waiting_jobs(self) -> list[Any]:
+        """Assign waiting jobs to the least loaded fleets, and return the pending Ray calls."""
+        self._resize_pool()
+        self._assign_waiting_jobs()
+        # All nodes wait while their network actor computes metrics. An otherwise idle driver on the
+        # same machine can do that for one fleet.
+        driver_measures = len(self.fleets) == 1 and self.beside is None and CONNECTION.is_private
+        then = None if driver_measures else self.then_on_actors
+        for fleet in self.fleets:
+            fleet.submit_waiting_jobs(self.in_flight_per_fleet, then)
+        calls = [call for fleet in self.fleets for call in fleet.awaited_calls]
+        return calls + self.suspect_tasks.submit_waiting_jobs()
+
+    def _resize_pool(self) -> None:
+        if (pool := self.pool) is None:
+            return
+        while lost := pool.resize(self._demand()):
+            self.waiting.put_first(lost)
+        if self.beside is not None:
+            is_pending = any(fleet.is_pending for fleet in self.fleets)
+            self.beside.spared_cpus = sum(fleet.cpus for fleet in self.fleets) if is_pending else 0
+
+    def _demand(self) -> Demand:
+        has_tasks = any(run and run.has_work for run in (self.beside, self.suspect_tasks))
+        queue = self.waiting
+        return Demand(self.hosts, self.job_count, queue.job_count, has_tasks, len(queue.families))
+
+    def _assign_waiting_jobs(self) -> None:
+        # A fleet gets a few spare jobs, so that it can continue without waiting for the driver.
+        most_jobs = self.in_flight_per_fleet + self.in_flight_per_fleet // 8 + 1
+        self.waiting.deal(self.fleets, most_jobs)
+
+    def collect_finished_trials(self, call: Any) -> Iterator[JobResult]:
+        """Yield the trials that the completed Ray call `call` has finished.
+
+        Raises InputError if the actors keep dying, or if their machine has other code.
+        """
+        if call in self.suspect_tasks.running:
+            yield from self.suspect_tasks.collect_finished_trials(call)
+            return
+        fleet = next((it for it in self.fleets if it.calls and it.calls[0] == call), None)
+        if fleet is None:
+            return  # The fleet has been closed, or an older call must be collected first.
+        try:
+            if fleet.state is not FleetState.READY:
+                fleet.continue_start(self.needed_code)
+                return
+            results = get_result(fleet.calls.popleft())
+        except RayTaskError as error:
+            if isinstance(error.cause, MachineUnreachable):
+                self._recover_from_lost_link(fleet, error.cause)
+                return
+            if isinstance(error.cause, InputError):
+                raise InputError(error.cause.args[0]) from None
+            raise  # The actor's code has failed, so a restart would not help.
+        except RuntimeEnvSetupError:
+            raise
+        except RayError as error:
+            self._restart_fleet(fleet, error)
+            return
+        for result in results:
+            job = fleet.unfinished.pop(result.key, None)
+            fleet.predictions.pop(result.key, None)
+            self.predictions.pop(result.key, None)
+            if job is not None and result.given_back:
+                self.suspect_tasks.waiting.append(job)
+            elif job is not None:
+                self.fleet_deaths.clear()
+                yield self._finish_job(job, result, fleet)
+
+    def recover_from_dead_machines(self) -> Iterator[JobResult]:
+        """Replace the fleets on dead machines, and yield the trials that have failed for good."""
+        for fleet in self.fleets:
+            if fleet.machines and not fleet.machines.isdisjoint(read_cluster().dead):
+                self._restart_and_requeue_jobs(fleet)
+        return self.suspect_tasks.recover_from_dead_machines()
+
+    def close(self) -> None:
+        """Stop the trials that are still running after an interrupt or an error."""
+        self.suspect_tasks.close()
+        if self.pool is not None and any(fleet.calls for fleet in self.fleets):
+            self.pool.close()  # A later run would otherwise receive the results of these trials.
+
+    def _finish_job(self, job: Job, result: TrialResult, fleet: FleetHandle) -> JobResult:
+        # A busy network actor adds the node actors for a larger trial without a report.
+        used_actors = ceil(job.scenario.hosts / fleet.nodes_per_actor)
+        fleet.started_node_actors = max(fleet.started_node_actors, used_actors)
+        if self.sites is not None:
+            nodes_per_actor = min(fleet.nodes_per_actor, job.scenario.hosts)
+            machines = frozenset(result.machines)
+            self.sites[job.key] = Site("actors", machines, nodes_per_actor, result.predicted)
+        outcome = trial_failure(result.error) if result.error else result.outcome
+        if result.record:
+            record = _record_decoder.decode(result.record)
+            outcome = apply_postprocess(job.scenario, record, self.then)
+        return JobResult(job.key, outcome, result.rounds)
+
+    def _recover_from_lost_link(self, fleet: FleetHandle, error: MachineUnreachable) -> None:
+        """Start `fleet` again, or pack all fleets if it has lost the link during its start.
+
+        An unreachable machine may be dead before Ray knows. But if the driver has just verified
+        both machines, only the link between them can be at fault.
+        """
+        if fleet.state is FleetState.STARTING_NODES and self.pool is not None:
+            self.waiting.put_first(self.pool.stop_spreading(str(error)))
+        else:
+            print_note(f"{error}, so the actors on both start again.")
+            self._restart_fleet(fleet, error)
+
+    def _restart_fleet(self, fleet: FleetHandle, error: Exception) -> None:
+        """Replace a group of actors that has died, and queue its unfinished jobs again."""
+        if not isinstance(error, MACHINE_DEATHS):
+            self.fleet_deaths.append(frozenset(fleet.machines))
+        if _count_process_deaths(self.fleet_deaths) >= MOST_STARTS * len(self.fleets):
+            raise InputError(
+                f"engine: The Ray actors keep dying ({first_line_of_error(error)}). "
+                "The finished trials are kept, and the same command resumes the sweep."
+            )
+        self._restart_and_requeue_jobs(fleet)
+
+    def _restart_and_requeue_jobs(self, fleet: FleetHandle) -> None:
+        machines = frozenset(fleet.machines)
+        retried = []
+        for job in fleet.restart():
+            deaths = self.job_deaths.setdefault(job.key, [])
+            deaths.append(machines)
+            kills_actors = _count_process_deaths(deaths) >= SUSPECT_AFTER_DEATHS
+            if kills_actors or len(deaths) >= MOST_MACHINE_DEATHS:
+                self.suspect_tasks.waiting.append(job)
+            else:
+                retried.append(job)
+        self.waiting.put_first(retried)
+
+
+def _count_process_deaths(deaths: list[frozenset[str]]) -> int:
+    """Count the deaths of fleets that the death of one of their machines does not explain."""
+    return sum(machines.isdisjoint(read_cluster().dead) for machines in deaths)
+
+
+def _if_picklable(then: Then | None) -> Then | None:
+    """Return `then`, or None if it cannot go to an actor and must therefore run in the driver."""
+    try:
+        cloudpickle.dumps(then)
+    except (InputError, PicklingError, TypeError):
+        print_note("A metric cannot be pickled, so the driver computes all metrics by itself.")
+        return None
+    return then

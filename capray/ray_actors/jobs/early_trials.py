@@ -1,0 +1,217 @@
+"""Run a sweep's first trials in forked child processes, before Ray is up.
+
+Starting Ray takes several seconds and half of a small machine, which would delay the first figure.
+So one child per CPU runs trials at once. Ray starts when every point has its first result, or after
+`LATEST_RAY_START_S`. The children are killed as soon as Ray is up, and the caller reruns any trial
+that they left unfinished. Where capray may not fork, as on macOS, Ray starts at once.
+
+A child takes a whole family of trials at a time, and simulates their common beginning only once
+(`shared_prefix.py`).
+"""
+
+from __future__ import annotations
+
+import multiprocessing
+import os
+import signal
+import struct
+import sys
+import time
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from multiprocessing.connection import Connection
+from multiprocessing.process import BaseProcess
+from pickle import UnpicklingError
+from queue import Empty, SimpleQueue
+from tempfile import TemporaryFile
+from threading import Thread
+
+from capray.common.this_machine import may_fork, usable_cpus
+from capray.ray_actors.jobs.cross_check import PredictionStore
+from capray.ray_actors.jobs.shared_prefix import (
+    group_jobs_by_shared_prefix,
+    run_jobs_with_shared_prefix,
+)
+from capray.ray_actors.jobs.trial_jobs import (
+    FirstJob,
+    Job,
+    JobResult,
+    JobTuple,
+    Then,
+    as_jobs,
+    reduce_gc_frequency,
+    select_first_jobs,
+)
+from capray.simulation.arrival_recorder import Prediction
+
+CHILD_NICENESS = 10  # The children's added niceness while Ray starts, which must not time out.
+# Ray starts after this many seconds even if some points have no result yet. The first seed of the
+# built-in sweep must fit well within this time, because Ray's start would delay its figure.
+LATEST_RAY_START_S = 60.0
+# Families are split so that each CPU gets at least this many, because a family runs on one CPU.
+FAMILIES_PER_CPU = 2
+FAMILY_NUMBER = struct.Struct("I")
+ChildMessage = tuple[JobResult, Prediction]
+Pipe = tuple[Connection, Connection]  # The end for reading and the end for writing.
+
+
+def run_while_ray_starts(
+    jobs: Sequence[JobTuple],
+    then: Then | None,
+    start: Callable[[], object],
+    predictions: PredictionStore | None = None,
+) -> Iterator[JobResult]:
+    """Run `jobs` in child processes, and yield each result that is ready before Ray.
+
+    The jobs start in the order that `sort_families_for_first_figure` gives them. `start` starts
+    Ray. It is called when the jobs of the first seed have finished or after `LATEST_RAY_START_S`,
+    unless no job is left. No job runs here if there are no more jobs than CPUs, or without `then`,
+    because whole records are too large to send to the parent. `predictions` receives those that it
+    wants.
+    """
+    cpus = usable_cpus()
+    if not may_fork() or then is None or len(jobs) <= cpus:
+        start()
+        return
+    store = predictions or PredictionStore()
+    first_seed_keys = {job.key for job in select_first_jobs(as_jobs(jobs))}
+    unfinished = len(jobs)
+    families = group_jobs_by_shared_prefix(
+        jobs, max(1, len(first_seed_keys) // (FAMILIES_PER_CPU * cpus))
+    )
+    sort_families_for_first_figure(families)
+    received: SimpleQueue[ChildMessage] = SimpleQueue()
+    deadline = time.monotonic() + LATEST_RAY_START_S
+    with _fork_trial_worker_processes(cpus, families, then, store.wanted, received) as children:
+        while (
+            first_seed_keys
+            and time.monotonic() < deadline
+            and any(it.is_alive() for it in children)
+        ):
+            try:
+                result, prediction = received.get(timeout=0.1)
+            except Empty:
+                continue
+            store.add(result.key, prediction)
+            first_seed_keys.discard(result.key)
+            unfinished -= 1
+            yield result
+        if unfinished:
+            _lower_priority(children)
+            start()
+    while not received.empty():
+        result, prediction = received.get()
+        store.add(result.key, prediction)
+        yield result
+
+
+def _lower_priority(children: Sequence[BaseProcess]) -> None:
+    """Let `children` yield to Ray's start. Doing so earlier would starve them on a busy machine."""
+    if sys.platform == "win32":
+        raise NotImplementedError("Windows cannot fork")
+    for child in children:
+        if child.pid is not None and child.is_alive():
+            with suppress(OSError):  # The child may just have ended.
+                os.setpriority(os.PRIO_PROCESS, child.pid, os.nice(0) + CHILD_NICENESS)
+
+
+def sort_families_for_first_figure(families: list[list[Job]]) -> None:
+    """Sort `families` by seed, and within a seed so that the curves of a sweep are complete early.
+
+    The largest clusters come first, because one that started last would keep a CPU busy for seconds
+    while the others idle. However, if a cluster size has families with several durations, its single
+    trials come last, because they usually lie on no curve.
+    """
+    sizes_with_curves = {family[0].scenario.hosts for family in families if len(family) > 1}
+
+    def position(family: list[Job]) -> tuple[int, bool, int]:
+        _, scenario, seed = family[0]
+        rank = -1 if isinstance(family[0], FirstJob) else seed  # A seed can have an offset.
+        return rank, len(family) == 1 and scenario.hosts in sizes_with_curves, -scenario.hosts
+
+    families.sort(key=position)
+
+
+@contextmanager
+def _fork_trial_worker_processes(
+    count: int,
+    families: list[list[Job]],
+    then: Then,
+    predicted_keys: set[int],
+    received: SimpleQueue[ChildMessage],
+) -> Iterator[Sequence[BaseProcess]]:
+    """Let `count` children run `families` during the `with` block, and kill them afterwards.
+
+    The block gets the children. After the block, `received` has every result that a child sent.
+    """
+    if sys.platform == "win32":
+        raise NotImplementedError("Windows cannot fork")
+    context = multiprocessing.get_context("fork")
+    # The children share this file's position, so each family's number is read only once. A
+    # `multiprocessing.Queue` has a lock, which a child that dies would never release.
+    with TemporaryFile(buffering=0) as numbers:
+        numbers.write(b"".join(map(FAMILY_NUMBER.pack, range(len(families)))))
+        numbers.seek(0)
+        pipes = [context.Pipe(duplex=False) for _ in range(count)]
+        shared = families, then, predicted_keys, numbers.fileno(), pipes
+        children = [
+            context.Process(target=_run_trials_in_child_process, args=(*shared, index), daemon=True)
+            for index in range(count)
+        ]
+        readers = [
+            Thread(target=_receive_results, args=(read_end, received), daemon=True)
+            for read_end, _ in pipes
+        ]
+        try:
+            for child in children:
+                child.start()
+            for reader in readers:  # Threads start last, because forking with threads is unsafe.
+                reader.start()
+            for _, write_end in pipes:
+                write_end.close()
+            yield children
+        finally:
+            for child in children:
+                if child.pid is not None:  # A child without a pid was never started.
+                    child.kill()
+                    child.join()
+    for reader in readers:
+        reader.join()
+
+
+def _run_trials_in_child_process(
+    families: list[list[Job]],
+    then: Then,
+    predicted_keys: set[int],
+    numbers_file: int,
+    pipes: list[Pipe],
+    index: int,
+) -> None:
+    """Run families in the child `index` until none is left, and send each result to the parent."""
+    if sys.platform == "win32":
+        raise NotImplementedError("Windows cannot fork")
+    signal.signal(signal.SIGINT, signal.SIG_IGN)
+    # With these ends open, a child would block forever after its parent's death.
+    for read_end, _ in pipes:
+        read_end.close()
+    _, write_end = pipes[index]
+    null_device = os.open(os.devnull, os.O_RDWR)
+    for stream in (0, 1, 2):  # A policy's own output is hidden, as in a Ray task.
+        os.dup2(null_device, stream)
+    reduce_gc_frequency()
+    while number := os.read(numbers_file, FAMILY_NUMBER.size):
+        family = families[FAMILY_NUMBER.unpack(number)[0]]
+        for message in run_jobs_with_shared_prefix(
+            family, then, any(job.key in predicted_keys for job in family)
+        ):
+            write_end.send(message)
+
+
+def _receive_results(read_end: Connection, received: SimpleQueue[ChildMessage]) -> None:
+    """Put the results that one child sends into the queue `received`, until the child exits."""
+    try:
+        while True:
+            received.put(read_end.recv())
+    # The child has exited, perhaps in the middle of a message.
+    except (EOFError, OSError, UnpicklingError):
+        read_end.close()

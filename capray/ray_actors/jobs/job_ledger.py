@@ -1,0 +1,56 @@
+"""Check that every job that goes into an engine comes out exactly once.
+
+An engine ends when it has no pending Ray call, so a fault in its scheduling would otherwise look
+like success. A sweep would then be marked complete although trials are missing.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator
+
+from capray.errors import TrialsFailed
+from capray.ray_actors.jobs.trial_jobs import JobResult, JobTuple
+
+ADVICE = "This is a bug in capray's engine, which --engine local avoids"
+
+
+class JobLedger:
+    """The jobs that an engine has received and not returned yet."""
+
+    def __init__(self, jobs: Iterable[JobTuple]) -> None:
+        self.unfinished = Counter(key for key, _, _ in jobs)
+        self.planned = self.unfinished.total()
+        self.preliminary: set[int] = set()
+
+    def enter_result(self, key: int, is_preliminary: bool = False) -> None:
+        """Note a result of the job `key`. Raises TrialsFailed if that job has already ended.
+
+        A preliminary result is enough for `require_all_results`, and a final one may follow it.
+        """
+        if not self.unfinished[key]:
+            raise TrialsFailed(f"a trial ended twice or was never planned (job {key}). {ADVICE}")
+        if is_preliminary:
+            self.preliminary.add(key)
+        else:
+            self.unfinished[key] -= 1
+
+    def require_all_results(self) -> None:
+        """Raise TrialsFailed if a job has neither a result nor a failure."""
+        missing = sum(left for key, left in self.unfinished.items() if key not in self.preliminary)
+        if missing:
+            raise TrialsFailed(
+                f"{missing} of {self.planned} trials ended with neither a result nor a failure. "
+                f"{ADVICE}"
+            )
+
+
+def require_each_job_once(
+    jobs: Iterable[JobTuple], results: Iterable[JobResult]
+) -> Iterator[JobResult]:
+    """Pass on `results`, and raise TrialsFailed unless each of `jobs` has exactly one."""
+    ledger = JobLedger(jobs)
+    for result in results:
+        ledger.enter_result(result.key)
+        yield result
+    ledger.require_all_results()

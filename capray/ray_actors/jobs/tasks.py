@@ -1,0 +1,370 @@
+"""The `tasks` engine, which runs and measures each trial whole inside a Ray task.
+
+A task's overhead is about a tenth of a short trial, so each task receives several trials and
+returns those that it had no time for. If a task's process dies, its trials run again, one per task,
+and a trial fails after `MOST_DEATHS` deaths. The death of a whole machine is rarely the trial's
+fault, so it has the higher limit `MOST_MACHINE_DEATHS`.
+"""
+
+from __future__ import annotations
+
+import math
+import time
+from collections import Counter, deque
+from collections.abc import Callable, Generator, Iterable, Iterator
+from contextlib import closing
+from functools import partial
+from typing import Any, Final
+
+import msgspec
+import ray
+from ray.exceptions import (
+    LocalRayletDiedError,
+    NodeDiedError,
+    ObjectLostError,
+    RayError,
+    RayTaskError,
+    RuntimeEnvSetupError,
+)
+
+from capray.errors import TrialFailure
+from capray.ray_actors.cluster.call_results import fetch_together
+from capray.ray_actors.cluster.cluster_state import ClusterState, MachineMonitor, read_cluster
+from capray.ray_actors.cluster.lost_tasks import TaskLocations, options_after_deaths
+from capray.ray_actors.cluster.pickle_by_value import wrap_user_function_for_pickling
+from capray.ray_actors.cluster.placement import actor_placement_options, current_ray_node_id
+from capray.ray_actors.cluster.worker_code import (
+    get_verified_result,
+    start_verified_task,
+    verify_machine,
+)
+from capray.ray_actors.jobs.cross_check import PredictionStore
+from capray.ray_actors.jobs.driver_loop import (
+    _wait_for_answers,
+    cancel_tasks,
+    drive_runs_and_yield_finished_jobs,
+    explain_runtime_env_failure,
+)
+from capray.ray_actors.jobs.early_trials import sort_families_for_first_figure
+from capray.ray_actors.jobs.shared_prefix import group_jobs_by_shared_prefix
+from capray.ray_actors.jobs.trial_jobs import (
+    Job,
+    JobResult,
+    JobTuple,
+    Site,
+    Then,
+    as_jobs,
+    estimate_trial_cost,
+    reduce_gc_frequency,
+    run_trial_catching_failure,
+)
+from capray.record.record import Record
+from capray.scenario.scenario import Scenario
+from capray.simulation.arrival_recorder import ArrivalRecorder, Prediction
+from capray.simulation.windowed import encode
+
+MOST_DEATHS: Final = 3  # A trial fails after its process has died this many times.
+# A trial fails after this many machines have died under it. A trial that exhausts its machine's
+# memory would otherwise kill every replacement that an autoscaler starts.
+MOST_MACHINE_DEATHS: Final = 10
+# Ray raises these errors if a task's machine has died, and others if only its process has.
+MACHINE_DEATHS: Final = (NodeDiedError, LocalRayletDiedError, ObjectLostError)
+# The submitted tasks per CPU. The surplus keeps the CPUs busy while the driver stores results, and
+# shows an autoscaler that there is more work.
+TASKS_PER_CPU: Final = 6
+MOST_TRIALS_PER_TASK: Final = 32  # The most trials that one task receives.
+TASK_TIME_S: Final = 0.5  # A task starts no further trial after this many seconds.
+_record_decoder = msgspec.msgpack.Decoder(Record)
+
+
+def _run_trial_batch_in_task(
+    jobs: list[tuple[Scenario, int, bool]], then: Then | None, report_start: Callable[[], None]
+) -> tuple[str, list[tuple[bytes, Any, Prediction, float]]]:
+    """Run trials for about `TASK_TIME_S`, and return this machine's id and the trials' outcomes.
+
+    Each job is a scenario, a seed, and whether to record a prediction. Each outcome is an encoded
+    record and None, or empty bytes and any other outcome, followed by the prediction and the
+    trial's wall-clock seconds.
+    """
+    report_start()
+    reduce_gc_frequency()
+    began, ended = time.monotonic(), []
+    for scenario, seed, predicts in jobs:
+        trial_began = time.monotonic()
+        recorder = ArrivalRecorder(predicts)
+        outcome = run_trial_catching_failure(scenario, seed, then, recorder=recorder)
+        # Ray would pickle a record, which is slower than MessagePack.
+        record, other = (encode(outcome), None) if isinstance(outcome, Record) else (b"", outcome)
+        ended.append((record, other, recorder.prediction, time.monotonic() - trial_began))
+        if time.monotonic() - began > TASK_TIME_S:
+            break
+    return str(ray.get_runtime_context().get_node_id()), ended
+
+
+def first_line_of_error(error: Exception) -> str:
+    """Return the first line of an error's message, cut to 160 characters."""
+    return (str(error).strip() or type(error).__name__).splitlines()[0][:160]
+
+
+class TaskRun:
+    """The state of a list of jobs that runs in Ray tasks, seed by seed."""
+
+    def __init__(
+        self,
+        jobs: Iterable[JobTuple],
+        in_flight: int = 0,
+        then: Then | None = None,
+        sites: dict[int, Site] | None = None,
+        predictions: PredictionStore | None = None,
+    ) -> None:
+        """Queue `jobs`, of which at most `in_flight` run at once (0: `TASKS_PER_CPU` per CPU).
+
+        The task applies `then` to each record. `sites` receives the place where each job ran, and
+        `predictions` receives the predictions that it wants.
+        """
+        self.waiting = deque(as_jobs(jobs))
+        self.predictions = predictions or PredictionStore()
+        self.then = wrap_user_function_for_pickling(then)
+        self.sites = sites
+        self.in_flight = in_flight
+        self.most_tasks = in_flight
+        self.spared_cpus = 0  # The CPUs that the tasks leave to fleets that are about to start.
+        self.options: dict[str, Any] = {}  # Further options of Ray for every task.
+        self.most_per_task = 1 if in_flight else MOST_TRIALS_PER_TASK
+        self.next_task_size = 1  # The number of trials that the next task probably has time for.
+        self.running: dict[Any, list[Job]] = {}
+        self.deaths: dict[int, int] = {}
+        self.machine_deaths: Counter[int] = Counter()
+        self.known_dead: set[str] = set()  # The dead machines whose tasks have been replaced.
+        self.locations = TaskLocations()
+        self.task_numbers: dict[Any, int] = {}  # The number of each task in `running`.
+        self.submitted_tasks = 0
+        # The duration of each scenario's latest trial, which is infinite until one has finished.
+        # The seeds of a point share one scenario object, so the key is that object's id.
+        self.seconds: dict[int, float] = {}
+        self.sorted_seeds: set[int] = set()
+        self.awaited_resources = ""
+
+    @property
+    def has_work(self) -> bool:
+        """Whether any job is waiting or running."""
+        return bool(self.waiting or self.running)
+
+    def submit_waiting_jobs(self) -> list[Any]:
+        """Submit tasks up to the limit for the cluster's present size, and return those pending."""
+        if not self.waiting:
+            return list(self.running)
+        cluster = read_cluster()
+        if not self.running:
+            self.known_dead = set(cluster.dead)
+        self.most_tasks = self.in_flight or TASKS_PER_CPU * max(1, cluster.cpus)
+        if self.spared_cpus:
+            # Ray gives every freed CPU to a queued task, so a placement group would never get one.
+            self.most_tasks = max(1, cluster.cpus - self.spared_cpus)
+        started = []
+        try:
+            if not self.submitted_tasks and cluster.free_cpus < 1 <= cluster.cpus:
+                # A task without trials answers as soon as this run gets its first CPU.
+                self.awaited_resources = "a free CPU"
+                started.append(self._submit([], cluster))
+            while self.waiting and len(self.running) + len(started) < self.most_tasks:
+                started.append(self._submit(self._pop_jobs_for_next_task(), cluster))
+        finally:
+            # With ray://, hashing a call waits for the head's reply, so all tasks are sent first.
+            for call, number, jobs in started:
+                self.running[call] = jobs
+                self.task_numbers[call] = number
+        return list(self.running)
+
+    def _submit(self, jobs: list[Job], cluster: ClusterState) -> tuple[Any, int, list[Job]]:
+        """Start a task for `jobs`, and return its call, its number and the jobs."""
+        wanted = self.predictions.wanted
+        trials = [(scenario, seed, key in wanted) for key, scenario, seed in jobs]
+        self.submitted_tasks += 1
+        number = self.submitted_tasks
+        arguments = trials, self.then, partial(self.locations.report_start, number)
+        options = options_after_deaths(cluster.dead) | self.options
+        call = start_verified_task(_run_trial_batch_in_task, *arguments, **options)
+        for job in jobs:
+            self.seconds.setdefault(id(job.scenario), math.inf)
+        return call, number, jobs
+
+    def _peek(self) -> Job:
+        """Return the next job of the queue, after sorting its seed's jobs if that seed is new.
+
+        The longest trials start first, so that none runs alone at the end. In the first seed, the
+        trials that the first figure needs have priority.
+        """
+        seed = self.waiting[0].seed
+        if seed not in self.sorted_seeds:
+            jobs = []
+            while self.waiting and self.waiting[0].seed == seed:
+                jobs.append(self.waiting.popleft())
+            jobs.sort(key=self._expected_cost, reverse=True)
+            if not self.sorted_seeds and len(jobs) > 1:
+                families = group_jobs_by_shared_prefix(jobs, len(jobs))
+                sort_families_for_first_figure(families)
+                jobs = [job for family in families for job in family]
+            self.sorted_seeds.add(seed)
+            self.waiting.extendleft(reversed(jobs))
+        return self.waiting[0]
+
+    def _expected_cost(self, job: Job) -> tuple[float, float]:
+        return self.seconds.get(id(job.scenario), math.inf), estimate_trial_cost(job.scenario)
+
+    def _needs_own_task(self, job: Job) -> bool:
+        has_died = job.key in self.deaths or job.key in self.machine_deaths
+        return has_died or self.seconds.get(id(job.scenario), 0) > TASK_TIME_S
+
+    def _pop_jobs_for_next_task(self) -> list[Job]:
+        """Take the jobs for the next task from the queue.
+
+        Tasks get fewer jobs near the end, so that all CPUs finish together. A long job gets a task of
+        its own, and so does a job whose process or machine has died before.
+        """
+        is_alone = self._needs_own_task(self._peek())
+        jobs = [self.waiting.popleft()]
+        size = min(
+            self.next_task_size, self.most_per_task, 1 + len(self.waiting) // self.most_tasks
+        )
+        while len(jobs) < size and not is_alone and not self._needs_own_task(self._peek()):
+            jobs.append(self.waiting.popleft())
+        return jobs
+
+    def collect_finished_trials(self, call: Any) -> Iterator[JobResult]:
+        """Yield the trials that the task `call` has finished, and queue its other trials again."""
+        jobs = self._pop_task(call)
+        self.awaited_resources = ""
+        try:
+            machine, ended = get_verified_result(call)
+        except (RayTaskError, RuntimeEnvSetupError):
+            raise  # The task's code or its installation has failed, so a retry would not help.
+        except MACHINE_DEATHS:
+            yield from self._retry_or_fail_jobs_of_dead_machine(jobs)
+            return
+        except RayError as error:
+            yield from self._retry_or_fail_jobs_of_dead_task(jobs, error)
+            return
+        if len(ended) < len(jobs):
+            self.next_task_size = len(ended)
+        else:
+            self.next_task_size = max(self.next_task_size, len(ended) + 1)
+        self.waiting.extendleft(reversed(jobs[len(ended) :]))
+        for job, (record, outcome, prediction, seconds) in zip(jobs, ended):
+            self.seconds[id(job.scenario)] = seconds
+            self.predictions.add(job.key, prediction)
+            if self.sites is not None:
+                self.sites[job.key] = Site("tasks", frozenset([machine]))
+            yield JobResult(job.key, _record_decoder.decode(record) if record else outcome)
+
+    def recover_from_dead_machines(self) -> Iterator[JobResult]:
+        """Queue the trials of newly dead machines again, and yield those that have failed for good.
+
+        The tasks that have not started are replaced too, because they may wait for a dead machine.
+        """
+        if not self.running or (dead := set(read_cluster().dead)) <= self.known_dead:
+            return
+        self.known_dead = dead
+        machines = self.locations.read()
+        _, unanswered = ray.wait(list(self.running), num_returns=len(self.running), timeout=0)
+        for call in reversed(unanswered):
+            machine = machines.get(self.task_numbers[call])
+            if machine is not None and machine not in dead:
+                continue
+            cancel_tasks([call])
+            jobs = self._pop_task(call)
+            if machine is None:
+                self.waiting.extendleft(reversed(jobs))
+            else:
+                yield from self._retry_or_fail_jobs_of_dead_machine(jobs)
+
+    def close(self) -> None:
+        """Cancel the unfinished tasks, which would otherwise keep running after an interrupt."""
+        cancel_tasks(self.running)
+        self.running.clear()
+        if self.submitted_tasks and ray.is_initialized():
+            self.locations.delete()
+
+    def _pop_task(self, call: Any) -> list[Job]:
+        del self.task_numbers[call]
+        return self.running.pop(call)
+
+    def _retry_or_fail_jobs_of_dead_machine(self, jobs: list[Job]) -> Iterator[JobResult]:
+        for job in reversed(jobs):
+            self.machine_deaths[job.key] += 1
+            if self.machine_deaths[job.key] < MOST_MACHINE_DEATHS:
+                self.waiting.appendleft(job)
+                continue
+            died = f"{MOST_MACHINE_DEATHS} machines died while they ran it (out of memory?)"
+            yield JobResult(job.key, TrialFailure(died))
+
+    def _retry_or_fail_jobs_of_dead_task(
+        self, jobs: list[Job], error: RayError
+    ) -> Iterator[JobResult]:
+        for job in reversed(jobs):
+            deaths = self.deaths[job.key] = self.deaths.get(job.key, 0) + 1
+            if deaths < MOST_DEATHS:
+                self.waiting.appendleft(job)
+                continue
+            died = f"the process that ran it died {MOST_DEATHS} times (killed, or out of memory?)"
+            yield JobResult(job.key, TrialFailure(f"{died}: {first_line_of_error(error)}"))
+
+
+def run_tasks(
+    jobs: Iterable[JobTuple],
+    in_flight: int = 0,
+    then: Then | None = None,
+    sites: dict[int, Site] | None = None,
+    show_status: Callable[[str], None] | None = None,
+) -> Generator[JobResult, None, None]:
+    """Run all `jobs` in Ray tasks, and yield each job when it finishes. See `TaskRun`."""
+    with closing(TaskRun(jobs, in_flight, then, sites)) as run:
+        yield from drive_runs_and_yield_finished_jobs(run, show_status=show_status)
+
+
+def map_in_tasks(
+    function: Callable[..., Any],
+    arguments: Iterable[tuple[Any, ...]],
+    show_status: Callable[[str], None] | None = None,
+) -> Iterator[Any]:
+    """Call `function` with each tuple of `arguments` in a Ray task, and yield results as they come.
+
+    This serves work that drives its own trials and therefore is no `Job`. An exception propagates.
+    """
+    waiting = deque(arguments)
+    running: list[Any] = []
+    monitor = MachineMonitor(show_status)
+    try:
+        while waiting or running:
+            while waiting and len(running) < 2 * max(1, read_cluster().cpus):
+                running.append(
+                    start_verified_task(function, *waiting.popleft(), max_retries=MOST_DEATHS)
+                )
+            monitor.report()
+            answered = _wait_for_answers(running)
+            with fetch_together(answered), explain_runtime_env_failure():
+                for call in answered:
+                    running.remove(call)
+                    yield get_verified_result(call)
+    finally:
+        cancel_tasks(running)
+
+
+def find_verified_machine(needed: object) -> str:
+    """Return Ray's id of a machine that has CPUs, runs the driver's code and can unpickle `needed`.
+
+    This machine is preferred. Otherwise, the call waits until Ray has a free CPU somewhere.
+    """
+    here = current_ray_node_id()
+    has_cpus = here in read_cluster().machines
+    options = {"num_cpus": 0, **actor_placement_options(here)} if has_cpus else {}
+    call = verify_machine(needed, **options)
+    monitor = MachineMonitor()
+    try:
+        while not _wait_for_answers([call]):
+            monitor.report("" if has_cpus or read_cluster().free_cpus >= 1 else "a free CPU")
+    except BaseException:
+        cancel_tasks([call])
+        raise
+    with explain_runtime_env_failure():
+        return str(get_verified_result(call))

@@ -1,0 +1,265 @@
+"""Estimate the CPU time and memory of trials, and warn before a large run begins.
+
+The memory follows from the size of the record. The time depends on how many messages the policy
+sends, which a short pilot trial counts. The pilot measures no time, so a scenario gets the same note
+on every computer.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from math import log
+from statistics import fmean
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from capray.errors import UNITS_US, ClusterSizeWarning, can_recommend, warn_input
+from capray.ray_actors.jobs.watchdog import watch_for_stall
+from capray.scenario.scenario import DEFAULT_AFTER_US, Scenario
+from capray.scenario.validation import suggest_total_rate
+from capray.scenario.workload import ScheduledRequest
+from capray.simulation.net.settling import LIMIT_US
+from capray.simulation.trial import Trial, garbage_collection_paused_for
+
+SECOND = UNITS_US["s"]
+# These costs are those of plain Python on 300 nodes, including the metrics.
+MESSAGE_S = 12e-6
+MESSAGE_BYTE_S = 20e-9
+OPERATION_S = 100e-6
+COPY_S = 5e-6
+COPY_BYTES = 500
+OPERATION_BYTES = 700
+
+LONG_TRIAL_S = 180
+LONG_SWEEP_S = 600
+MUCH_BYTES = 2e9
+
+USUAL_IDLE_MESSAGES = 10  # Per node and second.
+# A pilot runs only if a trial would send this many messages when every request reaches every node,
+# and each pair of nodes talks once a second.
+LEAST_PILOTED_MESSAGES = 2_000_000
+MOST_PILOTED_SIZES = 3  # For each policy. The traffic at other cluster sizes is interpolated.
+PILOT_REQUESTS = 20
+MOST_PILOT_MESSAGES = 300_000
+
+
+class Cost(NamedTuple):
+    """The estimated cost of a trial. Without `is_complete`, the time is only a guess."""
+
+    cpu_s: float
+    memory_bytes: float
+    is_complete: bool = True
+
+
+class Traffic(NamedTuple):
+    """The CPU seconds that a policy's messages cost per simulated second and per request."""
+
+    idle_s: float
+    request_s: float
+    is_complete: bool = True
+
+
+def warn_about_large_trials(scenarios: Sequence[Scenario], weights: Sequence[float] = ()) -> None:
+    """Issue the notes for a run that has one trial for each of the resolved `scenarios`.
+
+    If the scenarios are only a sample, `weights` says for how many trials each of them stands.
+    """
+    for note in _describe_oversized_clusters(scenarios):
+        warn_input(note, ClusterSizeWarning)
+    if note := _describe_cost(scenarios, weights or [1] * len(scenarios)):
+        warn_input(note)
+
+
+def _describe_oversized_clusters(scenarios: Sequence[Scenario]) -> Iterator[str]:
+    """Yield each policy's warning about the largest cluster that its settings do not suit."""
+    notes = {}
+    for scenario in sorted({id(it): it for it in scenarios}.values(), key=lambda it: it.hosts):
+        members = len(scenario.first_members)
+        clients = sum(map(bool, scenario.rates))
+        if note := scenario.profile.size_warning(scenario.policy_settings, members, clients):
+            notes[scenario.policy] = note
+    yield from notes.values()
+
+
+def _describe_cost(scenarios: Sequence[Scenario], weights: Sequence[float]) -> str:
+    """Return a note if the trials need many minutes or one needs gigabytes, and otherwise ""."""
+    trials: dict[int, float] = defaultdict(float)
+    for scenario, weight in zip(scenarios, weights):
+        trials[id(scenario)] += weight
+    costs = list(_estimate_costs(list({id(it): it for it in scenarios}.values())))
+    cpu_s = sum(trials[id(scenario)] * cost.cpu_s for scenario, cost in costs)
+    memory_bytes = max((cost.memory_bytes for _, cost in costs), default=0)
+    is_sweep = len(scenarios) > 1
+    if cpu_s < (LONG_SWEEP_S if is_sweep else LONG_TRIAL_S) and memory_bytes < MUCH_BYTES:
+        return ""
+    subject = f"these {round(sum(weights)):,} trials" if is_sweep else "this trial"
+    needs = f"roughly {_show_time(cpu_s)} of CPU time"
+    if not all(cost.is_complete for _, cost in costs):
+        needs += " (or far more or less, because the cluster's start was too busy to sample)"
+    if memory_bytes >= MUCH_BYTES / 2:
+        needs += f" and {memory_bytes / 1e9:.0f} GB of memory"
+        needs += " for the largest trial" if is_sweep else ""
+    longest, _ = max(costs, key=lambda pair: pair[1].cpu_s)
+    remedies = ["fewer seeds"] * is_sweep + _list_remedies(longest)
+    remedies += ["fewer nodes"] * can_recommend("--nodes")
+    listed = " or ".join(filter(None, (", ".join(remedies[:-1]), *remedies[-1:])))
+    return f"{subject} will need {needs}" + (listed and f"; to need less, use {listed}")
+
+
+def _list_remedies(scenario: Scenario) -> list[str]:
+    shorter = ["a shorter duration"] * can_recommend("--durations")
+    if not can_recommend("--total-rate"):  # This script has a fixed workload.
+        return shorter
+    if _estimate_extension_us(scenario) > scenario.load_us:
+        return ["a fixed time after the fault (`after` in a sweep, or `capray run --after`)"]
+    if scenario.final_read_count > sum(scenario.rates) * scenario.load_us / SECOND:
+        return ["fewer keys", "final_reads = false"]
+    if rate := suggest_total_rate(scenario):
+        return [f"--total-rate {rate:g}"]
+    return ["a lower request rate", *shorter]
+
+
+def _show_time(seconds: float) -> str:
+    return f"{max(1, seconds / 60):.0f} min" if seconds < 7200 else f"{seconds / 3600:.0f} h"
+
+
+def _estimate_extension_us(scenario: Scenario) -> float:
+    """Estimate how long a trial is extended because its clients rarely send a request.
+
+    A trial waits until each client has written again. The last of n clients does so after about ln(n)
+    times the mean interval between writes, which are usually half of the requests.
+    """
+    rates = [rate for rate in scenario.rates if rate]
+    if not (rates and scenario.faults and scenario.runs_until_settled):
+        return 0
+    wait_us = 2 * log(len(rates)) * SECOND / min(rates)
+    return max(0, min(wait_us, LIMIT_US) - DEFAULT_AFTER_US)
+
+
+def _estimate_costs(scenarios: Sequence[Scenario]) -> Iterator[tuple[Scenario, Cost]]:
+    """Yield each scenario with its cost, from pilots of only a few cluster sizes for each policy."""
+    pilots: dict[str, Traffic] = {}
+    large: dict[str, dict[int, list[Scenario]]] = defaultdict(dict)
+    for scenario in scenarios:
+        if _needs_pilot(scenario):
+            large[scenario.policy].setdefault(scenario.nodes, []).append(scenario)
+        else:
+            yield scenario, estimate_cost(scenario, pilots)
+    for by_size in large.values():
+        sizes = sorted(by_size)
+        steps = MOST_PILOTED_SIZES - 1
+        piloted = {sizes[step * (len(sizes) - 1) // steps] for step in range(steps + 1)}
+        known = {size: [_find_traffic(it, pilots) for it in by_size[size]] for size in piloted}
+        for size, group in by_size.items():
+            traffic = known.get(size) or [_interpolate_traffic(known, size)] * len(group)
+            yield from zip(group, map(_add_up_cost, group, traffic))
+
+
+def _interpolate_traffic(known: dict[int, list[Traffic]], nodes: int) -> Traffic:
+    """Estimate the mean traffic between two piloted sizes, assuming that it is a power of the size."""
+    sizes = sorted(known)
+    place = bisect(sizes, nodes)
+    low, high = sizes[place - 1 : place + 1]
+    share = log(nodes / low) / log(high / low)
+
+    def interpolate(field: str) -> float:
+        a, b = (fmean(getattr(it, field) for it in known[size]) for size in (low, high))
+        return float(a * (b / a) ** share) if a and b else a + (b - a) * share
+
+    is_complete = all(it.is_complete for it in known[low] + known[high])
+    return Traffic(interpolate("idle_s"), interpolate("request_s"), is_complete)
+
+
+def estimate_cost(scenario: Scenario, pilots: dict[str, Traffic]) -> Cost:
+    """Estimate what one trial costs. `pilots` caches the pilots' results."""
+    return _add_up_cost(scenario, _find_traffic(scenario, pilots))
+
+
+def _estimate_seconds_and_requests(scenario: Scenario) -> tuple[float, float]:
+    extension_us = _estimate_extension_us(scenario)
+    requests = sum(scenario.rates) * (scenario.load_us + extension_us) / SECOND
+    return (scenario.end_us + extension_us) / SECOND, requests
+
+
+def _needs_pilot(scenario: Scenario) -> bool:
+    seconds, requests = _estimate_seconds_and_requests(scenario)
+    operations = requests + scenario.final_read_count
+    return scenario.nodes * (operations + scenario.nodes * seconds) >= LEAST_PILOTED_MESSAGES
+
+
+def _find_traffic(scenario: Scenario, pilots: dict[str, Traffic]) -> Traffic:
+    """Return the traffic of a large scenario's pilot, or the usual traffic for a small scenario."""
+    replicas = len(scenario.placement("k0"))
+    usual = Traffic(scenario.nodes * USUAL_IDLE_MESSAGES * MESSAGE_S, replicas * MESSAGE_S)
+    if not _needs_pilot(scenario):
+        return usual
+    pilot = _build_pilot(scenario)
+    key = pilot.digest()
+    if key not in pilots:
+        pilots[key] = usual
+        # If the policy fails, the trial itself reports that.
+        with suppress(Exception, SystemExit), garbage_collection_paused_for(pilot):
+            pilots[key] = _measure_traffic(pilot, usual)
+    return pilots[key]
+
+
+def _add_up_cost(scenario: Scenario, traffic: Traffic) -> Cost:
+    seconds, requests = _estimate_seconds_and_requests(scenario)
+    operations = requests + scenario.final_read_count
+    copies = len(scenario.placement("k0")) * requests * (1 - scenario.workload.read_share)
+    return Cost(
+        seconds * traffic.idle_s + operations * (traffic.request_s + OPERATION_S) + copies * COPY_S,
+        operations * OPERATION_BYTES + copies * COPY_BYTES,
+        traffic.is_complete,
+    )
+
+
+def _build_pilot(scenario: Scenario) -> Scenario:
+    """Return three seconds of a cluster without faults: its start, no requests, and a few requests."""
+    workload = scenario.workload
+    clients = [host for host, rate in enumerate(scenario.rates) if rate] or [0]
+    reads = round(PILOT_REQUESTS * workload.read_share)
+    requests = [
+        ScheduledRequest(
+            at_us=2 * SECOND + number * SECOND // (2 * PILOT_REQUESTS),
+            node=clients[number * len(clients) // PILOT_REQUESTS],
+            f="read" if number < reads else "write",
+            key=f"k{number % workload.keys}",
+            value=None if number < reads else -1 - number,
+        )
+        for number in range(PILOT_REQUESTS)
+    ]
+    return replace(
+        scenario,
+        workload=replace(workload, rate=0),
+        clients=tuple(replace(group, rate=None) for group in scenario.clients),
+        requests=tuple(requests),
+        duration_us=3 * SECOND,
+        faults=(),
+        trace_us=(),
+    )
+
+
+def _measure_traffic(pilot: Scenario, usual: Traffic) -> Traffic:
+    """Run a pilot trial and return its traffic, or a guess if it sends too many messages."""
+    trial = Trial(pilot, 0)
+    trial.skip_unobserved_syncs()
+    network = trial.network
+    sent = []  # The number of messages up to the end of each second.
+    with watch_for_stall(lambda: trial.now):
+        for until in range(SECOND, pilot.duration_us + 1, SECOND):
+            while (due := trial.next_event_time()) is not None and due < until:
+                trial.step()
+                if network.messages > MOST_PILOT_MESSAGES:
+                    idle_s = network.messages * MESSAGE_S * SECOND / until
+                    return Traffic(idle_s, usual.request_s, is_complete=False)
+            sent.append(network.messages)
+    idle = sent[1] - sent[0]
+    per_request = max(0, sent[2] - sent[1] - idle) / PILOT_REQUESTS
+    # Gossip about every node makes messages long, and it does not depend on the requests.
+    mean_bytes = network.bytes / max(1, network.messages)
+    return Traffic(idle * (MESSAGE_S + mean_bytes * MESSAGE_BYTE_S), per_request * MESSAGE_S)

@@ -1,0 +1,177 @@
+"""Jobs and their outcomes, and the `local` engine. All engines share these definitions.
+
+A job is a key, a scenario and a seed. Its outcome is the trial's record, or the result of applying
+the caller's function `then` to the record. An exception in a policy or in `then` becomes a
+`TrialFailure`, so that one trial cannot stop the others. The module must not import Ray.
+"""
+
+from __future__ import annotations
+
+import gc
+from collections.abc import Callable, Iterable, Iterator
+from typing import Any, Final, NamedTuple, Protocol, runtime_checkable
+
+from capray.errors import error_text, trial_failure
+from capray.ray_actors.jobs.watchdog import watch_for_stall
+from capray.record.record import Record
+from capray.scenario.scenario import Scenario
+from capray.simulation.arrival_recorder import ArrivalRecorder
+from capray.simulation.trial import GC_THRESHOLDS, Trial, garbage_collection_paused_for
+
+# The trials that run on all fleets at once. With this many, a turn's overhead hardly counts. Each
+# trial needs well under 1 MB per node.
+DEFAULT_IN_FLIGHT = 512
+PROGRESS_STEPS = 100  # How often a trial reports its progress, if the caller asks for that.
+
+
+Outcome = Any  # A record, the result of `then`, or a TrialFailure.
+JobTuple = tuple[int, Scenario, int]  # Callers may pass a plain tuple instead of a `Job`.
+Then = Callable[[Scenario, Record], Any]
+ProgressCallback = Callable[[int, int], None]  # Receives a trial's virtual time and its end time.
+
+
+SITE_KINDS: Final = ("actors", "tasks", "local")
+
+
+class Job(NamedTuple):
+    """A trial to run. The caller chooses the `key`, which must be unique and not negative."""
+
+    key: int
+    scenario: Scenario
+    seed: int
+
+
+class FirstJob(Job):
+    """The first trial of a point of a sweep. Only the sweep's `Stage` creates such jobs.
+
+    The seed does not identify these trials, because a configuration can have a `seed_offset`.
+    """
+
+    __slots__ = ()
+
+
+@runtime_checkable
+class RunsWholeTrials(Protocol):
+    """A function `then` that runs its trials itself, so that it can inspect them on the way."""
+
+    def whole(self, scenario: Scenario, seed: int) -> Outcome:
+        """Run one trial, and return its outcome."""
+
+
+class JobResult(NamedTuple):
+    """The outcome of the job `key`, and the number of windows that it took on node actors."""
+
+    key: int
+    outcome: Outcome
+    windows: int = 0
+
+
+class Site(NamedTuple):
+    """Where and how a trial ran.
+
+    Attributes:
+        kind: One of `SITE_KINDS`.
+        machines: Ray's ids of the machines involved.
+        nodes_per_actor: The most nodes that one actor hosted, or 0 without actors.
+        predicted: Whether the actors ran the whole trial from verified predictions of its arrivals.
+        awaits_actors: Whether the result is preliminary, because a run on actors will follow.
+        cross_checked: Whether the trial ran both on actors and elsewhere.
+    """
+
+    kind: str
+    machines: frozenset[str] = frozenset()
+    nodes_per_actor: int = 0
+    predicted: bool = False
+    awaits_actors: bool = False
+    cross_checked: bool = False
+
+
+LOCAL: Final = Site("local")
+
+
+def as_jobs(jobs: Iterable[JobTuple]) -> list[Job]:
+    """Return `jobs` as named tuples."""
+    return [job if isinstance(job, Job) else Job(*job) for job in jobs]
+
+
+def select_first_jobs(jobs: list[Job]) -> list[Job]:
+    """Return the jobs that the user waits for: each `FirstJob`, or else those of the lowest seed."""
+    lowest = min((job.seed for job in jobs), default=0)
+    marked: list[Job] = [job for job in jobs if isinstance(job, FirstJob)]
+    return marked or [job for job in jobs if job.seed == lowest]
+
+
+def toggle_actor_copy_key(key: int) -> int:
+    """Convert between a job's key and the negative key of the job's copy on the actors."""
+    return -1 - key
+
+
+def reduce_gc_frequency() -> None:
+    """Make garbage collection rare in this process, because trials create few reference cycles."""
+    gc.set_threshold(*GC_THRESHOLDS)
+
+
+def run_trial_catching_failure(
+    scenario: Scenario,
+    seed: int,
+    then: Then | None = None,
+    tell: ProgressCallback | None = None,
+    recorder: ArrivalRecorder | None = None,
+) -> Outcome:
+    """Run one trial of the resolved `scenario` in this process, and return its outcome.
+
+    Unless `then` runs the trial itself (`RunsWholeTrials`), `tell` is called regularly with the
+    trial's progress, or `recorder` collects the trial's arrivals.
+    """
+    try:
+        if isinstance(then, RunsWholeTrials):
+            return then.whole(scenario, seed)
+        with garbage_collection_paused_for(scenario):
+            return apply_postprocess(scenario, _simulate(scenario, seed, tell, recorder), then)
+    except (Exception, SystemExit) as error:  # noqa: BLE001 (A policy may raise anything.)
+        return trial_failure(error_text(error))
+
+
+def _simulate(
+    scenario: Scenario, seed: int, tell: ProgressCallback | None, recorder: ArrivalRecorder | None
+) -> Record:
+    trial = Trial(scenario, seed)
+    trial.skip_unobserved_syncs()
+    step_us = scenario.end_us // PROGRESS_STEPS + 1
+    with watch_for_stall(lambda: trial.now):
+        while tell is not None and trial.now + step_us < trial.end_us:
+            trial.advance(trial.now + step_us)
+            tell(trial.now, trial.end_us)
+        (recorder or ArrivalRecorder(enabled=False)).run_to_end(trial)
+    return trial.build_record()
+
+
+def apply_postprocess(scenario: Scenario, record: Record, then: Then | None) -> Outcome:
+    """Return `then(scenario, record)`, the record itself without `then`, or a TrialFailure."""
+    try:
+        return record if then is None else then(scenario, record)
+    except Exception as error:  # noqa: BLE001 (One failed measurement must not stop the rest.)
+        return trial_failure(error_text(error))
+
+
+def run_local(
+    jobs: Iterable[JobTuple], then: Then | None = None, tell: ProgressCallback | None = None
+) -> Iterator[JobResult]:
+    """Run `jobs` one after another in this process, and yield the result of each job.
+
+    This is the `local` engine.
+    """
+    before = gc.get_threshold()
+    reduce_gc_frequency()
+    try:
+        for key, scenario, seed in jobs:
+            yield JobResult(key, run_trial_catching_failure(scenario, seed, then, tell))
+    finally:
+        gc.set_threshold(*before)
+
+
+def estimate_trial_cost(scenario: Scenario) -> float:
+    """Estimate a trial's relative cost as nodes x (request rate + one heartbeat a second) x
+    duration.
+    """
+    return scenario.hosts * (1.0 + scenario.workload.rate) * scenario.end_us

@@ -1,0 +1,118 @@
+"""Find the user's files that have changed since results were stored.
+
+A file with another digest still counts as unchanged if it differs only in its line endings, or as
+Python code in its formatting and docstrings. The code is compared with its copy in `sources/`,
+because a digest of the syntax tree would depend on the version of Python.
+"""
+
+from __future__ import annotations
+
+import ast
+from collections.abc import Mapping
+from contextlib import suppress
+from importlib.util import decode_source
+from pathlib import Path
+
+from capray.common.import_guard import SOURCES
+from capray.ray_actors.user_files.module_files import is_readable_file
+from capray.ray_actors.user_files.project_paths import ProjectPaths, is_inside_project
+from capray.ray_actors.user_files.user_sources import (
+    DATA_PREFIX,
+    MAIN_FILE,
+    Source,
+    UncopiedFile,
+    code_digest,
+    digest_sources,
+)
+
+
+def find_changed_files(
+    directory: Path, digests: Mapping[str, str], current: Mapping[str, Source]
+) -> list[str]:
+    """Return the names of the files that the results in `directory` record, and that differ now.
+
+    `digests` holds the `sources` of the stored manifest, and `current` those of a new manifest.
+    """
+
+    def has_changed(name: str) -> bool:
+        content = (
+            _read_current_content(name, current.get(name)) if is_inside_project(name) else None
+        )
+        return content is None or not _is_equivalent(
+            content, digests[name], directory / SOURCES / name
+        )
+
+    candidates = changed_sources(digests, digest_sources(current))
+    return [name for name in candidates if name in digests and has_changed(name)]
+
+
+def changed_sources(there: Mapping[str, str], now: Mapping[str, str]) -> list[str]:
+    """Return the files whose stored digests `there` differ from `now`, and any further modules.
+
+    Further modules do not count for the results of versions that did not store the main script.
+    """
+    names = set(there)
+    if MAIN_FILE in there or MAIN_FILE not in now:
+        names.update(name for name, digest in now.items() if not digest.startswith(DATA_PREFIX))
+    # Version 0.6.0 also stored capray's files, if the user's module was in a clone of capray.
+    return sorted(
+        it for it in names if not it.startswith("capray/") and there.get(it) != now.get(it)
+    )
+
+
+def _read_current_content(name: str, source: Source | None) -> str | bytes | None:
+    if isinstance(source, UncopiedFile):
+        return source.path.read_bytes() if source.code is None else source.code
+    if source is None and (path := ProjectPaths().locate(name)):
+        return path.read_bytes()  # No string matches this file, but a stored trial has read it.
+    return source
+
+
+def _is_equivalent(content: str | bytes, digest: str, copy: Path) -> bool:
+    """Return whether `content` means the same as the stored file with `digest` and `copy`."""
+    is_code = copy.suffix == ".py"
+    if _has_digest(content, digest, is_code):
+        return True
+    if not is_readable_file(copy) or not _has_digest(stored := copy.read_bytes(), digest, is_code):
+        return False
+    if not is_code:
+        return _with_unix_newlines(stored) == _with_unix_newlines(content)
+    try:
+        return _dump_syntax(stored) == _dump_syntax(content)
+    except (SyntaxError, ValueError, RecursionError):
+        return False
+
+
+def _has_digest(content: str | bytes, digest: str, is_code: bool) -> bool:
+    """Return whether `content` has `digest`, with its own line endings or with converted ones."""
+    unix = _with_unix_newlines(content)
+    forms = [content]
+    if b"\0" not in unix:
+        forms += [unix, unix.replace(b"\n", b"\r\n")]
+    if is_code:
+        with suppress(SyntaxError, ValueError):
+            forms.append(decode_source(unix))
+    return digest in map(code_digest, forms)
+
+
+def _with_unix_newlines(content: str | bytes) -> bytes:
+    """Convert the line endings of a text. As in git, content with a null byte is not a text."""
+    data = content.encode() if isinstance(content, str) else content
+    return data if b"\0" in data else data.replace(b"\r\n", b"\n")
+
+
+def _dump_syntax(code: str | bytes) -> str:
+    return ast.dump(_WithoutDocstrings().visit(ast.parse(code)))
+
+
+class _WithoutDocstrings(ast.NodeTransformer):
+    """Removes docstrings, the `pass` that a docstring can replace, and the string prefix `u`."""
+
+    def visit_Expr(self, node: ast.Expr) -> ast.AST | None:
+        return None if isinstance(node.value, ast.Constant) else self.generic_visit(node)
+
+    def visit_Pass(self, node: ast.Pass) -> None:
+        return None
+
+    def visit_Constant(self, node: ast.Constant) -> ast.Constant:
+        return ast.Constant(node.value)

@@ -1,0 +1,90 @@
+"""Digest the files and options that trials may read, but that their results must not reveal."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import contextmanager
+from contextvars import ContextVar
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from capray.ray_actors.user_files.module_files import FileState, list_file_names, read_file_state
+from capray.ray_actors.user_files.user_sources import UncopiedFile, code_digest, digest_data_file
+
+# The digest that a file had when this process first used it with one of the user's classes or
+# functions. The key has that object's id, which stays unique because the value keeps the object.
+_first_digests: dict[tuple[int, Path], tuple[object, str]] = {}
+_option_digests: ContextVar[Mapping[str, str]] = ContextVar("option_digests")
+
+
+@dataclass
+class PrivateInputs:
+    """The unshared inputs of the user's code. This is no plain data, so JSON cannot leak it.
+
+    Attributes:
+        digests: The digest of each file and of each of the script's own options, by name.
+        doubt: Why these digests may not describe what the trials read, as a clause, or "".
+        states: The size and time of modification that each data file had before it was digested.
+    """
+
+    digests: dict[str, str] = field(default_factory=dict, repr=False)
+    doubt: str = ""
+    states: dict[Path, FileState] = field(default_factory=dict)
+
+    def __bool__(self) -> bool:
+        return bool(self.digests or self.doubt)
+
+    def are_unchanged(self) -> bool:
+        """Return whether no data file has been modified since it was digested."""
+        return all(read_file_state(path) == state for path, state in self.states.items())
+
+
+@contextmanager
+def script_options_as_inputs(values: Mapping[str, object]) -> Iterator[None]:
+    """Count a script's own options as inputs of the custom code of every sweep inside the block.
+
+    `values` maps each flag to its parsed value. A custom metric or policy may read any of them,
+    without a trace in the specification. They are private, because a default may be a secret.
+    """
+    digests = {
+        flag: hashlib.blake2b(repr(value).encode(), digest_size=16).hexdigest()
+        for flag, value in values.items()
+    }
+    token = _option_digests.set(digests)
+    try:
+        yield
+    finally:
+        _option_digests.reset(token)
+
+
+def script_option_digests() -> Mapping[str, str]:
+    """Return the digests of the options that `script_options_as_inputs` has declared, by flag."""
+    return _option_digests.get({})
+
+
+def digest_private_inputs(
+    files: Mapping[str, UncopiedFile], definitions: Iterable[object], doubt: str
+) -> PrivateInputs:
+    """Digest the `files` that the user's classes and functions `definitions` may depend on."""
+    inputs = PrivateInputs(doubt=doubt)
+    for name, file in files.items():
+        if file.code is not None:
+            inputs.digests[name] = code_digest(file.code)
+            continue
+        inputs.states[file.path] = read_file_state(file.path)
+        try:
+            inputs.digests[name] = digest_data_file(file.path)
+        except OSError:
+            inputs.doubt = f"{name} cannot be read"
+    # In a notebook, loaded code may still hold the earlier content of a file. Its results would
+    # then be remembered for the new content, and a later process would reuse them.
+    outdated = {
+        name
+        for it in definitions
+        for name, digest in inputs.digests.items()
+        if _first_digests.setdefault((id(it), files[name].path), (it, digest))[1] != digest
+    }
+    if outdated:
+        inputs.doubt = f"{list_file_names(outdated)} changed after Python had loaded your code"
+    return inputs

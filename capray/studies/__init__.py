@@ -1,6 +1,0 @@
-"""Built-in experiments. Each answers a question with simulated trials, and many compare the answer
-with published results.
-
-A study is one module with a value `STUDY`, and one line in `capray/sweep/study_registry.py`. The
-exception is `pbs/`, which has its own runner instead of a sweep. Start with `framework/study.py`.
-"""

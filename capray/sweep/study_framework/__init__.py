@@ -1,0 +1,1 @@
+"""The `Study` type, which adds a question, options and answers to a sweep."""

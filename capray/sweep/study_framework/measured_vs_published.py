@@ -1,0 +1,428 @@
+"""The `Answer` type, which pairs a study's simulated value with an expected value.
+
+Studies build answers from their trials with `answer_from`. This module also formats answers for the
+terminal, as CSV, as an HTML table and as error bars.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
+from textwrap import fill, wrap
+from typing import Any, NamedTuple, TypeVar
+
+import msgspec
+
+from capray.common.display_table import DisplayTable
+from capray.common.text_files import format_csv
+from capray.errors import invalid_value
+from capray.sweep.stats import MetricSummary, Summary, summarize
+from capray.sweep.study_framework.text_table import (
+    SCREEN_COLUMNS,
+    TextTable,
+    count_rows_on_screen,
+    wrap_table,
+)
+
+T = TypeVar("T")
+Key = TypeVar("Key", bound=Hashable)
+FIRST = ("measure", "published", "simulated", "low", "high", "within")
+UNKNOWN_CAUSE = "The cause is not known."
+OPTIONAL_FIELDS = ("left_out", "expected_from", "undecided_because")  # Exported only if not empty.
+PUBLICATION = "publication"
+FORMULA = "formula"
+REAL_SERVERS = "real servers"
+
+
+class OriginWords(NamedTuple):
+    """How the output names the origin of an expected value: beside the value, and after a count."""
+
+    label: str
+    counted: str
+
+
+ORIGINS = {
+    PUBLICATION: OriginWords("published", "published {values}"),
+    FORMULA: OriginWords("formula", "{values} predicted by a formula"),
+    REAL_SERVERS: OriginWords("our real servers", "{values} from our own real servers"),
+    "": OriginWords("expected", "expected {values}"),
+}
+
+
+class Answer(msgspec.Struct, frozen=True, kw_only=True):
+    """The result of a study for one metric and one configuration.
+
+    Attributes:
+        measure: The name of the metric.
+        simulated: The simulated value, usually a mean over trials.
+        low: The lower end of the 95% confidence interval. If the metric is a consistency level,
+            this is the weakest level among the trials.
+        high: The upper end of the 95% confidence interval. If the metric is a consistency level,
+            this is the strongest level among the trials.
+        published: The expected value, if there is one. `expected_from` says where it comes from.
+        within: Whether the simulated value agrees with the expected value or lies in the accepted
+            range. The field is None if there is nothing to compare with, or if the comparison is
+            undecided.
+        place: The configuration and fault under which the metric was measured.
+        about: Further fields, which `capray experiment --json` prints and `answer[name]` returns.
+        left_out: A phrase that says how many trials had no value and are therefore not part of
+            `simulated`, such as "2 of 8 trials had no value". It is empty if every trial counts.
+        title: The metric's name in words, with its unit. The terminal and the report show it in
+            place of `measure`.
+        expected_from: The origin of the expected value, which is "publication", "formula", or
+            "real servers" for the study's own measurements. If the field is empty, the output
+            only calls the value "expected".
+        undecided_because: A clause that says why the comparison is undecided, such as "no
+            simulated trial has a value". An undecided comparison does not count as agreement.
+
+    >>> found = Answer(measure="failover_s", simulated=6.9, published=6.7, about={"cut": "10s"})
+    >>> found["cut"], list(found.as_json())[:3]
+    ('10s', ['measure', 'published', 'simulated'])
+    """
+
+    measure: str
+    simulated: Any
+    low: Any = None
+    high: Any = None
+    published: Any = None
+    within: bool | None = None
+    place: str = ""
+    about: dict[str, Any] = {}
+    left_out: str = ""
+    title: str = ""
+    expected_from: str = ""
+    undecided_because: str = ""
+
+    def __post_init__(self) -> None:
+        """Reject an unknown origin of the expected value."""
+        if self.expected_from not in ORIGINS:
+            accepted = "one of " + ", ".join(filter(None, ORIGINS))
+            raise invalid_value("expected_from", self.expected_from, accepted)
+
+    def __getitem__(self, name: str) -> Any:
+        """Return the field called `name`, or else the entry of `about` with that name."""
+        return getattr(self, name) if name in self.__struct_fields__ else self.about[name]
+
+    def as_json(self, columns: Sequence[str] = ()) -> dict[str, Any]:
+        """Return this study result as `--json` prints it, with the given columns or all fields."""
+        wanted = [name for name in columns if name in FIRST or name in self.about]
+        place = ["place"] if self.place else []
+        fields = {name: self[name] for name in wanted or (*FIRST, *place, *self.about)}
+        return fields | {name: self[name] for name in OPTIONAL_FIELDS if self[name]}
+
+    def with_left_out(self, text: str) -> str:
+        """Append a note such as "(2 of 8 trials had no value)" to `text`, if trials were left out."""
+        return f"{text} ({self.left_out})" if self.left_out else text
+
+
+def describe_missing_values(measured: int, missing: int) -> str:
+    """Return the text for `Answer.left_out`, given the numbers of trials with and without a value."""
+    return MetricSummary(None, None, None, measured, 0, missing).note("")
+
+
+def answer_from_summary(
+    measure: str,
+    found: Summary,
+    place: str = "",
+    published: Any = None,
+    within: bool | None = None,
+    *,
+    expected_from: str = "",
+    metric_title: str = "",
+    **about: Any,
+) -> Answer:
+    """Build an answer from the mean and confidence interval of several trials."""
+    return Answer(
+        measure=measure,
+        simulated=found.mean,
+        low=found.low,
+        high=found.high,
+        published=published,
+        within=within,
+        place=place,
+        about={**about, "trials": about.get("trials", found.trials)},
+        left_out=describe_missing_values(found.trials, found.nulls),
+        title=metric_title,
+        expected_from="" if published is None else expected_from,
+    )
+
+
+def answer_from(
+    measure: str,
+    values: Sequence[Any],
+    place: str = "",
+    published: Any = None,
+    accepted: tuple[float, float] | None = None,
+    scale: float = 1,
+    *,
+    expected_from: str = "",
+    metric_title: str = "",
+    **about: Any,
+) -> Answer:
+    """Build a study's result for one metric (an `Answer`) from one value per trial.
+
+    A value of None means that the trial measured nothing. Such trials are not part of the mean, and
+    the answer's field `left_out` counts them.
+
+    Args:
+        measure: The name of the metric.
+        values: The metric's value in each trial.
+        place: The configuration and fault under which the metric was measured.
+        published: The expected value, if there is one.
+        accepted: The range in which the scaled mean counts as agreeing with the expected value.
+        scale: A factor that converts the values to another unit.
+        expected_from: The origin of the expected value, such as "publication" or "formula".
+        metric_title: The metric's name in words, with its unit.
+        **about: Further fields, which `capray experiment --json` prints.
+
+    Returns:
+        An `Answer` with the scaled mean and its 95% confidence interval, which is clipped at 0.
+
+    >>> answer_from("lost", [3, 4, 5], published=4, accepted=(3.5, 4.5), cut="10s").within
+    True
+    """
+    summary = summarize(values)
+    mean, low, high = (None if x is None else x * scale for x in summary[:3])
+    summary = clamp_summary_interval(summary._replace(mean=mean, low=low, high=high))
+    within = None
+    if accepted is not None:
+        within = mean is not None and intervals_overlap(mean, mean, *accepted)
+    return answer_from_summary(
+        measure,
+        summary,
+        place,
+        published,
+        within,
+        expected_from=expected_from,
+        metric_title=metric_title,
+        **about,
+    )
+
+
+def group_by(rows: Iterable[T], key: Callable[[T], Key]) -> dict[Key, list[T]]:
+    """Group rows by `key`, and keep the groups in the order of their first rows."""
+    groups: dict[Key, list[T]] = {}
+    for row in rows:
+        groups.setdefault(key(row), []).append(row)
+    return groups
+
+
+def intervals_overlap(low: float, high: float, least: float, most: float) -> bool:
+    """Return whether the interval `low` to `high` overlaps the range `least` to `most`."""
+    return low <= most and high >= least
+
+
+def clamp_summary_interval(found: Summary, most: float = float("inf")) -> Summary:
+    """Clip a summary's confidence interval to the metric's possible range, from 0 to `most`."""
+    low, high = (None if x is None else max(0.0, min(x, most)) for x in (found.low, found.high))
+    return found._replace(low=low, high=high)
+
+
+def describe_agreement(within: Iterable[Answer | bool | None]) -> str:
+    """Return sentences that say how many expected values of each origin the simulation matches.
+
+    Each entry is an answer, or only its verdict. Entries that were not compared are not counted.
+    """
+    answers = [
+        entry if isinstance(entry, Answer) else Answer(measure="", simulated=None, within=entry)
+        for entry in within
+    ]
+    compared = [
+        answer for answer in answers if answer.within is not None or answer.undecided_because
+    ]
+    sentences = []
+    for origin, group in group_by(compared, lambda answer: answer.expected_from).items():
+        verdicts = [answer.within for answer in group]
+        values = ORIGINS[origin].counted.format(values="value" if len(group) == 1 else "values")
+        differs = f", and differs from {verdicts.count(False)}" if False in verdicts else ""
+        sentences.append(
+            f"The simulation matches {verdicts.count(True)} of {len(group)} {values}{differs}."
+        )
+        sentences += [
+            f"The comparison is undecided for {len(undecided)}, because {reason}."
+            for reason, undecided in group_by(
+                group, lambda answer: answer.undecided_because
+            ).items()
+            if reason
+        ]
+    return " ".join(sentences) or "There are no expected values for this configuration."
+
+
+# ---- Formatting ----------------------------------------------------------------------------------
+def format_answer_value(value: Any) -> str:
+    """Format a value for display. A float gets four significant digits, or all its whole digits."""
+    if isinstance(value, float):
+        return f"{value:.0f}" if abs(value) >= 1000 else f"{value:.4g}"
+    return "not observed" if value is None else str(value)
+
+
+def format_answer_interval(answer: Answer) -> str:
+    """Format an answer's interval as `LOW to HIGH`, or return an empty string if it has none."""
+    if answer.low is None and answer.high is None:
+        return ""
+    return f"{format_answer_value(answer.low)} to {format_answer_value(answer.high)}"
+
+
+def format_simulated(answer: Answer) -> str:
+    """Format an answer's simulated value, followed by the trials that the value leaves out."""
+    return answer.with_left_out(format_answer_value(answer.simulated))
+
+
+def format_comparison(answer: Answer) -> str:
+    """Format an answer's verdict, with the expected value and its origin if there is such a value."""
+    if answer.published is None:
+        return {
+            True: "within the accepted range",
+            False: "DIFFERS from the accepted range",
+            None: "",
+        }[answer.within]
+    undecided = "undecided against " if answer.undecided_because else ""
+    verdict = {True: "matches ", False: "DIFFERS from ", None: undecided}[answer.within]
+    return (
+        f"{verdict}{ORIGINS[answer.expected_from].label}: {format_answer_value(answer.published)}"
+    )
+
+
+def tabulate_answers(
+    answers: Iterable[Answer],
+    headings: Mapping[str, str],
+    name_row: Callable[[Answer], str] = lambda answer: answer.place,
+    corner: str = "configuration",
+    format_cell: Callable[[Answer], str] = format_simulated,
+) -> TextTable:
+    """Build a table for `Page.table`, with a row for each name and a column for each metric.
+
+    `headings` maps the metrics to show to their headings, and `corner` heads the rows' names. The
+    table is empty if no answer has such a metric.
+
+    >>> tabulate_answers([answer_from("lost", [3, 5], "Redis")], {"lost": "lost writes"})
+    [['configuration', 'lost writes'], ['Redis', '4']]
+    """
+    shown = [answer for answer in answers if answer.measure in headings]
+    metrics = [metric for metric in headings if any(answer.measure == metric for answer in shown)]
+    rows = []
+    for name, group in group_by(shown, name_row).items():
+        cells = {answer.measure: format_cell(answer) for answer in group}
+        rows.append([name, *(cells.get(metric, "n/a") for metric in metrics)])
+    return [[corner, *(headings[metric] for metric in metrics)], *rows] if rows else []
+
+
+def _list_answers(answers: Sequence[Answer]) -> list[list[str]]:
+    """Return the lines of the headings, and then the lines of each answer.
+
+    If the configurations' names do not fit into a column, each name is printed above its answers.
+    """
+    is_compared = any(map(format_comparison, answers))
+    table = [("configuration", "metric", "simulated [interval]", "comparison" * is_compared)]
+    for answer in answers:
+        value = f"{format_answer_value(answer.simulated)} [{format_answer_interval(answer)}]"
+        simulated = answer.with_left_out(value.removesuffix(" []"))
+        table.append(
+            (answer.place, answer.title or answer.measure, simulated, format_comparison(answer))
+        )
+    rows = wrap_table(table)
+    if all(len(lines) == 1 for lines in rows):
+        return rows
+    rows = wrap_table([("", *cells) for _, *cells in table])
+    place = ""
+    for answer, lines in zip(answers, rows[1:]):
+        if answer.place != place:
+            place = answer.place
+            lines[:0] = wrap(place, SCREEN_COLUMNS)
+    return rows
+
+
+def _print_rows(rows: Sequence[Sequence[str]]) -> None:
+    print(*(line for lines in rows for line in lines), sep="\n", end="\n\n")
+
+
+def print_answers(
+    answers: Sequence[Answer],
+    columns: Sequence[str],
+    as_json: bool,
+    show_all: bool = False,
+    table: TextTable = (),
+) -> None:
+    """Print a study's answers as one line of JSON each, or as at most one screen of text.
+
+    The screen shows `table` if the study has one. Otherwise it lists the answers, and if they do
+    not all fit, it begins with those that differ from their expected values. `show_all` prints the
+    whole table and every answer.
+    """
+    if as_json:
+        for answer in answers:
+            print(json.dumps(answer.as_json(columns)))
+        return
+    rows = _list_answers(answers)
+    if show_all or (not table and count_rows_on_screen(rows) == len(rows)):
+        if table:
+            _print_rows(wrap_table(table))
+        if answers:
+            _print_rows(rows)
+        return
+    ordered = sorted(
+        answers, key=lambda answer: (answer.within is not False, not answer.undecided_because)
+    )
+    rows = wrap_table(table) if table else _list_answers(ordered)
+    shown = max(count_rows_on_screen(rows), 1)
+    _print_rows(rows[:shown])
+    notes = [f"The table shows {shown - 1} of {len(rows) - 1} rows."] if shown < len(rows) else []
+    if answers:
+        differing = sum(answer.within is False for answer in answers)
+        note = f", including {differing} outside the expected range" if differing else ""
+        notes.append(f"--all lists all {len(answers)} results{note}.")
+    elif notes:
+        notes.append("--all shows the others.")
+    if notes:
+        print(fill(" ".join(notes), SCREEN_COLUMNS, break_on_hyphens=False))
+
+
+def as_csv(answers: Sequence[Answer]) -> str:
+    """Return a study's results as CSV, with one row for each result."""
+    columns = (
+        *FIRST,
+        *(name for name in OPTIONAL_FIELDS if any(answer[name] for answer in answers)),
+    )
+    rows = [(answer.place, *(answer[name] for name in columns)) for answer in answers]
+    return format_csv([("where", *columns), *rows])
+
+
+def answers_table(answers: Sequence[Answer]) -> str:
+    """Render a study's results as an HTML table, each beside its expected value."""
+    heads = (
+        *("configuration", "metric", "simulated", "95% confidence interval"),
+        *("comparison", "trials"),
+    )
+    has_sources = any(answer.about.get("source") for answer in answers)
+    rows = [
+        (
+            answer.place,
+            answer.title or answer.measure.replace("_", " "),
+            format_simulated(answer),
+            format_answer_interval(answer),
+            format_comparison(answer),
+            str(answer.about.get("trials", answer.about.get("samples", ""))),
+            *([answer.about.get("source") or ""] if has_sources else []),
+        )
+        for answer in answers
+    ]
+    return render_html_table([*heads, "source"][: len(heads) + has_sources], rows)
+
+
+def render_html_table(heads: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
+    """Render headings and rows of plain text as an HTML table, and escape the text."""
+    return DisplayTable(list(rows), [heads]).html()
+
+
+# A value with the lower and upper ends of its interval.
+Mark = tuple[float | None, float | None, float | None]
+
+
+def error_bars(marks: Iterable[Mark], scale: float = 1, **look: Any) -> dict[str, Any]:
+    """Return plotly's error bar options for the marks. A mark without an interval gets no bar."""
+    up, down = [], []
+    for middle, low, high in marks:
+        up.append(0.0 if middle is None or high is None else (high - middle) / scale)
+        down.append(0.0 if middle is None or low is None else (middle - low) / scale)
+    plain = {"type": "data", "symmetric": False, "thickness": 1.2, "width": 3}
+    return {**plain, "array": up, "arrayminus": down, **look}

@@ -1,0 +1,29 @@
+"""Apply `--policy` to a study whose variants are the cells of a table.
+
+The label of such a variant is the name of its row, followed by ` | ` and its column.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from capray.errors import invalid_value
+from capray.sweep.grid import Sweep
+from capray.sweep.selection import matching_variants, select_configurations
+from capray.sweep.study_framework.measured_vs_published import group_by
+
+
+def select_table_rows(sweep: Sweep, words: Sequence[str]) -> Sweep:
+    """Return the sweep with only the rows, policies and cells that `words` name, if there are any.
+
+    A row's name wins over a policy of the same name, so that each row can be selected alone. Raise
+    InputError for an unknown word.
+    """
+    rows = group_by(sweep.variants, lambda variant: variant.label.partition(" | ")[0])
+    labels = []
+    for word in words:
+        variants = rows.get(word) or matching_variants(sweep.variants, word)
+        if not variants:
+            raise invalid_value("policy", word, f"one of {'; '.join(rows)}; or their policies")
+        labels += [variant.label for variant in variants]
+    return select_configurations(sweep, labels)

@@ -1,0 +1,28 @@
+"""What a sweep needs from an engine: a simulated engine, or the add-on's engine for real servers."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Protocol, Self
+
+from capray.ray_actors.engines.engine import Engine
+from capray.ray_actors.jobs.trial_jobs import Job, JobResult, Site, Then
+
+
+class RealServersEngine(Protocol):
+    """The methods that a sweep calls on the engine that `AddonHook.REAL_ENGINE` names."""
+
+    def __enter__(self) -> Self: ...
+
+    def __exit__(self, *_: object) -> None: ...
+
+    def choose_jobs_to_repeat_on_actors(self, jobs: list[Job]) -> list[Job]: ...
+
+    def describe_expected_duration(self, jobs: Sequence[Job]) -> str: ...
+
+    def run_and_report_where_jobs_ran(
+        self, jobs: list[Job], then: Then | None = None, on_actors: Sequence[Job] = ()
+    ) -> Iterator[tuple[JobResult, Site]]: ...
+
+
+SweepEngine = Engine | RealServersEngine

@@ -1,0 +1,216 @@
+"""The answers of the studies of single databases follow their rows, and not the stock outcome.
+
+The rows here are made up, so that each conclusion is tried where it holds and where it is false.
+"""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from capray.addons.builtin_studies.mongodb.real_data import MEASURES as MONGODB_METRICS
+from capray.addons.builtin_studies.mongodb.study import COMPARED_METRICS
+from capray.addons.builtin_studies.mysql.real_data import METRICS as MYSQL_METRICS
+from capray.addons.builtin_studies.mysql.study import MODE_COLUMNS
+from capray.addons.builtin_studies.postgres_failover.real_data import MEASURES
+from capray.addons.builtin_studies.real_comparison import ENOUGH_TRIALS
+from capray.addons.builtin_studies.real_server_validation import COLUMNS
+from capray.commands.experiment import parse_request
+from capray.errors import InputError
+from capray.replica import SECOND
+from capray.sweep.grid import points
+
+pytestmark = pytest.mark.extended
+
+
+def conclude(name, words, measure, seeds=2):
+    """Return a study's answer as plain text, and its results, for rows from `measure(label, seed)`."""
+    study, sweep, _ = parse_request(name, ["--scale", "ci", *words])
+    rows = [
+        {"label": point.variant.label, "nodes": point.nodes, "duration": point.duration}
+        | measure(point.variant.label, seed)
+        for point in points(sweep)
+        for seed in range(seeds)
+    ]
+    answers = study.answers(sweep, rows)
+    page = study.page(sweep, rows, answers)
+    assert len(page.table) > 1
+    assert page.figures or name == "transactions"
+    return re.sub("</?b>", "", page.answer), answers
+
+
+@pytest.mark.parametrize(
+    ("lost", "sentence"),
+    [
+        (7, "in 1 of 6 replication modes: 0 to 7 (Asynchronous)."),
+        (0, "in 0 of 6 replication modes."),
+    ],
+)
+def test_mysql_names_the_modes_that_lost_a_write_in_any_trial(lost, sentence):
+    def measure(label, seed):
+        return dict.fromkeys(MODE_COLUMNS, 0) | {"lost": lost * seed * label.startswith("Async")}
+
+    text, _ = conclude("mysql", ["--durations", "40s,2s", "--nodes", "5"], measure)
+    assert "5 servers was partitioned for 40 s" in text
+    assert sentence in text
+
+
+@pytest.mark.parametrize(
+    ("duration", "weak", "strict", "opening"),
+    [
+        ("60s", "invalid", "valid", "It depends on the write concern and the read concern: 3 of 4"),
+        ("60s", "valid", "valid", "In these trials, 0 of 4"),
+        ("60s", "invalid", "unknown", "In these trials, 3 of 4"),
+        ("6s", "invalid", "valid", "The partition is too short to tell"),
+    ],
+)
+def test_mongodb_depends_on_the_concerns_only_if_their_verdicts_differ(
+    duration, weak, strict, opening
+):
+    def measure(label, seed):
+        return dict.fromkeys(COMPARED_METRICS, 0) | {
+            "linearizable": strict if "linearizable" in label else weak
+        }
+
+    text, _ = conclude("mongodb", ["--durations", duration], measure)
+    assert text.startswith(opening)
+
+
+@pytest.mark.parametrize(("lost", "amount"), [(0, "and 0 writes"), (3, "and 0 to 3 writes")])
+def test_kafka_gives_the_outage_and_any_loss_with_acks_all(lost, amount):
+    text, _ = conclude(
+        "kafka_cuts", [], lambda _, seed: {"gap_out": 30 + seed, "lost": lost * seed}
+    )
+    assert "write outage was 30 to 31 s" in text
+    assert f"{amount} with acks=all min.insync.replicas=2" in text
+
+
+@pytest.mark.parametrize(
+    ("outage_s", "words"), [(30, "30 s and lost 0 to 1"), (180, "180 s or more and lost 0 to 1")]
+)
+def test_a_postgres_outage_that_outlasts_the_trial_is_a_lower_bound(outage_s, words):
+    def measure(label, seed):
+        return dict.fromkeys(MEASURES, outage_s) | {"lost": seed}
+
+    assert words in conclude("postgres_failover", ["--policy", "Patroni 3.0.2"], measure)[0]
+
+
+def test_kafka_reports_a_loss_under_a_fault_that_its_first_sentence_does_not_describe():
+    def measure(label, seed):
+        return {"gap_out": 1, "lost": 9 * seed * label.startswith("every broker alone, 60 s")}
+
+    text, _ = conclude("kafka_cuts", ["--scale", "default"], measure)
+    assert "up to 9 in one trial (every broker alone, 60 s" in text
+
+
+def test_a_real_patroni_run_does_not_judge_trials_with_another_outcome():
+    words = ["--real", "alone", "--policy", "measured: primary cut off, takes the key back"]
+    row = dict.fromkeys(MEASURES, 30) | {"returned": False}
+    text, answers = conclude("postgres_failover", words, lambda *_: row, ENOUGH_TRIALS)
+    assert {answer.within for answer in answers} == {None}
+    assert "no trial ended with the same primary" in text
+
+
+@pytest.mark.parametrize(("seeds", "is_decided"), [(2, False), (ENOUGH_TRIALS, True)])
+@pytest.mark.parametrize(
+    ("name", "words", "columns"),
+    [
+        ("real_servers", ["--system", "postgres"], COLUMNS.values()),
+        ("transactions", [], ("others_go_on", "client_hears", "others_refused", "is_done")),
+        ("mysql", ["--only", "innodb", "replicas", "group"], MYSQL_METRICS),
+        ("mongodb", ["--only", "ours"], MONGODB_METRICS),
+    ],
+)
+def test_a_wrong_model_differs_from_real_servers_once_it_has_enough_trials(
+    name, words, columns, seeds, is_decided
+):
+    text, _ = conclude(name, words, lambda *_: dict.fromkeys(columns, 10**9), seeds)
+    assert text.startswith("The simulation matches 0 of")
+    assert ("differs from" in text) is is_decided
+    assert ("undecided" in text) is not is_decided
+
+
+def measure_redis(label, seed):
+    return {"lost_writes": 830 + 28 * seed, "failover_write_us": 7 * SECOND}
+
+
+def test_redis_gives_the_largest_loss_of_the_longest_partition_and_names_its_formula():
+    text, answers = conclude("redis_failover", ["--durations", "31s,13s"], measure_redis)
+    assert text.startswith("In a partition of 31 s, Redis lost up to 858 acknowledged writes")
+    assert {answer.expected_from for answer in answers if answer.measure == "lost"} == {"formula"}
+
+
+@pytest.mark.parametrize("words", [["--durations", "4s"], ["--nodes", "3"], ["--quorum", "4"]])
+def test_redis_has_no_expected_loss_without_a_failover(words):
+    text, answers = conclude(
+        "redis_failover", words, lambda *trial: measure_redis(*trial) | {"lost_writes": 0}
+    )
+    assert "Redis lost 0 acknowledged writes" in text
+    assert "No failover was completed" in text
+    assert {answer.published for answer in answers} == {None}
+
+
+@pytest.mark.parametrize("label", ["outside", "failover"])
+def test_redis_answers_for_a_single_configuration(label):
+    assert "up to 858" in conclude("redis_failover", ["--policy", label], measure_redis)[0]
+
+
+@pytest.mark.parametrize(
+    ("words", "opening", "is_compared"),
+    [
+        ([], "ZooKeeper's minority side kept serving reads for 2.9 s", True),
+        (["--nodes", "7"], "ZooKeeper's minority side kept serving reads for 2.9 s", False),
+        (["--for", "3s"], "A partition of 3 s is too short to tell", False),
+    ],
+)
+def test_zookeeper_gives_measured_times_or_says_that_the_partition_is_too_short(
+    words, opening, is_compared
+):
+    columns = ("staleness_max_us", "failover_write_us", "recovery_first_read_us")
+    text, _ = conclude(
+        "zookeeper_minority",
+        words,
+        lambda _, seed: dict.fromkeys(columns, 2 * SECOND * seed) | {"beside_serves_s": 2.9},
+    )
+    assert text.startswith(opening)
+    assert "up to 2 s stale" in text
+    assert ("real servers" in text) is is_compared
+
+
+@pytest.mark.parametrize(
+    ("overlap_us", "sentence"),
+    [
+        (4000, "1 of 1 lock, two clients held the lock at once, for up to 0.004 s"),
+        (0, "did not hold a lock at once"),
+    ],
+)
+def test_any_overlap_of_lock_holders_counts_and_another_duration_is_not_judged(
+    overlap_us, sentence
+):
+    def measure(label, seed):
+        return {
+            "lock_two_holders_us": overlap_us * seed,
+            "lock_next_us": None,
+            "held": "[]",
+            "both": "[]",
+        }
+
+    text, answers = conclude("locks", ["--lasts", "10500ms", "--policy", "etcd"], measure)
+    assert sentence in text
+    assert {answer.published for answer in answers} == {None}
+
+
+@pytest.mark.parametrize(
+    ("name", "words", "reason"),
+    [
+        ("mysql", "--only group --nodes 5", "cannot change a real measurement"),
+        ("mongodb", "--only ours --durations 5s", "cannot change a real measurement"),
+        ("mongodb", "--nodes 2", "a minority from a majority"),
+        ("zookeeper_minority", "--durations 0s", "a duration above 0"),
+        ("real_servers", "--system etcd --policy redis", "one of etcd"),
+    ],
+)
+def test_a_value_that_a_study_cannot_use_is_refused_with_the_reason(name, words, reason):
+    with pytest.raises(InputError, match=reason):
+        parse_request(name, words.split())

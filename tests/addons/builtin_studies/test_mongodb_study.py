@@ -1,0 +1,59 @@
+"""Is MongoDB CP or AP: the study's answer, and its rows beside real servers."""
+
+import os
+from argparse import Namespace
+
+import pytest
+
+from capray.addons.builtin_studies.mongodb.real_data import REAL, SOURCES
+from capray.addons.builtin_studies.mongodb.study import CHOICES, answers, page, row_of, sweep_of
+from capray.errors import InputError
+from capray.simulation.trial import simulate
+from capray.sweep.grid import build_trial_scenario, points
+
+pytestmark = pytest.mark.extended
+
+FULL = bool(os.environ.get("CAPRAY_FULL"))
+
+
+def rows_of(only, seeds, labels=None):
+    sweep = sweep_of(Namespace(only=only, scale="ci"))
+    wanted = [point for point in points(sweep) if not labels or point.variant.label in labels]
+    trials = [
+        (p, build_trial_scenario(sweep, p, seed), seed) for p in wanted for seed in range(seeds)
+    ]
+    return sweep, [
+        {
+            "label": point.variant.label,
+            "nodes": point.nodes,
+            "duration": point.duration,
+            **row_of(scenario, simulate(scenario, seed)),
+        }
+        for point, scenario, seed in trials
+    ]
+
+
+def test_the_report_shows_writes_lost_by_the_weakest_setting_but_not_the_strictest():
+    alone, *_, strict = (choice.name for choice in CHOICES)
+    sweep, rows = rows_of(["question"], 1, (alone, strict))
+    told = [(row["lost_writes"] > 0, row["linearizable"]) for row in rows]
+    assert told == [(True, "invalid"), (False, "valid")]
+    shown = page(sweep, rows, answers(sweep, rows))
+    assert f"<td>0 of 1 trial</td><td>{rows[0]['lost_writes']}</td>" in shown.parts[0].text
+    assert "It depends on the write concern" in shown.answer
+
+
+@pytest.mark.timeout(1800 if FULL else 300)
+def test_at_least_85_percent_of_real_values_agree_with_the_simulation():
+    few = (["real-rock"], 16, ["real-rock: primary killed for 20 s"])
+    sweep, rows = rows_of(list(SOURCES), 16) if FULL else rows_of(*few)
+    found = answers(sweep, rows)
+    assert {one.expected_from for one in found if one["source"] != "ours"} == {"publication"}
+    assert None not in {one.within for one in found}
+    assert sum(one.within for one in found) >= 0.85 * len(found) > 0
+
+
+def test_real_runs_have_unique_names_and_an_unknown_only_option_is_rejected():
+    assert len({real.name for real in REAL}) == len(REAL)
+    with pytest.raises(InputError, match="only: 'theirs' is not accepted"):
+        sweep_of(Namespace(only=["theirs"], scale="ci"))

@@ -1,0 +1,64 @@
+"""The study of MySQL's replication modes, and its comparison with real servers."""
+
+from __future__ import annotations
+
+from argparse import Namespace
+
+import pytest
+
+from capray.addons.builtin_studies.mysql.real_data import METRICS, REAL
+from capray.addons.builtin_studies.mysql.study import (
+    STUDY,
+    build_page,
+    build_sweep,
+    collect_answers,
+)
+from capray.addons.builtin_studies.real_comparison import ENOUGH_TRIALS
+from capray.common.plain_data import Row
+from capray.errors import InputError
+from capray.simulation.trial import simulate
+from capray.sweep.grid import build_trial_scenario, points
+
+SWEEP = build_sweep(Namespace(only=None, scale="default"))
+
+
+def run_trial(label: str) -> Row:
+    [point] = [point for point in points(SWEEP) if point.variant.label == label]
+    scenario = build_trial_scenario(SWEEP, point, 0)
+    return {"label": label, **STUDY.row_of(scenario, simulate(scenario, 0))}
+
+
+def test_every_real_run_has_a_unique_name_and_known_metrics() -> None:
+    assert len({run.name for run in REAL}) == len(REAL)
+    assert {metric for run in REAL for metric in run.medians} == set(METRICS)
+
+
+def test_semisync_loses_writes_while_group_replication_has_a_longer_outage() -> None:
+    semisync, group = run_trial("Semisynchronous"), run_trial("Group Replication")
+    assert 10 < semisync["write_gap_s"] < 11 and 150 < semisync["lost"] < semisync["errant"]
+    assert 21 < group["write_gap_s"] < 23 and group["lost"] == 0 < group["stalest_s"]
+    rows = [semisync, group]
+    assert (
+        "in 1 of 2 replication modes"
+        in build_page(SWEEP, rows, collect_answers(SWEEP, rows)).answer
+    )
+
+
+def test_a_real_median_agrees_only_within_the_range_of_the_simulated_trials() -> None:
+    row = run_trial("lock holder partitioned for 20 s; wait_timeout=10s")
+    assert [answer.within for answer in collect_answers(SWEEP, [row])] == [True]
+    late = {**row, "freed_s": row["freed_s"] + 2}
+    [answer] = collect_answers(SWEEP, [late] * ENOUGH_TRIALS)
+    assert (answer.within, answer["why"]) == (False, None)
+
+
+def test_a_killed_server_is_down_exactly_as_long_as_the_real_one() -> None:
+    run = next(run for run in REAL if run.fault == "source_killed")
+    [point] = [point for point in points(SWEEP) if point.variant.label == run.name]
+    [crash] = simulate(build_trial_scenario(SWEEP, point, 0), 0).faults
+    assert crash.until == crash.at + round(run.up_s * 1e6)
+
+
+def test_an_unknown_value_of_the_only_option_is_rejected() -> None:
+    with pytest.raises(InputError, match="modes, innodb, replicas, group"):
+        build_sweep(Namespace(only=["galera"], scale="ci"))

@@ -1,0 +1,147 @@
+"""With what a story ends: the terminal, the table and the player say the same, and how far it
+reaches."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from capray.addons.play.animation.recorder import Animation
+from capray.addons.play.site.story_events import animations_of, list_story_events
+from capray.addons.play.site.story_presentation import presentation_from_dict
+from capray.commands.support.narrate_story import narrate_story
+from capray.measures.measure import measure
+from capray.plotting.prose.story_formatting import NarratedStory, print_story
+from capray.scenario.stories.story import story_from_dict
+from capray.simulation.trial import simulate
+
+S = 1_000_000
+REDIS = {"policy": "redis", "nodes": 3, "settings": {"down_after": "2s"}}
+ONE = {"policy": "cassandra", "nodes": 2}
+BOTH = "1s cut A|B\n2s write room = dan at A\n3s write room = eve at B\n"
+# set-up, steps, the last line after its question
+ENDS = {
+    "one side asks": (
+        {"policy": "redis", "names": ["Oslo", "Bern", "Riga"]},
+        "2s cut Oslo|Bern,Riga for 3s\n3s write n = 4 at Oslo\n9s read n at Oslo",
+        "Yes. Nobody asked at Bern or Riga while the network was cut.",
+    ),
+    "nobody asks": (
+        ONE,
+        "1s write n = 4 at A\n2s cut A|B for 1s\n9s read n at A",
+        "Yes. Nobody asked while the network was cut.",
+    ),
+    "each its own key": (
+        ONE,
+        "1s cut A|B\n2s write n = 4 at A\n3s write m = 5 at B",
+        "Yes. No answer had to cross the cut.",
+    ),
+    "a third passes it on": (
+        {"policy": "abd", "nodes": 3},
+        "1s cut A-C\n2s write n = 4 at A\n3s write n = 5 at C\n4s read n at A",
+        "Yes. Some links between the sides still worked.",
+    ),
+    "refused as the cut ends": (
+        {"policy": "rdbms", "nodes": 2},
+        "1s cut A|B for 2s\n2s write n = 4 at A\n3s crash A for 1s\n3s read n at A\n9s read n at A",
+        "Yes. 1 of 3 requests was not answered.",
+    ),
+    "sold twice": (
+        ONE,
+        BOTH,
+        "Nobody has asked yet. The writes of dan and eve were both told yes.",
+    ),
+    "the older gives way": (ONE, f"{BOTH}4s heal\n40s read room at B", "No: 1 write was lost"),
+    "the store picks one": (
+        {"policy": "dynamo", "nodes": 4, "settings": {"client": "last-write-wins"}},
+        "1s cut A,B|C,D for 4s\n2s write k = 7 at B\n3s write k = 8 at D\n50s read k at A",
+        "No: 1 write was lost",
+    ),
+    "both are kept": (
+        {"policy": "dynamo", "nodes": 4},
+        "1s cut A,B|C,D for 4s\n2s write k = 7 at B\n3s write k = 8 at D\n50s read k at A",
+        "No: two versions, and both were kept",
+    ),
+    "written over, then thrown away": (
+        REDIS,
+        "2s cut A|B,C for 9s\n3s write n = 4 at A\n8s write n = 5 at A\n30s read n at A",
+        "No: 1 write was lost",
+    ),
+    "two keys thrown away": (
+        REDIS,
+        "2s cut A|B,C for 9s\n3s write n = 4 at A\n8s write m = 5 at A\n30s read n at A",
+        "No: 2 writes were lost",
+    ),
+}
+
+
+def in_terminal(raw: dict[str, Any]) -> NarratedStory:
+    story = story_from_dict(raw)
+    record = simulate(story.scenario(), story.seed)
+    return narrate_story(story, record, measure(record))
+
+
+def filmed(raw: dict[str, Any]) -> Animation:
+    return animations_of(presentation_from_dict(raw, Path("mine.toml")).groups[0].player_data)[0]
+
+
+@pytest.mark.repeats
+@pytest.mark.slow
+@pytest.mark.parametrize("case", ENDS)
+def test_terminal_table_and_animation_give_the_same_verdict(case: str) -> None:
+    setup, steps, end = ENDS[case]
+    told, film = in_terminal({**setup, "steps": steps}), filmed({**setup, "steps": steps})
+    assert told.verdict == film.verdict.line == f"One truth told? {end}"
+    assert film.verdict.figure[-1][2] == film.verdict.truth == told.truth
+    assert "Everybody was served, and" not in film.verdict.moral
+    lost = int(end[4]) if end.endswith("lost") else 0
+    assert sum(line.wrong == "lost" for line in told.lines) == lost
+    assert sum(op.lost for op in film.asked) == lost
+
+
+def test_animated_verdict_stays_open_until_a_read_or_a_lost_write() -> None:
+    figure = filmed({**ONE, "steps": f"{BOTH}4s heal\n40s read room at B"}).verdict.figure
+    assert [said for _, said, _ in figure] == ["yes", "nobody has asked yet", "no: 1 lost"]
+    assert figure[1][0] // S == 3 and 4 * S < figure[2][0] < 40 * S
+
+
+def test_node_values_column_shows_the_state_seen_by_a_read_or_left_by_a_write() -> None:
+    steps = "4s ann writes pin = 7 for 3s\n5s ann reads pin\n15s ann reads pin"
+    lines = in_terminal({"policy": "etcd", "nodes": 3, "steps": steps}).lines
+    held = [(line.answer, {*(line.held or {}).values()}) for line in lines if line.key]
+    assert held == [("ok", {"7"}), ("7", {"7"}), ("nothing", {"nothing"})]
+
+
+def test_narrow_table_prints_the_node_values_on_a_separate_line(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    steps = BOTH.replace("B", "Bratislava").replace("A", "Copenhagen")
+    told = in_terminal({**ONE, "names": ["Copenhagen", "Bratislava"], "steps": steps})
+    print_story("", told, "", 60)
+    lines = capsys.readouterr().out.splitlines()
+    assert (
+        max(map(len, lines)) <= 60 and lines[-1].strip() == "dan on Copenhagen; eve on Bratislava"
+    )
+
+
+def test_write_rejected_for_too_few_replicas_shows_the_reason() -> None:
+    settings = {"min_replicas_to_write": 1, "min_replicas_max_lag": "1s"}
+    raw = {**REDIS, "settings": settings, "steps": "3s cut A|B,C\n6s write n = 4 at A"}
+    [cell] = list_story_events(
+        presentation_from_dict(raw, Path("mine.toml")).groups[0].player_data
+    )[-1].cells
+    assert cell[:2] == ("refused", "is heard by too few copies")
+
+
+def test_killed_primary_server_appears_in_the_narration() -> None:
+    raw = {
+        "policy": "patroni",
+        "nodes": 3,
+        "settings": {"kill_at": "4s"},
+        "steps": "6s read n at B",
+    }
+    assert (4 * S, "the server on A stops") in [
+        (one.at_us, one.said) for one in in_terminal(raw).lines
+    ]

@@ -1,0 +1,491 @@
+"""The page of `capray play`, driven in Chromium as a visitor does: by clicks, by a line drawn, by
+keyboard, on a phone."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from pathlib import Path
+from threading import Thread
+
+import pytest
+from generators.chromium import CHROMIUM, Browser, open_browser
+
+from capray.addons.play.animation.select_compared_policies import (
+    build_session_from_dict,
+    build_session_from_file,
+)
+from capray.addons.play.player_page import render_player_page
+from capray.addons.play.server import Server
+
+pytestmark = [
+    pytest.mark.extended,
+    pytest.mark.skipif(CHROMIUM is None, reason="no Chromium on this machine"),
+]
+NODE = "document.querySelectorAll('.ring')[{}].querySelector('[data-node=\"{}\"]')"
+STRICT, EAGER = "Cassandra, 2 machines must agree", "Cassandra, one machine may answer"
+SAID = "return document.querySelector('#said').textContent"
+LINES = "return page.shown.scenes.map((scene) => scene.words)"
+
+
+@pytest.fixture(scope="module")
+def browser() -> Iterator[Browser]:
+    with open_browser() as one:
+        yield one
+
+
+@pytest.fixture(scope="module")
+def server() -> Iterator[Server]:
+    with Server(build_session_from_file(None, [], [], {})) as one:
+        thread = Thread(target=one.serve_forever, kwargs={"poll_interval": 0.02})
+        thread.start()
+        yield one
+        one.shutdown()
+        thread.join()
+
+
+@pytest.fixture(autouse=True)
+def _wide(browser: Browser) -> None:
+    browser.size(1400, 900)
+
+
+def click(browser: Browser, element: str) -> None:
+    browser.point(*browser.middle(element), click=True)
+
+
+def button(browser: Browser, text: str) -> None:
+    """Click the button that says so."""
+    click(
+        browser, f"[...document.querySelectorAll('button')].find((b) => b.textContent === {text!r})"
+    )
+
+
+def settled(browser: Browser, scenes: int) -> None:
+    """So many steps were done, and time has come to where the last one is answered."""
+    browser.until(f"return page.shown.scenes.length === {scenes} && page.running")
+    browser.js("page.go(page.at + 1100000)")
+
+
+def came(browser: Browser) -> list[str]:
+    """What the newest client was told, by store."""
+    return browser.js(
+        "return [...document.querySelectorAll('.ring')].map((ring) => "
+        "ring.querySelector('.client:not(.old)[visibility=visible] .told').textContent)"
+    )
+
+
+def figures(browser: Browser) -> list[list[str]]:
+    """Each store's figures, without what is told by side."""
+    return browser.js(
+        "return [...document.querySelectorAll('.figures')].map((one) => "
+        "[...one.querySelectorAll('dd:not(.sides)')].map((dd) => dd.textContent))"
+    )
+
+
+def test_lesson_walks_through_the_cap_theorem_step_by_step(
+    browser: Browser, server: Server
+) -> None:
+    browser.open(server.url)
+    assert "Watch what they do" in browser.js("return document.querySelector('#said').textContent")
+    button(browser, "Begin")
+    told = []
+    for step in range(7):
+        browser.until(f"return page.step === {step}")
+        browser.js("page.go(page.until)")  # a test does not wait for what a visitor watches
+        told.append(browser.js("return document.querySelector('#came').textContent"))
+        if step < 6:
+            button(browser, "Next")
+    assert told[2:5] == [
+        f"{STRICT}: ✗ refused{EAGER}: ✓ ok",
+        f"{STRICT}: ✓ ok{EAGER}: ✓ ok: yes to both ann and bob",
+        f"{STRICT}: ✗ refused{EAGER}: ⚠ ann (out of date)",
+    ]
+    assert told[5] == (
+        f"{STRICT}: all copies say bob{EAGER}: bob is the newer note, so it replaces ann"
+    )
+    morals = browser.js(
+        "return [...document.querySelectorAll('.moral')].map((moral) => moral.textContent)"
+    )
+    assert "refused: “A needs one other machine to agree, and can reach none”" in morals[0]
+    assert morals[0].endswith("People were told one truth, but not everybody was served.")
+    assert "write ann at A was answered ok: “A needs no other machine to agree”." in morals[1]
+    assert "But bob is the newer note, so it replaces ann." in morals[1]
+    assert morals[1].endswith("Everybody was served, but people were not told one truth.")
+    kinds = "return [...document.querySelectorAll('.moral p')].map((p) => p.className)"
+    assert browser.js(kinds) == ["refused", "ok", "stale", "ok"]  # red is who was refused
+    assert figures(browser) == [
+        ["3 of 5", "0 of 1 read", "yes", "yes"],
+        ["5 of 5", "1 of 2 reads", "yes", "no: 1 lost why?"],
+    ]
+    button(browser, "why?")
+    assert browser.js("return [...document.querySelectorAll('#operations li')].map((li) => li.textContent)") == [
+        "30.0 s: write ann at A: ✓ ok",
+        "32.0 s: write bob at C: ✓ ok",
+        "34.0 s: read at A: ⚠ ann (out of date)One copy would have said bob.",
+    ]  # fmt: skip
+    assert browser.js("return document.querySelector('.proves').textContent").startswith("34.0 s")
+    button(browser, "Close")
+    button(browser, "Try it yourself")
+    assert "Try this: click A and choose “Cut off”" in browser.js(
+        "return document.querySelector('#said').textContent"
+    )
+    assert not browser.errors()
+
+
+def test_each_lesson_step_shows_its_explanation_and_its_time(
+    browser: Browser, server: Server
+) -> None:
+    """The lesson by keyboard alone; one step at the speed of a visitor."""
+    browser.open(server.url)
+    assert browser.js("return [...document.querySelectorAll('details')].every((one) => !one.open)")
+    assert f"Left: {STRICT}" in browser.js("return document.querySelector('#came').innerText")
+    browser.js("document.querySelector('summary').focus()")
+    browser.press("Enter")
+    assert "write_consistency=QUORUM" in browser.js(
+        "return document.querySelector('details').innerText"
+    )
+    browser.press("Enter")
+    seen = []
+    for step in range(5):
+        browser.press("n")
+        if step != 2:
+            browser.until(f"return page.step === {step}")
+            browser.js("page.go(page.until)")
+        browser.until(f"return page.step === {step} && !page.running")
+        seen.append(
+            browser.js(
+                "return [document.querySelector('#now'), ...document.querySelectorAll('.doing')]"
+                ".map((one) => one.textContent)"
+            )
+        )
+    refuses = "A: needs one other machine to agree, and can reach none, so it refuses"
+    assert seen[1:] == [
+        ["30.0 s", "", ""],
+        ["30.0 s", refuses, "A: needs no other machine to agree, so it says yes"],
+        [
+            "32.0 s",
+            "C: has asked others, and enough agreed",
+            "C: needs no other machine to agree, so it says yes",
+        ],
+        ["34.0 s", refuses, "A: needs no other machine to agree, so it answers"],
+    ]
+    one = "return [...document.querySelectorAll('.figures div:last-child dd')].map((d) => d.textContent)"
+    assert browser.js(one) == ["yes", "no why?"]
+    browser.js("page.previous()")
+    assert browser.js(one) == ["yes", "nobody has asked yet"]
+    assert browser.js("return document.querySelector('#now').textContent") == "32.0 s"
+
+
+@pytest.mark.parametrize("policies", [[], ["etcd", "dynamo"], ["redis", "rdbms"]])
+def test_displayed_counters_match_the_drawn_cluster_at_every_moment(
+    browser: Browser, tmp_path: Path, policies: list[str]
+) -> None:
+    """Who was answered, and whether the copies are alike, counted from what is drawn."""
+    file = tmp_path / "story.html"
+    file.write_text(render_player_page(build_session_from_file(None, policies, [], {}).show()))
+    browser.open(file.as_uri())
+    wrong = browser.js(
+        """
+        const wrong = [], rings = [...document.querySelectorAll('.ring')];
+        const answered = rings.map(() => new Map());
+        for (const at of page.eventTimes) {
+          page.go(at);
+          rings.forEach((ring, i) => {
+            const {film} = page.shown.stores[i], keeps = film.judged.keepers.seat;
+            const held = new Set(keeps.map((node) => ring.querySelector(`[data-node="${node}"] .value`).textContent));
+            for (const op of film.asked.filter((one) => one.at <= at)) {
+              const box = ring.querySelectorAll('.client')[op.node];
+              if (film.asked.findLast((one) => one.at <= at && one.node === op.node) === op) {
+                answered[i].set(op, /[✓⚠]/.test(box.querySelector('.told').textContent));
+              }
+            }
+            const ok = [...answered[i].values()].filter(Boolean).length;
+            const said = [...page.columns[i].figures.element.querySelectorAll('dd:not(.sides)')].map((dd) => dd.textContent);
+            const all = answered[i].size;
+            if (all && said[0] !== `${ok} of ${all}`) wrong.push([at, i, said[0], ok, all]);
+            if (said[2].startsWith('yes') !== (held.size === 1)) wrong.push([at, i, said[2], ...held]);
+          });
+        }
+        return wrong;
+        """
+    )
+    assert wrong == []
+
+
+def test_large_animation_is_embedded_compressed_and_still_loads(
+    browser: Browser, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("capray.addons.play.player_page.LARGEST_PLAIN", 0)
+    shown, file = build_session_from_file(None, [], [], {}).show(), tmp_path / "lesson.html"
+    file.write_text(render_player_page(shown))
+    browser.open(file.as_uri())
+    browser.until("return globalThis.page")
+    assert browser.js(LINES) == [scene.words for scene in shown.scenes]
+    assert "Watch what they do" not in file.read_text() and not browser.errors()
+
+
+def test_partition_shows_blocked_messages_for_every_database(
+    browser: Browser, server: Server
+) -> None:
+    browser.open(server.url)
+    stopped = (
+        "return [...document.querySelectorAll('.ring')].map((ring) => "
+        "ring.querySelectorAll('.message.stopped[visibility=visible]').length > 0)"
+    )
+    browser.js("page.go(page.shown.scenes[1].at)")
+    assert browser.js(stopped) == [False, False]
+    for seconds in (6, 9, 12, 15.999999):
+        browser.js(f"page.go({seconds * 1e6})")
+        assert browser.js(stopped) == [True, True]
+    browser.js("page.go(50000000)")
+    assert browser.js(stopped) == [False, False]
+
+
+def test_caption_reports_replicas_that_have_not_yet_converged(
+    browser: Browser, server: Server
+) -> None:
+    browser.open(server.url)
+    browser.js("page.go(page.shown.scenes[5].at - 1)")
+    button(browser, "Next")
+    browser.until("return page.running && page.step === 5")
+    came = "return document.querySelector('#came').textContent"
+    assert browser.js(came).endswith(f"{EAGER}: the copies still differ\u00a0…")
+    assert browser.js("return document.querySelector('#now').className") == "quick"
+    browser.js("page.stop()")
+    assert browser.js(came).endswith(f"{EAGER}: the copies still differ")
+
+
+def test_node_tooltip_explains_its_role_and_the_leader_has_a_star(
+    browser: Browser, tmp_path: Path
+) -> None:
+    file = tmp_path / "zookeeper.html"
+    file.write_text(render_player_page(build_session_from_file(None, ["zookeeper"], [], {}).show()))
+    browser.open(file.as_uri())
+    stars = "return [...document.querySelectorAll('.star')].map((one) => one.getAttribute('visibility'))"
+    assert browser.js(stars) == ["hidden", "hidden", "visible"]
+    says = "return {}.querySelector('title').textContent"
+    assert browser.js(says.format(NODE.format(0, 2))) == (
+        "C: holds free, leader (all writes go through it)"
+    )
+    mark = "document.querySelectorAll('#marks i')[2]"
+    assert browser.js(f"return {mark}.title") == "30.0 s write seat = ann at A"
+    click(browser, mark)
+    assert browser.js(says.format(NODE.format(0, 0))) == (
+        "A: holds free, no leader (it looks for one)"
+    )
+
+
+def test_clicked_writes_and_a_drawn_partition_apply_to_both_databases(
+    browser: Browser, server: Server
+) -> None:
+    browser.open(server.url)
+    click(browser, NODE.format(0, 1))
+    button(browser, "Write")
+    settled(browser, 1)
+    assert browser.js(LINES) == ["write seat = cleo at B"] and came(browser) == ["✓ ok", "✓ ok"]
+    x, y, width, height = browser.js(
+        "const r = document.querySelectorAll('.ring')[1].getBoundingClientRect();"
+        "return [r.x, r.y, r.width, r.height]"
+    )
+    middle = x + 0.42 * width  # between A and the others
+    browser.drag(*((middle, y + part * height) for part in (0.02, 0.3, 0.6, 0.98)))
+    settled(browser, 2)
+    assert browser.js(LINES)[1] == "partition A|B,C"
+    click(browser, NODE.format(1, 0))
+    button(browser, "Write")
+    settled(browser, 3)
+    assert came(browser) == ["? no answer", "✓ ok"]
+    button(browser, "Heal the network")
+    settled(browser, 4)
+    assert browser.js(LINES)[3] == "heal" and not browser.errors()
+
+
+def test_clicking_a_link_breaks_and_heals_only_that_link(browser: Browser, server: Server) -> None:
+    browser.open(server.url)
+    link = "document.querySelector('[data-link=\"0,2\"]')"
+    click(browser, link)
+    settled(browser, 1)
+    click(browser, link)
+    settled(browser, 2)
+    click(browser, NODE.format(0, 1))
+    click(browser, "document.querySelector('#menu .links button')")
+    settled(browser, 3)
+    assert (
+        browser.js(LINES) == ["partition A-C", "heal A-C", "partition A-B"] and not browser.errors()
+    )
+
+
+def test_keyboard_can_issue_a_write_and_rewind_the_animation(
+    browser: Browser, server: Server
+) -> None:
+    browser.open(server.url)
+    browser.js(NODE.format(0, 2) + ".focus()")
+    browser.press("Enter")
+    browser.press(*"tea", "Enter")
+    settled(browser, 1)
+    assert browser.js(LINES) == ["write seat = tea at C"]
+    assert browser.js("return document.activeElement.dataset.node") == "2"  # where it was
+    browser.press("Enter", "Escape")
+    assert browser.js("return document.querySelector('#menu').hidden")
+    places = []
+    for key in ("ArrowLeft", "ArrowLeft", "ArrowRight"):
+        browser.press(key)
+        places.append(browser.js("return page.at"))
+    assert places[1] < places[0] == places[2]
+    browser.js("page.go(page.shown.scenes[0].at - 1)")
+    browser.js(NODE.format(0, 0) + ".focus()")
+    browser.press("Enter", "Escape", " ", " ")
+    click(browser, NODE.format(0, 0))
+    button(browser, "Read")
+    settled(browser, 1)
+    assert browser.js(LINES) == ["read seat at A"] and came(browser) == ["✓ nothing"] * 2
+    assert not browser.errors()
+
+
+def test_stepping_back_sends_no_request_to_the_server(browser: Browser, server: Server) -> None:
+    """No server is asked: the films are there. Counted, not timed."""
+    browser.open(server.url)
+    browser.js(
+        "globalThis.asked = 0; const f = fetch; fetch = (...a) => { asked += 1; return f(...a); }"
+    )
+    button(browser, "Begin")
+    browser.until("return page.running")
+    browser.press("ArrowLeft", "ArrowLeft", "ArrowRight")
+    assert browser.js("return asked") == 0 and not browser.js("return page.running")
+
+
+def test_on_a_phone_nothing_is_wider_than_the_screen(browser: Browser, server: Server) -> None:
+    browser.size(400, 800)
+    browser.open(server.url)
+    button(browser, "Begin")
+    browser.until("return page.step === 0")
+    assert browser.js("return document.documentElement.scrollWidth") <= 400
+    low = "return Math.min(...[...document.querySelectorAll('button')].filter((b) => b.offsetWidth)"
+    assert browser.js(low + ".map((b) => b.offsetHeight))") >= 36
+    browser.js("page.go(page.shown.until)")
+    low = "const all = [...document.querySelectorAll('.moral strong')].map((one) => one.getBoundingClientRect());"
+    assert browser.js(low + "return [all.length, all.at(-1).bottom < 740]") == [2, True]
+    place = "const r = document.querySelector('#next').getBoundingClientRect(); return [r.x, r.y]"
+    last = browser.js(place)
+    browser.js("page.previous()")
+    assert browser.js(place) == last  # the thumb stays where it is
+    browser.js("page.act('cut A,B|C')")
+    browser.until("return !document.querySelector('#heal').hidden")
+    assert browser.js(
+        "return document.querySelector('#caption').contains(document.querySelector('#heal'))"
+    )
+    click(browser, NODE.format(0, 0))
+    assert browser.js(
+        "return [...document.querySelectorAll('.three button')].map((b) => b.textContent)"
+    ) == [*("Write cleo", "Read", "Cut off")]
+    left, right = browser.js(
+        "const r = document.querySelector('#menu').getBoundingClientRect(); return [r.left, r.right]"
+    )
+    assert left >= 0 and right <= 400 and not browser.errors()
+
+
+def test_a_saved_page_plays_without_a_server(browser: Browser, tmp_path: Path) -> None:
+    file = tmp_path / "lesson.html"
+    file.write_text(render_player_page(build_session_from_file(None, [], [], {}).show()))
+    browser.open(file.as_uri())
+    button(browser, "Begin")
+    browser.until("return page.running && page.at > 1000000")
+    assert browser.js("return document.querySelector('#files').hidden")
+    browser.press("n")
+    browser.until("return page.step === 1")
+    assert browser.js("return performance.getEntriesByType('resource').length") == 0
+    click(browser, NODE.format(0, 0))
+    assert browser.js("return document.querySelector('#menu').hidden")  # there is nobody to ask
+    assert not browser.errors()
+
+
+def test_discarded_write_is_reported_as_inconsistent_even_without_a_stale_read(
+    browser: Browser, tmp_path: Path
+) -> None:
+    """Even where no client's answer proves it: here A's reader is refused."""
+    file = tmp_path / "cassandra.html"
+    file.write_text(
+        render_player_page(
+            build_session_from_file(None, ["cassandra"], ["read_consistency=QUORUM"], {}).show()
+        )
+    )
+    browser.open(file.as_uri())
+    browser.js("page.go(64000000)")
+    moral = browser.js("return document.querySelector('.moral').textContent")
+    assert "bob is the newer note, so it replaces ann." in moral
+    assert moral.endswith("Not everybody was served, and people were not told one truth.")
+
+
+def test_page_explains_that_a_timed_out_write_took_effect(browser: Browser, tmp_path: Path) -> None:
+    """The page says so where it did, and what it replaced."""
+    file = tmp_path / "rdbms.html"
+    file.write_text(render_player_page(build_session_from_file(None, ["rdbms"], [], {}).show()))
+    browser.open(file.as_uri())
+    browser.js("page.go(64000000)")
+    assert browser.js(
+        "return [...document.querySelectorAll('.moral p')].map((p) => p.textContent)"
+    ) == [
+        "write ann at A was answered ok; bob came after it.",
+        "write bob at C got no answer: “C asks A; A cannot be reached”. It took effect all the same.",
+    ]
+
+
+def test_hints_on_an_empty_cluster_guide_the_user_to_a_lost_write(browser: Browser) -> None:
+    session = build_session_from_file(None, ["redis"], ["down_after=2s"], {"nodes": 4})
+    with Server(session) as server:
+        thread = Thread(target=server.serve_forever, kwargs={"poll_interval": 0.02})
+        thread.start()
+        try:
+            browser.open(server.url)
+            said = [browser.js(SAID)]
+            for step, seconds in (
+                ("cut A|B,C,D", 0),
+                ("", 8),
+                ("write x = dan at A", 1),
+                ("heal", 19),
+            ):
+                if step:
+                    browser.js(f"return page.act({step!r}).then(() => page.stop())")
+                browser.js(f"page.go(page.at + {seconds}e6)")
+                said.append(browser.js(SAID))
+        finally:
+            server.shutdown()
+            thread.join()
+    assert (
+        said[0] == "Make Redis lose a write. First click A, and cut it off (a network partition)."
+    )
+    assert said[1].startswith("A is cut off, and still leads.")
+    assert said[2].startswith("Two leaders: A and ") and "Write ann at A." in said[2]
+    assert said[3].endswith("Now heal the network: whose write is gone?")
+    lost = "The write of dan was answered ok, and it is gone (a lost write)."
+    assert said[4].startswith(f"You did it. {lost}")
+    assert not browser.errors()
+
+
+def test_phone_caption_mentions_that_both_writes_were_acknowledged(
+    browser: Browser, server: Server
+) -> None:
+    browser.size(390, 800)
+    browser.open(server.url)
+    browser.js("page.go(page._end(3))")
+    assert browser.js(SAID).endswith("which still reaches B. Below, both were told yes.")
+
+
+@pytest.mark.parametrize(("nodes", "cut"), [(5, "C|A,B,D,E"), (7, "A,B|C,D,E,F,G")])
+def test_partition_sides_are_drawn_apart_and_nodes_have_aria_labels(
+    browser: Browser, tmp_path: Path, nodes: int, cut: str
+) -> None:
+    steps = f"1s cut {cut}\n2s read x at A"
+    session = build_session_from_dict({"policy": "abd", "nodes": nodes, "steps": steps})
+    (tmp_path / "page.html").write_text(render_player_page(session.show()), encoding="utf-8")
+    browser.open((tmp_path / "page.html").as_uri())
+    browser.until("return Boolean(globalThis.page?.shown)")
+    assert browser.js("""
+        page.go(1500000);
+        const sides = [...document.querySelectorAll('.ring .edge')];
+        for (let x = 0; x < 760; x += 4) for (let y = 0; y < 480; y += 4) {
+          const point = new DOMPoint(x, y);
+          if (sides.every((side) => side.isPointInStroke(point))) return false;
+        }
+        return sides.length === 2""")
+    label = browser.js(f"return {NODE.format(0, 1)}.getAttribute('aria-label')")
+    assert label.startswith("B: holds nothing") and "B –" in label

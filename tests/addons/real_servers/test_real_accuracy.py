@@ -1,0 +1,139 @@
+"""The errors of the models against real servers, and the seal of the stored figures."""
+
+import os
+
+import numpy as np
+import pytest
+from generators.validation_tables import newest_draws, newest_schedules
+
+from capray.addons.builtin_studies.differential import accuracy
+from capray.addons.builtin_studies.differential.judge import measure_trial
+from capray.addons.builtin_studies.differential.predictions import (
+    combine_digests,
+    read_judged_schedules,
+    rules_of_thumb,
+)
+from capray.addons.builtin_studies.differential.schedules import (
+    LOSSY_SETTINGS,
+    SETTINGS,
+    build_sweep,
+)
+from capray.addons.real_servers.comparison import scenario_as_real_trial_began, with_fixed_length
+from capray.measures.measure import measure
+from capray.record.stored_records import load_record, read_disturbed_attempts
+from capray.scenario.scenario import from_dict
+from capray.simulation.trial import simulate
+from capray.sweep.results import Results
+from capray.sweep.trial_replay import scenario_of_row
+
+
+def schedule(name, real_s, simulated_s, lost=(0, [0, 0]), **fields):
+    def values(real, simulated, rule, scale=1):
+        scaled = [it and it * scale for it in simulated]
+        return {"real": real * scale, "simulated": scaled, "rule_of_thumb": rule * scale}
+
+    return {
+        "schedule": name,
+        "policy": "etcd",
+        "server": "etcd 3",
+        "rejects": {"right": False},
+        "machine_busy": False,
+        "is_repeated": False,
+        "seal": "a",
+        "first_digest": "a",
+        "values": {
+            "gap_write_us": values(real_s, simulated_s, 10, 1e6),
+            "lost_writes": values(*lost, 5),
+            "availability": values(0.9, [0.8, 0.85], 1),
+        },
+        **fields,
+    }
+
+
+def test_the_errors_count_busy_trials_and_name_what_they_leave_out():
+    schedules = [
+        schedule("a", 4, [3, 5, 5]),
+        schedule("b", 8, [4, 5, 6], machine_busy=True),
+        schedule("c", 1, [2, 3, 4], lost=(7, [0, 0])),
+        schedule("d", 6, [None, 6, 6]),
+        schedule("b", 50, [4, 5, 6], is_repeated=True, rejects={"right": True}),
+    ]
+    outage, lost, _ = (table[-1] for table in accuracy.tables(schedules).values())
+    assert outage == ("etcd", "2", "2.00", "3.00", "3.00", "1", "4.00", "6.00", "6.00")
+    assert lost == ("etcd", "1", "7", "7", "7", "0", "2", "2", "2")
+    text = " ".join(accuracy.remarks(schedules))
+    assert "lost writes in `c`, where no simulated trial did" in text
+    assert "In `c`, the predicted outage lasted at least 2 s" in text
+    assert "In 1 schedule of etcd, `gap_write_us` could not be measured" in text
+    assert "too busy in 1 of the 4" in text and "1 earlier attempt" in text
+    assert accuracy.draw_plot(schedules).count('class="trial"') == 3 + 4 + 4
+
+
+def test_the_rules_of_thumb_follow_from_the_timeout():
+    fault = {"shape": "isolate-leader", "at": "5s", "for": "16s"}
+    fields = {"nodes": 3, "faults": [fault], "duration": "40s", "workload": {"rate": 6}}
+    scenario = from_dict({"policy": "redis", "settings": {"down_after": "4s"}, **fields})
+    expected = {"gap_write_us": 4e6, "lost_writes": 12, "availability": 0.8}
+    assert rules_of_thumb(scenario) == pytest.approx(expected)
+
+
+def test_the_stored_headline_matches_an_independent_computation():
+    schedules = [it for it in newest_schedules() if not it["is_repeated"]]
+    changed = {it["policy"] for it in schedules if it["seal"] != combine_digests(it["digests"])}
+    outages = [it["values"]["gap_write_us"] for it in schedules if it["policy"] not in changed]
+    real = np.array([it["real"] for it in outages]) / 1e6
+    errors = abs(np.median([it["simulated"] for it in outages], axis=1) / 1e6 - real)[real >= 2]
+    high = np.percentile(errors, 90, method="inverted_cdf")
+    expected = f"median of {np.median(errors):.2f} s. The p90 error was {high:.1f} s"
+    assert expected in accuracy.headline(schedules)
+
+
+def test_each_database_counts_with_all_schedules_of_its_newest_draw_and_no_others():
+    names = [it["schedule"] for it in newest_schedules() if not it["is_repeated"]]
+    first_numbers = {"accuracy": 102, "accuracy-2": 114}
+    expected = []
+    for policy in SETTINGS:
+        draw = "accuracy" if policy in ("cassandra", "etcd", "mysql") else "accuracy-2"
+        numbers = range(first_numbers[draw], first_numbers[draw] + 12)
+        expected += [it.label for it in build_sweep([policy], numbers).variants]
+    assert sorted(names) == sorted(expected)
+
+
+@pytest.mark.parametrize("policy", LOSSY_SETTINGS)
+def test_a_third_of_the_stored_schedules_lose_writes_in_the_simulation(policy):
+    # The schedules with long timeouts are left out, because they are not drawn to lose writes.
+    ordinary = [it for it in newest_schedules() if not it["schedule"].endswith("-long")]
+    own = [it for it in ordinary if it["policy"] == policy]
+    found = accuracy.predictions(own, accuracy.LOSS)
+    assert 3 * sum(it.predicted > 0 for it in found) >= len(found) >= 10
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("policy", SETTINGS)
+def test_the_stored_figures_come_from_the_present_model_in_every_scenario(policy):
+    draw = newest_draws()[policy]
+    anew = f"run: capray experiment differential --stored --power --out results/{draw.name}"
+    results = Results(draw)
+    lines = {line["record"]: line for line in read_judged_schedules(draw)}
+    rows = [*results.rows(), *read_disturbed_attempts(draw)]
+    own = [row for row in rows if row["policy"] == policy]
+    assert len(own) >= 12
+    for number, row in enumerate(own):
+        line, real = lines[row["record"]], load_record(draw, row["record"])
+        scenario = scenario_as_real_trial_began(scenario_of_row(results.manifest(), row), real)
+        scenario = with_fixed_length(scenario)
+        metrics = measure(real)
+        # Two trials of each schedule cover every position in the cycle of start times together.
+        positions = range(16) if os.environ.get("CAPRAY_FULL") else {0, 1 + number % 15}
+        for position in positions:
+            trial = measure_trial(scenario, simulate(scenario, line["seeds"][position]))
+            assert trial["digest"] == line["digests"][position], anew
+            for column, values in line["values"].items():
+                assert metrics[column] == values["real"], anew
+                assert trial[column] == values["simulated"][position], anew
+
+
+def test_a_change_of_any_simulated_trial_breaks_the_seal():
+    line = newest_schedules()[0]
+    assert not accuracy.changed_databases([line])
+    assert accuracy.changed_databases([line | {"digests": [*line["digests"][:-1], "other"]}])

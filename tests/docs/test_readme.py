@@ -1,0 +1,369 @@
+"""The README's numbers and pictures match the stored results, and its links reach every page."""
+
+from __future__ import annotations
+
+import re
+import subprocess
+import sys
+import tomllib
+from argparse import Namespace
+from collections import Counter
+from pathlib import Path
+
+import pytest
+from generators.doc_pages import PAGES, ROOT, code_blocks
+from generators.front_page import (
+    DURATIONS,
+    GENERATED,
+    LOSSES,
+    PARTS,
+    SENSITIVITY,
+    count_isolated_leaders,
+    describe_accuracy,
+    fill_generated_parts,
+    full_curves,
+    loss_fractions,
+    pictures,
+    summary,
+)
+from generators.stored_real_trials import (
+    COLUMNS,
+    REAL,
+    SCRIPT_RESULTS,
+    TRADEOFF,
+    TRADEOFF_REAL,
+    WARM,
+    WARM_REAL,
+    compare_readme_rows,
+)
+from msgspec.structs import replace
+
+import capray
+from capray.addons.builtin_studies.partition_sweep import STANDBY_IN_MAJORITY, build_partition_sweep
+from capray.sweep.grid import Sweep, build_trial_scenario, points, trial_key
+from capray.sweep.results import Results
+from capray.sweep.run import rerun_row
+from capray.sweep.study_framework.scripts import load_script
+from capray.sweep.trial_replay import scenario_of_row
+
+pytestmark = pytest.mark.extended
+
+README, RESULTS = ROOT / "README.md", "results/main-experiment"
+MANUAL = ROOT / "docs" / "main-experiment.md"
+CASSANDRA_RF3 = "cassandra QUORUM, RF 3"
+ANEW = "run: python docs/generate.py sweeps readme"
+SHOWN = ("record", "availability_during_minority", "stale_share_ordered_during", "lost_writes")
+
+
+def test_the_generated_sentences_and_tables_are_up_to_date() -> None:
+    pages = [page.read_text() for page in (README, MANUAL)]
+    assert {name for page in pages for name in GENERATED.findall(page)} == PARTS.keys()
+    assert [fill_generated_parts(page) for page in pages] == pages, ANEW
+
+
+def test_the_figures_are_up_to_date() -> None:
+    for name, svg in pictures().items():
+        assert (ROOT / "docs/images" / name).read_text() == svg, ANEW
+
+
+def test_the_readme_has_no_typed_number_but_the_pythons_and_the_measured_memory() -> None:
+    not_prose = r"(?s)```.*?```|<[^>]*>|\]\([^)]*\)"
+    prose = re.sub(not_prose, "", GENERATED.sub("", README.read_text()))
+    project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
+    pythons = re.findall(r"Python :: (3\.\d+)", " ".join(project["classifiers"]))
+    memory = re.search(r"needs (\d+) GB of memory", (ROOT / "docs/speed.md").read_text())[1]
+    assert re.findall(r"\d+(?:\.\d+)?", prose) == [pythons[0], pythons[-1], memory]
+
+
+def test_the_single_trial_has_the_partition_and_the_workload_of_the_bars() -> None:
+    [block] = [
+        block.text for block in code_blocks(MANUAL) if block.text.startswith("capray run redis")
+    ]
+    words = block.replace("\\\n", "").splitlines()[0].split()
+    command = [sys.executable, "-m", *words, "--engine", "local"]
+    output = " ".join(subprocess.check_output(command, cwd=ROOT, text=True).split())
+    bars = summary()
+    assert (
+        f"Workload {bars.stores[0].workload}" in output
+        and f"{bars.nodes} simulated nodes" in output
+    )
+    assert bars.length in words and f"minority ({bars.sides[0]} nodes)" in output
+
+
+def test_the_sweep_of_the_readme_plots_its_trials_and_notices_a_change(tmp_path: Path) -> None:
+    [script] = [block for block in code_blocks(README) if block.language == "python"]
+
+    def exit_code(source: str, *options: str) -> int:
+        (tmp_path / script.file).write_text(source)
+        command = [sys.executable, script.file, "--scale=ci", "--seeds=1", "--engine=local"]
+        return subprocess.run([*command, *options], cwd=tmp_path, check=False).returncode
+
+    assert exit_code(script.text) == 0
+    results = Results(tmp_path / "results/my-sweep-ci")
+    minority = dict(results.frame().filter(duration="20s")[["label", SHOWN[1]]].rows())
+    assert minority["zookeeper"] < 0.5 < min(minority["mysql"], minority["cassandra"])
+    assert all(name in (results.path / "plot.html").read_text() for name in minority)
+    assert exit_code(script.text, "--check") == 0
+    assert exit_code(script.text.replace('"keys": 100', '"keys": 5'), "--check") == 1
+
+
+def test_the_sweep_of_the_readme_prints_no_warning_and_then_runs_at_the_small_scale(
+    tmp_path: Path,
+) -> None:
+    """Only the full sweep has more nodes than replicas, where too few keys or tokens matter."""
+    [script] = [block for block in code_blocks(README) if block.language == "python"]
+    (tmp_path / script.file).write_text(script.text)
+    command = [sys.executable, script.file, "--seeds=1", "--engine=local"]
+    output = subprocess.check_output(command, cwd=tmp_path, stderr=subprocess.STDOUT, text=True)
+    assert len(re.findall(r"(?m)^ +6 +20 s ", output)) == 3
+    assert "warning" not in output.lower()
+    subprocess.run([*command, "--scale=ci"], cwd=tmp_path, check=True)
+
+
+def test_links_to_code_lead_to_the_definitions_that_they_name() -> None:
+    links = re.findall(r"\[`(\w+)`\]\((capray/\S+\.py)\)", README.read_text())
+    assert [name for name, _ in links] == ["NodeActor", "NetworkActor", "drop_or_hold"]
+    for name, path in links:
+        assert re.search(rf"(class|def) {name}\b", (ROOT / path).read_text())
+    files = (path for path in (ROOT / "capray").rglob("*.py"))
+    assert sum(bool(re.search(r"class NetworkActor\b", it.read_text())) for it in files) == 1
+
+
+def test_the_readme_counts_the_missed_goals_of_the_validation() -> None:
+    missed = (ROOT / "docs/validation.md").read_text().count("(missed)")
+    assert f"missed {missed} of our 6 accuracy goals" in describe_accuracy()
+
+
+def test_the_stored_trials_come_from_the_default_engine() -> None:
+    manifest = Results(ROOT / RESULTS).manifest()
+    assert manifest["engine"] == "mixed" and manifest["cross_checked"] > 0, ANEW
+
+
+def planned_scenarios(sweep: Sweep) -> dict[str, str]:
+    """Return the digest of each trial's scenario, by the trial's key."""
+    return {
+        trial_key(point, seed): digest
+        for point in points(sweep)
+        for digest in [build_trial_scenario(sweep, point, 0).digest()]
+        for seed in filter(point.has_seed, range(sweep.seeds))
+    }
+
+
+@pytest.mark.parametrize("directory", [ROOT / RESULTS, LOSSES], ids=lambda path: path.name)
+def test_the_stored_trials_are_those_that_their_command_runs(directory: Path) -> None:
+    sweep, hint = build_partition_sweep("default"), ANEW
+    if directory == LOSSES:
+        sweep = load_script("loss_probability").build_sweep(False)
+        hint = "run: python experiments/loss_probability.py --engine local --fresh"
+    rows = Results(directory).rows()
+    assert {row["key"]: row["scenario"] for row in rows} == planned_scenarios(sweep), hint
+    # The first trial that loses a write is cheap, and it shows a changed policy or metric.
+    lossy = (row for row in rows if row["lost_writes"] and row["nodes"] == summary().nodes)
+    ordered = sorted(lossy, key=lambda row: (row["duration_us"], row["seed"]), reverse=True)
+    for row in {row["label"]: row for row in ordered}.values():
+        rerun = rerun_row(sweep, row)
+        assert [rerun[name] for name in SHOWN] == [row[name] for name in SHOWN], hint
+
+
+@pytest.mark.parametrize(
+    ("directory", "script", "scale"),
+    [(TRADEOFF, "cap_tradeoff", "full"), (SENSITIVITY, "sensitivity", "default")],
+    ids=["cap_tradeoff", "sensitivity"],
+)
+def test_a_stored_study_has_the_trials_of_its_script(directory, script, scale) -> None:
+    study = load_script(script).STUDY
+    sweep = replace(study.sweep(Namespace(scale=scale)), seeds=study.seeds[scale])
+    rows = Results(directory).rows()
+    assert {row["key"]: row["scenario"] for row in rows} == planned_scenarios(sweep)
+
+
+def test_the_first_seed_of_the_tradeoff_ran_with_an_actor_for_each_node() -> None:
+    manifest = Results(TRADEOFF).manifest()
+    assert manifest["nodes_per_actor"] == {"3": 1, "9": 1, "30": 1, "99": 1}
+    assert manifest["ran_on"]["actors"] == manifest["trials"] / manifest["spec"]["seeds"]
+
+
+@pytest.mark.parametrize(("directory", "at_s"), [(TRADEOFF_REAL, 5), (WARM_REAL, 120)])
+def test_the_real_trials_of_the_tradeoff_have_the_scenarios_of_their_lines(directory, at_s) -> None:
+    real, simulated = Results(directory), Results(TRADEOFF)
+    by_key = {row["key"]: row for row in simulated.rows()}
+    for row in real.rows():
+        own = scenario_of_row(real.manifest(), row)
+        line = scenario_of_row(simulated.manifest(), by_key[row["key"]])
+        assert (own.workload, own.zones) == (line.workload, line.zones)
+        assert [*own.faults] == [replace(fault, at_us=at_s * 10**6) for fault in line.faults]
+        changed = {name for name, value in line.settings.items() if own.settings.get(name) != value}
+        assert changed <= {"client_hosts", "past_reads"}
+
+
+@pytest.mark.parametrize("directory", SCRIPT_RESULTS, ids=lambda path: path.name)
+def test_each_real_trial_of_the_script_has_16_simulated_trials_of_its_scenario(directory) -> None:
+    simulated = Counter(row["scenario"] for row in Results(SCRIPT_RESULTS[directory]).rows())
+    assert {simulated[row["scenario"]] for row in Results(directory).rows()} == {16}
+
+
+def test_the_warm_cassandra_was_simulated_with_the_scenarios_of_its_real_trials() -> None:
+    real, simulated = (
+        Counter(row["scenario"] for row in Results(directory).rows())
+        for directory in (WARM_REAL, WARM)
+    )
+    assert len(real) == 4 and simulated == dict.fromkeys(real, 8)
+
+
+@pytest.mark.parametrize("seed", [1, 2])
+def test_kafkas_minority_writes_to_as_many_keys_as_it_has_leaders(seed: int) -> None:
+    sweep, label = build_partition_sweep("default"), "kafka, leader confirms"
+    [point] = [it for it in points(sweep) if (it.variant.label, it.duration) == (label, "60s")]
+    record = capray.simulate(build_trial_scenario(sweep, point, seed), seed)
+    [fault] = record.faults
+    writes = (op for op in record.history if op.f == "append" and op.type == "ok")
+    during = (op for op in writes if fault.at < op.invoke and op.complete < fault.until)
+    keys = {op.key for op in during if op.node in min(fault.groups, key=len)}
+    assert count_isolated_leaders(label) == f"{len(keys)} of 5" == "2 of 5"
+
+
+def test_the_finding_holds_with_every_rate_and_number_of_keys() -> None:
+    published = {row["record"] for row in Results(ROOT / RESULTS).rows()}
+    for row in Results(SENSITIVITY).rows():
+        name, change = row["label"].split(": ")
+        assert change != "No change" or row["record"] in published, row["key"]
+        if change in ("Leader in majority", "Clients reach all"):
+            continue
+        minority = row["availability_during_minority"]
+        if name == "Cassandra ONE":
+            assert minority > 0.8 and row["stale_share_ordered_during"], row["key"]
+        elif name in ("ZooKeeper", "etcd"):
+            assert minority < 0.5 and row["lost_writes"] == 0, row["key"]
+        else:
+            assert row["lost_writes"], row["key"]
+
+
+def test_the_durations_enclose_the_transition_of_every_configuration_that_loses_writes() -> None:
+    assert loss_fractions().keys() == {it.name for it in summary().stores if it.lost_writes}
+    for name, fractions in loss_fractions().items():
+        assert list(fractions) == list(range(min(fractions), max(fractions) + 1, 1_000_000))
+        assert list(fractions.values())[:2] == [0, 0], name
+    # Every seed that loses a write in the nine-database sweep's 60 s does so at the end of its range.
+    at_the_end = {
+        (row["label"], row["seed"]): row["lost_writes"]
+        for row in sorted(Results(LOSSES).rows(), key=lambda row: row["duration_us"])
+    }
+    for row in Results(ROOT / RESULTS).rows():
+        if row["duration"] == summary().length and row["lost_writes"]:
+            assert at_the_end[row["label"], row["seed"]], row["key"]
+    main = planned_scenarios(build_partition_sweep("default"))
+    own = planned_scenarios(load_script("loss_probability").build_sweep(False))
+    assert (shared := main.keys() & own.keys()) and all(main[key] == own[key] for key in shared)
+
+
+def test_the_caption_of_the_loss_probability_counts_the_trials_that_may_hide_a_loss() -> None:
+    results = Results(LOSSES)
+    caption = load_script("loss_probability").loss_curves(results).caption
+    at_risk = len(results.frame().filter(unsettled_loss=True, lost_writes=0))
+    assert f"lower bounds, because {at_risk} of the trials" in caption and "16 seeds" in caption
+    assert "lost acknowledged writes" not in caption and "+" not in caption
+
+
+def test_the_curves_by_duration_have_ten_seeds_of_the_trials_that_their_command_runs() -> None:
+    sweep = replace(load_script("by_partition_duration").build_sweep(False), seeds=10)
+    rows = Results(DURATIONS).rows()
+    assert {row["key"]: row["scenario"] for row in rows} == planned_scenarios(sweep), ANEW
+    assert set(Counter((row["label"], row["duration"]) for row in rows).values()) == {10}
+
+
+def test_the_curves_by_duration_end_in_the_trials_of_the_bars() -> None:
+    last = {
+        row["record"] for row in Results(DURATIONS).rows() if row["duration"] == summary().length
+    }
+    assert len(last) == 60
+    assert last <= {row["record"] for row in Results(ROOT / RESULTS).rows()}, ANEW
+
+
+def test_a_trial_loses_no_further_write_if_it_runs_until_it_has_settled() -> None:
+    results = Results(ROOT / RESULTS)
+    at_risk = [row for row in results.ordered() if row.get("unsettled_loss") and row["nodes"] == 5]
+    assert at_risk
+    for row in {row["label"]: row for row in at_risk}.values():
+        scenario = replace(scenario_of_row(results.manifest(), row), until_settled=True)
+        settled = capray.measure(capray.simulate(scenario, row["seed"]))
+        # A diverged PostgreSQL node waits for an operator, so more time would change nothing.
+        assert not settled.get("unsettled") or settled["unsettled_remedy"], row["key"]
+        assert settled["lost_writes"] == row["lost_writes"], row["key"]
+
+
+def test_cassandra_with_three_replicas_is_near_the_value_for_random_placement() -> None:
+    """Two of five nodes hold two of a key's three replicas in 3 of the 10 possible placements."""
+    [configuration] = [
+        configuration for configuration in summary().stores if configuration.label == CASSANDRA_RF3
+    ]
+    assert [side.answered for side in configuration.sides] == pytest.approx([0.3, 0.7], abs=0.05)
+
+
+def test_synchronous_patroni_serves_a_commit_that_timed_out_and_then_discards_it() -> None:
+    sweep = build_partition_sweep("default")
+    [point] = [it for it in points(sweep) if it.variant.label == STANDBY_IN_MAJORITY]
+    history = capray.simulate(build_trial_scenario(sweep, point, 0), seed=0).history
+    writes = {(op.key, op.value): op for op in history if op.f == "write"}
+    reads = [(op, writes.get((op.key, op.result))) for op in history if op.f == "read"]
+    seen = [(read, write) for read, write in reads if write and read.type == "ok"]
+    assert any(
+        later.key == read.key and later.invoke > read.complete and older.invoke < write.invoke
+        for read, write in seen
+        if write.error == "timeout"
+        for later, older in seen
+        if older.type == "ok"
+    )
+
+
+def test_the_figure_has_every_database_at_many_durations_and_sizes() -> None:
+    by_duration, by_size = (row[0].axis for row in full_curves().panels)
+    assert (
+        len(full_curves().printed_lines) == 10
+        and len({line.label for line in full_curves().lines}) == 15
+    )
+    assert all(len(ticks) >= 12 for ticks in by_duration.trials.values())
+    assert all(
+        [tick.position for tick in sorted(own)] == [3, 9, 21] for own in by_size.trials.values()
+    )
+    assert (
+        sum(axis == "duration" for axis, _ in full_curves().marks) == 9
+    )  # One server has no timeout.
+
+
+def test_every_row_with_a_fixed_partition_has_a_real_trial_from_an_idle_machine() -> None:
+    real = compare_readme_rows()
+    assert real.keys() == {row.label for row in summary().stores} - {CASSANDRA_RF3}
+    assert not any(row["machine_busy"] for row in Results(REAL).rows())
+    unknown = {
+        (row.trial["policy"], name)
+        for row in real.values()
+        for name in COLUMNS
+        if row.metrics[name].is_outside is None
+    }
+    assert unknown == {("cassandra", "lost_writes")}  # Real Cassandra keeps no log.
+
+
+def test_figure_has_real_server_trials_below_and_above_the_failover_thresholds() -> None:
+    availability, _, lost, _ = full_curves().panels[0]
+    assert {line.label for line in full_curves().printed_lines} == {
+        label for label, points in availability.sides[0].real_points.items() if points
+    }
+    for label, column in (
+        ("redis", "lost_writes"),
+        ("zookeeper, leader in minority", "leader_changes"),
+    ):
+        trials = [point.trials[0] for point in lost.real_points[label]]
+        assert not trials[0][column] and all(trial[column] for trial in trials[-2:]), label
+
+
+def linked(page: Path) -> set[Path]:
+    """Return the pages to which a page links."""
+    names = re.findall(r"\]\(([^):#]+\.md)", page.read_text())
+    return {(page.parent / name).resolve() for name in names}
+
+
+def test_every_docs_page_is_within_two_clicks_of_the_readme() -> None:
+    near = linked(README)
+    assert not {page.resolve() for page in PAGES[1:] if page.parent.name == "docs"} - near.union(
+        *map(linked, near)
+    )

@@ -1,0 +1,46 @@
+"""The figure of the trade-off experiment, its page and the index of results omit nothing that would mislead."""
+
+import pytest
+from generators.doc_pages import ROOT
+from generators.quick_start import quick_start_curves, tradeoff_curves
+from generators.stored_real_trials import QUICK_START, SCRIPT_RESULTS, tabulate_real_tradeoff
+from generators.validation_tables import count_missed_goals
+
+from capray import Results
+from capray.plotting.figures.static.curves_svg import draw_curves_svg
+from capray.plotting.figures.static.plot_frame import BUSY_TRIAL
+
+pytestmark = pytest.mark.extended
+
+
+@pytest.fixture(scope="module")
+def curves():
+    return tradeoff_curves()
+
+
+def test_the_caption_keeps_the_scenario_the_seeds_and_the_hidden_anomaly(curves):
+    for fact in ("one of 3 zones", "24 requests/s", "8 seeds", "not linearizable in 1 of its 160"):
+        assert fact in curves.caption
+
+
+def test_each_real_trial_of_the_quick_start_has_a_marker_that_tells_a_busy_machine():
+    curves = quick_start_curves()
+    paths = [real for real, simulated in SCRIPT_RESULTS.items() if simulated == QUICK_START]
+    trials = [trial for path in paths for trial in Results(path).rows()]
+    for row in curves.panels:
+        busy = [it["machine_busy"] for it in trials if it["label"] == row[0].axis.configuration]
+        assert [sum(map(len, panel.real_points.values())) for panel in row] == [len(busy)] * 3
+        svg = draw_curves_svg(curves._replace(panels=[row]))
+        assert (BUSY_TRIAL in svg) == any(busy)
+        shapes = {it.partition("><")[2].split()[0] for it in svg.split("<g stroke=")[1:]}
+        assert shapes == {"path" if is_busy else "circle" for is_busy in busy}
+
+
+def test_the_table_has_every_real_trial_and_marks_those_on_a_busy_machine():
+    busy = [row["machine_busy"] for path in SCRIPT_RESULTS for row in Results(path).rows()]
+    _, *lines = (it for it in tabulate_real_tradeoff().splitlines() if it.startswith("| "))
+    assert sorted("\N{DAGGER}" in line for line in lines) == sorted(busy)
+
+
+def test_the_index_admits_the_goals_that_the_validation_missed():
+    assert f"missed {count_missed_goals()} " in (ROOT / "results/README.md").read_text()

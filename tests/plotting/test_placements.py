@@ -1,0 +1,94 @@
+"""The output names every placement that decides the outcome of a partition."""
+
+from typing import Any
+
+import pytest
+
+from capray import Grid, Record, Sweep, Variant, measure, simulate
+from capray.commands.terminal.trial_text import list_setup
+from capray.plotting.fault_caveats import fault_notes
+from capray.plotting.placements import describe_sweep_placements
+from capray.policies import POLICIES
+from capray.replica import SECOND
+from capray.scenario.scenario import Scenario, from_dict
+
+# Each policy runs with its defaults, and these settings add roles that only some nodes have.
+FURTHER: list[tuple[str, dict[str, Any]]] = [
+    ("mysql", {"replication": "semisync", "promote_after": "15s"}),
+    ("patroni", {"synchronous_mode": True}),
+    ("patroni", {"etcd": [0, 1, 2]}),
+    ("kafka", {"controllers": [0, 1, 2], "brokers": [0, 1, 2, 3, 4]}),
+    ("zookeeper", {"voters": 3}),
+    ("cassandra", {"write_consistency": "QUORUM", "num_tokens": 16}),
+]
+WITH_A_RING = ("cassandra", "dynamo")
+PARTITION_S = 100  # This outlasts the slowest failover with default settings.
+
+
+def partitioned(policy: str, settings: dict[str, Any], shape: str, seconds: int) -> Scenario:
+    keys = 100 if policy in WITH_A_RING else 1
+    return from_dict(
+        {
+            "policy": policy,
+            "settings": settings,
+            "workload": {"rate": 1, "read_share": 0, "keys": keys},
+            "faults": [{"shape": shape, "at": "5s", "for": f"{seconds}s"}],
+            "duration": f"{seconds + 5}s",
+            "final_reads": False,
+        }
+    )
+
+
+def placement_lines(scenario: Scenario, record: Record) -> tuple[str, ...]:
+    return tuple(text for label, text in list_setup(record, scenario) if label == "Placement")
+
+
+def outcome_of(record: Record) -> tuple[bool, ...]:
+    """Return whether each side accepted writes late in the partition, and whether any were lost."""
+    late = range((PARTITION_S - 20) * SECOND, PARTITION_S * SECOND)
+    writers = {op.node for op in record.history if op.type == "ok" and op.invoke in late}
+    sides = [not writers.isdisjoint(group) for group in record.faults[0].groups]
+    return *sides, bool(measure(record)["lost_writes"])
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize(("policy", "settings"), [*((name, {}) for name in POLICIES), *FURTHER])
+def test_the_leaders_companion_changes_the_outcome_only_by_a_printed_placement(policy, settings):
+    probe = simulate(partitioned(policy, settings, "leader|rest", 1))
+    outcomes: dict[tuple[str, ...], tuple[bool, ...]] = {}
+    for follower in probe.faults[0].groups[1]:
+        scenario = partitioned(policy, settings, f"leader,{follower}|rest", PARTITION_S)
+        record = simulate(scenario)
+        outcome = outcome_of(record)
+        assert outcomes.setdefault(placement_lines(scenario, record), outcome) == outcome, follower
+
+
+@pytest.mark.parametrize(
+    ("shape", "sides"),
+    [
+        ("0,1|rest", "2 on the minority side and 1 on the majority side"),
+        ("3,4|rest", "all on the majority side"),
+        ("eu=0|us=1|rest", "1 in eu, 1 in us and 1 on the majority side"),
+    ],
+)
+def test_a_placement_counts_its_nodes_on_each_side(shape, sides):
+    scenario = partitioned("zookeeper", {"voters": 3}, shape, 1)
+    expected = f"voters on nodes 0,1,2: {sides} (set by voters)"
+    assert placement_lines(scenario, simulate(scenario)) == (expected,)
+
+
+@pytest.mark.parametrize(("tokens", "warns"), [(1, True), (16, False)])
+def test_the_notes_warn_of_a_single_token(tokens, warns):
+    scenario = partitioned("cassandra", {"num_tokens": tokens}, "majority", 1)
+    assert ("num_tokens" in " ".join(fault_notes(scenario, simulate(scenario)))) == warns
+
+
+def test_a_sweep_names_its_placements_and_warns_of_its_largest_cluster():
+    variants = (
+        Variant(label="observers", policy="zookeeper", settings={"voters": 3}),
+        Variant(label="ring", policy="cassandra"),
+    )
+    sweep = Sweep(name="", variants=variants, grids=(Grid(nodes=(9, 5), durations=("0s", "1s")),))
+    placement, warning = describe_sweep_placements(sweep, 5)
+    assert placement == "Placement in observers: voters on nodes 0,1,2."
+    assert warning.startswith("Warning for ring: The result depends on where the")

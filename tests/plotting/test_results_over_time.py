@@ -1,0 +1,357 @@
+"""The figure of results over time, against counts from the histories that use no metric code."""
+
+import csv
+import json
+import re
+import shutil
+from collections import defaultdict
+from pathlib import Path
+from xml.etree import ElementTree
+
+import pytest
+
+import capray
+from capray.plotting import over_time_file
+from capray.plotting.data.time_curves import build_time_curves
+from capray.plotting.pages.html import extract_embedded_data
+from capray.plotting.prose.time_caption import describe_time_curves
+from capray.record.stored_records import load_record
+from capray.sweep.storage.rows import digest
+from capray.sweep.trial_replay import replay
+
+S = 1_000_000
+RESULTS = Path(__file__).parents[2] / "results"
+CASSANDRA = "Cassandra ONE RF=3 (AP)"
+BARS = "Requests on each side at one point"
+
+
+def sweep(folder, policies=("abd",), shape="majority", nodes=(3,), durations=("2s",), **fields):
+    variants = [capray.Variant(label=it, policy=it, shape=shape) for it in policies]
+    grid = capray.Grid(nodes=nodes, durations=durations, over=fields.pop("over", {}))
+    base = {"workload": {"rate": fields.pop("rate", 4), "keys": 2}}
+    fields = {"seeds": 2, "at": "1200ms", "after": "2s", "base": base} | fields
+    spec = capray.Sweep(name="it", variants=variants, grids=[grid], **fields)
+    return capray.run_sweep(spec, folder / "results", "local")
+
+
+@pytest.fixture(scope="module")
+def small(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("small")
+    return sweep(folder, ("abd", "crdt"), nodes=(3, 5), durations=("1s", "2s"), rate=2)
+
+
+def edited(results, folder, change):
+    """Copy results, and call `change` on each row."""
+    copy = shutil.copytree(results.path, folder / "edited")
+    rows = results.rows()
+    for row in rows:
+        change(row)
+    (copy / "trials.jsonl").write_text("".join(json.dumps(row) + "\n" for row in rows))
+    return copy
+
+
+def plot(results, path, **options):
+    """Return the text of the figure and the lines of its CSV file."""
+    text = capray.plot_over_time(results, path, **options).read_text(encoding="utf-8")
+    return text, list(csv.DictReader(path.with_suffix(".csv").read_text().splitlines()))
+
+
+def by_window(lines, window_us):
+    return {
+        (it["metric"], it["side"], round(float(it["start_s"]) * S) // window_us): [
+            int(it["count"]),
+            int(it["requests"]),
+        ]
+        for it in lines
+    }
+
+
+def due(op):
+    return op.invoke if op.intended is None else op.intended
+
+
+def name_side(node, record):
+    groups = record.faults[0].groups
+    [own] = [group for group in groups if node in group]
+    if all(2 * len(group) <= record.nodes for group in groups):
+        return f"side {groups.index(own) + 1}"
+    return "majority side" if 2 * len(own) > record.nodes else "minority side"
+
+
+def count_from_histories(records, window_us, ends_us):
+    """Count by metric, side and window, up to the earliest of the workloads' ends."""
+    counts = defaultdict(lambda: [0, 0])
+    for record in records:
+        began = record.faults[0].at
+        ops = [op for op in record.history if not op.final]
+        served = [op for op in ops if op.type == "ok" and op.complete <= op.deadline]
+        booted = {}
+        for f in ("read", "write"):
+            first = min([began, *(op.complete for op in served if op.f == f)])
+            has_failed = any(op.f == f and due(op) < first and op not in served for op in ops)
+            booted[f] = first if has_failed else 0
+        order = {(it.key, it.value): it.order for it in record.versions}
+        writes = [op for op in ops if (op.f, op.type) == ("write", "ok")]
+        for op in ops:
+            window = (due(op) - began) // window_us
+            if began + window * window_us >= min(ends_us):
+                continue
+            flags = {}
+            if due(op) >= booted[op.f]:
+                flags[f"availability_{op.f}", name_side(op.node, record)] = op in served
+            if (op.f, op.type) == ("read", "ok"):
+                earlier = [it for it in writes if it.key == op.key and it.complete < op.invoke]
+                newest = max((order.get((it.key, it.value), ()) for it in earlier), default=())
+                is_stale = newest > order.get((op.key, op.result), ())
+                flags["stale_read_fraction", "all clients"] = is_stale
+            for line, flag in flags.items():
+                counts[*line, window][0] += flag
+                counts[*line, window][1] += 1
+    return dict(counts)
+
+
+def read_steps(svg):
+    """Return the start, end and percentage of each drawn step, as the axes' labels give them."""
+    root = ElementTree.fromstring(svg)
+    ticks = [(float(it.text), float(it.get("x"))) for it in root if is_label(it, r"-?[\d.]+")]
+    (early, left), (late, right) = ticks[0], ticks[-1]
+    steps = []
+    for element in root:
+        if is_label(element, r"[\d.]+%"):
+            highest, top = float(element.text[:-1]), float(element.get("y")) - 3.7
+            if not highest:
+                bottom = top
+        if element.get("class", "").startswith("line-"):
+            x = None
+            for start, y, end in re.findall(r"(?:M(\S+) |V)([\d.]+)H([\d.]+)", element[0].get("d")):
+                edges = ((float(it) - left) / (right - left) for it in (start or x, end))
+                times = [early + (late - early) * it for it in edges]
+                steps.append((*times, highest * (bottom - float(y)) / (bottom - top)))
+                x = end
+    return steps
+
+
+def is_label(element, pattern):
+    return element.tag.endswith("text") and re.fullmatch(pattern, element.text)
+
+
+@pytest.mark.repeats
+@pytest.mark.parametrize("policy", ["abd", "zookeeper", "cassandra"])
+@pytest.mark.parametrize(
+    ("shape", "nodes", "sides", "bands"),
+    [("majority", 5, 2, 1), ("halves", 4, 2, 1), ("0|1,2|3,4", 5, 3, 1), ("flapping", 3, 2, 2)],
+)
+def test_every_plotted_value_agrees_with_the_histories(
+    tmp_path, policy, shape, nodes, sides, bands
+):
+    over = {"period": ["750ms"]} if shape == "flapping" else {}
+    results = sweep(tmp_path, [policy], shape, [nodes], over=over)
+    records = [replay(results.manifest(), row) for row in results.rows()]
+    ends_us = [5_200_000 + record.extension_us for record in records]
+    for window, window_us in ((None, S // 2), ("1500ms", 1_500_000)):
+        svg, lines = plot(results, tmp_path / "it.svg", window=window)
+        assert by_window(lines, window_us) == count_from_histories(records, window_us, ends_us)
+        assert len({it["side"] for it in lines}) == sides + 1
+        assert svg.count('class="partition"') == bands * (sides + 1)
+        lines.sort(key=lambda it: it["side"] != "minority side")
+        for (since, until, percent), line in zip(read_steps(svg), lines, strict=True):
+            assert float(line["fraction"]) == int(line["count"]) / int(line["requests"])
+            assert percent == pytest.approx(100 * float(line["fraction"]), abs=0.2)
+            assert since == pytest.approx(float(line["start_s"]), abs=0.05)
+            assert until == pytest.approx(float(line["end_s"]), abs=0.05)
+    if policy == "cassandra":
+        assert any(int(it["count"]) for it in lines if it["metric"] == "stale_read_fraction")
+
+
+def test_a_window_without_requests_is_a_gap(tmp_path):
+    svg, lines = plot(sweep(tmp_path, rate=1, seeds=1), tmp_path / "it.svg")
+    assert all(int(it["requests"]) for it in lines)
+    assert max(until - since for since, until, _ in read_steps(svg)) < 0.51
+    assert re.search(r'class="line-\w+"[^>]*><path d="M[^"]*M', svg)
+
+
+def test_a_window_that_only_some_seeds_reached_is_left_out(small, tmp_path):
+    def shorten(row):
+        if (row["label"], row["seed"]) == ("abd", 1):
+            row["window_counts"]["until_us"] = 3 * S
+
+    svg, lines = plot(edited(small, tmp_path, shorten), tmp_path / "it.svg")
+    assert max(float(it["end_s"]) for it in lines if it["label"] == "abd") == 3
+    assert max(float(it["end_s"]) for it in lines if it["label"] == "crdt") >= 4
+    assert "A line ends with its shortest trial." in svg
+
+
+def test_the_caller_chooses_the_point_and_a_page_has_every_size(small, tmp_path):
+    def points(name, **options):
+        lines = plot(small, tmp_path / name, **options)[1]
+        return list(dict.fromkeys(f"{it['label']} {it['nodes']} {it['duration']}" for it in lines))
+
+    assert points("it.svg") == ["abd 3 2s", "crdt 3 2s"]
+    where = {"nodes": 5, "duration": "1s"}
+    assert points("it.svg", labels=["crdt", "abd"], where=where) == ["crdt 5 1s", "abd 5 1s"]
+    assert points("it.html", labels=["abd"]) == ["abd 3 2s", "abd 5 2s"]
+    page = (tmp_path / "it.html").read_text(encoding="utf-8")
+    assert "on 5 nodes" in extract_embedded_data(page)["time-sizes"]["5"]
+
+
+def test_the_counts_are_outside_the_digest_and_the_table(small):
+    rows = small.rows()
+    assert all(row.pop("window_counts") for row in rows)
+    assert digest(rows) == small.manifest()["digest"]
+    assert "window" not in (small.path / "table.csv").read_text()
+
+
+@pytest.mark.extended
+def test_the_counts_of_a_long_trial_are_small_and_complete(tmp_path):
+    long = {"after": "20min", "seeds": 1, "rate": 0.1}
+    for shape in ("flapping", "0|1|2|3"):
+        results = sweep(tmp_path / shape[0], ["abd"], shape, [4], ["2min"], **long)
+        [row] = results.rows()
+        assert len(json.dumps(row["window_counts"])) < 2_200
+        _, lines = plot(results, tmp_path / "it.svg")
+        requests = [int(it["requests"]) for it in lines if it["metric"] != "stale_read_fraction"]
+        assert sum(requests) == row["operations"]
+
+
+def test_only_the_plotted_point_of_older_results_is_replayed(small, tmp_path, monkeypatch):
+    replayed = []
+    monkeypatch.setattr(over_time_file, "replay", lambda *it: replayed.append(it) or replay(*it))
+    _, stored = plot(small, tmp_path / "it.svg")
+    assert not replayed
+    older = edited(small, tmp_path, lambda row: row["seed"] or row.pop("window_counts"))
+    page, lines = plot(older, tmp_path / "it.html")
+    assert lines == stored
+    assert [row["key"] for _, row in replayed] == ["abd|3|2s|000000", "crdt|3|2s|000000"]
+    assert "omits the trials on 5 nodes" in page
+
+
+@pytest.mark.extended
+def test_the_report_replaces_the_bars_only_if_the_counts_are_stored(small, tmp_path):
+    page = capray.write_report(small).read_text(encoding="utf-8")
+    assert page.index("id=points") < page.index("id=over-time")
+    assert BARS not in page
+    older = edited(small, tmp_path, lambda row: row.pop("window_counts"))
+    page = capray.write_report(older).read_text(encoding="utf-8")
+    assert "id=over-time" not in page
+    assert BARS in page
+
+
+def test_trials_without_a_partition_have_one_side(tmp_path):
+    svg, lines = plot(sweep(tmp_path, durations=["0s"]), tmp_path / "it.svg")
+    assert {it["side"] for it in lines} == {"all clients"}
+    assert "since the trial began" in svg
+
+
+def test_trials_without_requests_have_no_values(tmp_path):
+    svg, lines = plot(sweep(tmp_path, rate=0, seeds=1), tmp_path / "it.svg")
+    assert not lines
+    assert "no reads served" in svg
+
+
+@pytest.mark.parametrize("staleness", ["unknown", "lower bound"])
+def test_uncertain_stale_reads_are_marked(small, tmp_path, staleness):
+    def change(row):
+        row["window_counts"]["staleness"] = staleness
+        if staleness == "unknown":
+            row["window_counts"]["series"].pop()
+
+    svg, _ = plot(edited(small, tmp_path, change), tmp_path / "it.svg")
+    assert svg.count(f">{staleness}</text>") == 2
+    assert f"{staleness} in 4 trials" in svg
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize(("name", "source"), [("real", "real"), ("warm-real", "real (too busy)")])
+def test_real_trials_become_markers_with_the_counts_of_their_records(tmp_path, name, source):
+    variant = capray.Variant(label=CASSANDRA, policy="cassandra")
+    grid = capray.Grid(nodes=[3], durations=["10s", "12s"])
+    spec = capray.Sweep(name="it", variants=[variant], grids=[grid], seeds=1, after="1s")
+    simulated = capray.run_sweep(spec, tmp_path / "simulated", "local")
+    real = capray.Results(RESULTS / f"cap-tradeoff-{name}")
+    svg, lines = plot([simulated, real], tmp_path / "it.svg", window="4s")
+    [row] = [it for it in real.rows() if (it["label"], it["duration"]) == (CASSANDRA, "10s")]
+    record = load_record(real.path, row["record"])
+    expected = count_from_histories([record], 4 * S, [record.end])
+    assert by_window([it for it in lines if it["source"] == source], 4 * S) == expected
+    assert {it["source"] for it in lines} == {"simulated", source}
+    assert svg.count('class="real-') == svg.count('class="line-') == 5
+    assert ("busy machine" in svg) == ("too busy" in svg) == (source != "real")
+
+
+@pytest.mark.parametrize(("failures", "end_s"), [(0, 4), (1, 7)])
+def test_the_axis_follows_a_longer_real_trial_until_it_has_recovered(small, failures, end_s):
+    row = small.rows()[0]
+    series = {"side": "all clients", "kind": "read", "total": "1 1 1 1", "bad": "0 0 0 0"}
+    longer = series | {"total": "1 1 1 1 1 1 1 1 1", "bad": f"0 0 0 0 0 {failures} 0 0 0"}
+    counts = row["window_counts"] | {"window_us": S, "since_us": 0}
+    simulated = row | {"window_counts": counts | {"until_us": 4 * S, "series": [series]}}
+    real = row | {"window_counts": counts | {"until_us": 9 * S, "series": [longer]}}
+    curves = build_time_curves([simulated], {"abd": "ABD"}, [real])
+    assert curves.span == (0, end_s * S)
+    assert "The real trials ran longer" in describe_time_curves(curves).text
+
+
+def test_the_caption_claims_no_recovery_for_a_real_trial_that_ended_with_stale_reads():
+    figure = capray.plot_over_time([RESULTS / "hinted-handoff", RESULTS / "hinted-handoff-real"])
+    assert f"The real trials of {CASSANDRA} (hinted handoff true) ran longer" in figure.caption
+
+
+@pytest.mark.parametrize(
+    ("real", "differs"), [("hinted-handoff-real", False), ("cap-tradeoff-real", True)]
+)
+def test_both_plots_warn_if_the_real_trials_ran_another_scenario(tmp_path, real, differs):
+    simulated = RESULTS / "hinted-handoff"
+    if differs:  # The real trial has the same label, size and duration, but three zones.
+        variant = capray.Variant(label=CASSANDRA, policy="cassandra")
+        grid = capray.Grid(nodes=[3], durations=["10s"])
+        spec = capray.Sweep(name="it", variants=[variant], grids=[grid], seeds=1, after="1s")
+        simulated = capray.run_sweep(spec, tmp_path / "simulated", "local")
+    figures = (
+        capray.plot_over_time([simulated, RESULTS / real]),
+        capray.plot_curves(simulated, real=RESULTS / real),
+    )
+    for figure in figures:
+        assert ("the scenario differs" in figure.caption) == differs
+        assert ("In 1 of 1 real trial, the scenario differs" in figure.caption) == differs
+
+
+def test_a_real_trial_with_the_scenario_of_another_configuration_gets_the_warning(small):
+    rows = list({row["label"]: row for row in small.rows()}.values())
+    own, other = rows
+    names = {row["label"]: row["label"] for row in rows}
+    for scenario, differs in ((own["scenario"], False), (other["scenario"], True)):
+        curves = build_time_curves(rows, names, [own | {"scenario": scenario}])
+        assert ("the scenario differs" in describe_time_curves(curves).text) == differs
+
+
+def test_lines_without_a_recorded_scenario_get_no_warning(small):
+    real = small.rows()[0]
+    simulated = {column: value for column, value in real.items() if column != "scenario"}
+    curves = build_time_curves([simulated], {real["label"]: "it"}, [real])
+    assert "the scenario differs" not in describe_time_curves(curves).text
+
+
+def test_bad_input_is_refused_before_anything_is_written(small, tmp_path):
+    damaged = edited(small, tmp_path, lambda row: row["window_counts"].update(window_us=0))
+    for results, options, message in [
+        (small, {"labels": ["etcd"]}, "labels: 'etcd' .*abd; crdt"),
+        (small, {"where": {"nodes": 4}}, "where.nodes: 4 .*3, 5"),
+        (small, {"window": "700ms"}, "window: '700ms' .*a multiple of 500ms"),
+        (small, {"window": "0s"}, "above 0"),
+        ([small, damaged], {}, "one simulated result"),
+        ([small, RESULTS / "cap-tradeoff-real"], {}, "real trials with a label"),
+        ({"mine": small}, {}, "only in a list"),
+        (damaged, {}, "window_counts is damaged"),
+    ]:
+        with pytest.raises(capray.InputError, match=message):
+            capray.plot_over_time(results, tmp_path / "it.svg", **options)
+    assert not list(tmp_path.glob("it.*"))
+
+
+def test_records_take_their_window_by_position_and_refuse_the_options_of_results():
+    records = {"it": capray.simulate({"policy": "abd", "nodes": 3, "duration": "2s"})}
+    figure = capray.plot_over_time(records, "500ms", "Mine")
+    assert figure == capray.plot_over_time(records=records, window="500ms", title="Mine")
+    assert len(figure.data[0].x) == 4
+    with pytest.raises(capray.InputError, match="dark: True .*only for results"):
+        capray.plot_over_time(records, dark=True)

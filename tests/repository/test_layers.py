@@ -1,0 +1,282 @@
+"""The structure of the package: the order of its layers, no import cycles, and sizes."""
+
+import ast
+import graphlib
+import re
+from collections.abc import Callable, Iterator
+from functools import cache
+from pathlib import Path
+from typing import NamedTuple
+
+import pytest
+from support.layers import FAULT_KINDS, FILES, FOLDERS, MAY_IMPORT, PACKAGE, layer, place
+
+from capray.common.addon_hooks import AddonHook
+
+# These modules and folders re-export names from every layer, so they may import any layer.
+FACADES = {"__init__", "__main__", "_compat"}
+# The only imports that go against the order of the layers, by file. Each is made by name, when a
+# user asks for it, and never while the importing module loads.
+MAY_LOAD_BY_NAME = {
+    # The core hands some work to add-ons, such as a sweep on real servers.
+    "common/addon_hooks.py": {
+        *("addons/real_servers", "addons/builtin_studies"),
+        *("addons/play/report_sections", "addons/why"),
+    },
+    "replica/testing.py": {
+        "simulation",
+        "addons/searching",
+    },  # It re-exports tools that run trials.
+    "replica/profile.py": {"policies"},  # It finds the parts of a built-in database.
+    "sweep/study_registry.py": {"addons/builtin_studies"},  # A sweep names its study as a plug-in.
+    "addons/benchmarks/simpy_ray_baselines.py": {"policies"},  # A scenario names its policy too.
+}
+# These files pass `import_module` a name that is computed, so this test cannot read the name.
+COMPUTED_IMPORTS = {
+    "addons/browser/packaging/bytecode_archives.py",  # It loads modules from outside capray.
+    "ray_actors/cluster/forking/server.py",  # It loads the actors' modules before it forks.
+    "common/import_guard.py",  # It loads a user's module, or a policy from the table POLICIES.
+    "replica/profile.py",  # It loads the parts of a database.
+    "replica/testing.py",
+}
+# Live code needs these modules of `_compat`, because they read results that a release stored.
+RESULT_READERS = {
+    "capray._compat.manifests",
+    "capray._compat.variant_labels",
+}
+USE_RAY = ("ray_actors/", "addons/real_servers/", "addons/benchmarks/simpy_ray_baselines.py")
+USE_RAY += ("addons/builtin_studies/pbs/study.py",)
+
+
+class Import(NamedTuple):
+    """One module that a file refers to. `kind` is `statement`, `typing`, `name` or `computed`."""
+
+    module: str
+    kind: str
+
+
+MODULES = {
+    f"capray/{place(path)[:-3]}".removesuffix("/__init__").replace("/", "."): path for path in FILES
+}
+LAYERED = [path for path in FILES if layer(path) not in FACADES]
+# Most nodes are expressions, and an expression can import only in a file that matches this pattern.
+IMPORT_BY_NAME = re.compile(r"""["']capray\.|import_module|__import__""")
+
+
+def child_statements(node: ast.AST) -> list[ast.AST]:
+    """Return the statements, exception handlers and match cases directly under `node`."""
+    blocks = ("body", "handlers", "cases", "orelse", "finalbody")
+    return [child for block in blocks for child in getattr(node, block, ())]
+
+
+def walk_statements(node: ast.AST) -> Iterator[ast.AST]:
+    yield node
+    for child in child_statements(node):
+        yield from walk_statements(child)
+
+
+def find_imports(node: ast.AST, children: Callable, kind: str = "statement") -> list[Import]:
+    """Return every import under `node`, including imports in functions and imports by name.
+
+    Any string that holds the path of one of capray's modules counts as an import by name, because
+    such a string ends up in `import_module`, either directly or through a table.
+    """
+    if isinstance(node, ast.Import):
+        return [Import(alias.name, kind) for alias in node.names]
+    if isinstance(node, ast.ImportFrom):
+        paths = (f"{node.module}.{alias.name}" for alias in node.names)
+        return [Import(path if path in MODULES else node.module, kind) for path in paths]
+    if isinstance(node, ast.Constant) and str(node.value).startswith("capray."):
+        path = node.value.partition(":")[0].rstrip(".")
+        return [Import(path, "name")] if path in MODULES and path != "capray" else []
+    if isinstance(node, ast.If) and ast.unparse(node.test) == "TYPE_CHECKING":
+        typing = [found for child in node.body for found in find_imports(child, children, "typing")]
+        return typing + [
+            found for child in node.orelse for found in find_imports(child, children, kind)
+        ]
+    if isinstance(node, ast.If) and ast.unparse(node.test) == "__name__ == '__main__'":
+        # When a study's file runs as a script, it uses the public API like any other script.
+        inner = (found for child in children(node) for found in find_imports(child, children, kind))
+        return [found for found in inner if found.module != "capray"]
+    imports = []
+    for child in children(node):
+        if not isinstance(child, (ast.Name, ast.expr_context)):  # half of all nodes
+            imports += find_imports(child, children, kind)
+    if not isinstance(node, ast.Call):
+        return imports
+    called = node.func
+    if getattr(called, "id", getattr(called, "attr", "")) in ("import_module", "__import__"):
+        argument = node.args[0]
+        prefix = argument.values[0] if isinstance(argument, ast.JoinedStr) else argument
+        if not isinstance(prefix, ast.Constant) or prefix.value == "capray.":
+            imports.append(Import("", "computed"))
+        elif not prefix.value.startswith("capray."):
+            imports.append(Import(prefix.value, "name"))
+    return imports
+
+
+def count_lines(node, lines, limit):
+    """Return `lines`, without the docstrings under `node` if it would otherwise exceed `limit`."""
+    if lines <= limit:
+        return lines
+    documented = (ast.Module, ast.ClassDef, ast.FunctionDef, ast.AsyncFunctionDef)
+    return lines - sum(
+        inner.body[0].end_lineno - inner.body[0].lineno + 1
+        for inner in walk_statements(node)
+        if isinstance(inner, documented) and ast.get_docstring(inner, clean=False) is not None
+    )
+
+
+class Outline(NamedTuple):
+    """A file's imports, and its own and its functions' lengths according to `count_lines`."""
+
+    imports: list[Import]
+    lines: int
+    function_lines: list[tuple[str, int]]
+
+
+@cache
+def outline(source: str) -> Outline:
+    """Parse `source` once. The tree is not kept, because the garbage collector would scan it."""
+    tree = ast.parse(source)
+    children = ast.iter_child_nodes if IMPORT_BY_NAME.search(source) else child_statements
+    function_lines = [
+        (node.name, count_lines(node, node.end_lineno - node.lineno + 1, 60))
+        for node in walk_statements(tree)
+        if isinstance(node, (ast.FunctionDef, ast.AsyncFunctionDef))
+    ]
+    lines = count_lines(tree, source.count("\n"), 600)
+    return Outline(find_imports(tree, children), lines, function_lines)
+
+
+@cache
+def imports_of(path: Path) -> list[Import]:
+    return outline(path.read_text()).imports
+
+
+@pytest.mark.parametrize(
+    ("source", "expected"),
+    [
+        ("from capray.common import theme", ("capray.common.theme", "statement")),
+        (
+            "def f():\n from capray.common.theme import percent",
+            ("capray.common.theme", "statement"),
+        ),
+        ("if TYPE_CHECKING:\n import capray.common.theme", ("capray.common.theme", "typing")),
+        (
+            "import_module('capray.addons.builtin_studies.locks')",
+            ("capray.addons.builtin_studies.locks", "name"),
+        ),
+        (
+            "importlib.import_module(f'capray.addons.builtin_studies.{name}')",
+            ("capray.addons.builtin_studies", "name"),
+        ),
+        (
+            "TABLE = {'x': 'capray.addons.builtin_studies.locks:STUDY'}",
+            ("capray.addons.builtin_studies.locks", "name"),
+        ),
+        ("import_module('ray')", ("ray", "name")),
+        ("import_module(name)", ("", "computed")),
+        ("__import__('capray.' + name)", ("", "computed")),
+    ],
+)
+def test_import_scanner_finds_every_form_of_import(source, expected):
+    assert expected in outline(source).imports
+
+
+def test_every_layer_is_listed_and_may_import_only_earlier_layers():
+    assert {layer(path) for path in FILES} == MAY_IMPORT.keys() | FACADES
+    order = list(MAY_IMPORT)
+    folders = [name.partition("/")[0] for name in order]
+    assert folders == sorted(folders, key=FOLDERS.index)
+    for name, allowed in MAY_IMPORT.items():
+        assert set(allowed.split()) <= set(order[: order.index(name)]), name
+
+
+def test_every_file_imports_only_from_its_allowed_layers():
+    violations = []
+    for path in LAYERED:
+        for module, kind in imports_of(path):
+            allowed = {"common", layer(path), *MAY_IMPORT[layer(path)].split()}
+            if kind == "name":
+                allowed |= MAY_LOAD_BY_NAME.get(place(path), set())
+            if module.partition(".")[0] != "capray" or module in RESULT_READERS:
+                continue
+            if module == FAULT_KINDS and layer(path) in ("measures", "plotting/data"):
+                continue
+            if module not in MODULES or layer(MODULES[module]) not in allowed:
+                violations.append(f"{place(path)} imports {module}")
+    assert not violations, "\n".join(violations)
+
+
+def test_the_top_level_has_the_folders_of_the_map_in_the_manual():
+    manual = (PACKAGE.parent / "docs/architecture.md").read_text()
+    assert re.findall(r"^\| `(\w+)/` \|", manual, re.MULTILINE) == FOLDERS
+    found = {place(path).partition("/")[0] for path in FILES}
+    assert found == {*FOLDERS, "_compat", "__init__.py", "__main__.py", "errors.py", "version.py"}
+
+
+def test_every_file_of_an_add_on_belongs_to_a_listed_add_on():
+    assert {path.name for path in FILES if layer(path) == "addons"} == {"__init__.py"}
+
+
+@pytest.mark.parametrize("hook", AddonHook)
+def test_every_hook_names_a_function_or_class(hook):
+    assert callable(hook.load())
+
+
+def test_only_the_listed_files_use_dynamic_imports():
+    computing = {place(path) for path in LAYERED if Import("", "computed") in imports_of(path)}
+    assert computing == COMPUTED_IMPORTS
+
+
+def test_modules_import_each_other_in_a_cycle_only_for_type_annotations():
+    graph = {
+        name: {module for module, kind in imports_of(path) if kind == "statement"} - {name}
+        for name, path in MODULES.items()
+    }
+    assert list(graphlib.TopologicalSorter(graph).static_order())  # CycleError names the cycle.
+
+
+def test_no_test_imports_another_test():
+    for path in (PACKAGE.parent / "tests").rglob("*.py"):
+        imported = re.findall(
+            r"^ *(?:from|import) [\w.]*?\b(test_\w+)", path.read_text(), re.MULTILINE
+        )
+        assert set(imported) <= {path.stem}, path  # A test may start itself in a new process.
+
+
+def test_ray_is_imported_only_by_the_allowed_modules():
+    users = {
+        place(path)
+        for path in FILES
+        if any(module.split(".")[0] == "ray" for module, _ in imports_of(path))
+    }
+    assert users
+    assert all(user.startswith(USE_RAY) for user in users)
+    assert not any(user.startswith("ray_actors/user_files/") for user in users)
+
+
+def test_policies_import_no_clock_randomness_or_network_modules():
+    forbidden = {
+        "ray",
+        "time",
+        "random",
+        "datetime",
+        "secrets",
+        "os",
+        "socket",
+        "threading",
+        "asyncio",
+    }
+    for path in FILES:
+        if place(path).startswith("policies/") and path != PACKAGE / "policies/__init__.py":
+            assert not forbidden & {module.split(".")[0] for module, _ in imports_of(path)}, path
+
+
+def test_files_have_at_most_600_lines_and_functions_at_most_60():
+    for path in FILES:
+        _, lines, function_lines = outline(path.read_text())
+        assert lines <= 600, f"{place(path)} has {lines} lines without its docstrings"
+        for name, length in function_lines:
+            assert length <= 60, f"{place(path)}: {name} has {length} lines"
