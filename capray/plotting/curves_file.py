@@ -54,6 +54,7 @@ from capray.plotting.figures.interactive.paths_plot import plot_metric_paths
 from capray.plotting.figures.interactive.plotly_sheet import plot_curves_as_drawn
 from capray.plotting.figures.interactive.restylable import build_restylable_figure
 from capray.plotting.figures.paper_fit import draw_curves_for_paper
+from capray.plotting.figures.result_files import refuse_file_of_results
 from capray.plotting.figures.static.curves_svg import (
     LEAST_WIDTH,
     WIDE,
@@ -401,6 +402,7 @@ def require_figure_format(path: Path, width: float, font: str, height: float) ->
     """Return the format of a figure's file, or raise InputError if it cannot be written so."""
     kind = resolve_file_format(path, "path", drawn_here=True)
     require_writable(path=path)
+    refuse_file_of_results("path", path, path.parent / f"{path.stem}.csv")
     if kind == "html" and (width or font or height):
         raise invalid_value(
             "path", str(path), "a .svg, .pdf or .png file for `height`, `width` and `font`"

@@ -12,7 +12,7 @@ import plotly.graph_objects as go
 from capray.common.atomic_write import clear_links, write_file
 from capray.common.plain_data import Row
 from capray.common.theme import DARK, LIGHT, join_names
-from capray.errors import InputError, duration_us, invalid_value, warn_unitless_duration
+from capray.errors import InputError, duration_us, invalid_value, show_us, warn_unitless_duration
 from capray.plotting.curves_file import as_list, is_from_run_sweep, require_figure_format
 from capray.plotting.data.curve_axes import line_label, select_trials
 from capray.plotting.data.curve_results import rows_for_plotting
@@ -22,6 +22,7 @@ from capray.plotting.data.time_curves import (
     TimeCurves,
     build_time_curves,
     has_counts,
+    read_counts,
     select_longest_partitions,
     time_curves_as_csv,
 )
@@ -33,10 +34,12 @@ from capray.plotting.figures.files import (
     write_pictures,
 )
 from capray.plotting.figures.interactive import over_time as of_records
+from capray.plotting.figures.interactive.restylable import build_restylable_figure
+from capray.plotting.figures.interactive.time_plot import plot_time_curves
 from capray.plotting.figures.static.curves_svg import LEAST_WIDTH, WIDE
 from capray.plotting.figures.static.time_svg import draw_time_svg
-from capray.plotting.pages.html import page_text
-from capray.plotting.pages.over_time_section import time_figure_as_html, with_size_menu
+from capray.plotting.pages.html import figure_page_text
+from capray.plotting.pages.over_time_section import time_plot_as_html, with_size_menu
 from capray.plotting.pages.sweep_page import load_report_rows
 from capray.plotting.prose.time_caption import describe_time_curves, note_outdated_counts
 from capray.record.record import Record
@@ -76,6 +79,8 @@ class TimeFigure:
     def save(self, path: str | Path) -> Path:
         """Write the figure, and write its numbers beside it into a file that ends in `.csv`.
 
+        An `.html` file shows the figure of `to_plotly`, with a menu of the cluster sizes.
+
         Args:
             path: A file that ends in `.svg`, `.html`, `.pdf` or `.png`.
 
@@ -97,6 +102,16 @@ class TimeFigure:
         write_file("path", clear_links(path.parent, f"{path.stem}.csv"), numbers)
         return path
 
+    def to_plotly(self) -> go.Figure:
+        """Convert the figure to a Plotly figure, of which every part can be changed.
+
+        Returns:
+            The figure of the first cluster size, without its caption. It has the layout of the
+            drawing and needs a width of 800 pixels or more. All panels zoom together in time.
+        """
+        figure = build_restylable_figure(plot_time_curves(self._sizes[0], self.title))
+        return figure.update_layout(font_family=self.font) if self.font else figure
+
     def to_svg(self, width_px: float = WIDE, colours: Mapping[str, str] = LIGHT) -> str:
         """Return the figure as SVG for a width in pixels, in the colours of `capray.common.theme`."""
         caption = self.caption if self.shows_caption else ""
@@ -113,18 +128,18 @@ class TimeFigure:
     def _render_page(self) -> str:
         captions = [self.caption, *(describe_time_curves(it).text for it in self._sizes[1:])]
         figures = {
-            curves.nodes: time_figure_as_html(curves, caption if self.shows_caption else "")
+            curves.nodes: time_plot_as_html(curves, caption if self.shows_caption else "")
             for curves, caption in zip(self._sizes, captions)
         }
-        body = f"<div class='{'' if self.title else 'untitled'}'>{with_size_menu(figures)}</div>"
+        body = with_size_menu(figures)
         if self._unreplayed_sizes:
             sizes = join_names([f"{nodes:d}" for nodes in self._unreplayed_sizes])
             body += (
-                f"<p class=hint>This page omits the trials on {sizes} nodes, whose counts were not "
-                "stored. To replay them, pass their size to <code>plot_over_time</code>, as in "
+                f"<p class=hint>This page omits the trials on {sizes} nodes, which would have to be "
+                "replayed. To see them, pass their size to <code>plot_over_time</code>, as in "
                 f'<code>where={{"nodes": {self._unreplayed_sizes[0]:d}}}</code>.</p>'
             )
-        return page_text(self.title or TIME_TITLE, "", (), [body])
+        return figure_page_text(self.title, body)
 
 
 class _Options(TypedDict, total=False):
@@ -163,8 +178,9 @@ def plot_over_time(
 
     For results, each configuration gets a column, with separate lines for reads and writes. The
     figure counts the requests of all seeds of one point together. By default, that point is the
-    longest partition on the fewest nodes, and a page has a menu of the cluster sizes. Results from
-    before version 0.11.0 have no stored counts, so that one point is replayed.
+    longest partition on the fewest nodes, and a page has a menu of the cluster sizes. A window is
+    split where the partition starts or heals. The plotted point is replayed if its stored counts do
+    not suit `window`, or if it has none, as in results from before version 0.11.0.
 
     For records, the configurations are overlaid in a Plotly figure, and only `window` and `title`
     apply.
@@ -182,7 +198,8 @@ def plot_over_time(
             For records, the second argument is `window` instead.
         title: The title of the figure.
         window: The length of the windows in which requests are counted, such as `"5s"`. The default
-            is 1 s for records. For results, it is the stored length, of which any multiple works.
+            is 1 s for records. For results, it is the stored length. Any length that is no multiple
+            of it replays the simulated trials, and counts the records of real trials again.
         labels: The configurations to plot, in this order. By default, all are plotted.
         where: The point to plot, as in `plot_curves`. An example is
             `{"nodes": 21, "duration": "20s"}`.
@@ -193,10 +210,11 @@ def plot_over_time(
 
     Returns:
         For results, the path of the figure. Without `path`, a `TimeFigure` that a notebook shows,
-        with the attributes `title` and `caption` and the method `save`. For records, a Plotly figure.
+        with the attributes `title` and `caption` and the methods `save` and `to_plotly`. For
+        records, a Plotly figure.
 
     Raises:
-        InputError: There are no trials, an argument is invalid, an older trial cannot be replayed,
+        InputError: There are no trials, an argument is invalid, a trial cannot be replayed,
             or the file cannot be written.
 
     Example:
@@ -263,15 +281,27 @@ class _PlottedTrials:
             raise invalid_value("records", str(directory), accepts)
         self.rows = rows_for_plotting(require_coordinate_columns(rows, directory), self.manifest)
 
-    def with_counts(self, row: Row) -> Row:
-        """Return a row with its counts, which an older trial gets from its record or a replay."""
-        if has_counts([row]):
+    def with_counts(self, row: Row, window_us: int) -> Row:
+        """Return a row whose counts suit the window, if necessary from its record or a replay."""
+        if has_counts([row], window_us):
             return row
-        if is_real(self.manifest):
-            record = load_record(self.directory, row["record"])
-        else:
-            record = replay(self.manifest, row)
-        return add_window_counts(row, scenario_of_row(self.manifest, row), record)
+        stored = read_counts(row) if has_counts([row]) else None
+        if window_us:
+            length_us = stored.until_us - stored.since_us if stored else 0
+            length_us = length_us or scenario_of_row(self.manifest, row).duration_us
+            of_records.require_few_windows(show_us(window_us), window_us, length_us)
+        try:
+            if is_real(self.manifest):
+                record = load_record(self.directory, row["record"])
+            else:
+                record = replay(self.manifest, row)
+        except InputError as error:
+            if stored is None:
+                raise
+            accepts = f"a multiple of {show_us(stored.window_us)}, because the trials cannot be"
+            accepts += f" counted again ({error})"
+            raise invalid_value("window", show_us(window_us), accepts) from None
+        return add_window_counts(row, scenario_of_row(self.manifest, row), record, window_us)
 
 
 def _open_results(given: Any) -> tuple[_PlottedTrials, list[_PlottedTrials]]:
@@ -332,7 +362,7 @@ def _build_sizes(
 ) -> tuple[list[TimeCurves], list[int]]:
     """Return the figure of each selected size, and the sizes that are left out.
 
-    Only the smallest size is replayed if its counts are not stored.
+    Only the smallest size is replayed if its counts are not stored or do not suit the window.
     """
     rows = _select_labels(drawn.rows, labels)
     every_name = names_by_label(rows)
@@ -344,14 +374,14 @@ def _build_sizes(
     sizes: list[TimeCurves] = []
     unreplayed = []
     for point in select_longest_partitions(rows):
-        if sizes and not has_counts(point) and not is_real(drawn.manifest):
+        if sizes and not has_counts(point, window_us) and not is_real(drawn.manifest):
             unreplayed.append(point[0]["nodes"])
             continue
         places = set(map(_place, point))
         beside = {it: [row for row in it.rows if _place(row) in places] for it in real}
-        markers = [it.with_counts(row) for it, own in beside.items() for row in own]
-        counted = list(map(drawn.with_counts, point))
+        markers = [it.with_counts(row, window_us) for it, own in beside.items() for row in own]
+        counted = [drawn.with_counts(row, window_us) for row in point]
         curves = build_time_curves(counted, names, markers, window_us)
         shown = [(point, drawn.manifest), *((own, it.manifest) for it, own in beside.items())]
-        sizes.append(note_outdated_counts(curves, shown))
+        sizes.append(note_outdated_counts(curves, shown, window_us))
     return sizes, unreplayed

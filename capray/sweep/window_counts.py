@@ -5,14 +5,17 @@ the metrics. A request belongs to the window in which it was scheduled, and to i
 the latest partition, or of the first partition if none has begun. Final reads and the requests
 during the boot are left out.
 
+The windows have one length, which grows with the trial's. A window in which a partition starts or
+heals is split at that instant, because it would otherwise mix an outage with normal service.
+
 The counts are no metric, so digests and `capray compare` ignore them. The tables omit them as they
 omit every dictionary.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from itertools import count
+from collections.abc import Callable, Iterator, Sequence
+from itertools import chain
 from typing import Annotated, Literal
 
 import msgspec
@@ -37,6 +40,7 @@ WINDOWS_IN_PARTITION = 24  # More windows would have too few requests each.
 FEWEST_WINDOWS, MOST_WINDOWS = 8, 128  # in a whole trial
 MOST_BYTES = 2_000  # The windows grow until the counts of a trial fit.
 MOST_SPANS = 24  # A partition that flaps more often is stored as one period.
+MOST_SPLITTING = 4  # Of more partitions, only the first start and the last heal split a window.
 
 Kind = Literal["read", "write", "stale"]
 Staleness = Literal["exact", "lower bound", "unknown"]
@@ -56,16 +60,19 @@ class CountedSeries(msgspec.Struct):
     bad: Numbers
 
 
-class TrialCounts(msgspec.Struct):
+class TrialCounts(msgspec.Struct, omit_defaults=True):
     """The counts of one trial. Time 0 is the start of its first partition, or else of the trial.
 
     Attributes:
-        window_us: The length of a window. Window `n` begins at `n * window_us`.
+        window_us: A window begins at each multiple of this length, and at each of `splits_us`.
         since_us: The start of the trial, which lies in the first window of every series.
         until_us: The end of the workload.
         partitions: The periods in which the network was partitioned.
         staleness: What the record tells about stale reads.
         series: The counts of each side and kind that had requests.
+        splits_us: The starts and heals of the partitions. A flapping partition has only its first
+            start and its last heal. This is None in the counts of version 0.11.0, whose windows
+            were never split.
     """
 
     window_us: Annotated[int, msgspec.Meta(gt=0)]
@@ -74,21 +81,50 @@ class TrialCounts(msgspec.Struct):
     partitions: list[Span]
     staleness: Staleness
     series: list[CountedSeries]
+    splits_us: list[int] | None = None
+
+    @property
+    def boundaries_us(self) -> list[int]:
+        """The instants that no window should span, although those of version 0.11.0 may."""
+        if self.splits_us is None:
+            return _find_boundaries([self.partitions], (self.since_us, self.until_us))
+        return self.splits_us
+
+    def has_edge(self, at_us: int) -> bool:
+        """Return whether a window begins at this instant."""
+        return not at_us % self.window_us or at_us in (self.splits_us or ())
 
     def windows_of(self, series: CountedSeries) -> Iterator[tuple[int, int, int]]:
         """Yield the start of each window, with its total and its bad requests."""
-        starts = count(self.since_us - self.since_us % self.window_us, self.window_us)
+        starts = window_starts((self.since_us, self.until_us), self.window_us, self.splits_us or ())
         return zip(starts, map(int, series.total.split()), map(int, series.bad.split()))
 
 
-def window_count_columns(scenario: Scenario, seen: TrialData) -> Row:
+def window_starts(span: Span, window_us: int, splits_us: Sequence[int]) -> list[int]:
+    """Return the starts of the windows that cover a period.
+
+    >>> window_starts((-3, 40), 16, [0, 5])
+    [-16, 0, 5, 16, 32]
+    """
+    since_us, until_us = span
+    inside = (at for at in splits_us if since_us < at < until_us)
+    return sorted({*range(since_us - since_us % window_us, until_us, window_us), *inside})
+
+
+def has_older_form(stored: object) -> bool:
+    """Return whether a stored column has the form of version 0.11.0, which no rerun can repeat."""
+    return isinstance(stored, dict) and "splits_us" not in stored
+
+
+def window_count_columns(scenario: Scenario, seen: TrialData, window_us: int = 0) -> Row:
     """Return the column `WINDOW_COUNTS` of a trial, in the form that JSON gives back."""
-    return {WINDOW_COUNTS: msgspec.json.decode(msgspec.json.encode(count_trial(scenario, seen)))}
+    counts = count_trial(scenario, seen, window_us)
+    return {WINDOW_COUNTS: msgspec.json.decode(msgspec.json.encode(counts))}
 
 
-def add_window_counts(row: Row, scenario: Scenario, record: Record) -> Row:
-    """Return a copy of an older row with the counts of its trial's record."""
-    return row | window_count_columns(scenario, trial_data_of(record))
+def add_window_counts(row: Row, scenario: Scenario, record: Record, window_us: int = 0) -> Row:
+    """Return a copy of a row with new counts of its trial's record."""
+    return row | window_count_columns(scenario, trial_data_of(record), window_us)
 
 
 def parse_counts(stored: object, key: str) -> TrialCounts:
@@ -99,32 +135,56 @@ def parse_counts(stored: object, key: str) -> TrialCounts:
         raise InputError(f"trial {key}: the column {WINDOW_COUNTS} is damaged ({error})") from None
 
 
-def count_trial(scenario: Scenario, seen: TrialData) -> TrialCounts:
-    """Count the requests of a trial in the shortest suitable windows that fit `MOST_BYTES`."""
+def count_trial(scenario: Scenario, seen: TrialData, window_us: int = 0) -> TrialCounts:
+    """Count the requests of a trial, by default in the shortest windows that fit `MOST_BYTES`."""
     ops = seen.history
     origin_us = seen.calendar.cuts[0].at if seen.calendar.cuts else 0
     last_us = int(ops.due[~ops.final].max(initial=0))
     workload_us = min(scenario.duration_us + seen.record.extension_us, seen.record.end)
     end_us = max(workload_us, last_us + 1)
-    spans = [(a - origin_us, b - origin_us) for a, b in _partitioned_spans(seen.record, end_us)]
+    span = -origin_us, end_us - origin_us
+    partitions = [
+        [(since - origin_us, until - origin_us) for since, until in phases]
+        for phases in spans_by_fault(seen.record, end_us, "partition")
+    ]
+    splits_us = _find_boundaries(partitions, span)
     selections = list(_select_requests(seen))
-    window_us = choose_window_us(_planned_length_us(scenario))
-    while end_us > MOST_WINDOWS * window_us:
-        window_us *= 2
-    while True:
-        first = -origin_us // window_us
-        size = (end_us - 1 - origin_us) // window_us - first + 1
-        windows = (ops.due - origin_us) // window_us - first
+
+    def count_in(length_us: int) -> TrialCounts:
+        starts = window_starts(span, length_us, splits_us)
+        windows = np.searchsorted(starts, ops.due - origin_us, "right") - 1
         series = []
         for side, kind, *masks in selections:
-            total, bad = (np.bincount(windows[mask], minlength=size).tolist() for mask in masks)
+            total, bad = (np.bincount(windows[it], minlength=len(starts)).tolist() for it in masks)
             series.append(CountedSeries(side, kind, _join(total), _join(bad)))
-        counts = TrialCounts(
-            window_us, -origin_us, end_us - origin_us, spans, staleness_of(seen), series
-        )
-        if size <= FEWEST_WINDOWS or len(msgspec.json.encode(counts)) <= MOST_BYTES:
+        return TrialCounts(length_us, *span, _limit_spans(partitions), staleness_of(seen), series)
+
+    counts = count_in(window_us) if window_us else _fit_counts(count_in, scenario, span)
+    return msgspec.structs.replace(counts, splits_us=splits_us)
+
+
+def _fit_counts(
+    count_in: Callable[[int], TrialCounts], scenario: Scenario, span: Span
+) -> TrialCounts:
+    """Double the length of the windows until their counts are small enough to be stored."""
+    window_us = choose_window_us(_planned_length_us(scenario))
+    while span[1] - span[0] > MOST_WINDOWS * window_us:
+        window_us *= 2
+    while True:
+        counts = count_in(window_us)
+        has_few = len(window_starts(span, window_us, ())) <= FEWEST_WINDOWS
+        if has_few or len(msgspec.json.encode(counts)) <= MOST_BYTES:
             return counts
         window_us *= 2
+
+
+def _find_boundaries(partitions: Sequence[Sequence[Span]], trial: Span) -> list[int]:
+    """Return the first start and the last heal of each partition, if they lie within the trial."""
+    edges = [[edge for span in phases for edge in span] for phases in partitions if phases]
+    if len(edges) > MOST_SPLITTING:
+        edges = [list(chain(*edges))]
+    ends = {end for own in edges for end in (min(own), max(own))}
+    return sorted(at for at in ends if trial[0] < at < trial[1])
 
 
 def _join(numbers: list[int]) -> str:
@@ -203,18 +263,22 @@ def staleness_of(seen: TrialData) -> Staleness:
     return "unknown" if seen.stale is None else "lower bound"
 
 
-def active_spans(record: Record, end_us: int, kind: str = "") -> Iterator[Span]:
-    """Yield the periods of all faults or those of one kind, without a flapping one's healed phases."""
+def active_spans(record: Record, end_us: int) -> Iterator[Span]:
+    """Yield the periods of all faults, without the healed phases of a flapping one."""
+    return chain(*spans_by_fault(record, end_us))
+
+
+def spans_by_fault(record: Record, end_us: int, kind: str = "") -> Iterator[list[Span]]:
+    """Yield the active periods of each fault, or of each fault of one kind."""
     for number, fault in enumerate(record.faults):
         if kind and fault.kind != kind:
             continue
         healed = [edge for of, *span in record.whole if of == number for edge in span]
         edges = [fault.at, *healed, end_us if fault.until is None else fault.until]
-        for since, until in zip(edges[::2], edges[1::2]):
-            if since < min(until, end_us):
-                yield since, min(until, end_us)
+        spans = [(since, min(until, end_us)) for since, until in zip(edges[::2], edges[1::2])]
+        yield [(since, until) for since, until in spans if since < until]
 
 
-def _partitioned_spans(record: Record, end_us: int) -> list[Span]:
-    spans = sorted(active_spans(record, end_us, "partition"))
+def _limit_spans(partitions: Sequence[Sequence[Span]]) -> list[Span]:
+    spans = sorted(chain(*partitions))
     return spans if len(spans) <= MOST_SPANS else [(spans[0][0], max(end for _, end in spans))]

@@ -92,6 +92,13 @@ def test_a_comparison_and_the_curves_are_drawn(draw, tmp_path):
     assert capray.plot_curves(results).to_plotly().data
 
 
+def test_the_figure_over_time_is_drawn(tmp_path):
+    results = [ROOT / "results/hinted-handoff", ROOT / "results/hinted-handoff-real"]
+    figure = capray.plot_over_time(results)
+    assert "packed-plotly'>" in figure.save(tmp_path / "over-time.html").read_text()
+    assert figure.to_plotly().data
+
+
 def test_the_figures_of_a_record_are_drawn():
     scenario = {"policy": "etcd", "nodes": 3, "duration": "3s", "trace_us": [2_000_000, 2_500_000]}
     record = capray.simulate(scenario)

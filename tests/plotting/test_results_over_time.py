@@ -11,13 +11,17 @@ from xml.etree import ElementTree
 import pytest
 
 import capray
+from capray.measures.inputs.trial_data import trial_data_of
 from capray.plotting import over_time_file
 from capray.plotting.data.time_curves import build_time_curves
 from capray.plotting.pages.html import extract_embedded_data
 from capray.plotting.prose.time_caption import describe_time_curves
 from capray.record.stored_records import load_record
+from capray.simulation.trial import resolve_scenario
 from capray.sweep.storage.rows import digest
 from capray.sweep.trial_replay import replay
+from capray.sweep.validity.row_comparison import compare_with_rerun
+from capray.sweep.window_counts import count_trial
 
 S = 1_000_000
 RESULTS = Path(__file__).parents[2] / "results"
@@ -53,17 +57,24 @@ def edited(results, folder, change):
 def plot(results, path, **options):
     """Return the text of the figure and the lines of its CSV file."""
     text = capray.plot_over_time(results, path, **options).read_text(encoding="utf-8")
-    return text, list(csv.DictReader(path.with_suffix(".csv").read_text().splitlines()))
+    return text, read_csv(path)
 
 
-def by_window(lines, window_us):
-    return {
-        (it["metric"], it["side"], round(float(it["start_s"]) * S) // window_us): [
-            int(it["count"]),
-            int(it["requests"]),
-        ]
-        for it in lines
-    }
+def read_csv(figure):
+    return list(csv.DictReader(figure.with_suffix(".csv").read_text().splitlines()))
+
+
+def by_window(lines, window_us, heal_us):
+    """Key the lines of a CSV file as `count_from_histories` does. None may span the heal."""
+    counts = {}
+    for it in lines:
+        since_us, until_us = (round(float(it[edge]) * S) for edge in ("start_s", "end_s"))
+        assert not since_us < 0 < until_us
+        assert not since_us < heal_us < until_us
+        window = since_us // window_us, since_us >= heal_us
+        counts[it["metric"], it["side"], window] = [int(it["count"]), int(it["requests"])]
+    assert len(counts) == len(lines)
+    return counts
 
 
 def due(op):
@@ -83,6 +94,8 @@ def count_from_histories(records, window_us, ends_us):
     counts = defaultdict(lambda: [0, 0])
     for record in records:
         began = record.faults[0].at
+        healed = record.faults[0].until
+        healed = next((since for _, since, until in record.whole if until >= healed), healed)
         ops = [op for op in record.history if not op.final]
         served = [op for op in ops if op.type == "ok" and op.complete <= op.deadline]
         booted = {}
@@ -93,8 +106,8 @@ def count_from_histories(records, window_us, ends_us):
         order = {(it.key, it.value): it.order for it in record.versions}
         writes = [op for op in ops if (op.f, op.type) == ("write", "ok")]
         for op in ops:
-            window = (due(op) - began) // window_us
-            if began + window * window_us >= min(ends_us):
+            window = (due(op) - began) // window_us, due(op) >= healed
+            if began + window[0] * window_us >= min(ends_us):
                 continue
             flags = {}
             if due(op) >= booted[op.f]:
@@ -131,6 +144,58 @@ def read_steps(svg):
     return steps
 
 
+def read_plotly(figure):
+    """Return the steps or markers of each trace, and the hover text of each window."""
+    steps, markers, texts = [], [], []
+    for trace in figure["data"]:
+        points = [it for it in zip(trace["x"], trace["y"]) if it[0] is not None]
+        if trace["mode"] == "lines":
+            pairs = list(zip(points[::2], points[1::2]))
+            assert all(left[1] == right[1] for left, right in pairs)
+            steps += [(left[0], right[0], left[1]) for left, right in pairs]
+        else:
+            markers += points
+            texts += trace.get("hovertext", ())
+    return steps, markers, texts
+
+
+def check_plotly(figure, lines):
+    """Check a Plotly figure against the lines of a CSV file, which are in the order of its traces."""
+    steps, markers, texts = read_plotly(figure)
+    values = [[float(it[name]) for name in ("start_s", "end_s", "fraction")] for it in lines]
+    assert steps == [tuple(it) for it, line in zip(values, lines) if line["source"] == "simulated"]
+    for (since, until, fraction), line, marker, text in zip(
+        values, lines, markers, texts, strict=True
+    ):
+        assert marker == pytest.approx(((since + until) / 2, fraction))
+        assert f"<br>{since:.10g} s to {until:.10g} s<br>" in text
+        kind = {"read": "reads", "write": "writes"}.get(line["metric"][13:], "stale reads")
+        counts = f"{int(line['count']):,} of {int(line['requests']):,}"
+        shown = re.search(rf"(?i){kind}[^:]*: (?:&.t;)?(\d+)%, {counts}\b", text)
+        assert int(shown[1]) == pytest.approx(100 * fraction, abs=1)
+
+
+def in_panel_order(lines):
+    sides = sorted(
+        {it["side"] for it in lines},
+        key=lambda it: (it == "all clients", it != "minority side", it),
+    )
+    return sorted(lines, key=lambda it: sides.index(it["side"]))
+
+
+def check_every_form(results, folder, window, window_us, heal_us, end_us):
+    """Check the CSV file and the page's Plotly figure, and return the SVG with the CSV's lines."""
+    records = [replay(results.manifest(), row) for row in results.rows()]
+    ends_us = [end_us + record.extension_us for record in records]
+    figure = capray.plot_over_time(results, window=window)
+    page = figure.save(folder / "it.html").read_text(encoding="utf-8")
+    lines = in_panel_order(read_csv(folder / "it.html"))
+    assert by_window(lines, window_us, heal_us) == count_from_histories(records, window_us, ends_us)
+    check_plotly(extract_embedded_data(page)[f"data-time-{records[0].nodes}"], lines)
+    assert "spans the heal" not in figure.caption
+    return figure.to_svg(), lines
+
+
 def is_label(element, pattern):
     return element.tag.endswith("text") and re.fullmatch(pattern, element.text)
 
@@ -146,14 +211,10 @@ def test_every_plotted_value_agrees_with_the_histories(
 ):
     over = {"period": ["750ms"]} if shape == "flapping" else {}
     results = sweep(tmp_path, [policy], shape, [nodes], over=over)
-    records = [replay(results.manifest(), row) for row in results.rows()]
-    ends_us = [5_200_000 + record.extension_us for record in records]
-    for window, window_us in ((None, S // 2), ("1500ms", 1_500_000)):
-        svg, lines = plot(results, tmp_path / "it.svg", window=window)
-        assert by_window(lines, window_us) == count_from_histories(records, window_us, ends_us)
+    for window, window_us in ((None, S // 2), ("1500ms", 1_500_000), ("700ms", 700_000)):
+        svg, lines = check_every_form(results, tmp_path, window, window_us, 2 * S, 5_200_000)
         assert len({it["side"] for it in lines}) == sides + 1
         assert svg.count('class="partition"') == bands * (sides + 1)
-        lines.sort(key=lambda it: it["side"] != "minority side")
         for (since, until, percent), line in zip(read_steps(svg), lines, strict=True):
             assert float(line["fraction"]) == int(line["count"]) / int(line["requests"])
             assert percent == pytest.approx(100 * float(line["fraction"]), abs=0.2)
@@ -161,6 +222,117 @@ def test_every_plotted_value_agrees_with_the_histories(
             assert until == pytest.approx(float(line["end_s"]), abs=0.05)
     if policy == "cassandra":
         assert any(int(it["count"]) for it in lines if it["metric"] == "stale_read_fraction")
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize(
+    ("heal_s", "after_s", "stored_s", "finer_s"), [(5, 600, 16, 1), (1200, 30, 50, 7)]
+)
+def test_a_long_trial_shows_a_minority_that_serves_nothing(
+    tmp_path, heal_s, after_s, stored_s, finer_s
+):
+    results = sweep(tmp_path, durations=[f"{heal_s}s"], after=f"{after_s}s", seeds=1, rate=1)
+    end_us = 1_200_000 + (heal_s + after_s) * S
+    for window, window_s in ((None, stored_s), (f"{finer_s}s", finer_s)):
+        _, lines = check_every_form(results, tmp_path, window, window_s * S, heal_s * S, end_us)
+        minority = [it for it in lines if it["side"] == "minority side"]
+        during = [it for it in minority if 0 <= float(it["start_s"]) < heal_s]
+        # The heal can rescue a request that has not yet reached its deadline.
+        assert sum(int(it["count"]) for it in during) <= 1
+        assert float(during[-1]["end_s"]) == heal_s
+
+
+def test_a_flapping_partition_splits_a_window_only_at_its_last_heal(tmp_path):
+    results = sweep(tmp_path, shape="flapping", durations=["3s"], over={"period": ["700ms"]})
+    assert results.rows()[0]["window_counts"]["splits_us"] == [0, 3 * S]
+    results = sweep(tmp_path / "b", shape="flapping", durations=["4s"], over={"period": ["700ms"]})
+    check_every_form(results, tmp_path, None, S, 3_500_000, 7_200_000)
+
+
+def test_each_of_several_partitions_splits_its_windows():
+    faults = [{"shape": "majority", "at": at, "for": "700ms"} for at in ("1s", "3100ms")]
+    scenario = resolve_scenario({"policy": "abd", "nodes": 3, "faults": faults, "duration": "5s"})
+    record = capray.simulate(scenario)
+    counts = count_trial(scenario, trial_data_of(record), 2 * S)
+    starts = [start for start, _, _ in counts.windows_of(counts.series[0])]
+    assert starts == [-2 * S, 0, 700_000, 2 * S, 2_100_000, 2_800_000]
+
+
+@pytest.mark.parametrize(("heal_us", "spans"), [(2 * S, False), (1_700_000, True)])
+def test_the_caption_says_if_older_counts_span_the_heal(small, tmp_path, heal_us, spans):
+    def change(row):
+        del row["window_counts"]["splits_us"]
+        row["window_counts"]["partitions"] = [[0, heal_us]]
+
+    figure = capray.plot_over_time(edited(small, tmp_path, change), window="1500ms")
+    assert ("A window spans the heal" in figure.caption) == spans
+    assert ("0.11.0" in figure.caption) == spans
+
+
+def test_the_caption_says_if_the_trials_healed_at_different_times(small, tmp_path):
+    def change(row):
+        if row["seed"]:
+            row["window_counts"]["splits_us"] = [0, 1_700_000]
+
+    results = edited(small, tmp_path, change)
+    assert "those times differ between the trials" in capray.plot_over_time(results).caption
+
+
+@pytest.mark.parametrize("heal_us", [1_980_000, 2 * S, 2_020_000])
+def test_a_real_heal_near_the_planned_time_adds_no_sliver(small, heal_us):
+    row = small.rows()[0] | {"duration_us": 2 * S, "real_server": "it"}
+    starts = sorted({0, S, 2 * S, heal_us})
+    bad = " ".join(str(int(start < heal_us)) for start in starts)
+    series = {"side": "it", "kind": "read", "total": " ".join("1" * len(starts)), "bad": bad}
+    counts = {"window_us": S, "since_us": 0, "until_us": 3 * S, "splits_us": [heal_us]}
+    row["window_counts"] = row["window_counts"] | counts | {"series": [series]}
+    [line] = build_time_curves([row], {"abd": "ABD"}).lines
+    assert [(it.until_us, it.fraction) for it in line.values] == [(S, 0), (2 * S, 0), (3 * S, 1)]
+
+
+def test_only_counts_of_the_current_form_can_differ_from_a_rerun(small):
+    now = small.rows()[0]
+    changed = now["window_counts"] | {"window_us": 1}
+    assert compare_with_rerun(now | {"window_counts": changed}, now)
+    del changed["splits_us"]
+    assert not compare_with_rerun(now | {"window_counts": changed}, now)
+
+
+def test_the_panels_of_the_plotly_figure_zoom_together(small, tmp_path):
+    figure = capray.plot_over_time(small, title="<Mine>", labels=["abd"])
+    plot = figure.to_plotly()
+    check_plotly(plot.to_dict(), in_panel_order(read_csv(figure.save(tmp_path / "a.svg"))))
+    assert [axis.matches for axis in plot.select_xaxes()] == [None, "x", "x"]
+    assert not any(axis.tickvals for axis in plot.select_xaxes())
+    assert [(it.x0, it.x1) for it in plot.layout.shapes if it.xref != "paper"] == [(0, 2)] * 3
+    assert [it.name for it in plot.data if it.showlegend is not False] == [
+        "Reads",
+        "Writes",
+        "Partition",
+    ]
+    assert plot.layout.title.text == "&lt;Mine&gt;"
+
+
+def test_a_finer_window_replays_only_the_plotted_point(small, tmp_path, monkeypatch):
+    replayed = []
+    monkeypatch.setattr(over_time_file, "replay", lambda *it: replayed.append(it) or replay(*it))
+    plot(small, tmp_path / "it.html", window="1s")
+    assert not replayed
+    page, _ = plot(small, tmp_path / "it.html", window="250ms", labels=["abd"])
+    assert [row["key"] for _, row in replayed] == ["abd|3|2s|000000", "abd|3|2s|000001"]
+    assert "omits the trials on 5 nodes" in page
+
+
+@pytest.mark.parametrize("draw", [capray.plot_over_time, capray.plot_curves])
+def test_a_figure_replaces_no_file_of_the_results(small, tmp_path, draw):
+    folder = edited(small, tmp_path, lambda row: None)
+    before = {file: file.read_bytes() for file in folder.iterdir() if file.is_file()}
+    figure = draw(folder)
+    for name in ("table.svg", "Table.html", "table", "report.html"):
+        with pytest.raises(capray.InputError, match="path: .*would replace .* of the results"):
+            figure.save(folder / name)
+    assert {file: file.read_bytes() for file in folder.iterdir() if file.is_file()} == before
+    assert figure.save(tmp_path / "table.svg").exists()
 
 
 def test_a_window_without_requests_is_a_gap(tmp_path):
@@ -192,6 +364,7 @@ def test_the_caller_chooses_the_point_and_a_page_has_every_size(small, tmp_path)
     assert points("it.html", labels=["abd"]) == ["abd 3 2s", "abd 5 2s"]
     page = (tmp_path / "it.html").read_text(encoding="utf-8")
     assert "on 5 nodes" in extract_embedded_data(page)["time-sizes"]["5"]
+    assert extract_embedded_data(page)["data-time-5"]["data"]
 
 
 def test_the_counts_are_outside_the_digest_and_the_table(small):
@@ -272,8 +445,16 @@ def test_real_trials_become_markers_with_the_counts_of_their_records(tmp_path, n
     [row] = [it for it in real.rows() if (it["label"], it["duration"]) == (CASSANDRA, "10s")]
     record = load_record(real.path, row["record"])
     expected = count_from_histories([record], 4 * S, [record.end])
-    assert by_window([it for it in lines if it["source"] == source], 4 * S) == expected
+    assert by_window([it for it in lines if it["source"] == source], 4 * S, 10 * S) == expected
     assert {it["source"] for it in lines} == {"simulated", source}
+    figure = capray.plot_over_time([simulated, real], window="4s").to_plotly()
+    end_s = figure.layout.xaxis.range[1]
+    shown = [
+        it
+        for it in lines
+        if figure.layout.xaxis.range[0] < float(it["end_s"]) and float(it["start_s"]) < end_s
+    ]
+    check_plotly(figure.to_dict(), in_panel_order(shown))
     assert svg.count('class="real-') == svg.count('class="line-') == 5
     assert ("busy machine" in svg) == ("too busy" in svg) == (source != "real")
 
@@ -291,9 +472,19 @@ def test_the_axis_follows_a_longer_real_trial_until_it_has_recovered(small, fail
     assert "The real trials ran longer" in describe_time_curves(curves).text
 
 
-def test_the_caption_claims_no_recovery_for_a_real_trial_that_ended_with_stale_reads():
+def test_the_caption_claims_nothing_about_the_part_that_is_cut_off():
     figure = capray.plot_over_time([RESULTS / "hinted-handoff", RESULTS / "hinted-handoff-real"])
-    assert f"The real trials of {CASSANDRA} (hinted handoff true) ran longer" in figure.caption
+    assert f"The real trials of {CASSANDRA} (hinted handoff true) ran longer than" in figure.caption
+    assert "without further" not in figure.caption
+
+
+@pytest.mark.extended
+def test_a_finer_window_counts_real_trials_again_from_their_records(tmp_path):
+    real = capray.Results(RESULTS / "hinted-handoff-real")
+    row = real.rows()[0]
+    _, lines = plot(real, tmp_path / "it.svg", window="1s", labels=[row["label"]])
+    record = load_record(real.path, row["record"])
+    assert by_window(lines, S, 60 * S) == count_from_histories([record], S, [record.end])
 
 
 @pytest.mark.parametrize(
@@ -333,10 +524,12 @@ def test_lines_without_a_recorded_scenario_get_no_warning(small):
 
 def test_bad_input_is_refused_before_anything_is_written(small, tmp_path):
     damaged = edited(small, tmp_path, lambda row: row["window_counts"].update(window_us=0))
+    corrected = edited(small, tmp_path / "other", lambda row: row.update(record="0" * 32))
     for results, options, message in [
         (small, {"labels": ["etcd"]}, "labels: 'etcd' .*abd; crdt"),
         (small, {"where": {"nodes": 4}}, "where.nodes: 4 .*3, 5"),
-        (small, {"window": "700ms"}, "window: '700ms' .*a multiple of 500ms"),
+        (corrected, {"window": "700ms"}, "^window: '700ms' .*a multiple of 500ms.*different code"),
+        (small, {"window": "100us"}, "window: '100us' .*at most 10,000 windows"),
         (small, {"window": "0s"}, "above 0"),
         ([small, damaged], {}, "one simulated result"),
         ([small, RESULTS / "cap-tradeoff-real"], {}, "real trials with a label"),

@@ -6,24 +6,28 @@ lines for reads and writes, and the stale reads. `figures/static/time_svg.py` dr
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
+from itertools import pairwise
 from math import lcm
 from statistics import fmean
 from typing import Literal, NamedTuple
 
 from capray.common.plain_data import Row
 from capray.common.text_files import format_csv
-from capray.errors import invalid_value, show_us
 from capray.measures.inputs.phases import Span
 from capray.measures.measure import WINDOW_COUNTS
 from capray.plotting.data.plot_series import names_by_label
 from capray.replica import SECOND
 from capray.sweep.storage.compact_rows import CompactRow
-from capray.sweep.window_counts import Kind, TrialCounts, parse_counts, rank_side
+from capray.sweep.window_counts import Kind, TrialCounts, parse_counts, rank_side, window_starts
 
 TIME_TITLE = "Availability and stale reads over time"
 MOST_REPORTED_COLUMNS = 48  # A report or an export with more configurations omits the figure.
+# A real partition heals a few milliseconds before or after the planned time. Within this fraction of
+# a window, the figure uses the planned time, so that all real trials have the same windows.
+REAL_HEAL_TOLERANCE = 0.1
 CSV_HEADER = (
     *("name", "label", "nodes", "duration", "source", "trials", "metric", "side"),
     *("start_s", "end_s", "fraction", "count", "requests", "is_lower_bound"),
@@ -34,6 +38,8 @@ METRICS = {
     "stale": "stale_read_fraction",
 }
 Source = Literal["simulated", "real", "real (too busy)"]
+# Why a window spans the start or the heal of a partition.
+Overlap = Literal["older counts", "different times"]
 
 
 class WindowValue(NamedTuple):
@@ -79,6 +85,7 @@ class TimeColumn(NamedTuple):
         staleness: The number of trials by what is known about their stale reads.
         span: The period that all of `rows` reached.
         is_cut_short: Whether windows were left out, because only some seeds reached them.
+        overlaps: Why some windows span the start or the heal of a partition, if any do.
     """
 
     name: str
@@ -89,6 +96,7 @@ class TimeColumn(NamedTuple):
     staleness: Counter[str]
     span: Span
     is_cut_short: bool
+    overlaps: frozenset[Overlap]
 
     @property
     def sides(self) -> tuple[str, ...]:
@@ -137,9 +145,15 @@ def _mean_duration_us(rows: Sequence[Row]) -> float:
     return fmean(row["duration_us"] for row in rows)
 
 
-def has_counts(rows: Sequence[Row]) -> bool:
-    """Return whether all these trials have stored counts, which releases up to 0.10.0 lack."""
-    return all(WINDOW_COUNTS in row for row in rows)
+def has_counts(rows: Sequence[Row], window_us: int = 0) -> bool:
+    """Return whether all these trials have stored counts, which releases up to 0.10.0 lack.
+
+    With `window_us`, the stored windows must also add up to windows of that length.
+    """
+    return all(
+        WINDOW_COUNTS in row and not (window_us and window_us % read_counts(row).window_us)
+        for row in rows
+    )
 
 
 def build_stored_time_curves(rows: Sequence[Row]) -> Iterator[TimeCurves]:
@@ -160,15 +174,11 @@ def build_time_curves(
 ) -> TimeCurves:
     """Pool the trials of one point, which must have counts, and the `real` trials beside them.
 
-    `names` has the name of every configuration that a reader would expect, by its label. By
-    default, the windows are the shortest that the counts of all trials allow.
+    `names` has the name of every configuration that a reader would expect, by its label.
+    `window_us` must suit the counts of all trials, and is the shortest such length by default.
     """
-    counts = {id(row): _read_counts(row) for row in (*rows, *real)}
-    shortest_us = lcm(*(it.window_us for it in counts.values()))
-    if window_us % shortest_us:
-        accepts = f"a multiple of {show_us(shortest_us)}, in which these trials were counted"
-        raise invalid_value("window", show_us(window_us), accepts)
-    window_us = window_us or shortest_us
+    counts = {id(row): read_counts(row) for row in (*rows, *real)}
+    window_us = window_us or lcm(*(it.window_us for it in counts.values()))
     by_label: dict[str, list[Row]] = {label: [] for label in names}
     for row in rows:
         by_label[row["label"]].append(row)
@@ -180,7 +190,8 @@ def build_time_curves(
     return TimeCurves(columns, window_us, [names[it] for it in names if not by_label[it]])
 
 
-def _read_counts(row: Mapping[str, object]) -> TrialCounts:
+def read_counts(row: Mapping[str, object]) -> TrialCounts:
+    """Return the stored counts of a trial, or raise InputError if they are damaged."""
     stored = row.peek(WINDOW_COUNTS) if isinstance(row, CompactRow) else row[WINDOW_COUNTS]
     return parse_counts(stored, str(row["key"]))
 
@@ -188,14 +199,18 @@ def _read_counts(row: Mapping[str, object]) -> TrialCounts:
 def _build_column(
     rows: Sequence[Row], real: Sequence[Row], counts: Mapping[int, TrialCounts], window_us: int
 ) -> TimeColumn:
-    by_source: dict[Source, list[TrialCounts]] = {}
+    by_source: dict[Source, list[Row]] = {}
     for row in rows:
         source: Source = "real" if row.get("real_server") else "simulated"
-        by_source.setdefault(source, []).append(counts[id(row)])
+        by_source.setdefault(source, []).append(row)
     for row in real:
         source = "real (too busy)" if row.get("machine_busy") else "real"
-        by_source.setdefault(source, []).append(counts[id(row)])
-    lines = [it for source, own in by_source.items() for it in _pool(own, source, window_us)]
+        by_source.setdefault(source, []).append(row)
+    pools = [
+        _Pool(source, [counts[id(row)] for row in own], own[0]["duration_us"], window_us)
+        for source, own in by_source.items()
+    ]
+    lines = [line for pool in pools for line in pool.count_lines()]
     # A consumer of a log that lags behind is never stale, so a line at 0 would promise too much.
     is_log = any(row.get("reader_lag_us") is not None for row in rows)
     if is_log and not any(it.part for line in lines if line.kind == "stale" for it in line.values):
@@ -209,12 +224,10 @@ def _build_column(
         real,
         lines,
         {span: trials / len(drawn) for span, trials in partitions.items()},
-        Counter(trial.staleness for own in by_source.values() for trial in own),
+        Counter(trial.staleness for pool in pools for trial in pool.trials),
         _common_span(drawn, window_us),
-        any(
-            _common_span(own, window_us)[1] < max(it.until_us for it in own)
-            for own in by_source.values()
-        ),
+        any(pool.span[1] < trial.until_us for pool in pools for trial in pool.trials),
+        frozenset(overlap for pool in pools for overlap in pool.find_overlaps()),
     )
 
 
@@ -227,28 +240,75 @@ def _common_span(trials: Sequence[TrialCounts], window_us: int) -> Span:
     return max(first_edge, min(starts)), min(last_edge, max(ends))
 
 
-def _pool(trials: Sequence[TrialCounts], source: Source, window_us: int) -> Iterator[TimeLine]:
-    """Yield a line for each side and kind, which counts the requests of all trials together."""
-    sums: dict[tuple[str, Kind], tuple[Counter[int], Counter[int]]] = {}
-    trial_counts: Counter[tuple[str, Kind]] = Counter()
-    for trial in trials:
-        for series in trial.series:
-            parts, wholes = sums.setdefault((series.side, series.kind), (Counter(), Counter()))
-            trial_counts[series.side, series.kind] += 1
-            for start_us, total, bad in trial.windows_of(series):
-                edge_us = start_us - start_us % window_us
-                parts[edge_us] += bad if series.kind == "stale" else total - bad
-                wholes[edge_us] += total
-    since_us, until_us = _common_span(trials, window_us)
-    has_bound = any(trial.staleness == "lower bound" for trial in trials)
-    for (side, kind), (parts, wholes) in sums.items():
-        values = [
-            WindowValue(max(edge, since_us), min(edge + window_us, until_us), parts[edge], whole)
-            for edge, whole in sorted(wholes.items())
-            if whole and since_us - window_us < edge < until_us
-        ]
-        is_lower_bound = has_bound and kind == "stale"
-        yield TimeLine(source, side, kind, values, trial_counts[side, kind], is_lower_bound)
+class _Pool:
+    """The trials of one configuration and source, with the windows in which they are added up.
+
+    A window is split at a partition's start or heal if the counts of every trial have an edge there.
+    """
+
+    def __init__(
+        self, source: Source, trials: Sequence[TrialCounts], planned_us: int, window_us: int
+    ) -> None:
+        self.source = source
+        self.trials = trials
+        self.planned_us = planned_us
+        is_real = source != "simulated"
+        self.tolerance_us = REAL_HEAL_TOLERANCE * min(window_us, planned_us) if is_real else 0
+        self.span = _common_span(trials, window_us)
+        self.boundaries = {self._align(at) for trial in trials for at in trial.boundaries_us}
+        splits = [at for at in self.boundaries if all(self._has_edge(it, at) for it in trials)]
+        self.starts = window_starts(self.span, window_us, splits)
+
+    def _align(self, at_us: int) -> int:
+        """Return the instant at which the figure places a trial's start or heal of a partition."""
+        return self.planned_us if abs(at_us - self.planned_us) <= self.tolerance_us else at_us
+
+    def _has_edge(self, trial: TrialCounts, at_us: int) -> bool:
+        return trial.has_edge(at_us) or at_us in map(self._align, trial.splits_us or ())
+
+    def _place(self, trial: TrialCounts, start_us: int) -> int:
+        """Return the start of a stored window, moved to its own side of an aligned heal."""
+        for split_us in trial.splits_us or ():
+            aligned_us = self._align(split_us)
+            if split_us <= start_us < aligned_us:
+                return aligned_us
+            if aligned_us <= start_us < split_us:
+                return aligned_us - 1
+        return start_us
+
+    def find_overlaps(self) -> Iterator[Overlap]:
+        """Yield a reason for each start or heal of a partition that lies inside a window."""
+        for at_us in self.boundaries.difference(self.starts):
+            if self.span[0] < at_us < self.span[1]:
+                is_common = all(at_us in map(self._align, it.boundaries_us) for it in self.trials)
+                yield "older counts" if is_common else "different times"
+
+    def count_lines(self) -> Iterator[TimeLine]:
+        """Yield a line for each side and kind, which counts the requests of all trials together."""
+        since_us, until_us = self.span
+        sums: dict[tuple[str, Kind], tuple[Counter[int], Counter[int]]] = {}
+        trial_counts: Counter[tuple[str, Kind]] = Counter()
+        for trial in self.trials:
+            for series in trial.series:
+                parts, wholes = sums.setdefault((series.side, series.kind), (Counter(), Counter()))
+                trial_counts[series.side, series.kind] += 1
+                for start_us, total, bad in trial.windows_of(series):
+                    if start_us < until_us:
+                        window = bisect_right(self.starts, self._place(trial, start_us)) - 1
+                        parts[window] += bad if series.kind == "stale" else total - bad
+                        wholes[window] += total
+        windows = list(pairwise([since_us, *self.starts[1:], until_us]))
+        has_bound = any(trial.staleness == "lower bound" for trial in self.trials)
+        for (side, kind), (parts, wholes) in sums.items():
+            values = [
+                WindowValue(*window, parts[number], wholes[number])
+                for number, window in enumerate(windows)
+                if wholes[number]
+            ]
+            is_lower_bound = has_bound and kind == "stale"
+            yield TimeLine(
+                self.source, side, kind, values, trial_counts[side, kind], is_lower_bound
+            )
 
 
 def time_curves_as_csv(figures: Sequence[TimeCurves]) -> str:

@@ -6,7 +6,7 @@ from html import escape
 
 from capray.common.theme import make_units_nonbreaking
 from capray.plotting.data.curves import Curves
-from capray.plotting.figures.interactive.plotly_sheet import plot_curves_as_drawn
+from capray.plotting.figures.interactive.plotly_sheet import Plain, plot_curves_as_drawn
 from capray.plotting.figures.static.canvas import PAGE, render_responsive
 from capray.plotting.figures.static.curves_svg import NARROW, draw_curves_svg
 from capray.plotting.pages.html import embed_plot, figure_page_text, folded_notes
@@ -18,7 +18,7 @@ OWN_PAGE = 830  # With this width, the text stays legible in a window of half a 
 
 def curves_as_html(curves: Curves) -> str:
     """Return the drawing and its caption."""
-    return _with_caption(_draw(curves, DESKTOP), curves.caption + HINT)
+    return with_caption(_draw(curves, DESKTOP), curves.caption + HINT)
 
 
 def _draw(curves: Curves, width: int) -> str:
@@ -27,9 +27,10 @@ def _draw(curves: Curves, width: int) -> str:
     )
 
 
-def _with_caption(drawn: str, text: str) -> str:
+def with_caption(drawn: str, text: str, anchor: str = "curves") -> str:
+    """Return the HTML of a figure above its caption, with the ID `anchor`."""
     caption = f"<figcaption class=hint>{escape(make_units_nonbreaking(text))}</figcaption>"
-    return f"<figure class=curves id=curves>{drawn}{caption}</figure>"
+    return f"<figure class=curves id={anchor}>{drawn}{caption}</figure>"
 
 
 def curves_in_report(curves: Curves) -> str:
@@ -39,10 +40,12 @@ def curves_in_report(curves: Curves) -> str:
 
 
 def curves_as_page(curves: Curves) -> str:
-    """Return an offline page with the Plotly figure.
+    """Return an offline page with the Plotly figure."""
+    plot = plot_curves_as_drawn(curves._replace(title=""))
+    forms = plot_or_drawing("curves", plot, _draw(curves, OWN_PAGE))
+    return figure_page_text(curves.title, with_caption(forms, curves.caption))
 
-    In a narrow window or without JavaScript, the page shows the drawing instead.
-    """
-    plot = embed_plot("curves", plot_curves_as_drawn(curves._replace(title="")))
-    forms = f"<div class=interactive>{plot}</div><div class=still>{_draw(curves, OWN_PAGE)}</div>"
-    return figure_page_text(curves.title, _with_caption(forms, curves.caption))
+
+def plot_or_drawing(name: str, plot: Plain, drawn: str) -> str:
+    """Return a Plotly figure, which the drawing replaces in a narrow window or without JavaScript."""
+    return f"<div class=interactive>{embed_plot(name, plot)}</div><div class=still>{drawn}</div>"

@@ -3,26 +3,32 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from html import escape
 
 from capray.common.plain_data import Row
-from capray.common.theme import format_count, make_units_nonbreaking
+from capray.common.theme import format_count
 from capray.plotting.data.time_curves import TIME_TITLE, TimeCurves, build_stored_time_curves
+from capray.plotting.figures.interactive.time_plot import plot_time_curves
 from capray.plotting.figures.static.canvas import PAGE, render_responsive
 from capray.plotting.figures.static.curves_svg import NARROW
 from capray.plotting.figures.static.time_svg import draw_time_svg
-from capray.plotting.pages.curves_html import DESKTOP
-from capray.plotting.pages.html import embed_json, folded_notes
+from capray.plotting.pages.curves_html import DESKTOP, OWN_PAGE, plot_or_drawing, with_caption
+from capray.plotting.pages.html import EMBEDDED, embed_json, folded_notes
 from capray.plotting.prose.time_caption import describe_time_curves
 
+ANCHOR = "time-curves"
 
-def time_figure_as_html(curves: TimeCurves, caption: str) -> str:
-    """Return the drawing for desktops and for phones, with its caption."""
-    drawn = render_responsive(
-        lambda is_wide: draw_time_svg(curves, DESKTOP if is_wide else NARROW, PAGE)
+
+def time_plot_as_html(curves: TimeCurves, caption: str) -> str:
+    """Return the Plotly figure with its caption, for a page of its own."""
+    plot = plot_time_curves(curves)
+    forms = plot_or_drawing(f"time-{curves.nodes:d}", plot, _draw(curves, OWN_PAGE))
+    return with_caption(forms, caption, ANCHOR)
+
+
+def _draw(curves: TimeCurves, width: int) -> str:
+    return render_responsive(
+        lambda is_wide: draw_time_svg(curves, width if is_wide else NARROW, PAGE)
     )
-    text = escape(make_units_nonbreaking(caption))
-    return f"<figure class=curves>{drawn}<figcaption class=hint>{text}</figcaption></figure>"
 
 
 def with_size_menu(figures: Mapping[int, str]) -> str:
@@ -33,7 +39,9 @@ def with_size_menu(figures: Mapping[int, str]) -> str:
         return shown
     options = "".join(f"<option value={it:d}>{format_count(it, 'node')}</option>" for it in figures)
     menu = f"<select id=time-size autocomplete=off>{options}</select>"
-    data = embed_json("time-sizes", figures)
+    # The data of the Plotly figures must stay outside the menu's data, where the page collects it.
+    data = "".join(found[0] for figure in others for found in EMBEDDED.finditer(figure))
+    data += embed_json("time-sizes", {nodes: EMBEDDED.sub("", it) for nodes, it in figures.items()})
     return f"<p class=menus><label>Cluster size {menu}</label></p>{shown}{data}"
 
 
@@ -42,6 +50,7 @@ def time_section(rows: Sequence[Row]) -> str:
     figures = {}
     for curves in build_stored_time_curves(rows):
         caption = describe_time_curves(curves)
-        figure = time_figure_as_html(curves, " ".join([*caption.opening, *caption.caveats]))
+        text = " ".join([*caption.opening, *caption.caveats])
+        figure = with_caption(_draw(curves, DESKTOP), text, ANCHOR)
         figures[curves.nodes] = figure + folded_notes(caption.conditions)
     return f"<h2>{TIME_TITLE}</h2>{with_size_menu(figures)}" if figures else ""

@@ -92,6 +92,15 @@
     if (meta) { begin(); render(); }
   }
 
+  // ---- A menu chooses the cluster size of the figure over time.
+  function showTimeSize() {
+    const plot = () => $('over-time').querySelector('.plot');
+    if (plot()) window.Plotly?.purge(plot());
+    put({'over-time': read('time-sizes')[$('time-size').value]});
+    const box = plot();
+    when(box, () => draw(box));
+  }
+
   // ---- A single trial is drawn when the user selects it.
   const pick = $('trial-pick');
   async function showTrial() {
@@ -283,7 +292,7 @@
     event.target.click(); stops()[place]?.focus();
   });
   if (length) { length.onchange = () => { wanted = length.value; showCut(); }; size.onchange = showCut; }
-  if ($('time-size')) $('time-size').onchange = event => put({'over-time': read('time-sizes')[event.target.value]});
+  if ($('time-size')) $('time-size').onchange = showTimeSize;
   if (pick) pick.onchange = showTrial;
   if ($('closer')) $('closer').addEventListener('toggle', showTrial);
   for (const box of document.querySelectorAll('.plot[data-figure]')) when(box, () => draw(box));

@@ -11,7 +11,7 @@ from capray.errors import warn_input
 from capray.measures.measure import WINDOW_COUNTS
 from capray.plotting.data.correction_notes import ShownResult, describe_pending_corrections
 from capray.plotting.data.plot_series import BROKE
-from capray.plotting.data.time_curves import TimeCurves
+from capray.plotting.data.time_curves import Overlap, TimeCurves, has_counts
 from capray.plotting.prose.conditions import describe_conditions
 from capray.plotting.prose.curves_caption import (
     describe_real_servers,
@@ -22,6 +22,10 @@ from capray.plotting.prose.headline import format_partition_duration
 from capray.replica import SECOND
 
 MOST_NAMED = 4  # More configurations than this are only counted.
+OVERLAP_REASONS: dict[Overlap, str] = {
+    "older counts": "capray 0.11.0 stored the counts in that way",
+    "different times": "those times differ between the trials",
+}
 
 
 class TimeCaption(NamedTuple):
@@ -62,9 +66,13 @@ def describe_time_curves(curves: TimeCurves) -> TimeCaption:
     return TimeCaption(list(filter(None, opening)), list(filter(None, conditions)), caveats)
 
 
-def note_outdated_counts(curves: TimeCurves, results: Sequence[ShownResult]) -> TimeCurves:
+def note_outdated_counts(
+    curves: TimeCurves, results: Sequence[ShownResult], window_us: int
+) -> TimeCurves:
     """Name a correction that may apply to the stored counts, in the caption and in a note."""
-    counted = [([it for it in rows if WINDOW_COUNTS in it], manifest) for rows, manifest in results]
+    counted = [
+        ([it for it in rows if has_counts([it], window_us)], manifest) for rows, manifest in results
+    ]
     if not (line := describe_pending_corrections(counted, [WINDOW_COUNTS])):
         return curves
     warn_input(line)
@@ -99,6 +107,10 @@ def _describe_omissions(curves: TimeCurves) -> Iterator[str]:
     columns = curves.columns
     if any(a.until_us < b.since_us for line in curves.lines for a, b in pairwise(line.values)):
         yield "A gap is a window without requests or, for the stale reads, without successful reads."
+    for overlap, reason in OVERLAP_REASONS.items():
+        if names := [column.name for column in columns if overlap in column.overlaps]:
+            window = "A window" if len(names) == len(columns) else f"For {_name(names)}, a window"
+            yield f"{window} spans the heal or the start of a partition, because {reason}."
     if any(column.is_cut_short for column in columns):
         yield "A line ends with its shortest trial."
     if any(share < 1 for column in columns for share in column.partitions.values()):
@@ -129,5 +141,4 @@ def _describe_real_trials(curves: TimeCurves) -> Iterator[str]:
         if any(value.since_us >= until_us for line in column.lines for value in line.values)
     ]
     if longer:
-        trials = _trials_of(longer, curves)
-        yield f"The real {trials} ran longer, without further failed requests or stale reads."
+        yield f"The real {_trials_of(longer, curves)} ran longer than the figure shows."

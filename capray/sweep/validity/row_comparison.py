@@ -14,8 +14,9 @@ from typing import Any, NamedTuple
 from capray.common.plain_data import Row
 from capray.errors import warn_input
 from capray.measures.corrections import is_known_at_revision
-from capray.measures.measure import downgrade_row
+from capray.measures.measure import WINDOW_COUNTS, downgrade_row
 from capray.sweep.user_measures import is_user_measure_column
+from capray.sweep.window_counts import has_older_form
 
 RELATIVE_TOLERANCE = 1e-9
 FAILURE = "a failure"  # The column `record` of a failed rerun begins with these words.
@@ -35,12 +36,14 @@ def compare_with_rerun(
     """Return the columns that differ between a row and its rerun, apart from wall-clock times.
 
     If the row was stored with the metrics of `revision`, the columns of newer metrics are ignored.
-    The hashes come last, because they explain the least.
+    So are window counts in an older form. The hashes come last, because they explain the least.
     """
     if revision is not None:
         added = {it for it in now.keys() - there.keys() if is_known_at_revision(it, revision)}
         now = downgrade_row(there.keys() | added, now)
     columns = sorted({*there, *now}, key=lambda name: (name in ("record", "scenario"), name))
+    if has_older_form(there.get(WINDOW_COUNTS)):
+        columns.remove(WINDOW_COUNTS)
     pairs = (
         ColumnChange(it, there.get(it), now.get(it)) for it in columns if not it.startswith("wall_")
     )

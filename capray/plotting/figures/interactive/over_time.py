@@ -115,11 +115,16 @@ def _require_window(window: str | int, records: Sequence[Record]) -> tuple[int, 
     if isinstance(window, int):
         warn_unitless_duration("window", window)
     last_us = max(intended_start_us(op) for it in records for op in it.history if not op.final)
-    shortest_us = last_us // MOST_WINDOWS + 1
+    require_few_windows(window, window_us, last_us)
+    return window_us, last_us // window_us + 1
+
+
+def require_few_windows(window: str | int, window_us: int, length_us: int) -> None:
+    """Raise InputError if the argument `window` gives too many windows in a trial of this length."""
+    shortest_us = length_us // MOST_WINDOWS + 1
     if window_us < shortest_us:
         accepts = f"{show_us(shortest_us)} or more, which gives at most {MOST_WINDOWS:,} windows"
         raise invalid_value("window", window, accepts)
-    return window_us, last_us // window_us + 1
 
 
 def _list_panels(counts: Mapping[str, WindowCounts]) -> list[TimePanel]:
@@ -162,6 +167,11 @@ def _write_notes(
     ]
     if any(record.faults for record in records):
         sentences.append("Faults are shaded.")
+    partitions = (
+        fault for record in records for fault in record.faults if fault.kind == "partition"
+    )
+    if any(it.at % window_us or (it.until or 0) % window_us for it in partitions):
+        sentences.append("A window spans the heal or the start of a partition.")
     if names := [name for name, own in counts.items() if own.trials_with_lower_bound]:
         reason = "because the replicas' versions are unknown"
         sentences.append(f"The stale reads of {join_names(names)} are a lower bound, {reason}.")

@@ -2,7 +2,8 @@
 
 The drawing's own layout code runs on a `PlotlySheet`, whose texts become annotations and whose
 frames become subplots. Horizontal positions are fractions of the width, so the figure can stretch
-to any wider window without collisions. Vertical positions stay in pixels.
+to any wider window without collisions. Vertical positions stay in pixels. `time_plot.py` uses the
+same sheet for the figure over time.
 """
 
 from __future__ import annotations
@@ -170,7 +171,9 @@ class PlotlySheet(CurveSheet):
             if rank in first_traces:
                 first_traces[rank]["showlegend"] = True
             else:
-                traces.append(scatter([None], [None], name=escape_for_plotly(name), **_look(pen)))
+                traces.append(
+                    scatter([None], [None], name=escape_for_plotly(name), **pen_attributes(pen))
+                )
         return traces
 
 
@@ -346,10 +349,10 @@ def _trial_traces(panel: Panel, label: str, colour: str) -> Iterator[Plain]:
 
 def _plot_points(panel: Panel, points: Sequence[CurvePoint], pen: Pen) -> Plain:
     values = [point.estimate.mean / panel.metric.divisor for point in points]
-    return scatter([point.tick.position for point in points], values, **_look(pen))
+    return scatter([point.tick.position for point in points], values, **pen_attributes(pen))
 
 
-def _look(pen: Pen) -> Mapping[str, Any]:
+def pen_attributes(pen: Pen) -> Mapping[str, Any]:
     """Return a pen as the attributes of a trace, whose markers take the colour of its line."""
     colour, marker, dash = pen.style
     parts = [part for part, size in (("lines", pen.width), ("markers", pen.radius)) if size]

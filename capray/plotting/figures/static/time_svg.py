@@ -40,10 +40,16 @@ from capray.sweep.window_counts import Kind
 
 LEAST_COLUMN = 96  # pixels, including the gap
 MOST_COLUMNS = 5
+LEAST_HEIGHT, MOST_HEIGHT = 64, 120  # pixels, for a panel
 TICK_ROOM = 26  # pixels for each label of the time axis
 END_ROOM = 3  # pixels after its last tick
 PARTITION_OPACITY = 0.1
 LINE_NAMES: dict[Kind, str] = {"read": "Reads", "write": "Writes", "stale": "Stale reads"}
+SOURCE_NAMES: dict[Source, str] = {
+    "simulated": "Simulated {}",
+    "real": "Real {}",
+    "real (too busy)": "Real {}, busy machine",
+}
 
 
 def draw_time_svg(
@@ -59,15 +65,18 @@ def draw_time_svg(
     figure.y = MARGIN / 2
     if title:
         write_paragraph(figure, title, 18 if width > NARROW else 15, "ink", 700)
-    _TimeGrid(figure, curves).draw()
+    TimeGrid(figure, curves).draw()
     if caption:
         write_paragraph(figure, caption, 12, "faint")
     figure.y += MARGIN / 2
     return figure.svg(f"{title or TIME_TITLE}. {caption}".strip())
 
 
-class _TimeGrid:
-    """Draws the legend and the panels, which all share their time axis."""
+class TimeGrid:
+    """Draws the legend and the panels, which all share their time axis.
+
+    A subclass in `interactive/time_plot.py` gives the Plotly figure the same layout.
+    """
 
     def __init__(self, figure: CurveSheet, curves: TimeCurves) -> None:
         self.figure = figure
@@ -81,12 +90,14 @@ class _TimeGrid:
         self.groups = list(groups.values())
         self.across = self._count_columns()
         self.column_width = (figure.width - SCALE_WIDTH) / self.across
-        self.height = round(max(64, min(120, 0.36 * self.column_width)))
+        self.height = round(max(LEAST_HEIGHT, min(MOST_HEIGHT, 0.36 * self.column_width)))
         self.axis = self._make_axis()
         window_px = (self.column_width - GAP) * curves.window_us / (self.until_us - self.since_us)
         self.marker_radius = max(1.4, min(3.2, 0.33 * window_px))
         stale = [line for line in curves.lines if line.kind == "stale"]
-        highest = max((it.fraction for line in stale for it in self._visible(line)), default=0)
+        highest = max(
+            (it.fraction for line in stale for it in self.visible_values(line)), default=0
+        )
         self.stale_ticks = value_ticks_for(STALE_READS, [Estimate(highest, None, None, 1)], 3)
 
     def draw(self) -> None:
@@ -139,21 +150,29 @@ class _TimeGrid:
             return Pen(LineStyle(ink, shape, "solid"), 0, 0.55 * radius)
         return Pen(LineStyle(ink, f"{shape}-open", "solid"), 0, radius / 1.5)
 
-    def _is_markers(self, line: TimeLine) -> bool:
+    def is_markers(self, line: TimeLine) -> bool:
+        """Return whether a line consists of markers, as real trials beside simulated ones do."""
         return self.has_markers and line.source != "simulated"
+
+    def pen_of(self, line: TimeLine) -> Pen:
+        """Return the pen with which a panel draws a line."""
+        if self.is_markers(line):
+            return self._marker_pen(line.kind, line.source, self.marker_radius)
+        return self._line_pen(line.kind)
+
+    def name_of(self, kind: Kind, source: Source) -> str:
+        """Return a line's name in the legend, which has its source only if there are markers."""
+        if not self.has_markers:
+            return LINE_NAMES[kind]
+        return SOURCE_NAMES[source].format(LINE_NAMES[kind].lower())
 
     def _draw_legend(self) -> None:
         lines = self.curves.lines
-        kinds = [kind for kind in LINE_NAMES if any(line.kind == kind for line in lines)]
-        entries = [(LINE_NAMES[kind], self._line_pen(kind)) for kind in kinds if kind != "stale"]
-        if self.has_markers:
-            entries = [(f"Simulated {name.lower()}", pen) for name, pen in entries]
-        for source in sorted({line.source for line in lines if self._is_markers(line)}):
-            suffix = "" if source == "real" else ", busy machine"
+        kinds = [it for it in LINE_NAMES if it != "stale" and any(it == own.kind for own in lines)]
+        entries = [(self.name_of(kind, "simulated"), self._line_pen(kind)) for kind in kinds]
+        for source in sorted({line.source for line in lines if self.is_markers(line)}):
             entries += [
-                (f"Real {kind}s{suffix}", self._marker_pen(kind, source, 3.2))
-                for kind in kinds
-                if kind != "stale"
+                (self.name_of(kind, source), self._marker_pen(kind, source, 3.2)) for kind in kinds
             ]
         if self.has_partition:
             style = LineStyle(self.figure.colours["cut"], "circle", "solid")
@@ -181,11 +200,10 @@ class _TimeGrid:
         for number, column in enumerate(band):
             frame = self.figure.add_frame(self._area(number), self.axis, ticks, ())
             frame.axis_ends = self.since_us / SECOND, self.until_us / SECOND
-            self._shade_partitions(frame, column)
+            self.shade_partitions(frame, column)
             frame.draw_axes(10.5, has_labels=not side, has_values=number == 0)
             lines = [it for it in column.lines if side == (None if it.kind == "stale" else it.side)]
-            for line in lines:
-                self._draw_line(frame, line)
+            self.fill_panel(frame, column, lines)
             if side is None and (remark := _remark_on_stale_reads(column, lines)):
                 centre = frame.area.left + frame.area.width / 2
                 frame.write(centre, frame.top + 13, remark, 10.5, "faint", "middle")
@@ -194,23 +212,30 @@ class _TimeGrid:
     def _x(self, frame: PlotFrame, us: float) -> float:
         return frame.x(min(max(us, self.since_us), self.until_us) / SECOND)
 
-    def _shade_partitions(self, frame: PlotFrame, column: TimeColumn) -> None:
+    def shade_partitions(self, frame: PlotFrame, column: TimeColumn) -> None:
+        """Shade the partitioned periods of a panel."""
         for (since_us, until_us), share in column.partitions.items():
             left, right = self._x(frame, since_us), self._x(frame, until_us)
             outline = f"M{left:g} {frame.top - 6:g}H{right:g}V{frame.bottom:g}H{left:g}z"
             paint = f'fill="{self.figure.colours["cut"]}" opacity="{PARTITION_OPACITY * share:.3g}"'
             self.figure.parts.append(f'<path class="partition" d="{outline}" {paint}/>')
 
-    def _visible(self, line: TimeLine) -> list[WindowValue]:
+    def visible_values(self, line: TimeLine) -> list[WindowValue]:
+        """Return the values of a line that lie on the time axis."""
         return [
             it for it in line.values if self.since_us < it.until_us and it.since_us < self.until_us
         ]
 
+    def fill_panel(self, frame: PlotFrame, column: TimeColumn, lines: Sequence[TimeLine]) -> None:
+        """Draw the lines of a panel, whose axes have been drawn."""
+        for line in lines:
+            self._draw_line(frame, line)
+
     def _draw_line(self, frame: PlotFrame, line: TimeLine) -> None:
         """Draw a step for each window, or a marker in its middle."""
-        values = self._visible(line)
-        if self._is_markers(line):
-            pen = self._marker_pen(line.kind, line.source, self.marker_radius)
+        values = self.visible_values(line)
+        pen = self.pen_of(line)
+        if self.is_markers(line):
             markers = []
             for value in values:
                 middle = (self._x(frame, value.since_us) + self._x(frame, value.until_us)) / 2
@@ -224,7 +249,6 @@ class _TimeGrid:
             start = "V" if is_joined else f"M{self._x(frame, value.since_us):g} "
             steps.append(f"{start}{frame.y(value.fraction):g}H{self._x(frame, value.until_us):g}")
             reached_us = value.until_us
-        pen = self._line_pen(line.kind)
         self.figure.parts.append(pen.group(pen.stroke("".join(steps)), f"line-{line.kind}"))
 
 

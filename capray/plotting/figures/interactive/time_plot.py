@@ -1,0 +1,104 @@
+"""Build the Plotly figure that has the layout of the drawn figure over time.
+
+The drawing's `TimeGrid` places the panels and their texts on a `PlotlySheet`, as the curves figure
+does. Only the lines and the shading are drawn here.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from capray.common.theme import LIGHT, percent
+from capray.plotting.data.time_curves import TimeColumn, TimeCurves, TimeLine, WindowValue
+from capray.plotting.figures.interactive.plotly_sheet import (
+    SCREEN_WIDTH,
+    Plain,
+    PlotlyFrame,
+    PlotlySheet,
+    pen_attributes,
+)
+from capray.plotting.figures.interactive.style import escape_for_plotly, make_fault_band, scatter
+from capray.plotting.figures.static.plot_frame import PlotFrame
+from capray.plotting.figures.static.time_svg import MOST_HEIGHT, PARTITION_OPACITY, TimeGrid
+from capray.replica import SECOND
+
+TICK_ROOM = 36  # pixels for each label of the time axis, which can have decimals after a zoom
+
+
+def plot_time_curves(curves: TimeCurves, title: str = "") -> Plain:
+    """Return the figure with its title as plotly.js reads it."""
+    sheet = PlotlySheet(SCREEN_WIDTH)
+    _PlotlyTimeGrid(sheet, curves).draw()
+    return sheet.to_plotly(title)
+
+
+class _PlotlyTimeGrid(TimeGrid):
+    def __init__(self, sheet: PlotlySheet, curves: TimeCurves) -> None:
+        super().__init__(sheet, curves)
+        self.height = MOST_HEIGHT  # A panel stretches with the window, but keeps its height.
+
+    def fill_panel(self, frame: PlotFrame, column: TimeColumn, lines: Sequence[TimeLine]) -> None:
+        """Add the traces of a panel, and replace its fixed ticks with ticks that follow a zoom."""
+        assert isinstance(frame, PlotlyFrame)
+        del frame.x_axis["tickvals"], frame.x_axis["ticktext"]
+        frame.x_axis["range"] = list(frame.axis_ends)
+        frame.x_axis["nticks"] = max(3, min(8, 1 + int(frame.area.width // TICK_ROOM)))
+        descriptions = self._describe_windows(column, lines)
+        for line in lines:
+            values = self.visible_values(line)
+            pen = self.pen_of(line)
+            shared = frame.sheet.identify_line(self.name_of(line.kind, line.source), pen.style)
+            shared |= {"xaxis": frame.x_id, "yaxis": frame.y_id, **pen_attributes(pen)}
+            middles = _middle_trace(values, descriptions) | shared
+            if not self.is_markers(line):
+                frame.traces.append(_step_trace(values) | shared)
+                # A corner of a step belongs to two windows, so the cursor finds invisible markers.
+                middles |= {"mode": "markers", "opacity": 0}
+            frame.traces.append(middles)
+
+    def shade_partitions(self, frame: PlotFrame, column: TimeColumn) -> None:
+        """Add a band for each partitioned period."""
+        assert isinstance(frame, PlotlyFrame)
+        place = {"xref": frame.x_id, "yref": f"{frame.y_id} domain", "fillcolor": LIGHT["cut"]}
+        for (since_us, until_us), share in column.partitions.items():
+            band = make_fault_band(since_us / SECOND, until_us / SECOND)
+            frame.sheet.shapes.append(band | place | {"opacity": PARTITION_OPACITY * share})
+
+    def _describe_windows(
+        self, column: TimeColumn, lines: Sequence[TimeLine]
+    ) -> dict[tuple[int, int], str]:
+        """Return the hover text of each window. It has every line, because lines often coincide."""
+        texts: dict[tuple[int, int], str] = {}
+        for line in lines:
+            name = self.name_of(line.kind, line.source)
+            bound = " (lower bound)" if line.is_lower_bound else ""
+            for value in line.values:
+                window = value.since_us, value.until_us
+                period = " to ".join(f"{us / SECOND:.10g} s" for us in window)
+                texts.setdefault(window, f"<b>{escape_for_plotly(column.name)}</b><br>{period}")
+                fraction = escape_for_plotly(percent(value.fraction))
+                texts[window] += f"<br>{name}: {fraction}, {value.part:,} of {value.whole:,}{bound}"
+        return texts
+
+
+def _middle_trace(values: Sequence[WindowValue], texts: dict[tuple[int, int], str]) -> Plain:
+    return scatter(
+        [(value.since_us + value.until_us) / 2 / SECOND for value in values],
+        [value.fraction for value in values],
+        hovertext=[texts[value.since_us, value.until_us] for value in values],
+        hovertemplate="%{hovertext}<extra></extra>",
+        cliponaxis=False,
+    )
+
+
+def _step_trace(values: Sequence[WindowValue]) -> Plain:
+    """Return a line with a step for each window, which a window without requests interrupts."""
+    x: list[float | None] = []
+    y: list[float | None] = []
+    for value in values:
+        if x and x[-1] != value.since_us / SECOND:
+            x.append(None)
+            y.append(None)
+        x += value.since_us / SECOND, value.until_us / SECOND
+        y += value.fraction, value.fraction
+    return scatter(x, y, hoverinfo="skip")
