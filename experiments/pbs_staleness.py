@@ -43,7 +43,7 @@ from capray.commands.support.experiment_script_cli import (
     parser,
 )
 from capray.commands.support.options import command_line
-from capray.commands.support.script_axes import FIXED_BY_REPORT
+from capray.commands.support.script_axes import FIXED_BY_REPORT, refuse_changes
 from capray.commands.support.sweep_directory import SweepRequest, choose_directory
 from capray.commands.sweep_progress_and_report import Progress, print_plot_path
 from capray.commands.terminal.wrap_and_progress import print_wrapped
@@ -76,7 +76,7 @@ def script() -> None:
     add_result_options(asked)
     asked.ignore(("until_interval", "max_seeds"), "--samples sets the precision of this study")
     asked.ignore(["dashboard"], "this study starts no actors")
-    asked.add_axes(FIXED_BY_REPORT | FIXED)
+    asked.add_axes(refuse_changes(FIXED_BY_REPORT) | FIXED)
     given = asked.parse_args()
     given.engine = engine_for_batches(given.engine)
     config = engine_config_from_args(given)

@@ -1,12 +1,202 @@
-"""How long does a PostgreSQL failover take, and how many acknowledged writes does it lose?
+"""How long is the write outage, and how many writes are lost, when a PostgreSQL primary is
+partitioned?
 
-    python experiments/postgres_failover.py --scale ci
+The study compares repmgr and Patroni under the same network partitions, each with the settings that
+trade failover time (RTO) against data loss (RPO). There are three hosts, and the libpq clients know
+all of them. The clients write 8 times per second on the majority side and 4 times per second beside
+the old primary. One more client, which has no timeouts, writes once per second.
 
-The experiment is defined in capray/addons/builtin_studies/postgres_failover/study.py.
-Run the script with `--help` for its method and its options.
+The study also repeats 14 measurements of real Patroni 3.0.2 hosts under faults of 60 s. Use `--real
+alone` to run only those. In the JSON output, `within` says whether the real median agrees with the
+simulated trials under the rule in docs/validation.md. If it does not, `why` gives the cause if it
+is known. To adapt a copy, edit the constants at its top.
+
+    python experiments/postgres_failover.py --scale ci --engine local
+    python experiments/postgres_failover.py --durations 60s,5min --json
+    python experiments/postgres_failover.py --real alone --seeds 16
 """
 
-from capray.commands.experiment import start
+from __future__ import annotations
+
+from argparse import ArgumentParser, Namespace
+from collections.abc import Sequence
+from typing import Any
+
+from capray import (
+    Answer,
+    Grid,
+    Page,
+    Study,
+    Sweep,
+    Variant,
+    run_sweep_script,
+)
+from capray.addons.builtin_studies.postgres_failover.real_answers import answers
+from capray.addons.builtin_studies.postgres_failover.real_data import (
+    APART,
+    AT_S,
+    LASTS_S,
+    REAL,
+    REWIND,
+    TOGETHER,
+)
+from capray.addons.builtin_studies.postgres_failover.trial_metrics import row_of
+from capray.addons.builtin_studies.range_page import RangeReport
+from capray.common.plain_data import Row
+from capray.errors import duration_us, warn_input
+from capray.plotting.study_reports.trial_ranges import format_range
+from capray.replica import SECOND
+
+NODES = 3
+PARTITION = "0|1,2"  # Node 0 is the first primary.
+
+
+def system(label: str, policy: str, **settings: Any) -> Variant:
+    """Build the variant for one failover configuration."""
+    return Variant(label=label, policy=policy, settings=settings, shape=PARTITION)
+
+
+REPMGR = {"standby": 1, "promotion": "automatic", "rejoin": "never"}
+
+
+ALONE = {"synchronous": True, "after_promotion": "alone"}
+QUICK = {"ttl": "20s", "loop_wait": "5s", "retry_timeout": "5s"}
+SYSTEMS = (
+    system("repmgr", "postgres", **REPMGR),
+    system("repmgr, synchronous standby", "postgres", **REPMGR, synchronous=True),
+    system("repmgr, synchronous standby, then alone", "postgres", **REPMGR, **ALONE),
+    system("Patroni", "patroni", **REWIND),
+    system("Patroni, ttl 20 s", "patroni", **REWIND, **QUICK),
+    system("Patroni, failsafe_mode", "patroni", **REWIND, failsafe_mode=True),
+    system("Patroni, synchronous_mode", "patroni", **REWIND, synchronous_mode=True),
+    system("Patroni 3.0.2", "patroni", **REWIND, version="3.0.2"),
+)
+CUTS = {"ci": ("120s",), "default": ("60s", "120s"), "full": ("30s", "60s", "120s", "5min")}
+AFTER_S = 60  # How long the clients keep writing after the heal.
+# The metrics know the clients by these names. The repeated real measurements also use these clients
+# and BASE, so pass `--real not` after you change either.
+CLIENTS: list[dict[str, Any]] = [
+    {"name": "majority", "beside": "majority", "count": 8},
+    {"name": "old side", "beside": "minority", "count": 4},
+    {"name": "patient", "beside": "majority", "settings": {"patient": True}},
+]
+OUTSIDE: list[dict[str, Any]] = [{**client, "beside": None} for client in CLIENTS]
+BASE = {
+    "workload": {"rate": 1, "read_share": 0.0, "deadline": "2s"},
+    "disk": "fsync-2ms",
+    "clients": CLIENTS,
+}
+# The metrics of the table and the plot. postgres_failover/measurements.toml lists others.
+HEADINGS = {
+    "gap_majority": "write outage on the majority side (s)",
+    "lost": "lost writes",
+}
+MINUTE = f"{LASTS_S}s"
+MEASURED = "measured: "  # The prefix of the labels of the configurations in REAL.
+
+
+def options(parser: ArgumentParser) -> None:
+    """Add the option for the comparison with real hosts."""
+    parser.add_argument(
+        "--real",
+        choices=("beside", "alone", "not"),
+        help=(
+            "Whether to run the 14 configurations that were measured on real hosts beside "
+            "the others, alone or not at all. The default is beside, or not at scale ci."
+        ),
+    )
+
+
+def sweep_of(given: Namespace, *, durations: Sequence[str] = ()) -> Sweep:
+    """Build a sweep of each configuration under each partition, and of the real measurements."""
+    cuts = tuple(durations or CUTS[given.scale])
+    for cut in cuts:
+        duration_us(cut, "durations")
+    if given.real == "alone" and any(duration_us(cut) != LASTS_S * SECOND for cut in durations):
+        warn_input(f"--durations has no effect with --real alone, whose faults last {LASTS_S} s")
+    real = given.real or ("not" if given.scale == "ci" else "beside")
+    compared = SYSTEMS if real != "alone" else ()
+    hosts = REAL if real != "not" else ()
+    measured = [
+        Variant(
+            label=MEASURED + entry.name,
+            about={"real": entry.name},
+            policy="patroni",
+            settings={**entry.settings, **entry.starts, "version": "3.0.2"},
+            shape=entry.shape,
+            base={"faults": entry.faults, **({"clients": OUTSIDE} if entry.outside else {})},
+        )
+        for entry in hosts
+    ]
+    grids = (
+        (NODES, cuts, [entry.label for entry in compared]),
+        (
+            TOGETHER,
+            (MINUTE,),
+            [MEASURED + entry.name for entry in hosts if entry.nodes == TOGETHER],
+        ),
+        (APART, (MINUTE,), [MEASURED + entry.name for entry in hosts if entry.nodes == APART]),
+    )
+    return Sweep(
+        name="postgres-failover",
+        variants=(*compared, *measured),
+        grids=tuple(
+            Grid(nodes=(nodes,), durations=durations, labels=tuple(labels))
+            for nodes, durations, labels in grids
+            if labels
+        ),
+        at_us=AT_S * SECOND,
+        after_us=AFTER_S * SECOND,
+        base=BASE,
+    )
+
+
+def _is_endless_outage(answer: Answer) -> bool:
+    """Return whether the answer is an outage that lasted from the fault to the end of some trial."""
+    watched_s = duration_us(answer["cut"]) / SECOND + AFTER_S
+    # Writes that were already committed are still acknowledged just after the partition begins.
+    return answer.measure == "gap_majority" and answer["most"] > watched_s - 1
+
+
+def _format_result(answer: Answer) -> str:
+    return format_range(answer) + " or more" * _is_endless_outage(answer)
+
+
+def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
+    """Return the table and the plot of the configurations, beginning with the longest partition."""
+    labels = [variant.label for variant in sweep.variants if "real" not in variant.about]
+    compared = [answer for label in labels for answer in answers if answer["system"] == label]
+    compared.sort(key=lambda answer: -duration_us(answer["cut"]))
+    conditions = (
+        f"The {NODES} hosts are partitioned as {PARTITION}, and host 0 is the first primary. The "
+        f"metrics count until {AFTER_S} s after the heal."
+    )
+    if endless := [answer.place for answer in compared if _is_endless_outage(answer)]:
+        conditions += f" The outage had not ended by then with {'; '.join(endless)}."
+    report = RangeReport("postgres_failover", "PostgreSQL", HEADINGS, conditions)
+    return report.page(compared, answers, format_cell=_format_result)
+
+
+STUDY = Study(
+    question="What does a failover cost when the PostgreSQL primary is partitioned?",
+    sweep=sweep_of,
+    options=options,
+    row_of=row_of,
+    answers=answers,
+    page=page,
+    spellings={"--cut": "durations"},
+    fixed={
+        "nodes": (
+            "the compared configurations are defined for three hosts (use "
+            "`capray sweep --policy patroni` for other sizes)"
+        )
+    },
+    seeds={"ci": 4, "default": 16, "full": 64},
+    columns=(
+        *("system", "cut", "measure", "published", "simulated", "low", "high", "least", "most"),
+        *("within", "why", "trials"),
+    ),
+)
 
 if __name__ == "__main__":
-    start("postgres_failover")
+    run_sweep_script(STUDY, __doc__)

@@ -76,6 +76,10 @@ _PREFIXES = {
     "capray.studies": "capray.addons.builtin_studies",
     "capray.studies.framework.real_comparison": "capray.addons.builtin_studies.real_comparison",
     "capray.studies.framework.real_measurements": "capray.addons.builtin_studies.real_measurements",
+    "capray.studies.mysql.study": "capray.experiments.mysql",
+    "capray.studies.postgres_failover.study": "capray.experiments.postgres_failover",
+    "capray.studies.zookeeper_minority": "capray.experiments.zookeeper_minority",
+    "capray.studies.repair_ablation": "capray.experiments.repair_ablation",
     "capray.why": "capray.addons.why",
     "capray.policies.*.integration": "capray.addons.databases.*",
 }

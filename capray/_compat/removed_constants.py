@@ -338,7 +338,7 @@ VALUES: dict[str, dict[str, object]] = {
             "ms</b> to a write, even\nin a healthy network."
         ),
     },
-    "capray.addons.builtin_studies.postgres_failover.study": {
+    "capray.experiments.postgres_failover": {
         "SAID": {
             "Patroni": (
                 "With <b>Patroni</b>, the write outage lasts <b>{silent:.0f} s</b>, and "
@@ -402,7 +402,7 @@ VALUES: dict[str, dict[str, object]] = {
             ("outside", 0, 30): (864,),
         },
     },
-    "capray.addons.builtin_studies.zookeeper_minority": {
+    "capray.experiments.zookeeper_minority": {
         "ANSWER": (
             "\nZooKeeper needs <b>{limit:g} seconds</b> with {whose} settings. Until then, "
             "the partitioned\nservers keep serving reads, which are up to <b>{stale}</b> "
@@ -427,7 +427,7 @@ VALUES: dict[str, dict[str, object]] = {
         "OUTCOME_TERMS": {"refused": "rejected", "and lost": "later lost", "out of date": "stale"},
     },
     "capray.measures.story_expectations": {"UNKNOWN": "unknown, because "},
-    "capray.addons.builtin_studies.repair_ablation": {
+    "capray.experiments.repair_ablation": {
         "ANSWER": (
             "\nAfter a network partition of {cut}, the replicas converged in every trial "
             "with <b>{enough}</b>.\n{others}"

@@ -24,7 +24,7 @@ from capray.addons.builtin_studies.differential.predictions import (
 from capray.addons.builtin_studies.differential.schedules import SETTINGS, build_sweep
 from capray.commands.support.experiment_script_cli import parser as script_parser
 from capray.commands.support.options import command_line
-from capray.commands.support.script_axes import FIXED_BY_REPORT
+from capray.commands.support.script_axes import FIXED_BY_REPORT, refuse_changes
 from capray.commands.support.sweep_axes import split_at_commas
 from capray.commands.sweep_progress_and_report import RealProgress
 from capray.commands.terminal.stdout import print_table
@@ -72,7 +72,7 @@ def parse_options(description: str) -> Namespace:
     add("--stored", action="store_true", help="Start no server, and judge the stored real trials.")
     add("--power", action="store_true", help="Also judge models with a doubled or halved timeout.")
     add("--server-path", action="append", default=[], metavar="DIR", help="A server's directory.")
-    parser.add_axes(FIXED_BY_REPORT | FIXED)
+    parser.add_axes(refuse_changes(FIXED_BY_REPORT) | FIXED)
     given: Namespace = parser.parse_args()
     if given.policy:
         given.policy = select_names("policy", split_at_commas(given.policy), list(SETTINGS))

@@ -17,9 +17,9 @@ from capray.commands.support.experiment_script_cli import TYPED_COMMAND, main
 from capray.commands.support.script_runner import parse_study_options, run_parsed_study
 from capray.errors import invalid_value, unknown_name
 from capray.sweep.grid import Sweep
-from capray.sweep.study_framework.scripts import PACKAGE, import_name_of_study, is_script, scripts
+from capray.sweep.study_framework.scripts import import_name_of_study, is_script, scripts
 from capray.sweep.study_framework.study import Study, study_named
-from capray.sweep.study_registry import STUDIES, import_study_module
+from capray.sweep.study_registry import import_study_module
 
 # The experiments that answer capray's basic questions. Lists of experiments begin with them.
 MAIN = ("cap_tradeoff", "by_partition_duration", "by_cluster_size", "two_nodes", "cassandra_repair")
@@ -31,11 +31,12 @@ def questions() -> dict[str, str]:
     The `MAIN` experiments come first, and the others follow in alphabetical order.
     """
     files = scripts()
-    for name, place in STUDIES.items():
-        files[name] = PACKAGE.joinpath(*place.split(".")[1:]).with_suffix(".py")
     summaries = {}
     for name in dict.fromkeys([*filter(files.__contains__, MAIN), *sorted(files)]):
-        text = ast.get_docstring(ast.parse(files[name].read_text(encoding="utf-8"))) or name
+        try:
+            text = ast.get_docstring(ast.parse(files[name].read_bytes())) or name
+        except SyntaxError as error:  # An edited script must not hide the others.
+            text = f"The script has a syntax error in line {error.lineno}."
         summaries[name] = " ".join(text.split("\n\n")[0].split())
     return summaries
 

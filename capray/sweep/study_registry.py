@@ -2,8 +2,8 @@
 
 A study is a plug-in of a sweep, as a policy is a plug-in of a scenario. `STUDIES` maps the name of
 each built-in study to its module, and `module:STUDY` names a study of the user's own. A module is
-imported only when a sweep names it, so the code that runs sweeps does not depend on the package
-`capray.addons.builtin_studies`.
+imported only when a sweep names it, so the code that runs sweeps does not depend on the scripts in
+`experiments/` or on `capray.addons.builtin_studies`.
 """
 
 from __future__ import annotations
@@ -30,20 +30,20 @@ STUDIES = {
     "ladder": "capray.addons.builtin_studies.ladder.study",
     "members": "capray.addons.builtin_studies.replace_member",
     "mongodb": "capray.addons.builtin_studies.mongodb.study",
-    "mysql": "capray.addons.builtin_studies.mysql.study",
+    "mysql": "capray.experiments.mysql",
     "locks": "capray.addons.builtin_studies.locks",
     "pacelc": "capray.addons.builtin_studies.pacelc.study",
     "partial_partitions": "capray.addons.builtin_studies.partial_partitions",
     "partition_sweep": "capray.addons.builtin_studies.partition_sweep",
-    "postgres_failover": "capray.addons.builtin_studies.postgres_failover.study",
+    "postgres_failover": "capray.experiments.postgres_failover",
     "production_latency": "capray.addons.builtin_studies.production_latency",
     "raft_elections": "capray.addons.builtin_studies.raft_elections",
     "real_servers": "capray.addons.builtin_studies.real_server_validation",
     "redis_failover": "capray.addons.builtin_studies.redis_failover",
-    "repair_ablation": "capray.addons.builtin_studies.repair_ablation",
+    "repair_ablation": "capray.experiments.repair_ablation",
     "transactions": "capray.addons.builtin_studies.transactions.study",
     "two_nodes": "capray.addons.builtin_studies.two_nodes",
-    "zookeeper_minority": "capray.addons.builtin_studies.zookeeper_minority",
+    "zookeeper_minority": "capray.experiments.zookeeper_minority",
 }
 # A file that is imported for its study must not start a sweep with another command's arguments.
 IS_IMPORTING_STUDY = ContextVar("IS_IMPORTING_STUDY", default=False)

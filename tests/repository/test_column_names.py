@@ -9,13 +9,15 @@ import ast
 import re
 from collections.abc import Iterable, Iterator
 from functools import cache
+from pathlib import Path
 
 import pytest
-from support.layers import FILES, PACKAGE
+from support.layers import FILES, PACKAGE, SCRIPTS
 
 from capray import measure, simulate
 from capray.measures.measure import CONDITION_COLUMNS, DEFINITIONS, current_name, definition_of
 from capray.record.stored_records import REAL_COLUMNS
+from capray.sweep.study_registry import STUDIES
 
 # The layers that read result rows. The other layers use `row` for other things, such as SQL rows.
 READERS = (
@@ -122,16 +124,25 @@ def test_every_column_of_a_trial_has_a_definition():
     assert [column for column in metric_columns() if definition_of(column) is None] == []
 
 
+def files_of_study(script: Path) -> set[Path]:
+    """Return a study's script and the modules of `builtin_studies` that it imports."""
+    modules = re.findall(
+        r"^from (capray\.addons\.builtin_studies\.\S+)", script.read_text(), re.MULTILINE
+    )
+    return {script, *(PACKAGE.parent / f"{module.replace('.', '/')}.py" for module in modules)}
+
+
 @pytest.mark.slow
 def test_the_code_names_only_columns_that_exist():
     readers = [path for path in FILES if path.relative_to(PACKAGE).as_posix().startswith(READERS)]
-    keys = {path: set(find_keys(ast.parse(path.read_text()))) for path in readers}
+    scripts = [path for path in SCRIPTS if path.stem in STUDIES]
+    keys = {path: set(find_keys(ast.parse(path.read_text()))) for path in readers + scripts}
+    studies = [files_of_study(script) for script in scripts]
     mistakes = {}
     for path, own in keys.items():
-        # A module may read the keys that it writes. The modules of one study share their keys.
-        is_study = path.parent.parent.name == "studies"
-        shared = [keys[other] for other in keys if is_study and other.parent == path.parent]
+        # A module may read the keys that it writes. The files of one study share their keys.
+        shared = [keys[other] for files in studies if path in files for other in files]
         written = {name for use, name in own.union(*shared) if use == "written"}
         if unknown := unknown_columns({name for use, name in own if use == "read"} - written):
-            mistakes[path.relative_to(PACKAGE).as_posix()] = unknown
+            mistakes[path.relative_to(PACKAGE.parent).as_posix()] = unknown
     assert not mistakes

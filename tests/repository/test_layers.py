@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 import pytest
-from support.layers import FAULT_KINDS, FILES, FOLDERS, MAY_IMPORT, PACKAGE, layer, place
+from support.layers import FAULT_KINDS, FILES, FOLDERS, MAY_IMPORT, PACKAGE, SCRIPTS, layer, place
 
 from capray.common.addon_hooks import AddonHook
 
@@ -213,7 +213,15 @@ def test_the_top_level_has_the_folders_of_the_map_in_the_manual():
     manual = (PACKAGE.parent / "docs/architecture.md").read_text()
     assert re.findall(r"^\| `(\w+)/` \|", manual, re.MULTILINE) == FOLDERS
     found = {place(path).partition("/")[0] for path in FILES}
-    assert found == {*FOLDERS, "_compat", "__init__.py", "__main__.py", "errors.py", "version.py"}
+    assert found == {
+        *FOLDERS,
+        "_compat",
+        "__init__.py",
+        "__main__.py",
+        "errors.py",
+        "experiments.py",
+        "version.py",
+    }
 
 
 def test_every_file_of_an_add_on_belongs_to_a_listed_add_on():
@@ -275,8 +283,8 @@ def test_policies_import_no_clock_randomness_or_network_modules():
 
 
 def test_files_have_at_most_600_lines_and_functions_at_most_60():
-    for path in FILES:
+    for path in FILES + SCRIPTS:
         _, lines, function_lines = outline(path.read_text())
-        assert lines <= 600, f"{place(path)} has {lines} lines without its docstrings"
+        assert lines <= 600, f"{path} has {lines} lines without its docstrings"
         for name, length in function_lines:
-            assert length <= 60, f"{place(path)}: {name} has {length} lines"
+            assert length <= 60, f"{path}: {name} has {length} lines"

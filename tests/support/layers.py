@@ -6,6 +6,7 @@ from pathlib import Path
 
 PACKAGE = Path(__file__).parents[2] / "capray"
 FILES = sorted(PACKAGE.rglob("*.py"))
+SCRIPTS = sorted((PACKAGE.parent / "experiments").glob("*.py"))
 # Each top-level folder may import only those before it.
 CORE = [
     *("common", "record", "replica", "policies", "scenario", "simulation"),
@@ -51,6 +52,7 @@ MAY_IMPORT = {
 OTHER_LAYERS = {
     "errors.py": "common",
     "version.py": "common",
+    "experiments.py": "common",
     "policies/*/client_library.py": "policies/clients",
     "policies/redis/client_redlock.py": "policies/clients",
     "plotting/figures/*": "plotting/data",

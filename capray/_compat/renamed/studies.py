@@ -263,10 +263,8 @@ RENAMED: dict[str, dict[str, str]] = {
         "setup_of": "add_read_times",
     },
     "capray.addons.builtin_studies.postgres_failover.real_data": {"Real": "RealMeasurement"},
-    "capray.addons.builtin_studies.postgres_failover.study": {
-        "back": "rejoin_time_s",
-        "differences": "mismatch_section",
-    },
+    "capray.addons.builtin_studies.postgres_failover.trial_metrics": {"back": "rejoin_time_s"},
+    "capray._compat.legacy_postgres_study": {"differences": "mismatch_section"},
     "capray.addons.builtin_studies.raft_elections": {
         "answer_rows": "answers",
         "answer_time": "vote_reply_latency",
@@ -327,9 +325,11 @@ RENAMED: dict[str, dict[str, str]] = {
         "seen_by_a_client": "record_client_view",
         "tell_stories": "print_stories",
     },
-    "capray.addons.builtin_studies.zookeeper_minority": {
+    "capray.experiments.zookeeper_minority": {
         "chosen": "tick_and_limit_pairs",
         "cuts": "partition_durations",
+    },
+    "capray.addons.builtin_studies.zookeeper_metrics": {
         "of_point": "answers_for_point",
         "serves": "minority_serving_time_s",
     },

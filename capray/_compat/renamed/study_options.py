@@ -21,20 +21,20 @@ OLD_STUDY_OPTIONS: dict[str, list[tuple[str, str, dict[str, Any]]]] = {
     "capray.addons.builtin_studies.locks": [("durations", "--lasts", {"dest": "lasts"})],
     "capray.addons.builtin_studies.pacelc.study": [_POLICY],
     "capray.addons.builtin_studies.partial_partitions": [_POLICY],
-    "capray.addons.builtin_studies.postgres_failover.study": [_CUT],
+    "capray.experiments.postgres_failover": [_CUT],
     "capray.addons.builtin_studies.production_latency": [
         ("durations", "--durations", {"dest": "durations", "nargs": "+"}),
         _NODES,
     ],
     "capray.addons.builtin_studies.real_server_validation": [_FOR],
     "capray.addons.builtin_studies.redis_failover": [_CUT, _NODES],
-    "capray.addons.builtin_studies.repair_ablation": [
+    "capray.experiments.repair_ablation": [
         ("durations", "--cut", {"dest": "cut", "action": "append"})
     ],
     "capray.addons.builtin_studies.replace_member": [
         ("policy", "--store", {"dest": "store", "nargs": "+"})
     ],
-    "capray.addons.builtin_studies.zookeeper_minority": [_FOR],
+    "capray.experiments.zookeeper_minority": [_FOR],
 }
 
 

@@ -7,10 +7,12 @@ option is applied to the finished sweep, as far as that is safe.
 
 from __future__ import annotations
 
+import sys
 from argparse import Namespace
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from inspect import Parameter, signature
+from pathlib import Path
 from typing import Any
 
 from msgspec.structs import replace
@@ -20,18 +22,34 @@ from capray.commands.support.sweep_axes import parse_durations, parse_sizes, spl
 from capray.commands.support.sweep_changes import SweepChanges, apply_sweep_changes
 from capray.commands.support.sweep_settings import replaces_own_setting
 from capray.errors import InputError, refused_because, warn_input
+from capray.experiments import PLACES
+from capray.replica.user_modules import MAIN
 from capray.scenario.zones import nodes_in_zones, parse_zones
 from capray.sweep.grid import Sweep, Variant, build_trial_scenario, points
 from capray.sweep.selection import matching_variants, select_configurations, sizes_of
 
 AXES = ("policy", "durations", "nodes")
 TRIAL_OPTIONS = (*AXES, *SweepChanges._fields)
-INSTEAD = "Use `capray sweep`, or edit a copy of the script"
-OWN_ANSWER = f"the script's answer assumes its own configurations. {INSTEAD}"
 # The options that a script refuses if it has a report of its own, or only an answer of its own.
-FIXED_BY_REPORT = dict.fromkeys(SweepChanges._fields, OWN_ANSWER)
-FIXED_BY_ANSWER = dict.fromkeys(("grid", "partition"), OWN_ANSWER)
+FIXED_BY_REPORT = SweepChanges._fields
+FIXED_BY_ANSWER = ("grid", "partition")
 AxisValues = Mapping[str, tuple[Any, ...]]
+
+
+def advise_editing(source: str | None = None) -> str:
+    """Return the advice to edit the file `source`, which is the running script by default."""
+    source = source or getattr(sys.modules[MAIN], "__file__", None)
+    if not source or not Path(source).is_file():
+        return "Use `capray sweep`, or edit the script"
+    path = Path(source).resolve()
+    is_supplied = any(path.is_relative_to(place.resolve()) for place in (*PLACES, PLACES[0].parent))
+    return f"Use `capray sweep`, or edit {'a copy of ' * is_supplied}{path}"
+
+
+def refuse_changes(options: Sequence[str], source: str | None = None) -> dict[str, str]:
+    """Return the reason why the script `source` refuses each of these options."""
+    reason = f"the script's answer assumes its own configurations. {advise_editing(source)}"
+    return dict.fromkeys(options, reason)
 
 
 def destination_of(axis: str) -> str:
@@ -92,11 +110,12 @@ def build_with_axes(
     has_answer: bool,
     seeds: int | None = None,
     on_request: Mapping[str, Sequence[Variant]] = {},
+    source: str | None = None,
 ) -> Sweep:
     """Return the sweep that `build` describes for these values, with the changes applied.
 
-    `seeds` is the value of `--seeds`. Raises InputError if an option cannot be applied, or if a trial
-    would be invalid.
+    `seeds` is the value of `--seeds`, and `source` is as in `advise_editing`. Raises InputError if an
+    option cannot be applied, or if a trial would be invalid.
     """
     received = received_by(build, values)
     if on_request and "policy" in received:
@@ -111,7 +130,8 @@ def build_with_axes(
         sweep = _replace_in_grid(sweep, axis, own)
     for pair in changes.set:
         if has_answer and replaces_own_setting(sweep, pair):
-            raise refused_because("--set", pair, f"the script chooses that setting. {INSTEAD}")
+            reason = f"the script chooses that setting. {advise_editing(source)}"
+            raise refused_because("--set", pair, reason)
     if changes.keys is not None and _has_timed_requests(sweep):
         raise refused_because("keys", changes.keys, "the script's timed requests name their keys")
     if seeds is not None and not sweep.until:  # The limit on trials applies before the long steps.

@@ -32,6 +32,7 @@ from capray.commands.support.script_axes import (
     destination_of,
     parse_axis_values,
     received_by,
+    refuse_changes,
 )
 from capray.commands.sweep_progress_and_report import ExtraOutput, print_plot_path
 from capray.commands.terminal.script_answer import print_study_answer
@@ -43,7 +44,11 @@ from capray.sweep.grid import Omitted, Sweep
 from capray.sweep.results import Results
 from capray.sweep.study_framework.scripts import name_of_study
 from capray.sweep.study_framework.study import Study, read_study_results
-from capray.sweep.study_registry import IS_IMPORTING_STUDY, convert_study_errors_to_input_errors
+from capray.sweep.study_registry import (
+    IS_IMPORTING_STUDY,
+    convert_study_errors_to_input_errors,
+    import_study_module,
+)
 from capray.sweep.trial_locations import summarize_where_trials_ran
 
 
@@ -125,7 +130,7 @@ def _parse_builder_options(
     """Parse the command line of a script without a `Study`, and return its sweep and options."""
     options = parser(description or "", "actors", scales=("ci", "default"))
     add_result_options(options)
-    options.add_axes(FIXED_BY_ANSWER if has_answer else {})
+    options.add_axes(refuse_changes(FIXED_BY_ANSWER if has_answer else ()))
     given = options.parse_args()
     build = partial(build_sweep, given.scale == "ci")
     build_stock = cache(build)
@@ -159,8 +164,8 @@ def parse_study_options(
     study.options(options)
     add_result_options(options)
     has_answer = bool(study.answer or study.table)
-    fixed = FIXED_BY_REPORT if not study.is_any_sweep else FIXED_BY_ANSWER if has_answer else {}
-    options.add_axes({**fixed, **study.fixed}, study.spellings)
+    fixed = FIXED_BY_REPORT if not study.is_any_sweep else FIXED_BY_ANSWER if has_answer else ()
+    options.add_axes({**refuse_changes(fixed, _source_of(name)), **study.fixed}, study.spellings)
     if options.parse_args(words).engine == "mixed":
         options.set_defaults(on_actors=study.on_actors)
     given = options.parse_args(words)
@@ -168,6 +173,11 @@ def parse_study_options(
     stock = Namespace(**vars(given) | unset | {"own_question": True})
     given.build_stock = cache(partial(_build_study_sweep, study, name, stock))
     return _build_study_sweep(study, name, given), given
+
+
+def _source_of(name: str) -> str | None:
+    """Return the file that defines the study `name`, or None for the running script's own sweep."""
+    return getattr(import_study_module(name), "__file__", None) if name else None
 
 
 def _build_study_sweep(study: Study, name: str, given: Namespace) -> Sweep:
@@ -187,6 +197,7 @@ def _build_study_sweep(study: Study, name: str, given: Namespace) -> Sweep:
             has_answer,
             requested_seeds,
             study.on_request,
+            _source_of(name),
         )
     if requested_seeds is None and given.scale == "default" and built.seeds is not Omitted.SEEDS:
         given.seeds = built.seeds  # The study's sweep sets its own number of seeds.

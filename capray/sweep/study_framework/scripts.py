@@ -9,12 +9,9 @@ from pathlib import Path
 from types import ModuleType
 
 from capray.errors import InputError, invalid_value, warn_input
+from capray.experiments import PLACES
 from capray.replica.user_modules import MAIN
 from capray.sweep.study_registry import STUDIES, SweepStudy
-
-PACKAGE = Path(__file__).parents[2]
-# setup.py copies the scripts into an installed package. In a checkout they are next to it.
-PLACES = (PACKAGE / "experiments", PACKAGE.parent / "experiments")
 
 
 def scripts() -> dict[str, Path]:
@@ -63,11 +60,23 @@ def import_name_of_study(path: Path) -> str:
     return f"{path.stem}:STUDY"
 
 
+def _is_built_in(study: SweepStudy, path: Path) -> bool:
+    """Return whether the running script `path` is the script of a built-in study, unchanged.
+
+    The contents decide, because the script of a checkout may run with an installed capray. A script
+    that computes its own rows is the user's code, which the workers and the results need a copy of.
+    """
+    original = scripts().get(path.stem) if path.stem in STUDIES else None
+    if original is None or getattr(study.row_of, "__module__", MAIN) == MAIN:
+        return False
+    return original.read_bytes().splitlines() == path.read_bytes().splitlines()
+
+
 def name_of_study(study: SweepStudy) -> str:
     """Return the name by which a sweep finds `study`, or raise InputError if it can have none.
 
     A study of the running script is named after the script's file, so that `capray report` and
-    `capray reproduce` can import it later.
+    `capray reproduce` can import it later. The script of a built-in study has that study's name.
     """
     script = sys.modules[MAIN]
     owners = [
@@ -83,6 +92,8 @@ def name_of_study(study: SweepStudy) -> str:
         if not is_named:
             raise InputError("study: without a script file, assign the study to the name STUDY")
         return f"{MAIN}:STUDY"
+    if _is_built_in(study, path):
+        return path.stem
     name = import_name_of_study(path)
     if not is_named:
         warn_input(f"other commands find this study only if {path.name} assigns it to STUDY")

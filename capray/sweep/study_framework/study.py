@@ -3,7 +3,7 @@
 A study consists of a question, a sweep that investigates the question, and functions that turn the
 trials into answers and an HTML report.
 
-A new built-in study is a module with a value `STUDY`, and one line in `STUDIES`
+A new built-in study is a script in `experiments/` with a value `STUDY`, and one line in `STUDIES`
 (capray/sweep/study_registry.py). A user's own study needs no such line, because `capray experiment
 ./mine.py` runs it.
 """

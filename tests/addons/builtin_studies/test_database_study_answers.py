@@ -8,11 +8,11 @@ from __future__ import annotations
 import re
 
 import pytest
+from capray.experiments.mysql import MODE_COLUMNS
 
 from capray.addons.builtin_studies.mongodb.real_data import MEASURES as MONGODB_METRICS
 from capray.addons.builtin_studies.mongodb.study import COMPARED_METRICS
 from capray.addons.builtin_studies.mysql.real_data import METRICS as MYSQL_METRICS
-from capray.addons.builtin_studies.mysql.study import MODE_COLUMNS
 from capray.addons.builtin_studies.postgres_failover.real_data import MEASURES
 from capray.addons.builtin_studies.real_comparison import ENOUGH_TRIALS
 from capray.addons.builtin_studies.real_server_validation import COLUMNS
@@ -24,8 +24,8 @@ from capray.sweep.grid import points
 pytestmark = pytest.mark.extended
 
 
-def conclude(name, words, measure, seeds=2):
-    """Return a study's answer as plain text, and its results, for rows from `measure(label, seed)`."""
+def report(name, words, measure, seeds=2):
+    """Return a study's page and its results, for rows from `measure(label, seed)`."""
     study, sweep, _ = parse_request(name, ["--scale", "ci", *words])
     rows = [
         {"label": point.variant.label, "nodes": point.nodes, "duration": point.duration}
@@ -37,23 +37,23 @@ def conclude(name, words, measure, seeds=2):
     page = study.page(sweep, rows, answers)
     assert len(page.table) > 1
     assert page.figures or name == "transactions"
+    return page, answers
+
+
+def conclude(name, words, measure, seeds=2):
+    """Return a study's answer as plain text, and its results."""
+    page, answers = report(name, words, measure, seeds)
     return re.sub("</?b>", "", page.answer), answers
 
 
-@pytest.mark.parametrize(
-    ("lost", "sentence"),
-    [
-        (7, "in 1 of 6 replication modes: 0 to 7 (Asynchronous)."),
-        (0, "in 0 of 6 replication modes."),
-    ],
-)
-def test_mysql_names_the_modes_that_lost_a_write_in_any_trial(lost, sentence):
+@pytest.mark.parametrize(("lost", "cell"), [(7, "0 to 7"), (0, "0")])
+def test_mysql_shows_a_write_that_any_trial_lost(lost, cell):
     def measure(label, seed):
         return dict.fromkeys(MODE_COLUMNS, 0) | {"lost": lost * seed * label.startswith("Async")}
 
-    text, _ = conclude("mysql", ["--durations", "40s,2s", "--nodes", "5"], measure)
-    assert "5 servers was partitioned for 40 s" in text
-    assert sentence in text
+    page, _ = report("mysql", ["--durations", "40s,2s", "--nodes", "5"], measure)
+    assert "5 nodes, for 2 or 40 s" in page.answer
+    assert ["Asynchronous, 40 s", cell, "0", "0", "0"] in page.table
 
 
 @pytest.mark.parametrize(
@@ -86,14 +86,14 @@ def test_kafka_gives_the_outage_and_any_loss_with_acks_all(lost, amount):
     assert f"{amount} with acks=all min.insync.replicas=2" in text
 
 
-@pytest.mark.parametrize(
-    ("outage_s", "words"), [(30, "30 s and lost 0 to 1"), (180, "180 s or more and lost 0 to 1")]
-)
+@pytest.mark.parametrize(("outage_s", "words"), [(30, "30"), (180, "180 or more")])
 def test_a_postgres_outage_that_outlasts_the_trial_is_a_lower_bound(outage_s, words):
     def measure(label, seed):
         return dict.fromkeys(MEASURES, outage_s) | {"lost": seed}
 
-    assert words in conclude("postgres_failover", ["--policy", "Patroni 3.0.2"], measure)[0]
+    page, _ = report("postgres_failover", ["--policy", "Patroni 3.0.2"], measure)
+    assert page.table[1] == ["Patroni 3.0.2, 120s", words, "0 to 1"]
+    assert ("had not ended" in page.answer) is ("or more" in words)
 
 
 def test_kafka_reports_a_loss_under_a_fault_that_its_first_sentence_does_not_describe():

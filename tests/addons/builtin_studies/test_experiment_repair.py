@@ -4,9 +4,14 @@ what never does, and why."""
 import msgspec
 import pytest
 
-from capray.addons.builtin_studies import repair_ablation as script
+from capray.addons.builtin_studies.repair_report import (
+    combinations_figure,
+    summarize_mechanisms,
+    windows_figure,
+)
 from capray.commands.experiment import parse_request
 from capray.errors import InputError
+from capray.experiments import repair_ablation as script
 from capray.sweep.grid import Grid
 from capray.sweep.run import run_sweep
 
@@ -107,9 +112,9 @@ def test_convergence_caused_by_the_final_reads_does_not_count():
 
 @pytest.mark.extended
 def test_the_figures_name_every_combination(lines):
-    figure = script.combinations_figure(list(lines.values()))
+    figure = combinations_figure(list(lines.values()))
     assert {trace.name for trace in figure.data if trace.showlegend} == set(SHOWN[:4])
-    table = script.windows_figure(list(lines.values())).layout.annotations
+    table = windows_figure(list(lines.values())).layout.annotations
     differ = lines["hint window 5s", "divergence_final"]["simulated"]
     assert [cell.text for cell in table] == [f"{100 * differ:.1f}%"]
 
@@ -129,8 +134,7 @@ def test_invalid_durations_are_rejected(words, named):
 
 
 def finding_of(**times_us):
-    trials = {label: [{"convergence_us": us} for us in own] for label, own in times_us.items()}
-    return script.summarize_mechanisms("60s", trials)
+    return summarize_mechanisms("60s", times_us, script.WATCHED_S)
 
 
 def test_the_finding_names_the_mechanisms_that_sufficed_and_the_time_that_it_waited():

@@ -11,10 +11,17 @@ import msgspec
 import pytest
 from support.recordings import REAL_SERVERS
 
-from capray.addons.builtin_studies import zookeeper_minority as script
 from capray.addons.builtin_studies.real_servers_data import MEASUREMENTS
+from capray.addons.builtin_studies.zookeeper_metrics import (
+    LIMIT,
+    REAL_METRICS,
+    TICK,
+    minority_serving_time_s,
+    row_of,
+)
 from capray.commands.experiment import parse_request
 from capray.errors import InputError
+from capray.experiments import zookeeper_minority as script
 from capray.simulation.trial import simulate
 from capray.sweep.grid import build_trial_scenario, points
 from capray.sweep.import_runs import read_real_server_record
@@ -35,7 +42,7 @@ def answers(*arguments: str, seeds: int = 1) -> dict[tuple[str, str, str], Answe
         for seed in range(seeds):
             scenario = build_trial_scenario(sweep, point, seed)
             place = {"label": point.variant.label, "duration": point.duration}
-            rows.append({**place, **script.row_of(scenario, simulate(scenario, seed))})
+            rows.append({**place, **row_of(scenario, simulate(scenario, seed))})
     return {
         (answer["variant"], answer["cut"], answer.measure): answer
         for answer in script.answers(sweep, rows)
@@ -76,7 +83,7 @@ def test_the_stored_trials_agree_with_the_real_zookeeper_measurements() -> None:
     found = {
         (answer["variant"], answer["cut"], answer.measure): answer
         for answer in stored
-        if (answer["tick_time"], answer["sync_limit"]) == (script.TICK, script.LIMIT)
+        if (answer["tick_time"], answer["sync_limit"]) == (TICK, LIMIT)
     }
     judged = {where: row for where, row in found.items() if row["published"] is not None}
     assert {where[:2] for where in judged} == {
@@ -93,12 +100,10 @@ def test_the_studys_reference_values_match_the_index_of_real_runs() -> None:
     index = json.loads((REAL_SERVERS / "index.json").read_text())
     for variant in script.SHAPES:
         run = index[f"zookeeper_{variant}_D10"]
-        assert (
-            run["settings"]["tickTime_ms"] == 2000 and run["settings"]["syncLimit"] == script.LIMIT
-        )
+        assert run["settings"]["tickTime_ms"] == 2000 and run["settings"]["syncLimit"] == LIMIT
         medians = MEASUREMENTS.named(f"zookeeper {variant}").medians
-        assert all(medians[name] == run["median"][name] for name in script.REAL_METRICS.values())
-        assert script.minority_serving_time_s(
+        assert all(medians[name] == run["median"][name] for name in REAL_METRICS.values())
+        assert minority_serving_time_s(
             read_real_server_record(f"zookeeper_{variant}_D10", REAL_SERVERS)
         ) == pytest.approx(run["measured"]["min_last_ok_r"], abs=0.0006)
 

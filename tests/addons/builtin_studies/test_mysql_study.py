@@ -5,14 +5,9 @@ from __future__ import annotations
 from argparse import Namespace
 
 import pytest
+from capray.experiments.mysql import STUDY, build_page, build_sweep, collect_answers
 
 from capray.addons.builtin_studies.mysql.real_data import METRICS, REAL
-from capray.addons.builtin_studies.mysql.study import (
-    STUDY,
-    build_page,
-    build_sweep,
-    collect_answers,
-)
 from capray.addons.builtin_studies.real_comparison import ENOUGH_TRIALS
 from capray.common.plain_data import Row
 from capray.errors import InputError
@@ -38,10 +33,9 @@ def test_semisync_loses_writes_while_group_replication_has_a_longer_outage() -> 
     assert 10 < semisync["write_gap_s"] < 11 and 150 < semisync["lost"] < semisync["errant"]
     assert 21 < group["write_gap_s"] < 23 and group["lost"] == 0 < group["stalest_s"]
     rows = [semisync, group]
-    assert (
-        "in 1 of 2 replication modes"
-        in build_page(SWEEP, rows, collect_answers(SWEEP, rows)).answer
-    )
+    table = build_page(SWEEP, rows, collect_answers(SWEEP, rows)).table
+    lost = [("Semisynchronous", str(semisync["lost"])), ("Group Replication", "0")]
+    assert [tuple(line[:2]) for line in table[1:]] == lost
 
 
 def test_a_real_median_agrees_only_within_the_range_of_the_simulated_trials() -> None:

@@ -273,9 +273,16 @@ def python(*words):
 
 @pytest.mark.extended
 def test_both_commands_run_a_copied_study_once_and_share_its_results():
-    source = (scripts.PACKAGE / "addons/builtin_studies/kafka_unclean_election.py").read_text()
+    source = scripts.scripts()["mysql"].read_text()
     Path("mine.py").write_text(source.replace("\nSTUDY = ", "\nprint('Loaded.')\nSTUDY = "))
-    options = ("mine.py", "--scale=ci", "--seeds=1", "--engine=local", "--out=out")
+    options = (
+        "mine.py",
+        "--scale=ci",
+        "--seeds=1",
+        "--policy=Asynchronous",
+        "--engine=local",
+        "--out=out",
+    )
     output = python(*options)
     assert output.count("Loaded.") == 1
     assert Path("out/sources/mine.py").exists()

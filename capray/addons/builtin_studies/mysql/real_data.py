@@ -5,12 +5,14 @@ measurements.toml has the measured values, the method and the known causes of di
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Any
 
 import msgspec
 
 from capray.addons.builtin_studies.real_measurements import load_measurements
 from capray.addons.builtin_studies.transactions.configurations import BUSY, LOCAL
+from capray.sweep.grid import Grid, Variant
 
 FAULT_AT_S = 4.2
 KILL_AFTER_S = 5  # in `source_cut_killed`, from the start of the partition to the kill
@@ -36,6 +38,21 @@ FAULTS = {
 }
 MEASUREMENTS = load_measurements("capray.addons.builtin_studies.mysql")
 METRICS = MEASUREMENTS.titles
+# In a partition, the real runs sent one more write, to a key of its own, after 0.2 s.
+PROBE = {"at": f"{FAULT_AT_S + 0.2:g}s", "node": 0, "f": "write", "key": "probe", "value": -1}
+
+
+def measured_hosts(settings: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a scenario's links and disks, with the latencies of the real servers in this mode."""
+    return {
+        **LOCAL,
+        "disk": {**LOCAL["disk"], "median_us": HEALTHY_WRITE_US[settings["replication"]]},
+    }
+
+
+def one_point(label: str, nodes: int, seconds: float) -> Grid:
+    """Return the grid in which the configuration `label` runs for this time on this many nodes."""
+    return Grid(nodes=(nodes,), durations=(f"{round(seconds, 6):.15g}s",), labels=(label,))
 
 
 class RealRun(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -75,6 +92,22 @@ class RealRun(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
         is_open_ended = "online_s" in self.medians or "freed_s" in self.medians
         return FAULT_AT_S + max(self.watched_s, self.fault_s) + (10 if is_open_ended else 0)
 
+    @property
+    def part(self) -> str:
+        """The name of the part of the study to which the run belongs."""
+        return {"none": "innodb", "group": "group"}.get(self.settings["replication"], "replicas")
+
+    def repeat(self) -> tuple[Variant, Grid]:
+        """Return the configuration and the one point with which a sweep repeats this run."""
+        clients = {} if self.is_single_server else {"routing": "local", "max_connections": 1000}
+        settings, base = clients | self.settings, self.scenario()
+        variant = Variant(
+            label=self.name, policy="mysql", settings=settings, shape="none", base=base
+        )
+        return variant, one_point(
+            self.name, 1 if self.is_single_server else self.nodes, self.duration_s
+        )
+
     def scenario(self) -> dict[str, Any]:
         """Return the fields of the scenario that repeats this run, but not its settings or length."""
         if self.work == "on_call":
@@ -85,20 +118,11 @@ class RealRun(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
             return {**LOCAL, **load, "link": BUSY_LINK, "clients": [{"count": 8}]}
         if self.is_single_server:
             return {**LOCAL, **self._lock_holder()}
-        # In a partition, the real runs sent one more write, to a key of its own, after 0.2 s.
-        probe = {
-            "at": f"{FAULT_AT_S + 0.2:g}s",
-            "node": 0,
-            "f": "write",
-            "key": "probe",
-            "value": -1,
-        }
         return {
-            **LOCAL,
-            "disk": {**LOCAL["disk"], "median_us": HEALTHY_WRITE_US[self.settings["replication"]]},
+            **measured_hosts(self.settings),
             "faults": self._faults(),
             **({"start_time": 0} if self.up_s else {}),  # `up_s` already includes the start.
-            "requests": [probe] if "cut" in self.fault else [],
+            "requests": [PROBE] if "cut" in self.fault else [],
         }
 
     def _faults(self) -> list[dict[str, Any]]:

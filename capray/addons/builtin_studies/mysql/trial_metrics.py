@@ -73,6 +73,16 @@ def fallback_s(record: Record, replicas_needed: int) -> float | None:
     )
 
 
+def measure_trial(scenario: Scenario, record: Record) -> Row:
+    """Return a trial's row, with the metrics that were measured on the real servers."""
+    if scenario.clients:
+        metrics = measure_transactions(scenario, record)
+    else:
+        replicas = scenario.settings.get("rpl_semi_sync_source_wait_for_replica_count", 1)
+        metrics = measure_replication(record, replicas)
+    return {"record": record.digest(), "messages": record.counters["messages"], **metrics}
+
+
 def measure_replication(record: Record, replicas_needed: int = 1) -> Row:
     """Return the metrics of a trial with replicas or a group, and with one client on each node.
 

@@ -1,1 +1,1 @@
-"""The study of PostgreSQL failover with repmgr and with Patroni. Start with `study.py`."""
+"""The metrics and the real measurements of experiments/postgres_failover.py."""

@@ -1,0 +1,85 @@
+"""The report that several studies share: a table and a plot of each metric's range over the trials."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from html import escape
+from typing import NamedTuple
+
+from capray.addons.builtin_studies.real_comparison import (
+    describe_real_agreement,
+    explain_difference,
+    plot_real_comparison,
+    tabulate_verdicts,
+)
+from capray.plotting.study_reports.trial_ranges import RangePlot, describe_trials, format_range
+from capray.sweep.study_framework.measured_vs_published import (
+    Answer,
+    format_answer_value,
+    render_html_table,
+    tabulate_answers,
+)
+from capray.sweep.study_framework.page_content import Page, Part
+from capray.sweep.study_framework.study import all_answers_section
+
+
+class RangeReport(NamedTuple):
+    """The description of a study's report.
+
+    Attributes:
+        name: The name of the figure's files.
+        database: The name of the database, for the figure's title.
+        metrics: The metrics of the table and the plot, each with its heading.
+        conditions: Plain text that says what was simulated.
+    """
+
+    name: str
+    database: str
+    metrics: Mapping[str, str]
+    conditions: str
+
+    def page(
+        self,
+        shown: Sequence[Answer],
+        answers: Sequence[Answer],
+        finding: str = "",
+        format_cell: Callable[[Answer], str] = format_range,
+    ) -> Page:
+        """Return the page with the ranges of the answers `shown`, followed by all `answers`.
+
+        `finding` is HTML that opens the page. If nothing is shown, the table and the plot compare
+        the simulation with real servers instead.
+        """
+        lead, parts = [finding], [real_comparison_section(answers), all_answers_section(answers)]
+        if shown:
+            lead += [escape(self.conditions, quote=False), describe_trials(shown)]
+            table = tabulate_answers(shown, self.metrics, format_cell=format_cell)
+            parts.insert(0, Part("Ranges of the trials", render_html_table(table[0], table[1:])))
+            title = f"{self.database} in a network partition"
+            plot = RangePlot(shown, self.metrics, title, self.conditions)
+        else:
+            table, plot = tabulate_verdicts(answers), plot_real_comparison(answers, self.database)
+        return Page(
+            answer=" ".join(filter(None, [*lead, describe_real_agreement(answers)])),
+            table=table,
+            figures={self.name: plot.draw()},
+            narrow={self.name: plot.draw(narrow=True)},
+            parts=parts,
+        )
+
+
+def real_comparison_section(answers: Sequence[Answer]) -> Part:
+    """Return the section that has each real median, its simulated range and any difference."""
+    heads = ("configuration", "metric", "real median", "simulated range", "difference")
+    rows = [
+        (
+            it.place,
+            it.title,
+            format_answer_value(it.published),
+            format_range(it),
+            explain_difference(it),
+        )
+        for it in answers
+        if it.published is not None
+    ]
+    return Part("Comparison with real servers", render_html_table(heads, rows) if rows else "")
