@@ -6,9 +6,9 @@ a Boolean column `NAME_higher_is_worse`, so that the declaration is stored with 
 
 from __future__ import annotations
 
-from capray.measures.conditions import LOWER_BOUND, Metrics
 from capray.measures.definition import Anomaly, Definition, Direction
 from capray.measures.measure import definition_of
+from capray.measures.readings import Metrics, is_flag_of_bound, timed_metric_of
 
 DECLARATION_SUFFIX = "_higher_is_worse"
 # The metrics that only the built-in studies compute.
@@ -61,13 +61,13 @@ def worse_direction(column: str, row: Metrics | None = None) -> Direction:
             return "higher" if is_higher else "lower"
     if definition := find_definition(column):
         return definition.worse
-    return "higher" if column.endswith("_censored") else ""
+    return "higher" if timed_metric_of(column) != column else ""
 
 
 def flawless_value(column: str) -> int | None:
     """Return the value of `column` in a trial without anomalies, or None if it reports none."""
     definition = find_definition(column)
-    if definition is None or not definition.is_anomaly or column == LOWER_BOUND:
+    if definition is None or not definition.is_anomaly or is_flag_of_bound(column):
         return None
     return int(definition.worse == "lower")
 

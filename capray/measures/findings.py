@@ -10,9 +10,16 @@ from collections.abc import Mapping
 from functools import lru_cache
 from typing import Literal, NamedTuple
 
-from capray.measures.conditions import LOWER_BOUND, UNAVAILABLE, UNCHECKED, Metrics, is_lower_bound
 from capray.measures.definition import Anomaly
 from capray.measures.directions import find_definition, is_anomaly_total
+from capray.measures.readings import (
+    Metrics,
+    is_flag_of_bound,
+    is_needed_for_readings,
+    is_possible_loss,
+    read,
+    timed_metric_of,
+)
 
 Unit = Literal["us", "share", "count", "word"]
 # Older results have no count of the stale reads that only the write order shows.
@@ -22,8 +29,6 @@ _STALE_FRACTIONS = (
     "stale_share_ordered",
     "stale_share",
 )
-_TRAFFIC = ("operations_read", "availability_read", "operations_write", "availability_write")
-_CONTEXT = (LOWER_BOUND, UNCHECKED, "unsettled_loss", *_TRAFFIC)
 
 
 class Findings(NamedTuple):
@@ -92,21 +97,13 @@ def _shared_findings(
 
 def is_linearizable(row: Metrics) -> bool:
     """Return whether a trial was linearizable, and had requests that could have shown otherwise."""
-    return row.get("linearizable") == "valid" and has_reads_and_writes(row)
-
-
-def has_reads_and_writes(row: Metrics) -> bool:
-    """Return whether both a read and a write of a trial's workload succeeded.
-
-    The final reads do not count, because they run after the faults have ended.
-    """
-    return all(row.get(column) != 0 for column in _TRAFFIC)
+    return read(row, "linearizable").value is True
 
 
 def anomaly_kind_of(column: str) -> Anomaly | None:
     """Return the kind of anomaly that a column reports, or None if it reports none."""
     definition = find_definition(column)
-    return None if definition is None or column == LOWER_BOUND else definition.kind
+    return None if definition is None or is_flag_of_bound(column) else definition.kind
 
 
 def unit_of(column: str) -> Unit:
@@ -117,7 +114,7 @@ def unit_of(column: str) -> Unit:
     """
     if column.endswith("_us"):
         return "us"
-    if column.endswith(("_fraction", "_share", "_censored")):
+    if column.endswith(("_fraction", "_share")) or timed_metric_of(column) != column:
         return "share"
     definition = find_definition(column)
     if definition is None or definition.how in ("us", "count"):
@@ -127,7 +124,7 @@ def unit_of(column: str) -> Unit:
 
 def is_needed_for_findings(column: str) -> bool:
     """Return whether `findings_of` reads a column, which a summary should then keep in memory."""
-    return column in _CONTEXT or column in _STALE_FRACTIONS or is_anomaly_total(column)
+    return is_needed_for_readings(column) or column in _STALE_FRACTIONS or is_anomaly_total(column)
 
 
 @lru_cache(maxsize=1024)
@@ -148,9 +145,9 @@ def _is_finding(row: Metrics, column: str, kind: Anomaly) -> bool:
         return row.get("lost_writes") is None
     if column == "harmful":  # This total includes two kinds that have columns of their own.
         return not (row.get("transfers_lost") or row.get("paid_twice"))
-    return column != UNAVAILABLE
+    return not is_possible_loss(column)
 
 
 def _is_loss_known(row: Metrics) -> bool:
-    is_counted = row.get("lost_writes") is not None or row.get("transfers_lost") is not None
-    return is_counted and not is_lower_bound(row, "lost_writes") and not row.get("unsettled_loss")
+    lost = read(row, "lost_writes", needs_evidence=False)
+    return not lost.doubts and (lost.value is not None or row.get("transfers_lost") is not None)

@@ -25,17 +25,10 @@ from capray.measures.checkers.check import check
 from capray.measures.checkers.verdict import describe_unknown, negated_level, require_success
 from capray.measures.checkers.weak.eventual import DOWN, check_eventual
 from capray.measures.conditions import (
-    NEVER,
     PROVABLY_STALE,
     by_write_order,
     contradicting_column,
     describe_contradiction,
-    is_lower_bound,
-    proven_outage_us,
-    value_in_condition,
-    why_loss_is_unknown,
-    why_unresolved,
-    why_unsettled,
 )
 from capray.measures.consistency.commuting import infer_set_or_counter
 from capray.measures.inputs.final_reads import mark_final_reads
@@ -43,6 +36,7 @@ from capray.measures.inputs.leadership_spans import leaders_at, leadership_spans
 from capray.measures.inputs.phases import FaultTimeline
 from capray.measures.inputs.replica_values import replica_values_at
 from capray.measures.measure import find_column, unknown_metric
+from capray.measures.readings import NEVER, Doubt, Reading, read, why_loss_is_unknown
 from capray.measures.service.leaders import leaderless_spans
 from capray.record.lasting_writes import record_without_lasting_ttls
 from capray.record.operation_kinds import EXPIRING
@@ -320,15 +314,9 @@ def _measure(parts: re.Match[str], seen: MeasuredRecord, at_us: int | None) -> A
     holds, observed = _compare(column, compared, text, seen.measurement)
     if name.startswith(metric_name("stale_share")):  # This name asks for the lower bound.
         return holds, observed
-    is_open = seen.measurement[column] is None or holds != compared.startswith(">")
-    if is_open and text != "null" and is_lower_bound(seen.measurement, column):
-        return False, Unknown(why_loss_is_unknown(seen.measurement))
-    if is_open and (reason := why_unsettled(seen.measurement, column)):
+    reading = read(seen.measurement, column, needs_evidence=False)
+    if text != "null" and (reason := _why_undecided(reading, compared, text)):
         return False, Unknown(reason)
-    exceeds_limit = not holds and compared.startswith("<")
-    least_us = proven_outage_us(seen.measurement, column) if exceeds_limit else None
-    if least_us is not None and _compare(column, compared, text, {column: least_us})[0]:
-        return False, Unknown(why_unresolved(seen.measurement, column))
     other = contradicting_column(seen.measurement, column, seen.is_story)
     if holds and other and not _compare(other, compared, text, seen.measurement)[0]:
         return False, Unknown(describe_contradiction(seen.measurement, other))
@@ -341,14 +329,31 @@ def _measure(parts: re.Match[str], seen: MeasuredRecord, at_us: int | None) -> A
     return holds, observed
 
 
+def _why_undecided(reading: Reading, compared: str, text: str) -> str:
+    """Return why the values that a reading allows do not all give the same outcome, or ""."""
+    if not reading.doubts or Doubt.NO_VERDICT in reading.doubts:
+        return ""
+    if reading.low == -NEVER:
+        return reading.reason
+    if reading.value is not None and not compared.startswith("<"):
+        reading = reading._replace(low=reading.value)  # A story shows an outage by its whole gap.
+    wanted = _wanted(text, reading.low, reading.column)
+    is_inside = reading.low <= wanted <= reading.high
+    possible = (reading.low, reading.high, *([wanted] if is_inside else []))
+    return reading.reason if len({COMPARED[compared](it, wanted) for it in possible}) > 1 else ""
+
+
 def _compare(column: str, compared: str, text: str, measurement: Mapping[str, Any]) -> Answer:
     if text == "null":
         recorded = measurement[column]
         holds = {"=": recorded is None, "!=": recorded is not None}.get(compared, False)
         return holds, None if recorded is None else show_measure(column, recorded)
-    value = value_in_condition(measurement, column)
-    if value == NEVER:
+    reading = read(measurement, column, needs_evidence=False)
+    if reading.never_ended:
         return compared in (">", ">=", "!="), "did not happen before the trial ended"
+    value = measurement[column] if isinstance(measurement.get(column), str) else reading.value
+    if value is None and reading.low > -NEVER:  # The proven part of an outage decides.
+        value = reading.low
     if value is None:
         return False, None
     if value == "unknown" != text:

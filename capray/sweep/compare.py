@@ -10,6 +10,7 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from html import escape
+from itertools import product
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -17,10 +18,16 @@ from capray.common.plain_data import Row
 from capray.common.theme import format_count
 from capray.common.vocabulary import metric_name
 from capray.errors import UNITS_US, InputError, duration_us, invalid_value, spell_options_as
-from capray.measures.conditions import why_unsettled
 from capray.measures.directions import DECLARATION_SUFFIX, is_anomaly_total
 from capray.measures.findings import unit_of
 from capray.measures.measure import find_column
+from capray.measures.readings import (
+    Doubt,
+    describe_never_ended,
+    flag_metric_of,
+    read,
+    timed_metric_of,
+)
 from capray.record.stored_records import is_real
 from capray.sweep.adaptive_seeds import standard_metric_names
 from capray.sweep.comparison.code_differences import (
@@ -51,8 +58,6 @@ from capray.sweep.comparison.point_matching import (
     group_by_point,
     match_points,
     place_of,
-    timed_metric_of,
-    uncensored_metric_value,
 )
 from capray.sweep.comparison.spec_differences import (
     describe_spec_differences,
@@ -61,9 +66,6 @@ from capray.sweep.comparison.spec_differences import (
 from capray.sweep.comparison.verdicts import is_damage, is_tolerated
 from capray.sweep.provenance import METRICS_REVISION
 from capray.sweep.results import Results, require_coordinate_columns, resolve_metric_column
-from capray.sweep.stats import (
-    describe_censoring,
-)
 from capray.sweep.storage.manifest import Manifest
 from capray.sweep.storage.rows import LazyRows, results_directory
 from capray.sweep.user_measures import AXIS_PREFIX, NON_METRIC_COLUMNS, is_user_measure_column
@@ -76,9 +78,15 @@ DEFAULT_MEASURES = (
     *("availability_during_minority", "availability_during_majority"),
     *("availability_worst_node", "linearizable"),
     *("stale_share_ordered", "staleness_max_ordered_us", "stale_share", "staleness_max_us"),
-    *("lost_writes", "conflicts", "divergence_area", "convergence_us", "convergence_censored"),
-    *("failover_write_us", "failover_write_censored"),
-    *("recovery_first_write_us", "recovery_first_write_censored", "latency_p99_us"),
+    *(
+        "lost_writes",
+        "conflicts",
+        "divergence_area",
+        "convergence_us",
+        flag_metric_of("convergence_us"),
+    ),
+    *("failover_write_us", flag_metric_of("failover_write_us")),
+    *("recovery_first_write_us", flag_metric_of("recovery_first_write_us"), "latency_p99_us"),
     *("p_fresh_0", "read_p99_us", "write_p99_us", "p_within_2"),
     *("stale_share_ordered_during", "lost_writes_during", "gap_write_us"),
 )
@@ -156,7 +164,7 @@ def default_metrics_to_compare(a: Sequence[Row], b: Sequence[Row]) -> list[str]:
     anomalies = [
         name
         for name in sorted(filter(is_anomaly_total, first_names | second_names))
-        if all(any(uncensored_metric_value(row, name) is not None for row in it) for it in (a, b))
+        if all(any(read(row, name).value is not None for row in it) for it in (a, b))
     ]
     usual = [name for name in DEFAULT_MEASURES if name in common]
     others = filter(is_user_measure_column, common) if usual else common
@@ -375,14 +383,15 @@ def compare_results(
     if PROVABLE_LOSSES in wanted and PROVABLE_LOSSES not in (*named, *limits.own):
         a = without_needless_provable_losses(a, b, pairs)
     table = compare_rows(a, b, wanted, limits, pairs, is_paired)
-    if not table:
+    unchecked = [] if table else _describe_lack_of_evidence((a, b), wanted)
+    if not table and not unchecked:
         accepts = "a metric that both results have values for, at one point or more"
         raise invalid_value("measure", " ".join(wanted[:6]), accepts)
     corrections = mark_corrected_values(table, manifests, (a, b), pairs)
     only_seeds_differ = (
         is_paired and not trials.differing and _differ_only_in_seeds(manifests, a, b, pairs)
     )
-    caveats = []
+    caveats = unchecked
     if not manifests[1].get("digest"):
         caveats.append(
             "the second result is incomplete, because trials failed or it was interrupted"
@@ -394,7 +403,7 @@ def compare_results(
     if not only_seeds_differ:  # Otherwise there is no change that could have caused a regression.
         caveats += _describe_possible_regressions(table)
         caveats += _describe_newly_unsettled_points(a, b, wanted, pairs)[:1]
-    if is_untestable(table):
+    if table and is_untestable(table):
         caveats.append("a result has too few trials at each point for a test, so run more seeds")
     return Comparison(
         values=table,
@@ -434,6 +443,18 @@ def _describe_missing_results(
                 f"the second result has no {what} for {where}, although the first result has"
             )
     return caveats
+
+
+def _describe_lack_of_evidence(
+    tables: Sequence[Sequence[Row]], measures: Sequence[str]
+) -> list[str]:
+    """Return a caveat if a metric has no value only because no request of some kind succeeded."""
+    for (side, rows), measure in product(zip(SIDES, tables), measures):
+        for row in rows:
+            if reason := read(row, measure).doubts.get(Doubt.NO_EVIDENCE):
+                where = f"{name_point(row)} in the {side} result"
+                return [f"{metric_name(measure)} is unknown for {where}, because {reason}"]
+    return []
 
 
 def _list_unchecked_damage(rows: Sequence[Row], compared: Sequence[str]) -> list[str]:
@@ -499,7 +520,7 @@ def _list_metrics_never_in_both_tables(
     }
     return [
         f"at {count} of {len(common)} points, all trials of both results "
-        f"{describe_censoring(measure)}, so {metric_name(measure).removesuffix('_us')} is not compared there"
+        f"{describe_never_ended(measure)}, so {metric_name(measure).removesuffix('_us')} is not compared there"
         for measure, count in counts.items()
         if count
     ]
@@ -584,7 +605,7 @@ def _describe_newly_unsettled_points(
             place_of(row): f"{name_point(row)}, because {reason}"
             for row in rows
             for measure in measures
-            if (reason := why_unsettled(row, measure))
+            if (reason := read(row, measure).doubts.get(Doubt.UNSETTLED))
         }
 
     old = reasons_by_point(a)

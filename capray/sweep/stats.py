@@ -24,8 +24,7 @@ from typing import Any, NamedTuple
 import numpy as np
 import numpy.typing as npt
 
-from capray.measures.conditions import never_ended
-from capray.measures.measure import censoring_of
+from capray.measures.readings import describe_never_ended, read
 
 CONFIDENCE = 0.95
 Z = 1.959963984540054  # the standard normal's 97.5 % point
@@ -111,7 +110,7 @@ class MetricSummary(NamedTuple):
         """
         noun = "trial" if self.total == 1 else "trials"
         counts = (
-            (self.censored, separator + describe_censoring(column)),
+            (self.censored, separator + describe_never_ended(column)),
             (self.omitted, " had no value"),
         )
         return " and ".join(f"{n} of {self.total} {noun}{what}" for n, what in counts if n)
@@ -303,38 +302,6 @@ def summarize(values: Sequence[Any]) -> Summary:
     return Summary(*mean_interval([float(value) for value in known]), len(known), nulls)
 
 
-def is_censored(row: Mapping[str, Any], column: str) -> bool:
-    """Return whether a trial ended before the duration in the result column `column` was over.
-
-    For example, the replicas never converged or an outage never ended. The column is then null, or
-    holds the outage's length up to the end of the trial. A custom metric `NAME_us` can report this
-    in a column `NAME_censored`, as standard metrics do.
-    """
-    return (row.get(column) is None or _times_an_event(column)) and never_ended(row, column)
-
-
-@lru_cache(maxsize=4096)
-def _times_an_event(column: str) -> bool:
-    return censoring_of(column) is not None
-
-
-def uncensored_value(row: Mapping[str, Any], column: str) -> Any:
-    """Return a trial's value in `column`, or None if the value is only a lower bound.
-
-    An example is the length of an outage that had not ended when the trial did.
-    """
-    return None if is_censored(row, column) else row.get(column)
-
-
-def describe_censoring(column: str) -> str:
-    """Return a phrase for a trial that ended before the duration in `column` was over.
-
-    For example, the phrase for `convergence_us` is "never converged".
-    """
-    censoring = censoring_of(column)
-    return "never finished" if censoring is None else censoring.outcome
-
-
 def summarize_metric(rows: Iterable[Mapping[str, Any]], column: str) -> MetricSummary:
     """Return a metric's mean and confidence interval, and count the trials that have no value.
 
@@ -342,12 +309,9 @@ def summarize_metric(rows: Iterable[Mapping[str, Any]], column: str) -> MetricSu
     >>> summarize_metric(rows, "convergence_us")
     MetricSummary(mean=8.0, low=None, high=None, trials=1, censored=1, omitted=0)
     """
-    values = []
-    censored = 0
-    for row in rows:
-        values.append(uncensored_value(row, column))
-        censored += is_censored(row, column)
-    mean, low, high, trials, nulls = summarize(values)
+    readings = [read(row, column) for row in rows]
+    censored = sum(reading.never_ended for reading in readings)
+    mean, low, high, trials, nulls = summarize([reading.value for reading in readings])
     return MetricSummary(mean, low, high, trials, censored, nulls - censored)
 
 

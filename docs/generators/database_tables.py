@@ -6,6 +6,7 @@ from pathlib import Path
 
 from capray.common.plain_data import Row
 from capray.common.theme import format_duration, percent
+from capray.measures.readings import read
 from capray.plotting.data.applicability import stale_reads_apply
 from generators.command_outputs import run
 from generators.doc_pages import markdown_table
@@ -106,7 +107,7 @@ def format_cells(row: Row) -> list[str]:
     lost = f"{row['lost_writes']:,}"
     if row["lost_writes"]:
         lost += f" ({format_duration(row['lost_write_time_us'])})"
-    never = "never recovered" if row.get("gap_write_censored") else ""
+    never = "never recovered" if read(row, "gap_write_us").never_ended else ""
     return [
         percent(row["availability_during_minority"]),
         percent(row["availability_during_majority"]),

@@ -17,8 +17,9 @@ from capray.commands.terminal.trial_summary import format_measure_value, format_
 from capray.commands.terminal.trial_text import list_key_metrics
 from capray.common.theme import format_duration
 from capray.common.vocabulary import metric_name
-from capray.measures.conditions import NEVER, contradicting_column, missing_success, why_unsettled
+from capray.measures.conditions import contradicting_column
 from capray.measures.measure import DEFINITIONS, censoring_of, find_column
+from capray.measures.readings import NEVER, Doubt, is_unsettled, read
 from capray.measures.story_expectations import MeasuredRecord, judge
 from capray.plotting.curves_file import load_curves
 from capray.plotting.prose.trial import summarize_trial
@@ -92,10 +93,12 @@ def test_conditions_summaries_and_comparisons_use_the_column_of_a_name(policy):
             assert judge(f"{name} <= {value}{unit}", seen).holds is False
             assert not censoring_of(column) or value_or_never(row, column) == NEVER
             continue
-        if why_unsettled(row, column):
+        if is_unsettled(row, column):
             assert required.why_unknown(row), name
             assert not judge(f"{name} = {value!r}{unit}", seen).holds, name
-        elif not (contradicting_column(row, column) or missing_success(row, column)):
+        elif not (
+            contradicting_column(row, column) or Doubt.NO_EVIDENCE in read(row, column).doubts
+        ):
             assert required.value_in(row) == value and not required.why_unknown(row), name
             assert judge(f"{name} = {value!r}{unit}", seen).holds, name
         assert value_or_never(row, column) == point.values[column][0] == value, name

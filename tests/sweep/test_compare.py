@@ -296,7 +296,8 @@ def test_the_regression_check_fails_if_the_second_result_lacks_a_latency_metric(
         table = [{**row, "latency_p99_us": 900, "staleness_max_us": stale} for row in quick]
         for row in quick:
             other = {"key": f"other|{row['key']}", "label": "other", "latency_p99_us": slow}
-            table.append({**row, **other, "staleness_max_us": stale})
+            staleness = {"staleness_max_us": stale, "stale_share": 0.1 if stale else 0.0}
+            table.append({**row, **other, **staleness})
         return directory(tmp_path / name, table)
 
     def gate(*two: Path, measure: str) -> tuple[int, str]:

@@ -16,7 +16,7 @@ from typing import NamedTuple
 
 from capray.common.plain_data import Row
 from capray.common.theme import format_duration, percent
-from capray.measures.conditions import NEVER, value_in_condition
+from capray.measures.readings import NEVER, read
 
 SAME = 0.03  # Fractions of requests that differ by at most this much count as equal.
 # At or below NONE a side counts as unavailable, and at or above ALL as available.
@@ -53,9 +53,7 @@ class Criterion(NamedTuple):
 
         The time until an event that never happened is infinite.
         """
-        value = value_in_condition(row, self.column)
-        if isinstance(value, str):
-            return {"valid": 1.0, "invalid": 0.0}.get(value)
+        value = read(row, self.column).number
         return None if value is None else float(value)
 
     def apart(self, one: float | None, other: float | None) -> int:

@@ -13,27 +13,17 @@ import operator
 import re
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from itertools import combinations
+from statistics import fmean
 from typing import NamedTuple
 
 from capray.common.theme import format_duration
 from capray.common.vocabulary import metric_name
 from capray.errors import UNITS_US, duration_us, invalid_value
-from capray.measures.conditions import (
-    NEVER,
-    Metrics,
-    contradicting_column,
-    describe_contradiction,
-    is_lower_bound,
-    missing_success,
-    proven_outage_us,
-    value_in_condition,
-    why_loss_is_unknown,
-    why_unresolved,
-    why_unsettled,
-)
+from capray.measures.conditions import contradicting_column, describe_contradiction
 from capray.measures.measure import DEFINITIONS, find_column, unknown_metric
+from capray.measures.readings import NEVER, Doubt, Metrics, Reading, combine, read
 from capray.sweep.adaptive_seeds import standard_metric_names
-from capray.sweep.stats import summarize, verdict_to_bool
+from capray.sweep.stats import round_significant
 
 FORM = re.compile(r"\s*(\w+)\s*(<=|>=|=)\s*(.+?)\s*")
 HOLDS: dict[str, Callable[[float, float], bool]] = {
@@ -68,75 +58,51 @@ class Constraint(NamedTuple):
 
         The number is infinite for an event that never happened.
         """
-        value = value_in_condition(trial, self.measure)
-        if value in (0, "valid") and (
-            missing_success(trial, self.measure) or self._contradicted_by(trial)
-        ):
-            return None
-        number: float | None = verdict_to_bool(value)
-        return number
+        return None if self._contradicted_by(trial) else read(trial, self.measure).number
 
     def mean_over(self, trials: Iterable[Metrics]) -> float | None:
         """Return the mean of the required metric, or None if any trial's value is unknown.
 
-        The mean is also unknown if gaps between requests decide whether it meets the requirement.
+        The mean is also unknown if it is a bound that does not decide the requirement.
         """
         trials = list(trials)
-        values = [None if self._why_cut_short(trial) else self.value_in(trial) for trial in trials]
-        bounds = (proven_outage_us(trial, self.measure) for trial in trials)
-        least = [value if bound is None else bound for value, bound in zip(values, bounds)]
-        if NEVER in least:
+        readings = [read(trial, self.measure) for trial in trials]
+        mean = combine(readings)
+        if mean.never_ended:
             return NEVER
-        if None in values:
+        if not trials or any(self._contradicted_by(it) or _is_cut_short(it) for it in trials):
             return None
-        mean = NEVER if NEVER in values else summarize(values).mean
-        is_open = least != values and self._is_open(summarize(least).mean or 0, mean or 0)
-        return None if is_open else mean
+        if mean.value is None or mean.omitted:  # An unknown outage can still exceed the limit.
+            least = fmean(it.low for it in readings)
+            mean = mean._replace(value=least, low=least, high=NEVER)
+        return None if self._verdict(mean) is None else round_significant(mean.value or 0)
 
-    def _is_open(self, least: float, most: float) -> bool:
-        """Return whether a value between two bounds may or may not exceed an upper limit."""
-        return self.sign != ">=" and least <= self.limit < most
-
-    def _why_unresolved(self, trial: Metrics) -> str:
-        """Return why the requests do not prove that an outage exceeded the limit, or ""."""
-        least_us = proven_outage_us(trial, self.measure)
-        if least_us is None or not self._is_open(least_us, value_in_condition(trial, self.measure)):
-            return ""
-        return why_unresolved(trial, self.measure)
+    def _verdict(self, reading: Reading) -> bool | None:
+        """Return whether all values that a reading allows meet the limit, or None if only some do."""
+        nearest = min(max(self.limit, reading.low), reading.high)
+        outcomes = {HOLDS[self.sign](it, self.limit) for it in (reading.low, nearest, reading.high)}
+        return outcomes.pop() if len(outcomes) == 1 else None
 
     def is_violated_by(self, trial: Metrics) -> bool:
-        """Return whether a trial has a value that violates this requirement.
+        """Return whether a trial proves that this requirement is violated.
 
         A trial without a violation meets the requirement only if `why_unknown` returns "".
         """
-        value = None if self._why_unresolved(trial) else self.value_in(trial)
-        return value is not None and not HOLDS[self.sign](value, self.limit)
+        return self._verdict(read(trial, self.measure)) is False
 
     def why_unknown(self, trial: Metrics, is_story: bool = False) -> str:
         """Return the reason why a trial cannot decide this requirement, or "" if it can."""
-        if reason := self._why_unresolved(trial) or self._why_cut_short(trial):
-            return reason
-        if other := self._contradicted_by(trial, is_story):
-            return describe_contradiction(trial, other)
-        if is_lower_bound(trial, self.measure) and not (
-            self.sign == ">=" and trial.get(self.measure)
-        ):
-            return why_loss_is_unknown(trial)
-        if self.value_in(trial) is not None:
-            return ""
-        if kind := missing_success(trial, self.measure):
-            return f"no {kind} succeeded"
-        if trial.get(self.measure) == "unknown":
-            return "the checker reached no verdict"
-        return f"the trial has no value for {metric_name(self.measure).removesuffix('_us')}"
-
-    def _why_cut_short(self, trial: Metrics) -> str:
-        """Return why the value may be too good because the trial ended too soon, or ""."""
-        if trial.get("restart_time_censored") and self.value_in(trial) != NEVER:
+        reading = read(trial, self.measure)
+        if _is_cut_short(trial) and not reading.never_ended:
             return "the rolling restart did not finish"
-        if self.sign == ">=" or self.is_violated_by(trial):
-            return ""
-        return why_unsettled(trial, self.measure)
+        if self._verdict(reading) is None:
+            name = metric_name(self.measure).removesuffix("_us")
+            doubts = dict(reading.doubts)
+            if len(doubts) > 1 and self.limit >= (trial.get(self.measure) or 0):
+                doubts.pop(Doubt.SPARSE_REQUESTS, None)  # Even the whole gap meets the limit.
+            return next(iter(doubts.values()), f"the trial has no value for {name}")
+        other = self._contradicted_by(trial, is_story)
+        return describe_contradiction(trial, other) if other else ""
 
     def _contradicted_by(self, trial: Metrics, is_story: bool = False) -> str:
         """Return a column whose anomalies this requirement's zero omits and would not allow."""
@@ -170,6 +136,11 @@ class Constraint(NamedTuple):
         if mean == NEVER:
             return "longer than the trial"
         return format_duration(mean) if self.measure.endswith("_us") else f"{mean:.3g}"
+
+
+def _is_cut_short(trial: Metrics) -> bool:
+    """Return whether a rolling restart did not finish, so that any metric may look too good."""
+    return read(trial, "restart_time_us").never_ended
 
 
 def parse_constraint(text: str, custom: Collection[str] | None = ()) -> Constraint:

@@ -16,9 +16,9 @@ from capray.addons.choose.constraints import Constraint, find_conflicting_constr
 from capray.addons.choose.elimination_race import Standing, ranking_key
 from capray.addons.choose.trials import CandidateTrials
 from capray.common.plain_data import Row
-from capray.measures.conditions import NEVER
 from capray.measures.definition import Anomaly
 from capray.measures.findings import findings_of
+from capray.measures.readings import NEVER
 from capray.sweep.stats import paired_difference, summarize_metric
 
 

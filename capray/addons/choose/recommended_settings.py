@@ -33,7 +33,7 @@ from capray.addons.choose.ranking import Findings
 from capray.addons.choose.trials import CandidateTrials
 from capray.common.theme import join_names, percent
 from capray.errors import show_us
-from capray.measures.conditions import NEVER
+from capray.measures.readings import NEVER
 from capray.policies.common.render_config_files import format_value, render_config_files
 from capray.scenario.scenario import Scenario
 

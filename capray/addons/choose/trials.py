@@ -23,13 +23,13 @@ from capray.addons.choose.transaction_comparison_metrics import (
 from capray.addons.choose.yearly_cost import add_yearly_cost, count_lost_writes_by_fault
 from capray.common.plain_data import Row
 from capray.errors import TrialFailure, TrialsFailed
-from capray.measures.conditions import NEVER
 from capray.measures.measure import measure
+from capray.measures.readings import NEVER, read
 from capray.ray_actors.engines.engine import Engine
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
 from capray.sweep.comparison.point_differences import is_regression
-from capray.sweep.stats import Summary, summarize, uncensored_value
+from capray.sweep.stats import Summary, summarize
 
 # The arguments are the finished trials, the trials scheduled so far, the messages and the latest
 # row.
@@ -133,7 +133,7 @@ class CandidateTrials:
 
     def summary(self, setting: int, column: str) -> Summary:
         """Return the mean and confidence interval of a metric over a candidate's trials."""
-        return summarize([uncensored_value(row, column) for row in self.rows[setting].values()])
+        return summarize([read(row, column).value for row in self.rows[setting].values()])
 
     def typical_seed(self, shown: Sequence[int]) -> int:
         """Return the seed whose results best represent the means of the `shown` candidates.

@@ -34,7 +34,7 @@ from capray.addons.configs.usual_faults import leader_word
 from capray.addons.configs.voter_zones import VoterZones, describe_voter_zones
 from capray.common.theme import format_duration, join_names
 from capray.errors import duration_us
-from capray.measures.conditions import why_loss_is_unknown
+from capray.measures.readings import IN_SENTENCE, Kind, mark_bound, why_loss_is_unknown
 from capray.policies import load
 from capray.policies.common.render_config_files import format_value
 from capray.policies.display_names import policy_name
@@ -66,9 +66,7 @@ def headline(table: FaultTable) -> str:
         result = f"if {worst.fault.name}{level}, {_harm(worst, is_safe)}"
     else:
         harms = ["loses a write"] if is_safe else []
-        if not any(
-            row.count_unmeasured(OUTAGE) or row.has("unsettled_outage") for row in table.rows
-        ):
+        if not any(row.count_unmeasured(OUTAGE) or row.is_unsettled(OUTAGE) for row in table.rows):
             harms.append(f"interrupts writes for {format_duration(LEAST_OUTAGE_US)} or more")
         if not any(row.count_unmeasured("stale_share_ordered") for row in table.rows):
             harms.append("causes a stale read")
@@ -110,11 +108,13 @@ def _harm(row: FaultRow, is_safe: bool) -> str:
 
 def _describe_outage(row: FaultRow) -> str:
     duration = format_duration(row.outcome.outage_us)
-    if row.why_outage_is_unresolved and (row.outlasts_trial or not row.lasts_whole_fault):
-        return "for an unknown time" if row.outlasts_trial else f"for at most {duration}"
     if row.outlasts_trial:
         return f"for over {duration} (until the trial ends)"
-    return "until the fault ends" if row.lasts_whole_fault else f"for {duration}"
+    if row.outage.kind is Kind.UNKNOWN:
+        return "for an unknown time"
+    if row.lasts_whole_fault:
+        return "until the fault ends"
+    return f"for {mark_bound(duration, row.outage.kind, IN_SENTENCE)}"
 
 
 def _why_loss_is_unknown(table: FaultTable, rows: Sequence[FaultRow]) -> str:
@@ -142,7 +142,7 @@ def _describe_doubt(row: FaultRow, config: ClusterConfig | None) -> str:
     """Return why a row may show fewer lost writes than the real cluster would have, or ""."""
     if row.unfinished_restart:
         return "the rolling restart did not finish"
-    if any(one.has("unsettled_loss") for one in (row, *row.other_lengths)):
+    if any(one.is_unsettled("lost_writes") for one in (row, *row.other_lengths)):
         return "some trials ended before the cluster had settled"
     return describe_unread_stop_keys(config) if row.fault.is_planned else ""
 
@@ -256,7 +256,9 @@ def fix_sentence(table: FaultTable) -> str:
     loss = "simulated loss" if describe_unsafe_keys(table.config) else "loss"
     if remaining.outcome.lost_us:
         effect = f"reduces the {loss} to {_format_row_loss(remaining)} of writes"
-    elif table.worst.outcome.lost_us and any(row.has("unsettled_loss") for row in table.fix.rows):
+    elif table.worst.outcome.lost_us and any(
+        row.is_unsettled("lost_writes") for row in table.fix.rows
+    ):
         effect = f"shows no {loss}, although not every trial settled,"
     elif table.worst.outcome.lost_us:
         effect = f"prevents the {loss}"
@@ -392,12 +394,16 @@ def cells(row: FaultRow, config: ClusterConfig | None = None) -> tuple[str, str,
     """
     _, outage_us, stale_share = row.outcome
     outage = format_duration(outage_us)
-    if row.outlasts_trial or row.lasts_whole_fault:
-        outage = f"over {outage}" if row.outlasts_trial else f"{outage}+"
-    brief = f"under {format_duration(LEAST_OUTAGE_US)}"
-    if row.has("unsettled_outage") and not (row.outlasts_trial or row.lasts_whole_fault):
-        outage = f"at least {outage}"
-        brief = UNKNOWN
+    if row.outlasts_trial:
+        outage = f"over {outage}"
+    elif row.outage.kind is Kind.UNKNOWN:
+        outage = UNKNOWN
+    elif row.lasts_whole_fault:
+        outage = f"{outage}+"
+    else:
+        kind = Kind.AT_LEAST if row.is_unsettled(OUTAGE) else row.outage.kind
+        outage = mark_bound(outage, kind, IN_SENTENCE)
+    brief = UNKNOWN if row.is_unsettled(OUTAGE) else f"under {format_duration(LEAST_OUTAGE_US)}"
     is_unknown = describe_unsafe_keys(config) or _describe_doubt(row, config)
     harmless = (UNKNOWN if is_unknown else "none", brief, "none")
     loss = _format_row_loss(row) + ("+" if row.loss_grows_with_fault else "")

@@ -20,9 +20,9 @@ from capray.addons.configs.usual_faults import MINORITY, UsualFault
 from capray.addons.configs.worst_cases import EXAMINED_KEYS
 from capray.common.plain_data import Raw
 from capray.errors import InputWarning, TrialFailure, TrialsFailed
-from capray.measures.conditions import never_ended, why_unresolved
 from capray.measures.inputs.leadership_spans import leaders_at, promotions
 from capray.measures.measure import measure
+from capray.measures.readings import Doubt, Kind, Reading, is_unsettled, read
 from capray.policies.profiles import profile_of
 from capray.ray_actors.engines.engine import Engine
 from capray.record.operation_kinds import READS
@@ -109,7 +109,7 @@ class FaultRow(NamedTuple):
     @property
     def outlasts_trial(self) -> bool:
         """Whether a trial ended during a write outage, whose length is therefore a minimum."""
-        return any(never_ended(trial, OUTAGE) for trial in self.all_trials)
+        return any(read(trial, OUTAGE).never_ended for trial in self.all_trials)
 
     @property
     def write_outage_us(self) -> int:
@@ -117,11 +117,15 @@ class FaultRow(NamedTuple):
         return max(trial.get(OUTAGE) or 0 for trial in self.all_trials)
 
     @property
+    def outage(self) -> Reading:
+        """The write outage of the trial with the longest gap between writes."""
+        return read(max(self.all_trials, key=lambda trial: outcome_of(trial).outage_us), OUTAGE)
+
+    @property
     def why_outage_is_unresolved(self) -> str:
-        """A clause on why the row's write outage is only an upper bound, or ""."""
-        worst = max(self.all_trials, key=lambda trial: outcome_of(trial).outage_us)
-        is_unresolved = outcome_of(worst).outage_us and worst.get("outage_unresolved_write")
-        return why_unresolved(worst, OUTAGE) if is_unresolved else ""
+        """A clause on why the row's write outage is unknown or only an upper bound, or ""."""
+        is_unresolved = self.outcome.outage_us and self.outage.kind in (Kind.AT_MOST, Kind.UNKNOWN)
+        return self.outage.doubts.get(Doubt.SPARSE_REQUESTS, "") if is_unresolved else ""
 
     @property
     def unfinished_restart(self) -> str:
@@ -139,6 +143,10 @@ class FaultRow(NamedTuple):
     def has(self, flag: str) -> bool:
         """Return whether any trial has one of the flags of `measure_fault_trial`."""
         return any(trial.get(flag) for trial in self.all_trials)
+
+    def is_unsettled(self, metric: str) -> bool:
+        """Return whether a metric could still have grown at the end of any trial."""
+        return any(is_unsettled(trial, metric) for trial in self.all_trials)
 
     def count_unmeasured(self, metric: str) -> int:
         """Return the number of trials that have no value for a metric."""
@@ -199,7 +207,8 @@ def outcome_of(metrics: Mapping[str, Any]) -> Outcome:
     A null metric becomes 0, so a caller that reports a 0 must ask `FaultRow.count_unmeasured`.
     """
     outage_us = metrics.get(OUTAGE) or 0
-    is_outage = outage_us >= LEAST_OUTAGE_US or never_ended(metrics, OUTAGE)
+    has_no_end = metrics.get(OUTAGE) is not None and read(metrics, OUTAGE).value is None
+    is_outage = outage_us >= LEAST_OUTAGE_US or has_no_end
     lost_us = max(metrics.get("lost_write_time_us") or 0, 1) if metrics.get("lost_writes") else 0
     stale = metrics.get("stale_share_ordered") or 0.0
     return Outcome(lost_us, max(outage_us, 1) if is_outage else 0, stale)
@@ -244,7 +253,7 @@ def measure_fault_trial(scenario: Scenario, record: Record) -> dict[str, Any]:
         **dict.fromkeys(stalls, True),
         **_find_failover(record, end_us),
         "unfinished_restart": f"The rolling restart did not finish, because {window.note}."
-        if metrics.get("restart_time_censored")
+        if read(metrics, "restart_time_us").never_ended
         else "",
         "known_differences": profile_of(scenario.policy_class).describe_known_differences(
             scenario.policy_settings, record

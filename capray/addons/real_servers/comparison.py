@@ -16,7 +16,8 @@ from capray.addons.real_servers.cost import poll_interval_us
 from capray.addons.real_servers.database_lookup import registered_databases
 from capray.addons.real_servers.struck_nodes import faults_as_they_struck
 from capray.measures.findings import unit_of
-from capray.measures.measure import censoring_of, measure
+from capray.measures.measure import measure
+from capray.measures.readings import read
 from capray.record.record import Record
 from capray.scenario.fault_kinds import kind_named
 from capray.scenario.scenario import Scenario
@@ -151,8 +152,7 @@ def value_or_never(row: Mapping[str, Any], column: str) -> Any:
 
     If the metric times an event that never happened, such as a recovery, return `NEVER`.
     """
-    censoring = censoring_of(column)
-    return NEVER if censoring and row.get(censoring.flag) else row.get(column)
+    return NEVER if read(row, column).never_ended else row.get(column)
 
 
 def compare_with_simulation(

@@ -53,12 +53,12 @@ from capray.measures.checkers.verdict import (
 )
 from capray.measures.checkers.weak.eventual import check_eventual, describe_missing_final_reads
 from capray.measures.checkers.weak.sequential import check_sequential, version_order
-from capray.measures.conditions import NO_VERSIONS
 from capray.measures.consistency.staleness import lost_writes_provable, stale_reads
 from capray.measures.inputs.phases import FaultTimeline, is_unanswered, kind_of
 from capray.measures.inputs.replica_version_intervals import KeyVersions, Tombstone
 from capray.measures.inputs.trial_data import TrialData
 from capray.measures.measure import measure
+from capray.measures.readings import NO_VERSIONS
 from capray.plotting.prose.trial_violation import describe_level_violation, describe_trial_violation
 from capray.policies.profiles import profile_of
 from capray.record.lasting_writes import record_without_lasting_ttls

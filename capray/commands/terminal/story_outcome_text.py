@@ -24,11 +24,11 @@ from capray.addons.play.animation.write_outcomes import is_complete_partition
 from capray.common.theme import format_duration, join_names
 from capray.measures.applications import bank_anomalies
 from capray.measures.applications.locks import find_lock_holds, overlapping_holds
-from capray.measures.conditions import Metrics, why_loss_is_unknown
 from capray.measures.findings import findings_of
 from capray.measures.inputs.phases import is_ok
 from capray.measures.inputs.transaction_ledger import BUSY
 from capray.measures.measure import measure
+from capray.measures.readings import Metrics, why_loss_is_unknown
 from capray.measures.story_expectations import UNSENT
 from capray.plotting.prose.trial_violation import describe_trial_violation, name_nodes
 from capray.policies.common.sql_driver import READ_ONLY

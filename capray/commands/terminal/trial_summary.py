@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -23,7 +24,8 @@ from capray.common.vocabulary import METRICS
 from capray.errors import show_us
 from capray.measures.definition import Definition
 from capray.measures.inputs.phases import metric_column_name
-from capray.measures.measure import DEFINED, DEFINITIONS, censoring_of
+from capray.measures.measure import DEFINED, DEFINITIONS
+from capray.measures.readings import IN_SENTENCE, Kind, read, word
 from capray.plotting.fault_caveats import (
     describe_disk_stalls,
     describe_lasting_effects,
@@ -36,7 +38,6 @@ from capray.plotting.placements import describe_placements, describe_sampling
 from capray.plotting.prose.trial import summarize_trial
 from capray.plotting.prose.trial_faults import FaultDetails
 from capray.plotting.prose.trial_headline import describe_trial_outcome, list_verdicts
-from capray.plotting.prose.unsettled_trials import can_grow
 from capray.policies.display_names import database_name, policy_name
 from capray.policies.profiles import profile_of
 from capray.record.record import Record
@@ -237,15 +238,13 @@ def format_whole_trial_rows(measurement: Measurement) -> Iterator[tuple[str, str
     """
     for heading in VERDICTS_FIRST:
         for label, name in _lines(DEFINED[heading], measurement):
-            if (censoring := censoring_of(name)) and censored(measurement, name):
-                so_far = measurement.get(name)
-                bound = (
-                    "" if so_far is None else f" (at least {format_measure_value(name, so_far)})"
-                )
-                yield label, censoring.outcome + bound
-            elif "*" not in name and measurement.get(name) is not None:
-                bound = "at least " if can_grow([measurement], name) else ""
-                yield label, bound + format_measure_value(name, measurement[name])
+            reading, value = read(measurement, name), measurement.get(name)
+            if value is None and not reading.never_ended:
+                continue
+            if reading.kind in (Kind.EXACT, Kind.NOT_APPLICABLE):
+                yield label, format_measure_value(name, value)
+            else:
+                yield label, word(reading, partial(format_measure_value, name), IN_SENTENCE)
 
 
 def _lines(
@@ -263,7 +262,7 @@ def censored(measurement: Measurement, name: str) -> bool:
     """Return whether the event that a duration metric waits for had not occurred by the trial's
     end.
     """
-    return bool(measurement.get(name.removesuffix("_us") + "_censored"))
+    return read(measurement, name).never_ended
 
 
 def format_measure_value(name: str, value: object) -> str:

@@ -11,8 +11,8 @@ from collections.abc import Iterator, Sequence
 from capray.commands.terminal.planned_stops_text import list_stop_assumptions, list_stop_results
 from capray.common.theme import format_count, format_duration
 from capray.errors import show_us
-from capray.measures.conditions import never_ended
 from capray.measures.inputs.leadership_spans import leaders_at
+from capray.measures.readings import NEVER, read
 from capray.plotting.data.request_tallies import OutcomeRow
 from capray.plotting.fault_caveats import describe_disk_stalls, extract_fault_details
 from capray.plotting.placements import describe_placements, name_nodes, name_zones
@@ -178,12 +178,7 @@ def list_key_metrics(
     """
     pairs = list(_list_failures(measurement))
     pairs += list_verdicts(trial, record, measurement)
-    if (
-        record.faults
-        and measurement.get("lost_writes") == 0
-        and not measurement.get("unsettled_loss")
-        and measurement.get("availability_write")
-    ):
+    if record.faults and read(measurement, "lost_writes").high == 0:
         pairs.append(("Data loss", "no acknowledged write was lost in this trial"))
     if unread := sum(request.unread for request in trial.requests):
         pairs.append(("Lost updates", f"{unread:,} overwritten by clients that had not read them"))
@@ -241,17 +236,20 @@ def _list_failures(measurement: Measurement) -> Iterator[Pair]:
 
 
 def _list_outages(trial: TrialSummary, record: Record, measurement: Measurement) -> Iterator[Pair]:
-    """Yield the write outage, or else the read outage, and the lag of a log's consumers."""
-    is_log = "reader_lag_us" in measurement
-    for kind in ("write",) if is_log else ("write", "read"):
-        column = f"gap_{kind}_us"
-        gap_us = measurement.get(column)
+    """Yield the write outage, the read outage if it is longer, and the lag of a log's consumers."""
+    shown_us: float = -LONG_US
+    for kind in ("write",) if "reader_lag_us" in measurement else ("write", "read"):
+        outage = read(measurement, f"gap_{kind}_us")
+        gap_us = measurement.get(outage.column)
         is_long = (gap_us or 0) >= LONG_US and trial.was_delayed(kind)
-        if gap_us is not None and (is_long or never_ended(measurement, column)):
+        if gap_us is None or (outage.value is not None and not is_long):
+            continue
+        length_us = NEVER if outage.never_ended else gap_us
+        if length_us > shown_us + LONG_US:
             yield (
                 f"{kind.capitalize()} outage",
-                describe_outage(record, kind, gap_us, trial.outages),
+                describe_outage(record, kind, outage, trial.outages),
             )
-            break
+            shown_us = length_us
     if (lag_us := measurement.get("reader_lag_us") or 0) >= LONG_US:
         yield "Consumer lag", f"up to {format_duration(lag_us)}"

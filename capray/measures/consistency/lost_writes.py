@@ -50,6 +50,7 @@ conflicts: The number of pairs of acknowledged writes to one key that did not se
 
 from __future__ import annotations
 
+import re
 from collections import defaultdict
 from collections.abc import Sequence
 from itertools import chain, combinations_with_replacement, pairwise
@@ -58,7 +59,6 @@ import numpy as np
 
 from capray.common.plain_data import Row
 from capray.measures.checkers.verdict import NEVER_US
-from capray.measures.conditions import LOWER_BOUND, UNAVAILABLE, UNCHECKED, is_lower_bound
 from capray.measures.consistency.loss_periods import lost_write_time_us
 from capray.measures.definition import Anomaly, Definition, definitions_from_docstring
 from capray.measures.inputs.history_columns import Flags, Times
@@ -136,6 +136,12 @@ DEFINITIONS = definitions_from_docstring(
         line="conflicting pairs of writes",
     ),
 )
+# A real trial has this column if it may have lost more writes than it counts.
+LOWER_BOUND = "lost_writes_is_lower_bound"
+UNAVAILABLE = "unavailable_writes"  # These writes may be lost too.
+UNCHECKED = "unchecked_writes"  # This text says why the loss of some writes cannot be decided.
+# The columns that each of those three makes a lower bound.
+COUNTS_LOSSES = re.compile(r"lost_write(?!s_provable|s_is_lower)|never_visible")
 BLOCK = 512  # writes are compared in blocks of this size to limit memory use
 
 
@@ -148,7 +154,7 @@ def measure(seen: TrialData) -> Row:
     row |= mark_unavailable_writes(seen, row)
     if reason := _why_unchecked(seen):
         row[UNCHECKED] = reason
-        row |= {it: None for it in row if is_lower_bound(row, it) and row[it] == 0}
+        row |= {it: None for it in row if COUNTS_LOSSES.match(it) and row[it] == 0}
     if lost is not None and can_hide_losses(seen):
         return {column: count or None for column, count in row.items()} | {LOWER_BOUND: True}
     return row
@@ -176,7 +182,7 @@ def mark_unavailable_writes(seen: TrialData, row: Row) -> Row:
     if row["lost_writes"] is None or seen.record.versions is None:
         return {UNAVAILABLE: None}
     marks: Row = {UNAVAILABLE: seen.unavailable_writes}
-    doubtful = [column for column in row if is_lower_bound(marks, column) and row[column] == 0]
+    doubtful = [it for it in row if marks[UNAVAILABLE] and COUNTS_LOSSES.match(it) and row[it] == 0]
     return marks | dict.fromkeys(doubtful)
 
 

@@ -9,9 +9,9 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from capray.common.plain_data import Row
-from capray.measures.conditions import NO_VERSIONS, why_loss_is_unknown
 from capray.measures.definition import Anomaly
 from capray.measures.findings import findings_of, is_linearizable
+from capray.measures.readings import NO_VERSIONS, Kind, Reading, read, why_loss_is_unknown
 from capray.plotting.data.plot_series import mean_over_seeds
 from capray.policies.profiles import registered_profile
 
@@ -51,6 +51,11 @@ def is_loss_measurable(row: Row) -> bool:
     A last-write-wins database keeps no log, so a lost write looks like an overwritten write.
     """
     return bool(row.get("lost_writes") or not row.get("real_server") or not _last_write_wins(row))
+
+
+def read_loss(row: Row, column: str) -> Reading:
+    """Read a metric of lost writes, which is unknown unless `is_loss_measurable`."""
+    return read(row, column) if is_loss_measurable(row) else Reading(column, Kind.UNKNOWN)
 
 
 def explain_unknown_loss(metrics: Mapping[str, Any], policy: str) -> str:

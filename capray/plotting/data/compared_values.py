@@ -3,25 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from statistics import fmean
-from typing import NamedTuple
 
 from capray.common.plain_data import Row
 from capray.common.theme import format_duration, percent
 from capray.measures.definition import Anomaly
 from capray.measures.findings import anomaly_kind_of, unit_of
 from capray.measures.measure import censoring_of
-from capray.plotting.data.applicability import is_loss_measurable
+from capray.measures.readings import Kind, Reading, combine, read, timed_metric_of, word
+from capray.plotting.data.applicability import read_loss
 from capray.plotting.data.change_size import is_decided
 from capray.plotting.data.metric_titles import title_of
-from capray.plotting.data.point_table import OMISSION_MARK
-from capray.plotting.prose.conditions import convergence_window_us
-from capray.plotting.prose.mean_text import NO_VALUE
-from capray.plotting.prose.unsettled_trials import can_grow, mark_growth
+from capray.plotting.data.point_table import count_linearizable
 from capray.sweep.comparison.point_differences import SIDES, Line, is_significant
-from capray.sweep.comparison.point_matching import timed_metric_of, uncensored_metric_value
 from capray.sweep.comparison.verdicts import is_tolerated
-from capray.sweep.stats import is_censored, verdict_to_bool
 
 METRIC_NAMES: Mapping[str, str] = {  # The metrics whose titles are long or ambiguous in one table.
     "availability_during_minority": "Availability, minority",
@@ -53,52 +47,13 @@ EXPLANATIONS: Mapping[str, str] = {
 }
 
 
-class PointMean(NamedTuple):
-    """A metric's mean over the compared trials of one result at one point."""
-
-    metric: str
-    trials: Sequence[Row]
-    value: float | None
-    counted: int  # The number of trials in the mean.
-
-    @property
-    def unfinished(self) -> list[Row]:
-        """The trials that ended before the event that the metric times."""
-        return [row for row in self.trials if is_censored(row, self.metric)]
-
-    @property
-    def is_known(self) -> bool:
-        """Whether any trial has a value, or ended before the timed event."""
-        return bool(self.counted or self.unfinished)
-
-    @property
-    def omits_trials(self) -> bool:
-        """Whether the text is a mean that leaves out trials."""
-        return 0 < self.counted < len(self.trials) and not self.unfinished
-
-    @property
-    def is_lower_bound(self) -> bool:
-        """Whether the text is a mean that could have grown in longer trials."""
-        return bool(self.counted) and not self.unfinished and can_grow(self.trials, self.metric)
-
-    def format(self, extra_decimals: int = 0) -> str:
-        """Return the text of the mean, or else say how long the unfinished trials waited."""
-        if unfinished := self.unfinished:
-            if self.metric == "convergence_us":
-                waited_us = convergence_window_us(unfinished)
-            else:
-                waited_us = min(row.get(self.metric) or 0 for row in unfinished)
-            text = f">{format_duration(waited_us)}" if waited_us else "never"
-            is_partial = len(unfinished) < len(self.trials)
-            return f"{text} ({len(unfinished)} of {len(self.trials)})" if is_partial else text
-        if self.value is None:
-            return NO_VALUE
-        if self.metric == "linearizable":
-            text = f"{round(self.value * self.counted)} of {self.counted}"
-        else:
-            text = format_value(self.value, self.metric, extra_decimals)
-            text = mark_growth(text, self.is_lower_bound)
-        return text + OMISSION_MARK if self.omits_trials else text
+def format_reading(mean: Reading, extra_decimals: int = 0) -> str:
+    """Return the text of a metric's mean over the compared trials of one result at one point."""
+    if mean.column == "linearizable":
+        return count_linearizable(mean)
+    if mean.never_ended:
+        return word(mean, format_duration)
+    return word(mean, lambda value: format_value(value, mean.column, extra_decimals))
 
 
 def name_metric(column: str) -> str:
@@ -135,16 +90,14 @@ def format_value(value: float, metric: str, extra_decimals: int = 0) -> str:
     return f"{value:,.{decimals + extra_decimals}f}{unit}"
 
 
-def average_both(
-    metric: str, trials: Sequence[Sequence[Row]], line: Line | None
-) -> list[PointMean]:
+def average_both(metric: str, trials: Sequence[Sequence[Row]], line: Line | None) -> list[Reading]:
     """Return both results' means at a point. `line` is their test, if the metric has one there."""
     is_paired = bool(line and line["paired"])
     if is_paired:
         seeds = set.intersection(*({row["seed"] for row in own} for own in trials))
         trials = [[row for row in own if row["seed"] in seeds] for own in trials]
     means = [_average(metric, own) for own in trials]
-    if line and is_paired and not any(mean.unfinished for mean in means):
+    if line and is_paired and not any(mean.never_ended for mean in means):
         # The test left out both trials of a pair if one of them has no value.
         return [
             it._replace(value=line[side], counted=line["trials"]) for it, side in zip(means, SIDES)
@@ -152,18 +105,14 @@ def average_both(
     return means
 
 
-def _average(metric: str, trials: Sequence[Row]) -> PointMean:
+def _average(metric: str, trials: Sequence[Row]) -> Reading:
     is_loss = anomaly_kind_of(metric) is Anomaly.LOST_WRITES
-    values = [
-        float(verdict_to_bool(value))
-        for row in trials
-        if (value := uncensored_metric_value(row, metric)) is not None
-        and (value or not is_loss or is_loss_measurable(row))
-    ]
-    return PointMean(metric, trials, fmean(values) if values else None, len(values))
+    return combine(
+        (read_loss if is_loss and not row.get(metric) else read)(row, metric) for row in trials
+    )
 
 
-def format_both(means: Sequence[PointMean], line: Line | None) -> tuple[str, str]:
+def format_both(means: Sequence[Reading], line: Line | None) -> tuple[str, str]:
     """Return the texts of two means, with enough decimals to show a significant difference."""
     first, second = means
     extra = 0
@@ -171,17 +120,17 @@ def format_both(means: Sequence[PointMean], line: Line | None) -> tuple[str, str
         for decimals in range(MOST_EXTRA_DECIMALS + 1):
             if (
                 len(
-                    {format_value(it, first.metric, decimals) for it in (first.value, second.value)}
+                    {format_value(it, first.column, decimals) for it in (first.value, second.value)}
                 )
                 > 1
             ):
                 extra = decimals
                 break
-    return first.format(extra), second.format(extra)
+    return format_reading(first, extra), format_reading(second, extra)
 
 
 def judge_difference(
-    means: Sequence[PointMean], line: Line | None, only_worse: bool
+    means: Sequence[Reading], line: Line | None, only_worse: bool
 ) -> tuple[str, ...]:
     """Return the words that mark a difference, such as `worse` and `new`, or none if there is none."""
     first, second = means
@@ -190,25 +139,26 @@ def judge_difference(
     if line and is_decided(line):
         return _judge_decided(means, line)
     if line is None:
-        return ("untested",) if first.is_known != second.is_known else ()
+        return ("untested",) if (first.number is None) != (second.number is None) else ()
     if line["undecided"]:
-        if min(len(it.trials) for it in means) > 1:
+        if min(it.trials for it in means) > 1:
             return ("undecided",)
         return (
             ("untested", "large")
-            if all(it.counted == len(it.trials) for it in means)
+            if all(it.counted == it.trials and not it.never_ended for it in means)
             else ("untested",)
         )
-    is_visible = first.format() != second.format() and first.value != second.value
+    is_visible = format_reading(first) != format_reading(second) and first.value != second.value
     return ("untested",) if line["told_apart"] is None and is_visible else ()
 
 
-def _judge_decided(means: Sequence[PointMean], line: Line) -> tuple[str, ...]:
+def _judge_decided(means: Sequence[Reading], line: Line) -> tuple[str, ...]:
     if line.get("new_anomaly"):
         return "worse", "new"
     direction = {True: "worse", False: "better", None: "changed"}[line["worse"]]
-    if min(means, key=lambda it: it.value or 0).is_lower_bound:  # It could still pass the other.
+    lower, higher = sorted(means, key=lambda it: it.number or 0)
+    if lower.kind is Kind.AT_LEAST or (higher.kind is Kind.AT_MOST and higher.low <= lower.high):
         return (f"may be {direction}",)
     if not is_significant(line):
         return direction, "all seeds"
-    return (direction, "one seed") if len(means[0].trials) == 1 else (direction,)
+    return (direction, "one seed") if means[0].trials == 1 else (direction,)

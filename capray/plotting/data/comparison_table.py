@@ -13,22 +13,16 @@ from typing import NamedTuple
 from capray.common.plain_data import Row
 from capray.measures.findings import anomaly_kind_of
 from capray.measures.measure import censoring_of
+from capray.measures.readings import Reading, history_only_column, timed_metric_of
 from capray.plotting.data.change_size import change_sizer, is_decided
-from capray.plotting.data.compared_values import PointMean, average_both, judge_difference
-from capray.plotting.data.plot_series import history_only_column
+from capray.plotting.data.compared_values import average_both, judge_difference
 from capray.sweep.comparison.point_differences import (
     Line,
     is_confirmed_regression,
     is_significant,
     point_coordinate_columns,
 )
-from capray.sweep.comparison.point_matching import (
-    Place,
-    group_by_point,
-    match_points,
-    place_of,
-    timed_metric_of,
-)
+from capray.sweep.comparison.point_matching import Place, group_by_point, match_points, place_of
 
 # The main metrics in the table's order. Each has the metrics for which it only stands in, at a point
 # without two sides, without a partition, or whose trials do not record the order of the writes.
@@ -69,7 +63,7 @@ class ComparedValue(NamedTuple):
     point: ComparedPoint
     metric: str
     line: Line | None
-    means: Sequence[PointMean]
+    means: Sequence[Reading]
     verdict: tuple[str, ...]
     is_main: bool
 
@@ -148,7 +142,7 @@ def _list_configuration(
     for metric in metrics:
         values = [compare(point, metric) for point in points if is_main(point, metric)]
         if any(value.verdict for value in values):
-            yield from (it for it in values if any(mean.is_known for mean in it.means))
+            yield from (it for it in values if any(mean.number is not None for mean in it.means))
     for metric in metrics:
         for point in points:
             line = point.lines.get(metric)
@@ -177,7 +171,7 @@ def thin_out(values: Sequence[ComparedValue], failing: Sequence[Line]) -> list[C
     candidates = []
     for value in (value for value in ranked if id(value) not in shown):
         position = listed[value.group, value.is_main]
-        has_both = all(mean.is_known for mean in value.means)
+        has_both = all(mean.number is not None for mean in value.means)
         if (value.is_main and has_both) or not (position or _repeats_exact_metric(value)):
             listed[value.group, value.is_main] += 1
             is_notable = value.line and (is_decided(value.line) or value.line["undecided"])

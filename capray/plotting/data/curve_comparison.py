@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from capray.common.theme import format_count, join_names
 from capray.measures.findings import anomaly_kind_of
 from capray.measures.measure import definition_of
+from capray.measures.readings import timed_metric_of
 from capray.plotting.data.change_size import is_decided
 from capray.plotting.data.comparison_table import ComparedPoint, ComparedValue, list_compared_values
 from capray.plotting.data.correction_notes import note_corrections
@@ -31,7 +32,6 @@ from capray.plotting.data.metric_titles import join_titles
 from capray.plotting.data.summary_by_database import default_size_and_duration
 from capray.plotting.prose.curves_caption import LINEARIZABLE_TRIALS
 from capray.record.stored_records import is_real
-from capray.sweep.comparison.point_matching import timed_metric_of
 from capray.sweep.comparison.verdicts import is_damage
 from capray.sweep.stats import verdict_to_bool
 from capray.sweep.storage.manifest import NO_MANIFEST

@@ -19,9 +19,10 @@ from typing import NamedTuple
 
 from capray.common.plain_data import Row
 from capray.measures.findings import unit_of
+from capray.measures.readings import history_only_column, read
 from capray.plotting.data.outcomes import has_distinct_outcomes
-from capray.plotting.data.plot_series import Estimate, estimate, history_only_column, measure_value
-from capray.sweep.stats import is_censored, summarize
+from capray.plotting.data.plot_series import Estimate, estimate, measure_value
+from capray.sweep.stats import summarize
 
 STATISTICS = ("mean", "median")
 
@@ -54,7 +55,7 @@ def summarize_point(rows: Sequence[Row], column: str) -> PointSummary:
 
     If the order of writes is unknown, the variant of the metric that needs only the history is used.
     """
-    censored = sum(is_censored(row, column) for row in rows)
+    censored = sum(read(row, column).never_ended for row in rows)
     if all(measure_value(row, column) is None for row in rows):
         column = history_only_column(column)
     values = [(value, row) for row in rows if (value := measure_value(row, column)) is not None]

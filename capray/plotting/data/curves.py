@@ -17,6 +17,7 @@ from capray.common.text_files import format_csv
 from capray.common.vocabulary import metric_column
 from capray.errors import invalid_value
 from capray.measures.findings import unit_of
+from capray.measures.readings import mark_bound, read
 from capray.plotting.data.applicability import (
     has_remote_clients,
     is_loss_measurable,
@@ -45,7 +46,7 @@ from capray.plotting.data.curve_sides import (
     mixes_even_and_uneven_splits,
 )
 from capray.plotting.data.metric_titles import join_titles, title_of
-from capray.plotting.data.plot_series import Estimate
+from capray.plotting.data.plot_series import Estimate, read_point
 from capray.plotting.data.summary_by_database import default_size_and_duration
 from capray.plotting.figures.interactive.style import DASHES, MARKERS, LineStyle
 from capray.plotting.prose.curves_caption import (
@@ -54,17 +55,15 @@ from capray.plotting.prose.curves_caption import (
     warn_of_other_scenarios,
 )
 from capray.plotting.prose.curves_notes import write_caption
-from capray.plotting.prose.unsettled_trials import GROWTH_MARK, can_grow
 from capray.record.stored_records import is_real
 from capray.sweep.results import resolve_metric_column
-from capray.sweep.stats import is_censored
 from capray.sweep.storage.manifest import Manifest
 
 TITLE = "Availability and inconsistency during a network partition"
 CSV_HEADER = (
     *("axis", "value", "fixed", "configuration", "label", "metric", *Estimate._fields),
     *("censored", "omitted", "median", "min", "max", "plotted", "line", "point", "nodes"),
-    "duration",
+    *("duration", "reading"),
 )
 MOST_OVERLAID = 6  # More lines than this cannot be told apart in one panel.
 MOST_ROWS = 40  # The number of configurations or rows of panels that a figure has room for.
@@ -136,8 +135,8 @@ class CurvePoint(NamedTuple):
     is_median: bool = False
 
     def growth_mark(self, metric: Metric) -> str:
-        """Return the mark of a value that could still grow in an unsettled trial, or ""."""
-        return GROWTH_MARK if can_grow(self.trials, metric.column) else ""
+        """Return the mark of a value that is only a lower or an upper bound, or ""."""
+        return mark_bound("", read_point(self.trials, metric.column).kind)
 
 
 class CensoredPoint(NamedTuple):
@@ -425,7 +424,7 @@ def _build_default_columns(axes: Sequence[CurveAxis], statistic: str) -> list[li
     """
     rows = distinct_trials(axes)
     metrics = [STALE_READS, _lost_write_metric(rows if RESULT in rows[0] else axes[0].rows)]
-    if any(is_censored(row, CONVERGENCE.column) for row in rows):
+    if any(read(row, CONVERGENCE.column).never_ended for row in rows):
         metrics.append(CONVERGENCE)
     if mixes_even_and_uneven_splits(axes):  # Only this metric exists at every point.
         availability = [build_panel(axis, AVAILABILITY, statistic) for axis in axes]
@@ -558,7 +557,8 @@ def curves_as_csv(curves: Curves) -> str:
 
     `trials` counts the trials in the mean, `censored` those in which the timed event never happened,
     and `omitted` those without a value for another reason. `plotted` says what the figure shows:
-    `mean`, `median`, `never`, `trial` for a single trial, or `nothing`.
+    `mean`, `median`, `never`, `trial` for a single trial, or `nothing`. `reading` says whether the
+    mean is exact or a bound, or why there is none.
     """
     table: list[Sequence[object]] = [CSV_HEADER]
     metrics: dict[str, None] = {}
@@ -578,7 +578,8 @@ def curves_as_csv(curves: Curves) -> str:
         name = _csv_name(curves, label, trials[0]) or trials[0].get("name") or label
         for column in metrics:
             numbers = _csv_numbers(trials, column, None)
-            table.append(("", "", "", name, label, column, *numbers, result, *place))
+            kind = read_point(trials, column).kind.value
+            table.append(("", "", "", name, label, column, *numbers, result, *place, kind))
     return format_csv(table)
 
 
@@ -588,19 +589,20 @@ def _csv_lines(
     axis, column = panel.axis, panel.metric.column
     statistic = curves.statistic if is_drawn and not line.is_real else None
     entries = [
-        (tick, "", trials[0], _csv_numbers(trials, column, statistic))
+        (tick, "", trials, _csv_numbers(trials, column, statistic))
         for tick, trials in sorted(axis.trials[line.label].items())
     ]
     for group in (panel.singles, panel.real_points):
         for tick, estimate, [trial], _ in group.get(line.label, ()):
             suffix = f", seed {trial['seed']}" if group is panel.singles else ", real"
             numbers = (*estimate, 0, 0, None, None, None, "trial" if is_drawn else "nothing")
-            entries.append((tick, suffix, trial, numbers))
-    for tick, suffix, trial, numbers in entries:
+            entries.append((tick, suffix, [trial], numbers))
+    for tick, suffix, trials, numbers in entries:
+        trial, kind = trials[0], read_point(trials, column).kind.value
         label = own_line_label(trial) if RESULT in trial else axis.configuration or line.label
         name = _csv_name(curves, label, trial)
         place = axis.title, tick.text, "; ".join(axis.fixed), name + suffix
-        yield *place, label, column, *numbers, line.name, *point_of(trial)
+        yield *place, label, column, *numbers, line.name, *point_of(trial), kind
 
 
 def _csv_name(curves: Curves, label: str, trial: Row) -> str:

@@ -19,9 +19,15 @@ from capray.common.plain_data import Row
 from capray.errors import duration_us, show_us
 from capray.measures.findings import is_needed_for_findings
 from capray.measures.measure import definition_of
+from capray.measures.readings import (
+    Reading,
+    combine,
+    history_only_column,
+    read,
+    read_or_provable,
+)
 from capray.sweep.stats import (
     MetricSummary,
-    is_censored,
     mean_interval,
     mean_of,
     round_significant,
@@ -48,9 +54,7 @@ FOR_ALL_SIZES = {  # replacements for the node count in a name that covers sever
 }
 _SERVED = "^(availability|stale_share|stale_share_ordered|operations|lost_writes)"
 MEMBERS = re.compile(_SERVED + r"_during_(n\d+)+")
-_ALWAYS_KEPT = re.compile(
-    _SERVED + "(_worst_node)?_(before|during)|_censored$|^client_availability"
-)
+_ALWAYS_KEPT = re.compile(_SERVED + "(_worst_node)?_(before|during)|^client_availability")
 _NARROWED = re.compile(r"_during(?=_|$)(_(majority|minority|largest))?")
 
 
@@ -221,17 +225,24 @@ def build_series(rows: Iterable[Row], label: str, nodes: int) -> list[Point]:
 
 
 def measure_value(row: Row, column: str) -> float | None:
-    """Return the value of a numeric metric in one trial, or None if it was not measured.
+    """Return the number that a figure draws for a metric in one trial, or None if there is none."""
+    value = read(row, _column_in(row, column)).value
+    return None if value is None else float(value)
+
+
+def read_point(rows: Iterable[Row], column: str) -> Reading:
+    """Return the mean of a metric over the trials of one point, as summaries and figures show it."""
+    return combine(read_or_provable(row, _column_in(row, column)) for row in rows)
+
+
+def _column_in(row: Row, column: str) -> str:
+    """Return the column that holds a metric in one trial.
 
     A trial without a partition has no `during` phase and no sides, so the same metric over the
-    whole trial is returned instead. An outage that never ended has no value either.
+    whole trial stands in.
     """
-    if is_censored(row, column):
-        return None
-    value = row.get(column)
-    if value is None and not row["duration_us"]:
-        value = row.get(_NARROWED.sub("", column))
-    return None if value is None or isinstance(value, str) else float(value)
+    has_own_value = row.get(column) is not None or row["duration_us"]
+    return column if has_own_value else _NARROWED.sub("", column)
 
 
 def expand_columns(columns: Iterable[str], row_columns: Iterable[str]) -> list[str]:
@@ -308,22 +319,13 @@ def count_missing(rows: Sequence[Row], column: str) -> MetricSummary:
     has_values = any(measure_value(row, column) is not None for row in rows)
     source = column if has_values else history_only_column(column)
     known = sum(measure_value(row, source) is not None for row in rows)
-    censored = sum(is_censored(row, column) for row in rows)
+    censored = sum(read(row, column).never_ended for row in rows)
     return MetricSummary(None, None, None, known, censored, len(rows) - known - censored)
 
 
 def describe_missing(rows: Sequence[Row], column: str) -> str:
     """Return a clause such as `14 of 15 trials never converged`, or "" if all trials have a value."""
     return count_missing(rows, column).note(column)
-
-
-def history_only_column(column: str) -> str:
-    """Return the column that measures the same as `column` from the clients' history alone.
-
-    A column with `_ordered` in its name also uses the order in which the database applied the
-    writes, which an imported history lacks.
-    """
-    return column.replace("_ordered", "")
 
 
 def estimate_over_seeds(seeds: dict[int, list[float]]) -> Estimate | None:
@@ -342,12 +344,10 @@ def share_linearizable(rows: Sequence[Row]) -> Estimate | None:
 
     A single checked trial has no interval. Return None if no trial has a verdict.
     """
-    verdicts = [
-        row["linearizable"] for row in rows if row.get("linearizable") in ("valid", "invalid")
-    ]
+    verdicts = [it for row in rows if (it := read(row, "linearizable").value) is not None]
     if not verdicts:
         return None
-    good = verdicts.count("valid")
+    good = verdicts.count(True)
     low, high = wilson_interval(good, len(verdicts)) if len(verdicts) > 1 else (None, None)
     return Estimate(good / len(verdicts), low, high, len(verdicts))
 

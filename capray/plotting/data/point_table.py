@@ -9,30 +9,26 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from itertools import groupby
-from statistics import fmean
 from typing import NamedTuple
 
 from capray.common.plain_data import Row
 from capray.common.theme import format_duration, percent
-from capray.measures.conditions import never_ended
-from capray.measures.findings import has_reads_and_writes
+from capray.measures.readings import NO_VALUE, Kind, Reading, combine, read, word
 from capray.plotting.data.applicability import (
     has_few_requests,
     has_remote_clients,
-    is_loss_measurable,
     overwrites_conflicting_writes,
+    read_loss,
     stale_reads_apply,
 )
 from capray.plotting.data.partition_sides import AVAILABILITY_OF, SIDES, measured_sides
-from capray.plotting.data.plot_series import measure_value, names_by_label
-from capray.plotting.data.summary_by_database import STALE_COLUMNS, list_linearizability_verdicts
-from capray.plotting.prose.conditions import convergence_window_us, split_of
-from capray.plotting.prose.mean_text import NO_VALUE, format_mean_count
+from capray.plotting.data.plot_series import names_by_label, read_point
+from capray.plotting.data.summary_by_database import STALE_COLUMNS
+from capray.plotting.prose.conditions import split_of
+from capray.plotting.prose.mean_text import format_mean_count
 from capray.plotting.prose.spread import format_range, format_share_range
-from capray.plotting.prose.unsettled_trials import can_grow, mark_growth
 
 Trials = Sequence[Row]  # The result rows of one point.
-OMISSION_MARK = "*"
 
 
 class PointCell(NamedTuple):
@@ -42,8 +38,7 @@ class PointCell(NamedTuple):
     is_bad: bool = False  # Whether it shows an anomaly, or replicas that did not converge.
     spread: str = ""  # The range of the single trials, if they differ.
     scope: str = ""  # The trials for which `text` holds, if it does not hold for all.
-    omitted: int = 0  # The number of trials that a mean leaves out, because they have no value.
-    is_lower_bound: bool = False
+    reading: Reading = Reading("", Kind.NOT_APPLICABLE)
 
 
 class PointColumn(NamedTuple):
@@ -110,7 +105,9 @@ def build_point_table(points: Sequence[Trials], splits: Mapping[str, str]) -> Po
         label: f"{name}, {splits[label]}" if splits.get(label) else name
         for label, name in names_by_label(trials[0] for trials in points).items()
     }
-    return PointTable(points, headings, [it for it in axes if len(set(it.cells)) > 1], results)
+    return PointTable(
+        points, headings, [it for it in axes if len({cell.text for cell in it.cells}) > 1], results
+    )
 
 
 def _format_length(row: Row, has_partition: bool) -> str:
@@ -129,17 +126,16 @@ def _format_time(time_us: float) -> str:
     return format_duration(time_us) if time_us else "0 s"
 
 
-def _mean_cell(values: Sequence[float | None], show: Callable[[float], str]) -> PointCell:
-    """Return the mean of the trials' values, with a mark if some trials have none."""
-    known = [value for value in values if value is not None]
-    if not known:
-        return PointCell(NO_VALUE)
-    omitted = len(values) - len(known)
-    return PointCell(
-        show(fmean(known)) + (OMISSION_MARK if omitted else ""),
-        spread=format_share_range(known) if show is percent else format_range(known, show),
-        omitted=omitted,
-    )
+def _mean_cell(readings: Sequence[Reading], show: Callable[[float], str]) -> PointCell:
+    """Return the mean of the trials' readings, and the range of their values."""
+    mean = combine(readings)
+    text = word(mean, show)
+    if mean.never_ended:  # The number of such trials gets a line of its own.
+        text, bracket, scope = text.partition(" (")
+        return PointCell(text, True, scope=bracket.strip() + scope, reading=mean)
+    known = [it.value for it in readings if it.value is not None]
+    spread = format_share_range(known) if show is percent else format_range(known, show)
+    return PointCell(text, spread=spread, reading=mean)
 
 
 def shown_sides(trials: Trials) -> list[tuple[str, ...]]:
@@ -172,27 +168,23 @@ def _availability_cells(trials: Trials, sides: Sequence[tuple[str, ...]]) -> lis
     if has_few_requests(trials):
         return [PointCell("too few")] * 2
     if not sides:
-        values = [measure_value(row, "availability_during") for row in trials]
+        values = [read_point([row], "availability_during") for row in trials]
         return [PointCell("overall"), _mean_cell(values, percent)]
     return [
-        _mean_cell([row.get(AVAILABILITY_OF + name) for row, name in zip(trials, names)], percent)
+        _mean_cell([read(row, AVAILABILITY_OF + name) for row, name in zip(trials, names)], percent)
         for names in zip(*sides)
     ]
 
 
 def stale_reads_cell(trials: Trials) -> PointCell:
     """Return the fraction of the successful reads during the faults that were stale."""
-    values = list(map(_stale_fraction, trials))
-    if not (any(values) or stale_reads_apply(trials)):
-        return PointCell(NO_VALUE)
-    cell = _mark_bound(_mean_cell(values, percent), trials, STALE_COLUMNS[0])
-    return cell._replace(is_bad=any(values))
-
-
-def _stale_fraction(row: Row) -> float | None:
-    by_write_order, by_history = (measure_value(row, column) for column in STALE_COLUMNS)
-    fraction = by_history if by_write_order is None else by_write_order
-    return fraction if fraction or has_reads_and_writes(row) else None
+    cell = _mean_cell([read_point([row], STALE_COLUMNS[0]) for row in trials], percent)
+    is_stale = bool(cell.reading.value)
+    return (
+        cell._replace(is_bad=is_stale)
+        if is_stale or stale_reads_apply(trials)
+        else PointCell(NO_VALUE)
+    )
 
 
 def lost_writes_cell(trials: Trials) -> PointCell:
@@ -201,16 +193,8 @@ def lost_writes_cell(trials: Trials) -> PointCell:
 
 
 def _loss_cell(trials: Trials, column: str, show: Callable[[float], str]) -> PointCell:
-    values = [
-        row.get(column) if is_loss_measurable(row) and row.get("operations_write") != 0 else None
-        for row in trials
-    ]
-    return _mark_bound(_mean_cell(values, show), trials, column)._replace(is_bad=any(values))
-
-
-def _mark_bound(cell: PointCell, trials: Trials, column: str) -> PointCell:
-    is_bound = cell.text != NO_VALUE and can_grow(trials, column)
-    return cell._replace(text=mark_growth(cell.text, is_bound), is_lower_bound=is_bound)
+    cell = _mean_cell([read_loss(row, column) for row in trials], show)
+    return cell._replace(is_bad=bool(cell.reading.value))
 
 
 def _overwritten_cell(trials: Trials) -> PointCell:
@@ -221,25 +205,14 @@ def _overwritten_cell(trials: Trials) -> PointCell:
 
 
 def _linearizable_cell(trials: Trials) -> PointCell:
-    verdicts = list_linearizability_verdicts(trials)
-    valid = verdicts.count("valid")
-    checked = valid + verdicts.count("invalid")
-    if not checked:
-        return PointCell(NO_VALUE)
-    omitted = len(trials) - checked
-    text = f"{valid} of {checked}{OMISSION_MARK if omitted else ''}"
-    return PointCell(text, valid < checked, omitted=omitted)
+    mean = combine(read(row, "linearizable") for row in trials)
+    return PointCell(count_linearizable(mean), mean.value not in (None, 1), reading=mean)
+
+
+def count_linearizable(mean: Reading) -> str:
+    """Return the text for the mean of `linearizable`, as in `2 of 3`."""
+    return word(mean, lambda fraction: f"{round(fraction * mean.counted)} of {mean.counted}")
 
 
 def _convergence_cell(trials: Trials) -> PointCell:
-    """Return the time to converge, or else how long the trials that did not converge waited.
-
-    The mean of the other trials is not shown then, because it would be too low.
-    """
-    diverged = sum(never_ended(row, "convergence_us") for row in trials)
-    if not diverged:
-        return _mean_cell([row.get("convergence_us") for row in trials], _format_time)
-    window_us = convergence_window_us(trials)
-    text = f">{format_duration(window_us)}" if window_us else "never"
-    scope = f"({diverged} of {len(trials)})" if diverged < len(trials) else ""
-    return PointCell(text, True, scope=scope)
+    return _mean_cell([read(row, "convergence_us") for row in trials], _format_time)

@@ -15,7 +15,8 @@ from typing import TYPE_CHECKING, NamedTuple
 from capray.common.plain_data import Row
 from capray.errors import duration_us
 from capray.measures.definition import Anomaly
-from capray.measures.findings import findings_of, has_reads_and_writes, is_linearizable
+from capray.measures.findings import findings_of, is_linearizable
+from capray.measures.readings import is_unsettled
 from capray.plotting.data.applicability import (
     explain_unknown_loss,
     has_few_requests,
@@ -333,7 +334,8 @@ def summarize_partition(
     can_lose_sooner = {
         row["label"]
         for row in partitioned
-        if row.get("unsettled_loss") and row["duration_us"] < first_losses.get(row["label"], 0)
+        if is_unsettled(row, "lost_writes")
+        and row["duration_us"] < first_losses.get(row["label"], 0)
     }
     cap_classes = find_cap_classes(manifest)
     configurations = [
@@ -489,9 +491,7 @@ def _summarize_configuration(
     stale_shares = _values(rows, *STALE_COLUMNS)
     lost_counts = _values(rows, "lost_writes", "lost_writes_during")
     lost_times_us = _values(rows, "lost_write_time_us")
-    if not (
-        stale_reads_apply(rows) and (any(stale_shares) or any(map(has_reads_and_writes, rows)))
-    ):
+    if not stale_reads_apply(rows):
         stale_shares = ()
     if not any(map(is_loss_measurable, rows)):
         lost_counts = lost_times_us = ()

@@ -12,9 +12,9 @@ from typing import NamedTuple
 
 from capray.common.plain_data import Row
 from capray.common.theme import bracket_qualifier, format_count, format_duration, join_names
-from capray.measures.conditions import UNAVAILABLE, is_lower_bound, never_ended
 from capray.measures.definition import Anomaly
-from capray.measures.findings import findings_of, has_reads_and_writes
+from capray.measures.findings import findings_of, is_linearizable
+from capray.measures.readings import NO_VALUE, OMISSION_MARK, Doubt, explain_bounds, read
 from capray.plotting.data.applicability import (
     LEAST_REQUESTS,
     explain_unknown_loss,
@@ -24,7 +24,6 @@ from capray.plotting.data.declared_facts import find_cap_classes
 from capray.plotting.data.partition_sides import SIDES
 from capray.plotting.data.plot_series import deadline_of, names_by_label, pick_size_and_duration
 from capray.plotting.data.point_table import (
-    OMISSION_MARK,
     PointTable,
     Trials,
     build_point_table,
@@ -37,7 +36,6 @@ from capray.plotting.data.point_thinning import choose_shown_points
 from capray.plotting.data.summary_by_database import summarize_partition
 from capray.plotting.prose.conditions import describe_conditions
 from capray.plotting.prose.headline import describe_examples_at_point
-from capray.plotting.prose.mean_text import NO_VALUE
 from capray.plotting.prose.sweep_setup import (
     describe_other_faults,
     describe_trials,
@@ -45,7 +43,6 @@ from capray.plotting.prose.sweep_setup import (
 )
 from capray.plotting.prose.sweep_verdict import describe_sweep_verdict, is_fully_checked
 from capray.plotting.prose.unsettled_trials import (
-    GROWTH_NOTE,
     describe_unsettled_trials,
     may_hide_first_loss,
     summarize_unsettled_trials,
@@ -146,7 +143,7 @@ def _describe_omitted(points: Sequence[Trials]) -> str:
         return ""
     anomalous = sum(bool(findings_of(row).anomalies) for row in rows)
     unchecked = sum(not is_fully_checked(row) for row in rows)
-    diverged = sum(never_ended(row, "convergence_us") for row in rows)
+    diverged = sum(read(row, "convergence_us").never_ended for row in rows)
     return (
         f"The table omits {format_count(len(points), 'point')} with "
         f"{format_count(len(rows), 'trial')}, of which {anomalous:,} had an anomaly, {unchecked:,} "
@@ -189,18 +186,15 @@ def _list_names(rows: Sequence[Row], names: Names) -> str:
 def _describe_limits(points: Sequence[Trials], names: Names, deadline_us: int) -> Iterator[str]:
     """Yield the reasons why some trials show less than their rows suggest."""
     rows = [row for trials in points for row in trials]
-    if idle := sum(
-        it.get("linearizable") == "valid" and not has_reads_and_writes(it) for it in rows
-    ):
+    if idle := sum(it.get("linearizable") == "valid" and not is_linearizable(it) for it in rows):
         yield (
             f"{format_count(idle, 'trial')} had no successful reads or no successful writes, and "
             "such a trial is no evidence of consistency."
         )
     by_reason: dict[str, list[Row]] = {}
     for row in rows:
-        is_uncounted = row.get("lost_writes") is None and row.get("transfers_lost") is None
-        if is_uncounted or is_lower_bound(row, "lost_writes"):
-            by_reason.setdefault(_explain_unknown_loss(row), []).append(row)
+        if reason := _explain_unknown_loss(row):
+            by_reason.setdefault(reason, []).append(row)
     for reason, own in by_reason.items():
         extent = "unknown" if all(it.get("lost_writes") is None for it in own) else "a lower bound"
         yield f"Lost writes are {extent} for {_list_names(own, names)}, because {reason}."
@@ -217,9 +211,14 @@ def _describe_limits(points: Sequence[Trials], names: Names, deadline_us: int) -
 
 
 def _explain_unknown_loss(row: Row) -> str:
-    if row.get(UNAVAILABLE):  # The usual reason has a count, which differs between the trials.
-        return "some acknowledged writes were only on servers that were down at the end"
-    return explain_unknown_loss(row, str(row.get("policy", "")))
+    """Return why the replicas do not show all of a trial's lost writes, or "" if they do."""
+    doubts = read(row, "lost_writes").doubts
+    if Doubt.UNAVAILABLE_WRITES in doubts:  # Its usual clause has a count, which varies by trial.
+        return Doubt.UNAVAILABLE_WRITES.value
+    is_uncounted = row.get("lost_writes") is None and row.get("transfers_lost") is None
+    if is_uncounted or Doubt.UNCHECKED_WRITES in doubts:
+        return explain_unknown_loss(row, str(row.get("policy", "")))
+    return ""
 
 
 def _explain_cells(table: PointTable) -> Iterator[str]:
@@ -230,9 +229,8 @@ def _explain_cells(table: PointTable) -> Iterator[str]:
         yield "In an even split, the first availability is that of the half with node 0."
     if any(row.get("discarded_writes") for row in rows):
         yield "Overwritten writes are those that last-write-wins discarded."
-    if any(cell.is_lower_bound for cell in cells):
-        yield GROWTH_NOTE
-    if omitted := {cell.omitted for cell in cells} - {0}:
+    yield from explain_bounds(cell.reading for cell in cells)
+    if omitted := {cell.reading.omitted for cell in cells} - {0}:
         count = ("up to " if len(omitted) > 1 else "") + format_count(max(omitted), "trial")
         yield f"A value with {OMISSION_MARK} omits {count} in which it is unknown."
     if any(cell.text == NO_VALUE for cell in cells):

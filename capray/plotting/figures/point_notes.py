@@ -9,8 +9,8 @@ from __future__ import annotations
 from itertools import count
 from typing import NamedTuple
 
+from capray.measures.readings import GROWTH_MARK, UPPER_BOUND_MARK
 from capray.plotting.figures.static.canvas import text_width
-from capray.plotting.prose.unsettled_trials import GROWTH_MARK
 
 NOTE_SIZE = 9  # pixels
 LINE_HEIGHT = 1.3 * NOTE_SIZE  # This is Plotly's line spacing.
@@ -57,7 +57,8 @@ class NotePlacer:
         for attempt in count(1):
             note = PointNote(text, attempt if attempt <= highest else highest - attempt, anchor)
             covered = self._texts_at(left, left + width, y + note.down)
-            if text == GROWTH_MARK:  # Each line keeps its mark, because a user can hide the others.
+            # Each line keeps its mark, because a user can hide the others.
+            if text in (GROWTH_MARK, UPPER_BOUND_MARK):
                 covered.discard(text)
             if text in covered:
                 return PointNote()

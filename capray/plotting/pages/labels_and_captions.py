@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 from capray.common.vocabulary import metric_column
 from capray.measures.definition import Definition
 from capray.measures.measure import DEFINITIONS, definition_of
+from capray.measures.readings import read
 from capray.plotting.data.plot_series import (
     BROKE,
     LINE_NAME,
@@ -20,7 +21,6 @@ from capray.plotting.data.plot_series import (
     ZONES,
 )
 from capray.plotting.data.voters import VOTERS
-from capray.sweep.stats import is_censored
 from capray.sweep.storage.compact_rows import column_names
 from capray.sweep.user_measures import is_user_measure_column
 
@@ -85,7 +85,7 @@ def select_measure_columns(rows: Sequence[Mapping[str, Any]]) -> list[MeasureCol
     known = {
         column
         for _, column, _ in lines
-        if any(row.get(column) is not None or is_censored(row, column) for row in rows)
+        if any(row.get(column) is not None or read(row, column).never_ended for row in rows)
     }
     return [
         metric

@@ -8,6 +8,7 @@ trial.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 from html import escape
 from pathlib import Path
 from typing import NamedTuple
@@ -16,7 +17,7 @@ from capray.common.display_table import DisplayTable, TableCell, TableRow
 from capray.common.plain_data import Row
 from capray.common.theme import make_units_nonbreaking
 from capray.measures.findings import unit_of
-from capray.measures.measure import censoring_of
+from capray.measures.readings import IN_SENTENCE, Kind, read, word
 from capray.plotting.data.correction_notes import correction_paragraph
 from capray.plotting.figures.interactive.style import show_value
 from capray.plotting.pages.html import LESSON, collapsible_section, write_page
@@ -96,13 +97,14 @@ def _measures(row: Row) -> str:
     previous_metric = ""
     for column in sorted(row):
         definition, value = definition_of(column), row[column]
-        if (censoring := censoring_of(column)) and row.get(censoring.flag):
-            value = censoring.outcome
-        if definition is None or value is None:
+        reading = read(row, column)
+        if definition is None or (value is None and not reading.never_ended):
             continue
         shown = str(value)
-        if isinstance(value, (int, float)) and not isinstance(value, bool):
-            shown = show_value(value, unit_of(column))
+        if reading.kind not in (Kind.EXACT, Kind.NOT_APPLICABLE) or not isinstance(
+            value, str | bool
+        ):
+            shown = word(reading, partial(show_value, how=unit_of(column)), IN_SENTENCE)
         meaning = definition.text if definition.measure != previous_metric else ""
         lines.append((TableCell(html=f"<code>{escape(column)}</code>"), shown, meaning))
         previous_metric = definition.measure

@@ -12,8 +12,9 @@ from html import escape
 
 from capray.common.display_table import DisplayTable, TableCell
 from capray.common.plain_data import Row
+from capray.measures.readings import explain_bounds, mark_bound
 from capray.plotting.data.applicability import is_loss_measurable, stale_reads_apply
-from capray.plotting.data.plot_series import best_estimate, count_missing
+from capray.plotting.data.plot_series import best_estimate, count_missing, read_point
 from capray.plotting.data.summary_by_database import (
     DatabaseSummary,
     PartitionSummary,
@@ -31,7 +32,6 @@ from capray.plotting.prose.headline_cells import (
     format_lost_writes,
     format_stale_reads,
 )
-from capray.plotting.prose.unsettled_trials import GROWTH_NOTE, can_grow, mark_growth
 
 SEEN = (  # the main metrics, which are shown if they were measured
     "availability_during",
@@ -55,9 +55,11 @@ def render_summary_table(rows: Sequence[Row], cut: PartitionSummary) -> str:
     main_columns = [column for column in columns if column.column in SEEN]
     others = [column for column in columns if column not in main_columns]
     more = OTHERS.format(count=len(others), table=_table(rows, cut, others, truth=False))
+    points = [[row for row in rows if row["label"] == it.label] for it in cut.stores]
+    readings = (read_point(point, it.column) for point in points for it in columns)
     return WHOLE.format(
         said=escape(describe_summarized_faults(cut)),
-        growth=f" {GROWTH_NOTE}" if any(can_grow(rows, it.column) for it in columns) else "",
+        growth="".join(f" {note}" for note in explain_bounds(readings)),
         seen=_table(rows, cut, main_columns, truth=True),
         others=more if others else "",
     )
@@ -141,7 +143,7 @@ def _estimated(column: MeasureColumn, rows: Sequence[Row]) -> str:
     mean, _, interval = format_estimate_briefly(estimate, column.how).partition(" [")
     if column.column == "lost_writes":
         mean = format_mean_count(estimate.mean)
-    mean = mark_growth(mean, can_grow(rows, column.column))
+    mean = mark_bound(mean, read_point(rows, column.column).kind)
     below = [f"[{interval}"] if interval else []
     below += [f"in {format_trial_coverage(estimate, rows)}"] if missing.omitted else []
     return escape(mean) + "".join(f"<br><span class=ci>{escape(text)}</span>" for text in below)

@@ -78,7 +78,6 @@ from capray.plotting.pages.trial_table import (
 from capray.plotting.prose.conditions import CONDITION_COLUMNS
 from capray.plotting.prose.sweep_faults import describe_sweep_faults
 from capray.plotting.prose.trial_faults import FaultDetails
-from capray.plotting.prose.unsettled_trials import UNSETTLED_COLUMNS
 from capray.plotting.prose.workload import describe_sweep_workloads
 from capray.policies.display_names import database_name
 from capray.record.record import Record
@@ -102,7 +101,7 @@ DRAWN_FROM = (  # the columns that are kept in memory, besides those of `expand_
         "machine_busy",
     ),
     *("never_worked_read", "never_worked_write", "waited_for_heal", "waited_for_heal_minority"),
-    *UNSETTLED_COLUMNS,
+    "unsettled_remedy",
     *CONDITION_COLUMNS,
     *COORDINATES,
     *FIRST,

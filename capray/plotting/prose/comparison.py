@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 from capray.common.theme import format_count, join_names
 from capray.measures.findings import unit_of
+from capray.measures.readings import OMISSION_MARK, explain_bounds
 from capray.plotting.data.change_size import censored_change, is_decided
 from capray.plotting.data.compared_values import (
     EXPLANATIONS,
@@ -20,11 +21,9 @@ from capray.plotting.data.compared_values import (
 from capray.plotting.data.comparison_table import ComparedPoint, ComparedValue
 from capray.plotting.data.curve_results import choose_headings
 from capray.plotting.data.plot_series import DEFAULT_DEADLINE_US, names_by_label
-from capray.plotting.data.point_table import OMISSION_MARK
 from capray.plotting.data.summary_by_database import PartitionSummary, summarize_partition
 from capray.plotting.prose.curves_caption import describe_real_servers
 from capray.plotting.prose.headline import format_partition_duration
-from capray.plotting.prose.unsettled_trials import GROWTH_NOTE
 from capray.sweep.compare import name_point
 from capray.sweep.comparison.point_differences import SIDES, Line, is_significant
 
@@ -166,7 +165,7 @@ def _locate(point: ComparedPoint) -> dict[str, str]:
 
 
 def _format_interval(value: ComparedValue) -> str:
-    if not value.line or value.line["low"] is None or any(it.unfinished for it in value.means):
+    if not value.line or value.line["low"] is None or any(it.never_ended for it in value.means):
         return ""
     ends = value.line["low"], value.line["high"]
     if unit_of(value.metric) == "share":
@@ -178,13 +177,12 @@ def _explain_marks(shown: Sequence[ComparedValue]) -> Iterator[str]:
     words = {word for value in shown for word in value.verdict}
     yield from (f"{word}: {text}" for word, text in EXPLANATIONS.items() if word in words)
     means = [mean for value in shown for mean in value.means]
-    if any(mean.is_lower_bound for mean in means):
-        yield GROWTH_NOTE
-    if any(mean.omits_trials for mean in means):
+    yield from explain_bounds(means)
+    if any(mean.omitted for mean in means):
         yield f"A value with {OMISSION_MARK} leaves out the seeds for which the metric is unknown."
     for value in shown:
         line = value.line
-        is_timed = value.verdict and value.means[0].unfinished
+        is_timed = value.verdict and value.means[0].never_ended
         if line and is_timed and line["measure"] == value.metric and not censored_change(line):
             both = join_names(
                 [format_value(line[it], value.metric, 1) for it in SIDES if line[it] is not None]

@@ -13,6 +13,7 @@ from capray.common.plain_data import Row
 from capray.common.theme import bracket_qualifier, format_count, format_duration, join_names
 from capray.measures.measure import CONDITION_COLUMNS as CONDITION_COLUMNS  # noqa: PLC0414
 from capray.measures.measure import censoring_of, definition_of
+from capray.measures.readings import read
 from capray.plotting.data.metric_titles import join_titles, title_of
 from capray.plotting.data.plot_series import ZONES, names_by_label
 from capray.plotting.data.voters import describe_voters
@@ -91,20 +92,6 @@ def split_of(row: Row) -> Split:
     """
     splits = _splits_of(row) or []
     return splits[0] if len(splits) == 1 else ()
-
-
-def convergence_window_us(rows: Iterable[Row]) -> int | None:
-    """Return for how long after the heal all trials that did not converge were observed.
-
-    The result is None if every trial converged, or if older results do not tell.
-    """
-    return min(_observed_times_us(rows), default=None)
-
-
-def _observed_times_us(rows: Iterable[Row]) -> list[int]:
-    times = [row.get("condition_observed_us") for row in rows if row.get("convergence_censored")]
-    known = sorted(us for us in times if us is not None)
-    return known if len(known) == len(times) else []
 
 
 def _splits_of(row: Row) -> list[Split] | None:
@@ -234,11 +221,12 @@ def _join_nouns(titles: Iterable[str]) -> str:
 
 
 def _describe_convergence(rows: Sequence[Row]) -> str:
-    diverged = [row for row in rows if row.get("convergence_censored")]
+    diverged = [row for row in rows if read(row, "convergence_us").never_ended]
     if not diverged:
         return ""
     text = f"In {_name_trials(diverged, rows)}, the replicas had not converged"
-    if not (times_us := _observed_times_us(diverged)):
+    times_us = sorted(read(row, "convergence_us").waited_us or 0 for row in diverged)
+    if not times_us[0]:
         return f"{text} by the end."
     span = " to ".join(dict.fromkeys(map(format_duration, (times_us[0], times_us[-1]))))
     return f"{text} when the observation ended, {span} after the last fault healed."

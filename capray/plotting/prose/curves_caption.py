@@ -10,6 +10,7 @@ from capray.common.plain_data import Row
 from capray.common.theme import format_count, join_names
 from capray.measures.definition import Anomaly
 from capray.measures.findings import anomaly_kind_of
+from capray.measures.readings import explain_bounds
 from capray.plotting.data.curve_axes import CurveAxis, distinct_trials, line_label, point_of
 from capray.plotting.data.curve_dimensions import RESULT, find_dimensions
 from capray.plotting.data.metric_titles import title_of
@@ -21,14 +22,10 @@ from capray.plotting.data.plot_series import (
     describe_missing,
     measure_value,
     names_by_label,
+    read_point,
 )
 from capray.plotting.prose.conditions import describe_conditions
-from capray.plotting.prose.unsettled_trials import (
-    GROWTH_NOTE,
-    can_grow,
-    describe_unsettled_trials,
-    may_hide_first_loss,
-)
+from capray.plotting.prose.unsettled_trials import describe_unsettled_trials, may_hide_first_loss
 from capray.policies.profiles import registered_profile
 from capray.sweep.anomalous_trials import HiddenTrials, find_hidden_trials
 from capray.sweep.never_worked_text import describe_failed_sweep
@@ -105,7 +102,7 @@ def describe_curves(
         missing.append(f"{title_of(CONVERGENCE)}: {trials} had no value.")
     missing += [conditions.convergence, *conditions.notes]
     unsettled = [
-        GROWTH_NOTE if any(can_grow(rows, column) for column in columns) else "",
+        *explain_bounds(read_point(point, column) for point in points for column in columns),
         describe_unsettled_trials(rows, with_example=False) if may_hide_first_loss(rows) else "",
     ]
 

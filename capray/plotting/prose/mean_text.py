@@ -3,32 +3,38 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from statistics import fmean
 from typing import TYPE_CHECKING
 
 from capray.common.plain_data import Row
 from capray.common.theme import format_duration, percent
 from capray.common.vocabulary import metric_column
 from capray.errors import invalid_value
-from capray.measures.conditions import never_ended
 from capray.measures.definition import Anomaly
 from capray.measures.directions import find_definition
 from capray.measures.findings import anomaly_kind_of, unit_of
+from capray.measures.readings import IN_SENTENCE, NO_VALUE, Kind, read, word
 from capray.plotting.data.applicability import stale_reads_apply
-from capray.plotting.data.plot_series import measure_value
+from capray.plotting.data.plot_series import read_point
 from capray.plotting.prose.unsettled_trials import can_grow
 
 if TYPE_CHECKING:
     import polars
 
-NO_VALUE = "n/a"
+# The words of `format_mean`, which scripts rely on.
+IN_SCRIPT = IN_SENTENCE._replace(
+    at_least="{text} or more",
+    at_most="{text} or less",
+    unknown=NO_VALUE,
+    never="beyond the trial",
+    never_after_wait="beyond the trial",
+)
 
 
 def format_mean(trials: polars.DataFrame, metric: str) -> str:
     """Format the mean of a metric with its unit, for a script's answer or table.
 
-    The text says if some trials have no value, and if the value could still have grown when a trial
-    ended. Only exact values become 0, 0% or 100%.
+    The text says if some trials have no value, and if the value is only a lower or an upper bound.
+    Only exact values become 0, 0% or 100%.
 
     Args:
         trials: Some rows of `Results.frame()`, with all their columns.
@@ -56,19 +62,21 @@ def format_mean(trials: polars.DataFrame, metric: str) -> str:
 
 def format_mean_of_rows(rows: Sequence[Row], column: str) -> str:
     """Format the mean of a result column, as `format_mean` describes."""
-    values = [value for row in rows if (value := measure_value(row, column)) is not None]
+    mean = read_point(rows, column)
+    finished = read_point((row for row in rows if not read(row, column).never_ended), column)
+    if mean.never_ended and finished.value is not None:
+        kind = Kind.AT_LEAST if can_grow(rows, column) else finished.kind
+        mean = finished._replace(kind=kind, trials=len(rows))
     is_about_staleness = anomaly_kind_of(column) is Anomaly.STALE_READS
-    if not values or (is_about_staleness and not (any(values) or stale_reads_apply(rows))):
-        is_endless = rows and all(never_ended(row, column) for row in rows)
-        return "beyond the trial" if is_endless else NO_VALUE
-    mean = fmean(values)
-    if unit_of(column) == "us":
-        text = format_duration(mean) if mean else "0 s"
-    else:
-        text = percent(mean) if unit_of(column) == "share" else format_mean_count(mean)
-    if can_grow(rows, column):
-        text += " or more"
-    return text if len(values) == len(rows) else f"{text} in {len(values)} of {len(rows)} trials"
+    if is_about_staleness and not (mean.value or stale_reads_apply(rows)):
+        return NO_VALUE
+    formats = {"us": format_mean_time, "share": percent, "count": format_mean_count}
+    return word(mean, formats.get(unit_of(column), percent), IN_SCRIPT)
+
+
+def format_mean_time(time_us: float) -> str:
+    """Format a duration with its unit, of which only an exact zero becomes `0 s`."""
+    return format_duration(time_us) if time_us else "0 s"
 
 
 def format_mean_count(mean: float) -> str:

@@ -12,12 +12,12 @@ from itertools import combinations
 import numpy as np
 
 from capray.common.theme import format_duration, join_names
-from capray.measures.conditions import describe_idle_gap, describe_sparse_requests
 from capray.measures.inputs.history_columns import with_columns
 from capray.measures.inputs.leadership_spans import leadership_spans, records_by_shard
 from capray.measures.inputs.phases import FaultTimeline, span_of
 from capray.measures.inputs.serving_side import ServingSide
 from capray.measures.inputs.trial_data import TrialData
+from capray.measures.readings import IN_SENTENCE, Kind, Reading, word
 from capray.measures.service.outages import OutageFinder
 from capray.measures.service.request_gaps import Outage
 from capray.plotting.prose.story_formatting import is_partial
@@ -27,23 +27,22 @@ SAME_US = 1_000_000  # Outages whose starts and ends differ by less than this ar
 MOST_SIDES = 3  # Further sides that acknowledged writes are only counted.
 
 
-def describe_outage_length(outage: Outage) -> str:
-    """Return an outage's length, as in `32 s`, or `at least 20 s` if it never ended."""
-    return f"{'' if outage.ended else 'at least '}{format_duration(outage.length_us)}"
+def format_outage(outage: Reading) -> str:
+    """Return an outage's length, as in `32 s`, `at most 9 s`, or `at least 20 s` if it never ended."""
+    return word(outage, format_duration, IN_SENTENCE._replace(never_after_wait="at least {waited}"))
 
 
 def describe_outage(
-    record: Record, kind: str, gap_us: int, finder: OutageFinder | None = None
+    record: Record, kind: str, reading: Reading, finder: OutageFinder | None = None
 ) -> str:
     """Return a phrase such as `32 s on the majority side, ended by a failover`, followed by the
-    outage of another side of a partition if that outage was longer. `gap_us` is the trial's `gap`
+    outage of another side of a partition if that outage was longer. `reading` is the trial's outage
     for this kind of request, and `finder` is that of the trial's summary."""
     if finder is None:
         calendar = FaultTimeline(record.faults, record.nodes)
         finder = OutageFinder(TrialData(record.history, calendar, record=record))
     seen, main = finder.seen, finder.write_outage if kind == "write" else finder.longest(kind)
     assert main is not None, "the metric has a value only if the side received requests"
-    main = main._replace(until=main.since + gap_us)
     middle_us = (main.since + main.until) // 2
     serving = finder.side_at(middle_us)
     cut, side = serving.partition, serving.running if serving.partition is None else serving.side
@@ -70,12 +69,11 @@ def describe_outage(
     if main.shard is not None:
         shard = "shard" if seen.logs is None else "topic partition"
         where += f" on its worst {shard}" if main.group else f" for the worst {shard}"
-    text = _describe_where(main, where)
-    if main.ended and main.is_idle:
-        text = f"at most {text} ({describe_idle_gap(kind)})"
-    elif main.is_unresolved and main.proven_us is not None:
-        reason = describe_sparse_requests(kind, main.proven_us, main.ended)
-        text = f"at most {text} ({reason})" if main.ended else f"unknown ({reason})"
+    text = f"{format_outage(reading)} {where}{' (never ended)' if reading.never_ended else ''}"
+    if reading.kind is Kind.UNKNOWN:
+        text = f"unknown ({reading.reason})"
+    elif reading.kind is Kind.AT_MOST:
+        text += f" ({reading.reason})"
     elif (
         main.ended
         and _led_anew(record, middle_us, main.until)
@@ -89,10 +87,14 @@ def describe_outage(
     )
     # The servers that named clients have left had no outage that a client experienced.
     has_clients = (finder.from_other_side & finder.ops.of[kind]).any()
-    if cut and rest and nodes and has_clients and others[nodes].length_us >= gap_us + SAME_US:
-        bound = "at most " if others[nodes].ended and others[nodes].is_idle else ""
-        where = f"on {_name_side(record, cut, nodes)}"
-        text += f"; {bound}{_describe_where(others[nodes], where)}"
+    if (
+        cut
+        and rest
+        and nodes
+        and has_clients
+        and others[nodes].length_us >= main.length_us + SAME_US
+    ):
+        text += f"; {_describe_side(others[nodes], _name_side(record, cut, nodes))}"
     return text
 
 
@@ -102,8 +104,12 @@ def _is_common(finder: OutageFinder, kind: str, outage: Outage, serving: Serving
     return pooled is not None and outage.length_us - pooled.length_us < SAME_US
 
 
-def _describe_where(outage: Outage, where: str) -> str:
-    return f"{describe_outage_length(outage)} {where}{'' if outage.ended else ' (never ended)'}"
+def _describe_side(outage: Outage, side: str) -> str:
+    """Describe the outage of a side that does not serve, for which no result column exists."""
+    text = f"{format_duration(outage.length_us)} on {side}"
+    if not outage.ended:
+        return f"at least {text} (never ended)"
+    return f"at most {text}" if outage.is_idle else text
 
 
 def _name_side(record: Record, fault: FaultWindow, side: Collection[int]) -> str:

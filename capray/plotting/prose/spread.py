@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 
 from capray.common.theme import bracket_qualifier, join_names, percent
+from capray.measures.readings import GROWTH_NOTE
 from capray.plotting.data.summary_by_database import TWO, DatabaseSummary
-from capray.plotting.prose.unsettled_trials import GROWTH_NOTE
 
 MOST_NAMED = 3  # More configurations than this are only counted.
 

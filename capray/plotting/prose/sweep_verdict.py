@@ -6,8 +6,8 @@ from collections.abc import Mapping, Sequence
 
 from capray.common.plain_data import Row
 from capray.common.theme import bracket_qualifier, format_count
-from capray.measures.conditions import never_ended
 from capray.measures.findings import findings_of
+from capray.measures.readings import read
 from capray.plotting.data.applicability import is_loss_measurable
 from capray.sweep.anomalous_trials import count_anomalies, describe_anomaly, describe_configuration
 
@@ -35,7 +35,8 @@ def describe_sweep_verdict(rows: Sequence[Row], names: Mapping[str, str]) -> str
         sentence += f": {bracket_qualifier(names[anomalous.pop()])} {worst.value}"
     else:
         with_worst = len({row["label"] for row in rows if findings_of(row).worst is worst})
-        sentence += f" ({with_worst:,} {describe_anomaly(worst, with_worst)})"
+        subject = format_count(with_worst, "configuration")
+        sentence += f" ({subject} {describe_anomaly(worst, with_worst)})"
     if unchecked:
         sentence += f", and {format_count(len(unchecked), 'other')} could not be fully checked"
     return f"{sentence}."
@@ -52,6 +53,6 @@ def _describe_absence(rows: Sequence[Row], names: Mapping[str, str]) -> str:
     sentence = f"Across {trials}, none of the {len(names):,} configurations had an anomaly"
     if subject:
         sentence = f"{subject} had no anomaly in {trials}"
-    if diverged := sum(never_ended(row, "convergence_us") for row in rows):
+    if diverged := sum(read(row, "convergence_us").never_ended for row in rows):
         sentence += f", but the replicas did not converge in {format_count(diverged, 'trial')}"
     return f"{sentence}."

@@ -17,7 +17,6 @@ from typing import NamedTuple
 
 from capray.common.theme import format_duration, percent
 from capray.measures.applications.bank_anomalies import find_bank_anomalies
-from capray.measures.conditions import UNCHECKED, Metrics
 from capray.measures.consistency.list_anomalous_operations import (
     LOST,
     OLD,
@@ -27,7 +26,7 @@ from capray.measures.consistency.list_anomalous_operations import (
 )
 from capray.measures.consistency.lost_updates import lost_updates
 from capray.measures.definition import Anomaly
-from capray.measures.findings import findings_of
+from capray.measures.findings import findings_of, is_linearizable
 from capray.measures.inputs.history_columns import HistoryColumns, with_columns
 from capray.measures.inputs.phases import (
     FaultTimeline,
@@ -40,6 +39,7 @@ from capray.measures.inputs.phases import (
 )
 from capray.measures.inputs.trial_data import TrialData, shared_trial_data, trial_data_of
 from capray.measures.measure import measure
+from capray.measures.readings import Doubt, Kind, Metrics, Reading, read
 from capray.measures.service.availability import drop_boot_operations, find_boot_ends
 from capray.measures.service.outages import OutageFinder
 from capray.plotting.data.request_tallies import OutcomeRow, TrialRows, tally_requests
@@ -118,7 +118,8 @@ class TrialSummary(NamedTuple):
     running: OutcomeRow | None = None
     can_lose_more: bool = False  # Whether it ended unsettled, so that writes could still be lost.
     anomalies: tuple[Anomaly, ...] = ()  # The kinds that the trial's metrics show, worst first.
-    has_unchecked_writes: bool = False  # Whether no metric would show the loss of some operations.
+    is_partly_checked: bool = False  # Whether an anomaly could have gone unnoticed.
+    write_outage: Reading = Reading("gap_write_us", Kind.NOT_APPLICABLE)
 
     @property
     def unmarked_anomaly(self) -> Anomaly | None:
@@ -159,6 +160,12 @@ class TrialSummary(NamedTuple):
     def lasted(self, fault: FaultWindow) -> tuple[float, float]:
         """Return the start and the end of `fault` in seconds."""
         return fault.at / S, self.end if fault.until is None else fault.until / S
+
+
+def _is_partly_checked(row: Metrics) -> bool:
+    may_hide_loss = Doubt.UNCHECKED_WRITES in read(row, "lost_writes").doubts
+    is_trivial = row.get("linearizable") == "valid" and not is_linearizable(row)
+    return is_trivial or (may_hide_loss and row.get("increments_twice") is None)
 
 
 def summarize_trial(
@@ -205,7 +212,8 @@ def summarize_trial(
         harm,
         can_lose_more=can_lose_more,
         anomalies=anomalies,
-        has_unchecked_writes=bool(row.get(UNCHECKED)) and row.get("increments_twice") is None,
+        is_partly_checked=_is_partly_checked(row),
+        write_outage=read(row, "gap_write_us"),
     )
     return summary._replace(
         outages=OutageFinder(seen), running=_tally_running(record, calendar, requests)

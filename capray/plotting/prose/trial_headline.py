@@ -13,11 +13,12 @@ from capray.measures.consistency.list_anomalous_operations import LOST
 from capray.measures.definition import Anomaly
 from capray.measures.inputs.phases import FaultTimeline
 from capray.measures.inputs.trial_data import trial_data_of
+from capray.measures.readings import IN_SENTENCE, Doubt, Kind, is_unsettled, mark_bound, read
 from capray.measures.service import never_worked
 from capray.measures.service.settling import describe_unsettled
 from capray.plotting.data.applicability import explain_unknown_loss
 from capray.plotting.data.request_tallies import OutcomeRow, tally_requests
-from capray.plotting.prose.outage import describe_outage_length, describe_writes_on_both_sides
+from capray.plotting.prose.outage import describe_writes_on_both_sides, format_outage
 from capray.plotting.prose.story_formatting import is_partial
 from capray.plotting.prose.trial import NONE, WELL, TrialSummary
 from capray.plotting.prose.trial_faults import (
@@ -26,7 +27,6 @@ from capray.plotting.prose.trial_faults import (
     fault_wording,
 )
 from capray.plotting.prose.trial_violation import describe_trial_violation
-from capray.plotting.prose.unsettled_trials import can_grow
 from capray.record.record import FaultWindow, Record
 from capray.replica import SECOND
 from capray.scenario.fault_kinds import kind_named
@@ -118,7 +118,7 @@ def _describe_requests(trial: TrialSummary, name: str, record: Record, has_stall
             succeeded if served.answered or not served.requests else f"no request{where} succeeded"
         )
         return f"{name} was unavailable {when}: {reason}.{outage}"
-    if not trial.truth or trial.has_unchecked_writes:
+    if not trial.truth or trial.is_partly_checked:
         return f"{opening}, but the consistency of {name} was not checked in full.{outage}"
     link = "and" if (served.share or 0) >= WELL else "but only"
     return f"{name} stayed consistent {when}, {link} {succeeded}.{outage}"
@@ -128,19 +128,22 @@ def _describe_write_outage(trial: TrialSummary, record: Record) -> str:
     """Return a sentence on the write outage with a space in front, unless all faults are network
     partitions, whose sides have outages of their own.
     """
-    outage = trial.outages.write_outage if trial.outages else None
-    if outage is None or all(fault.groups for fault in record.faults):
+    outage = trial.write_outage
+    if outage.kind is Kind.NOT_APPLICABLE or all(fault.groups for fault in record.faults):
         return ""
-    if outage.is_untried:
-        return " The writes were too sparse to tell whether their outage ended."
-    if not outage.ended:
-        return f" The write outage lasted {describe_outage_length(outage)} and never ended."
-    if trial.was_delayed("write") and not outage.is_idle and outage.length_us >= SECOND:
-        bound = "at most " if outage.is_unresolved else ""
-        return f" The write outage lasted {bound}{describe_outage_length(outage)}."
+    if outage.never_ended:
+        return f" The write outage lasted {format_outage(outage)} and never ended."
+    if outage.value is None:
+        is_sparse = Doubt.SPARSE_REQUESTS in outage.doubts
+        return (
+            " The writes were too sparse to tell whether their outage ended." if is_sparse else ""
+        )
+    is_idle = outage.kind is Kind.AT_MOST and not outage.low
+    if trial.was_delayed("write") and not is_idle and outage.value >= SECOND:
+        return f" The write outage lasted {format_outage(outage)}."
     kinds = [kind_named(fault.kind) for fault in record.faults]
     if any(kind.can_stop_node or kind.is_command for kind in kinds):
-        return f" Writes never paused for more than {describe_outage_length(outage)}."
+        return f" Writes never paused for more than {format_duration(outage.value)}."
     return ""
 
 
@@ -174,15 +177,14 @@ def list_verdicts(trial: TrialSummary, record: Record, measurement: Measurement)
     """Yield the lines on linearizability, on data loss and on writes on both sides of a partition."""
     if not trial.requests:
         return
-    yield from _judge_consistency(trial, record, measurement.get("linearizable"))
+    yield from _judge_consistency(trial, record, measurement)
     lost = measurement.get("lost_writes")
     if lost:
         text = f"{lost:,} {'write was' if lost == 1 else 'writes were'} lost in all"
         if time_us := measurement.get("lost_write_time_us"):
             text += f", which is an RPO of {format_duration(time_us)}"
-        may_be_more = can_grow([measurement], "lost_writes")
-        yield "Data loss", f"at least {text}" if may_be_more else text
-    elif lost == 0 and measurement.get("unsettled_loss"):
+        yield "Data loss", mark_bound(text, read(measurement, "lost_writes").kind, IN_SENTENCE)
+    elif lost == 0 and is_unsettled(measurement, "lost_writes"):
         yield "Data loss", "unknown: none so far, but the cluster had not settled"
     elif lost is None and measurement.get("transfers_lost") is None and _has_written(trial):
         provable = measurement.get("lost_writes_provable")
@@ -192,8 +194,8 @@ def list_verdicts(trial: TrialSummary, record: Record, measurement: Measurement)
     discarded = measurement.get("discarded_writes") or measurement.get("never_visible_writes")
     if discarded and Anomaly.DISCARDED_WRITES in trial.anomalies:
         writes = format_count(discarded, "acknowledged write")
-        bound = "at least " if can_grow([measurement], "discarded_writes") else ""
-        yield "Discarded", f"{bound}{writes}, by last-write-wins (not counted as lost)"
+        writes = mark_bound(writes, read(measurement, "discarded_writes").kind, IN_SENTENCE)
+        yield "Discarded", f"{writes}, by last-write-wins (not counted as lost)"
     others = [
         it
         for it in trial.anomalies[1:]
@@ -209,12 +211,15 @@ def _has_written(trial: TrialSummary) -> bool:
     return any(request.kind == "write" and request.mark != "missing" for request in trial.requests)
 
 
-def _judge_consistency(trial: TrialSummary, record: Record, status: str | None) -> Iterator[Pair]:
+def _judge_consistency(trial: TrialSummary, record: Record, row: Measurement) -> Iterator[Pair]:
     """Yield the verdict of the column `linearizable` with its evidence.
 
     Logs and transactions have no such verdict, because they are judged by their anomalies.
     """
-    if status == "valid":
+    status, reading = row.get("linearizable"), read(row, "linearizable")
+    if status == "valid" and reading.value is None:
+        yield "Linearizable", f"unknown, because {reading.reason}"
+    elif status == "valid":
         is_lossy = any(wrong.how == LOST for wrong in trial.wrong.values())
         yield (
             "Linearizable",
@@ -242,14 +247,16 @@ def list_recovery(trial: TrialSummary, record: Record, measurement: Measurement)
     if record.extension_us:
         longer = format_duration(record.extension_us)
         yield "Length", f"the trial ran {longer} longer than planned, to let the cluster settle"
-    kinds = [it for it in ("write", "read") if measurement.get(f"recovery_first_{it}_censored")]
+    kinds = [
+        it for it in ("write", "read") if read(measurement, f"recovery_first_{it}_us").never_ended
+    ]
     if kinds:
         failure = f"a node served no {' or '.join(kinds)}"
         if record.visitors:
             failure = f"some clients had no successful {' or '.join(kinds)} on a shard"
         yield "Recovery", f"never recovered: {failure} after {event}"
     delay_us = measurement.get("convergence_us")
-    if measurement.get("convergence_censored"):
+    if read(measurement, "convergence_us").never_ended:
         yield "Convergence", "never converged: the replicas still differed when the workload ended"
     elif trial.wrong and delay_us is not None:
         delay = f"{format_duration(delay_us)} after" if delay_us >= 50 else "as soon as"

@@ -11,66 +11,36 @@ from collections.abc import Sequence
 
 from capray.common.plain_data import Row
 from capray.common.theme import bracket_qualifier, format_count, join_names
-from capray.measures.conditions import (
-    LOWER_BOUND,
-    UNAVAILABLE,
-    UNCHECKED,
-    Metrics,
-    is_lower_bound,
-    never_ended,
-    why_unsettled,
-)
-from capray.plotting.data.plot_series import history_only_column, names_by_label
+from capray.measures.readings import GROWTH_NOTE as GROWTH_NOTE  # noqa: PLC0414  # Scripts import it here.
+from capray.measures.readings import Kind, Metrics, is_unsettled, mark_bound, read_or_provable
+from capray.plotting.data.plot_series import names_by_label
 from capray.sweep.anomalous_trials import has_lost_writes
 
-UNSETTLED_COLUMNS = (
-    *("unsettled", "unsettled_loss", "unsettled_outage", "unsettled_remedy"),
-    *("leader_changes", "divergence_final", UNAVAILABLE, UNCHECKED, LOWER_BOUND),  # for `can_grow`
-)
-GROWTH_MARK = "+"
-GROWTH_NOTE = (
-    f"A value with {GROWTH_MARK} is a lower bound, because a trial had not settled or could not be "
-    "fully checked."
-)
 LONGER_TRIALS = "raise the sweep's `after`"
 MOST_NAMED = 3  # More configurations than this are only counted.
 
 
 def can_grow(rows: Sequence[Metrics], column: str) -> bool:
-    """Return whether a value of the metric `column` over these trials is only a lower bound.
-
-    Tables, figures and sentences all mark their values by this rule. A configuration that has no
-    value in any trial has nothing to mark.
-    """
-    fallback = history_only_column(column)
-    with_value = {
-        row.get("label") for row in rows if (row.get(column), row.get(fallback)) != (None, None)
-    }
-    return any(row.get("label") in with_value and _may_be_higher(row, column) for row in rows)
-
-
-def _may_be_higher(row: Metrics, column: str) -> bool:
-    if why_unsettled(row, column) or is_lower_bound(row, column):
-        return True
-    if row.get(column) is not None:
-        return never_ended(row, column)
-    # Without the order of writes, summaries show the stale reads that the history alone proves.
-    return row.get(history_only_column(column)) is not None and row.get("linearizable") != "valid"
+    """Return whether a trial's stored value of the metric `column` is only a lower bound."""
+    readings = ((row, read_or_provable(row, column)) for row in rows)
+    return any(
+        it.kind is Kind.AT_LEAST or (it.never_ended and row.get(column) is not None)
+        for row, it in readings
+    )
 
 
 def mark_growth(text: str, is_growing: bool) -> str:
-    """Put `GROWTH_MARK` between a number and its unit if the number could still grow.
+    """Put the mark of a lower bound between a number and its unit if the number could still grow.
 
     >>> mark_growth("312", True), mark_growth("61 s", True), mark_growth("61 s", False)
     ('312+', '61+ s', '61 s')
     """
-    number, space, unit = text.partition(" ")
-    return f"{number}{GROWTH_MARK}{space}{unit}" if is_growing else text
+    return mark_bound(text, Kind.AT_LEAST if is_growing else Kind.EXACT)
 
 
 def may_hide_first_loss(rows: Sequence[Row]) -> bool:
     """Return whether a configuration that lost no write in any trial could still have lost one."""
-    at_risk = {row["label"] for row in rows if row.get("unsettled_loss")}
+    at_risk = {row["label"] for row in rows if is_unsettled(row, "lost_writes")}
     return bool(at_risk - {row["label"] for row in filter(has_lost_writes, rows)})
 
 
@@ -82,7 +52,7 @@ def describe_unsettled_trials(rows: Sequence[Row], with_example: bool = True) ->
     unsettled = [row for row in rows if row.get("unsettled")]
     if not unsettled:
         return ""
-    at_risk = [row for row in unsettled if row.get("unsettled_loss")]
+    at_risk = [row for row in unsettled if is_unsettled(row, "lost_writes")]
     count = f"{len(unsettled):,} of {format_count(len(rows), 'trial')}"
     text = f"The cluster had not settled at the end of {count}"
     if at_risk:

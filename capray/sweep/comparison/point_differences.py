@@ -57,7 +57,6 @@ from capray.sweep.stats import (
     independent_difference,
     mean_of,
     round_significant,
-    verdict_to_bool,
     wilson_interval,
 )
 from capray.sweep.user_measures import AXIS_PREFIX
@@ -162,7 +161,7 @@ def compare_rows(
             _values_by_seed(new, measure),
             limits.of(measure),
             same_requests,
-            is_yes_or_no=all(isinstance(value, bool | str) for value in values),
+            is_yes_or_no=all(isinstance(value, bool) for value in values),
         )
         if all(isinstance(value, int) for value in values):
             mean = replace(mean, resolution=1)
@@ -202,7 +201,7 @@ def _find_inconsistent_labels(points: Mapping[Place, PointValues]) -> set[str]:
     return {
         label
         for (label, _, _), point in points.items()
-        if not all(map(verdict_to_bool, point.values.get("linearizable", {}).values()))
+        if not all(point.values.get("linearizable", {}).values())
     }
 
 
@@ -253,9 +252,7 @@ def _is_comparable(first: PointValues, second: PointValues, measure: str) -> boo
 def _values_by_seed(point: PointValues, measure: str) -> dict[int, float]:
     """Return a metric's value for every seed of a point, with NaN for a trial without a value."""
     values = point.values.get(measure, {})
-    return {
-        seed: float(verdict_to_bool(values.get(seed, math.nan))) for seed in point.censored[measure]
-    }
+    return {seed: float(values.get(seed, math.nan)) for seed in point.censored[measure]}
 
 
 def _without_nan(values: Mapping[int, float]) -> dict[int, float]:
@@ -395,9 +392,9 @@ def _count_trials(tests: _MetricTests) -> Line:
         flags = getattr(tests.censoring, side)
         values = _without_nan(getattr(tests.mean, side))
         censored = sum(flags.values())
+        left_out = {"censored": censored, "omitted": len(flags) - censored - len(values)}
         counts[f"{side}_total"] = len(flags)
-        counts[f"{side}_censored"] = censored
-        counts[f"{side}_omitted"] = len(flags) - censored - len(values)
+        counts |= {f"{side}_{kind}": count for kind, count in left_out.items()}
     return counts
 
 

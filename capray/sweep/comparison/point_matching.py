@@ -18,15 +18,9 @@ from typing import Any, NamedTuple
 
 from capray.common.plain_data import Row
 from capray.errors import invalid_value
-from capray.measures.conditions import UNAVAILABLE, value_in_condition
-from capray.sweep.stats import (
-    is_censored,
-    uncensored_value,
-    verdict_to_bool,
-)
+from capray.measures.readings import read
 from capray.sweep.user_measures import AXIS_PREFIX
 
-NULL_IS_BEST = ("staleness_max", "versions_behind_max")  # these are null if no read was stale
 DURATION_TOLERANCE = 0.05
 Place = tuple[str, int, str]  # label, nodes, duration
 
@@ -88,32 +82,14 @@ def group_by_point(rows: Iterable[Row], measures: Sequence[str]) -> dict[Place, 
         known = values.setdefault(place, {})
         censored_flags = censored.setdefault(place, {})
         for measure in measures:
-            censored_flags.setdefault(measure, {})[row["seed"]] = is_censored(row, measure)
-            if (value := uncensored_metric_value(row, measure)) is not None:
-                known.setdefault(measure, {})[row["seed"]] = value
+            reading = read(row, measure)
+            censored_flags.setdefault(measure, {})[row["seed"]] = reading.never_ended
+            if reading.value is not None:
+                known.setdefault(measure, {})[row["seed"]] = reading.value
     return {
         place: PointValues(sum(us) / len(us), values[place], censored[place], examples[place])
         for place, us in durations_us.items()
     }
-
-
-def uncensored_metric_value(row: Row, measure: str) -> Any:
-    """Return a trial's value of a metric, or None if the value is unknown or only a lower bound.
-
-    A metric that measures the worst anomaly counts as 0 if the trial had no anomaly. An example is
-    the maximum age of stale reads if no read was stale.
-    """
-    value = uncensored_value(row, measure)
-    if value is None and measure == UNAVAILABLE and row.get("lost_writes") is not None:
-        return 0
-    if value is None and not is_censored(row, measure) and value_in_condition(row, measure) == 0:
-        return 0
-    return None if verdict_to_bool(value) is None else value
-
-
-def timed_metric_of(column: str) -> str:
-    """Return the duration to which a flag such as `convergence_censored` belongs, or the column."""
-    return column.removesuffix("censored") + "us" if column.endswith("_censored") else column
 
 
 def match_points(
@@ -260,8 +236,7 @@ def find_metrics_missing_from_second_table(
     """Return the (grid point, metric) pairs with values in the result table `a` but not in `b`.
 
     This happens, for example, if no request succeeded and so no latency is known. Only grid points
-    of both tables count. Metrics of the maximum staleness are left out, because they have no value
-    if no read was stale.
+    of both tables count.
     """
     first = group_by_point(a, measures)
     second = group_by_point(b, measures)
@@ -269,9 +244,7 @@ def find_metrics_missing_from_second_table(
         (first_place, measure)
         for first_place, second_place in match_points(first, second, pairs)
         for measure in measures
-        if measure in first[first_place].values
-        and measure not in second[second_place].values
-        and not measure.startswith(NULL_IS_BEST)
+        if measure in first[first_place].values and measure not in second[second_place].values
     ]
 
 

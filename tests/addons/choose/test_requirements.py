@@ -10,7 +10,7 @@ import pytest
 from support.command_line import run_cli
 
 from capray.addons.choose.constraints import parse_constraint
-from capray.measures.conditions import UNAVAILABLE
+from capray.measures.consistency.lost_writes import UNAVAILABLE
 
 MET, VIOLATED = "met", "violated"
 HEALTHY = {"availability": 1.0, "availability_read": 1.0, "availability_write": 1.0}

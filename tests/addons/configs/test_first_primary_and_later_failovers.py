@@ -6,6 +6,7 @@ from support.config_samples import compose, container, read
 import capray
 from capray.addons.configs.advice.checked_lines import checked_lines
 from capray.addons.configs.requirements import accept_unmodelled_keys, with_risks_of_schedule
+from capray.measures import readings
 from capray.plotting.prose.outage import describe_outage
 from capray.scenario.faults import Fault
 
@@ -104,7 +105,7 @@ def describe_crash(config, length, **settings):
     record = capray.simulate(
         config.scenario(settings=settings | {"failover_timeout": "9s"}, **fields), seed=1
     )
-    return describe_outage(record, "write", capray.measure(record)["write_outage_us"])
+    return describe_outage(record, "write", readings.read(capray.measure(record), "gap_write_us"))
 
 
 def test_a_standby_that_bitnamis_image_promotes_waits_for_nobody(tmp_path):

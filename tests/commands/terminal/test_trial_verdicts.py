@@ -75,7 +75,9 @@ def test_real_server_without_a_log_confirms_no_limit_on_losses(limit) -> None:
     row = measure(record)
     assert row[required.measure] is None and row["lost_writes_during"] is None
     for metrics in (row, row | {required.measure: 2}):
-        assert "goes unnoticed" in required.why_unknown(metrics)
+        is_violated = (metrics[required.measure] or 0) > required.limit
+        assert required.is_violated_by(metrics) is is_violated
+        assert is_violated or "goes unnoticed" in required.why_unknown(metrics)
         assert not judge(limit, MeasuredRecord(record, metrics, ())).holds
     assert not judge("no acknowledged write is lost", MeasuredRecord(record, row, ())).holds
 

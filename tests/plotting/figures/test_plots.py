@@ -350,9 +350,12 @@ def test_constant_full_availability_has_zero_length_error_bars(figures: dict[str
     assert list(served.error_y.array) == [0.0] * 4 and max(served.y) == 1
 
 
-def test_a_null_metric_is_omitted_instead_of_plotted_as_zero(figures: dict[str, Any]) -> None:
+def test_the_maximum_staleness_is_zero_if_no_read_was_stale(figures: dict[str, Any]) -> None:
     ages = chosen(figures["lengths"], "staleness_max_us")
-    assert {name: trace.y for name, trace in ages.items()} == {"ap": (None, 0.5, 2, 20)}
+    assert {name: trace.y for name, trace in ages.items()} == {
+        "ap": (0, 0.5, 2, 20),
+        "cp": (0, 0, 0, 0),
+    }
 
 
 def test_error_bars_are_clipped_to_the_range_of_the_metric_or_axis() -> None:

@@ -51,7 +51,7 @@ SAFE = SLOW | {"lost_writes": 0}
     [
         (
             [LOSER, EAGER, SAFE],
-            "Across 3 trials, 2 of 3 configurations had anomalies (1 lost acknowledged writes).",
+            "Across 3 trials, 2 of 3 configurations had anomalies (1 configuration lost acknowledged writes).",
         ),
         (
             [SAFE, EAGER | {"nodes": 9}, SERVER],
@@ -237,7 +237,7 @@ def test_configurations_are_ranked_by_the_number_of_writes_that_they_lost() -> N
     assert [(one.label, one.group) for one in summary.stores] == [
         *(("loser", LOST), ("guarded", LOST), ("eager", TWO), ("log", TWO), ("server", ONE))
     ]
-    assert "4 of 5 configurations had anomalies (2 lost" in headline(summary)[0]
+    assert "4 of 5 configurations had anomalies (2 configurations lost" in headline(summary)[0]
 
 
 def test_the_summary_states_the_workload_and_the_other_cluster_sizes() -> None:
@@ -374,7 +374,7 @@ def test_the_headline_names_a_loss_that_its_table_lacks() -> None:
     _, proof = headline(cut_of(LOSER, SLOW, SLOW | {"nodes": 9, "lost_writes": 2}))
     assert "slow lost acknowledged writes in at least 1 of its 2 trials." in proof.splitlines()
     bold, _ = headline(cut_of(LOSER, SLOW, SLOW | {"lost_writes_provable": 2}))
-    assert "(2 lost acknowledged writes)" in bold
+    assert "(2 configurations lost acknowledged writes)" in bold
 
 
 def test_a_count_over_all_cluster_sizes_does_not_use_the_name_for_one_size() -> None:

@@ -92,7 +92,10 @@ def test_every_summary_mentions_a_random_trial_that_was_made_worse(seed: int, tm
         showing_the_point |= {"bar figure"}
     for place, text in summaries.items():
         if change is LOSSY and place in showing_the_point:
-            assert "3 of 5 configurations had anomalies (2 lost acknowledged writes)" in text
+            assert (
+                "3 of 5 configurations had anomalies (2 configurations lost acknowledged writes)"
+                in text
+            )
         elif change is LOSSY and place == "curves":
             curves = build_curves(normalize_rows(rows), STORED.manifest())
             losses = [it for panels in curves.panels for it in panels if it.metric.is_loss]

@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 from capray.common.plain_data import Row
 from capray.common.theme import LIGHT, LINES, format_count, format_duration
-from capray.measures.conditions import never_ended
+from capray.measures.readings import Kind, is_unsettled, read
 from capray.plotting.figures.interactive.style import LineStyle
 from capray.plotting.figures.static.canvas import Drawing
 from capray.plotting.figures.static.plot_frame import (
@@ -113,7 +113,7 @@ def _draw_cell(figure: Drawing, panel: _Panel, scale: float, row: CostRow) -> No
         figure.text(panel.left - 10, "unknown", 11, "faint", anchor="end", down=13)
         return
     typical, low, high = median(values), min(values), max(values)
-    is_open = any(never_ended(trial, panel.column) for trial in row.simulated)
+    is_open = any(read(trial, panel.column).never_ended for trial in row.simulated)
     text = f"up to {panel.show(high)}" if high and not typical else panel.show(typical)
     if is_open:
         text = f"≥ {text}"
@@ -133,13 +133,16 @@ def _describe_gaps(rows: Sequence[CostRow]) -> list[str]:
     trials = [trial for row in rows for trial in (*row.simulated, *row.real)]
     counts = {
         "the write outage never ended, so its value is a lower bound": sum(
-            never_ended(trial, "gap_write_us") for trial in trials
+            read(trial, "gap_write_us").never_ended for trial in trials
+        ),
+        "the writes were too sparse to time their outage, so its value may be too high": sum(
+            read(trial, "gap_write_us").kind in (Kind.AT_MOST, Kind.UNKNOWN) for trial in trials
         ),
         "the rolling restart did not finish": sum(
-            bool(trial.get("restart_time_censored")) for trial in trials
+            read(trial, "restart_time_us").never_ended for trial in trials
         ),
         "the cluster had not settled and could still have lost writes": sum(
-            bool(trial.get("unsettled_loss")) for trial in trials
+            is_unsettled(trial, "lost_writes") for trial in trials
         ),
         "lost writes could not be measured": sum(it.get("lost_writes") is None for it in trials),
     }

@@ -21,6 +21,7 @@ from capray.common.theme import (
     make_units_nonbreaking,
     percent,
 )
+from capray.measures.readings import GROWTH_MARK
 from capray.plotting.data.outcomes import has_distinct_outcomes
 from capray.plotting.data.summary_by_database import (
     DatabaseSummary,
@@ -42,7 +43,6 @@ from capray.plotting.prose.headline_cells import (
     has_rpo,
     list_results,
 )
-from capray.plotting.prose.unsettled_trials import GROWTH_MARK
 
 TITLE = "Availability, stale reads and lost writes of each configuration"
 MARGIN, ROW, BAR_HEIGHT, GAP = 4, 21, 13, 5  # pixels; `GAP` lies beside the partition line

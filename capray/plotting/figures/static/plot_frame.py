@@ -15,6 +15,7 @@ from itertools import groupby, pairwise
 from typing import NamedTuple
 
 from capray.common.plain_data import Row
+from capray.measures.readings import GROWTH_MARK
 from capray.plotting.data.curve_axes import CurveAxis, Tick
 from capray.plotting.data.curve_dimensions import label_in_result, result_name
 from capray.plotting.data.curve_scales import (
@@ -155,8 +156,8 @@ def trial_legend(panels: Sequence[Panel], colour: str) -> list[tuple[str, Pen]]:
 def format_point(point: CurvePoint, metric: Metric) -> str:
     """Format a point with its interval, and say if it is a median with a range."""
     text = format_estimate_briefly(point.estimate, metric.how)
-    if point.growth_mark(metric):
-        text += " (lower bound)"
+    if mark := point.growth_mark(metric):
+        text += " (lower bound)" if mark == GROWTH_MARK else " (upper bound)"
     return f"median and range {text}" if point.is_median else text
 
 

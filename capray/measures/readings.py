@@ -1,0 +1,484 @@
+"""Turn a result row and a metric into a reading, which says what a trial shows about that metric.
+
+A stored number cannot be shown or compared as it is. Other columns of the row flag it as a bound, or
+as the length so far of something that never ended. A null can mean 0, "unknown" or "does not apply".
+A zero proves nothing if no request succeeded that could have shown an anomaly.
+
+Only this module interprets those columns. Tables, plots, comparisons and conditions call `read` for
+one trial, `combine` for several seeds and `word` for the text, so that they cannot disagree.
+"""
+
+from __future__ import annotations
+
+import math
+import re
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from enum import Enum
+from functools import lru_cache
+from statistics import fmean
+from typing import Any, NamedTuple
+
+from capray.measures.consistency.lost_writes import (
+    COUNTS_LOSSES,
+    LOWER_BOUND,
+    UNAVAILABLE,
+    UNCHECKED,
+)
+from capray.measures.measure import censoring_of
+
+Metrics = Mapping[str, Any]
+NEVER = math.inf
+NO_VALUE = "n/a"
+GROWTH_MARK = "+"
+UPPER_BOUND_MARK = "<="
+OMISSION_MARK = "*"
+GROWTH_NOTE = (
+    f"A value with {GROWTH_MARK} is a lower bound, because a trial had not settled or could not be "
+    "fully checked."
+)
+UPPER_BOUND_NOTE = (
+    f"A value with {UPPER_BOUND_MARK} is an upper bound, because the requests were too sparse to "
+    "time an outage."
+)
+NO_VERSIONS = "the trial does not record which writes the replicas hold"
+HIDDEN_LOSSES = "on these servers, a lost write goes unnoticed if its key is written again"
+
+
+class Kind(Enum):
+    """What kind of statement a reading makes. The value is the word for it in a CSV file."""
+
+    EXACT = "exact"
+    AT_LEAST = "at least"
+    AT_MOST = "at most"
+    NEVER_ENDED = "never ended"
+    UNKNOWN = "unknown"
+    NOT_APPLICABLE = "does not apply"
+
+
+class Doubt(Enum):
+    """A cause for which a trial gives a bound or nothing instead of an exact value."""
+
+    SPARSE_REQUESTS = "the requests were too sparse to time an outage"
+    UNSETTLED = "the value could have grown in a longer trial"
+    UNAVAILABLE_WRITES = "some acknowledged writes were only on servers that were down at the end"
+    UNCHECKED_WRITES = "the loss of some writes cannot be decided"
+    NO_EVIDENCE = "no request succeeded that could have shown the anomaly"
+    NO_VERDICT = "the checker reached no verdict"
+
+
+class Reading(NamedTuple):
+    """What one trial, or the trials of several seeds together, show about a metric.
+
+    Attributes:
+        value: The exact value or the bound that `kind` names, and None for the other kinds. A
+            checker's verdict is True if it is valid.
+        low: The least that the true value can be, which is `NEVER` if the metric never ended.
+        high: The most that the true value can be. Conditions test `low` and `high`, which can
+            differ by up to the resolution of an outage even in an exact reading.
+        doubts: Each cause for which `low` and `high` differ, with a clause that explains it.
+        waited_us: For how long something that never ended was observed, if that is known.
+        counted: The number of trials that give the value, or else that never ended.
+        trials: The number of all trials.
+    """
+
+    column: str
+    kind: Kind
+    value: float | None = None
+    low: float = -math.inf
+    high: float = math.inf
+    doubts: Mapping[Doubt, str] = {}
+    waited_us: int | None = None
+    counted: int = 1
+    trials: int = 1
+
+    @property
+    def never_ended(self) -> bool:
+        """Whether a trial ended before the event that the metric times."""
+        return self.kind is Kind.NEVER_ENDED
+
+    @property
+    def number(self) -> float | None:
+        """The value for ranking, in which something that never ended exceeds every duration."""
+        return NEVER if self.never_ended else self.value
+
+    @property
+    def reason(self) -> str:
+        """The clause that explains the first doubt, or "" if there is none."""
+        return next(iter(self.doubts.values()), "")
+
+    @property
+    def omitted(self) -> int:
+        """The number of trials that `value` leaves out, because they have none."""
+        return 0 if self.value is None else self.trials - self.counted
+
+
+# ---- One trial -----------------------------------------------------------------------------------
+_TRAFFIC = {kind: (f"operations_{kind}", f"availability_{kind}") for kind in ("write", "read")}
+# The columns that readings depend on, apart from the metric's own and its flag `_censored`.
+_CONTEXT = frozenset(
+    {
+        *(LOWER_BOUND, UNAVAILABLE, UNCHECKED, "unsettled", "unsettled_loss", "unsettled_outage"),
+        *("leader_changes", "divergence_final", "availability", *sum(_TRAFFIC.values(), ())),
+    }
+)
+# The columns that can still grow after a trial that ends with one of these flags.
+_CAN_GROW = {
+    "unsettled_loss": re.compile(r"lost_write|never_visible|transfers_lost"),
+    "unsettled_outage": re.compile(r"(lasting_|client_)?gap|failed_requests"),
+}
+# The counts that rise when replicas without a leader reconcile their different values. With a
+# leader, the values that it does not have count as lost already.
+_RAISED_BY_CONVERGENCE = re.compile(r"discarded_writes|conflicts")
+_OUTAGE = re.compile(r"gap_(read|write)_us")
+# These flags show that a duration did not end, if the row has no flag for the column itself, as in
+# older results.
+_UNFINISHED = {
+    "gap_read_us": ("failover_read_censored",),
+    "gap_write_us": ("failover_write_censored",),
+    "recovery_last_us": ("recovery_first_read_censored", "recovery_first_write_censored"),
+}
+_OF_STALE_READS = re.compile(r"(?:staleness|versions_behind)_max(\w*?)(?:_us)?")
+_BOOT = re.compile(r"boot_(read|write)_us")  # These are absent if the first request succeeded.
+# A trial has these columns only if it could measure them, so null always means 0.
+_NULL_IS_ZERO = ("gone_early_us", "there_late_us")
+# The metrics that count anomalies, by the kinds of request that must succeed before one can occur.
+_NEEDS_SUCCESS = {
+    ("write",): re.compile(r"lost_write|never_visible|discarded_writes|conflicts|written_twice"),
+    ("write", "read"): re.compile(
+        r"(?!\w*_final)(linearizable|stale|versions_behind|read_your_writes|monotonic|writes_f)"
+    ),
+    (): re.compile(
+        r"gamma|lost_updates|money_|transfers_lost|overdrawn|paid_twice|anomalies|harmful"
+        r"|nobody_on_call"
+    ),
+}
+
+
+class _Rules(NamedTuple):
+    """The rules that apply to one column. A report reads each column of every trial many times."""
+
+    flag: str
+    unsettled_flags: tuple[str, ...]
+    is_raised_by_convergence: bool
+    counts_losses: bool
+    outage_kind: str
+    needs_success: tuple[str, ...] | None
+
+
+@lru_cache(maxsize=4096)
+def _rules_of(column: str) -> _Rules:
+    outage = _OUTAGE.fullmatch(column)
+    return _Rules(
+        flag=flag_metric_of(column),
+        unsettled_flags=tuple(flag for flag, names in _CAN_GROW.items() if names.match(column)),
+        is_raised_by_convergence=bool(_RAISED_BY_CONVERGENCE.match(column)),
+        counts_losses=bool(COUNTS_LOSSES.match(column)),
+        outage_kind=outage[1] if outage else "",
+        needs_success=next((it for it in _NEEDS_SUCCESS if _NEEDS_SUCCESS[it].match(column)), None),
+    )
+
+
+def read(row: Metrics, column: str, *, needs_evidence: bool = True) -> Reading:
+    """Return what a trial's result row shows about the metric in `column`.
+
+    A cluster that acknowledges no write loses none, so such a zero is unknown. A story chooses its
+    requests on purpose, and takes that zero as exact by passing `needs_evidence=False`.
+
+    >>> read({"gap_write_us": 28, "outage_unresolved_write": True}, "gap_write_us")[1:5]
+    (<Kind.AT_MOST: 'at most'>, 28, 0, 28)
+    >>> read({"linearizable": "valid", "availability_write": 0.0}, "linearizable").reason
+    'no write succeeded'
+    """
+    rules = _rules_of(column)
+    doubts = _find_doubts(row, rules)
+    stored = row.get(column)
+    if _has_not_ended(row, column, rules.flag):
+        return _read_unended(row, column, doubts)
+    if stored is True and (timed := timed_metric_of(column)) != column:
+        duration = read(row, timed)
+        if duration.kind is Kind.UNKNOWN:
+            return Reading(column, Kind.UNKNOWN, doubts=duration.doubts)
+    value = _zero_for_null(row, column) if stored is None else stored
+    shows_nothing = needs_evidence and value in (0, "valid", None)
+    if shows_nothing and (kind := _missing_success(row, rules.needs_success)):
+        doubts[Doubt.NO_EVIDENCE] = f"no {kind} succeeded"
+        value = None
+    if isinstance(value, str):
+        if value == "unknown":
+            doubts[Doubt.NO_VERDICT] = Doubt.NO_VERDICT.value
+        value = {"valid": True, "invalid": False}.get(value)
+    if not isinstance(value, int | float):
+        return Reading(column, Kind.UNKNOWN if doubts else Kind.NOT_APPLICABLE, doubts=doubts)
+    kind_of_bound = Kind.AT_LEAST if doubts else Kind.EXACT
+    reading = Reading(column, kind_of_bound, value, value, math.inf if doubts else value, doubts)
+    return _resolve_outage(row, reading, rules.outage_kind) if rules.outage_kind else reading
+
+
+def _has_not_ended(row: Metrics, column: str, flag: str) -> bool:
+    if flag in row or column not in _UNFINISHED:
+        return bool(row.get(flag))
+    return any(row.get(other) for other in _UNFINISHED[column])
+
+
+def _read_unended(row: Metrics, column: str, doubts: dict[Doubt, str]) -> Reading:
+    """Read a duration that had not ended, which is unknown if its clients did not try again."""
+    kind = _rules_of(column).outage_kind
+    proven_us = row.get(f"outage_lower_bound_{kind}_us")
+    if proven_us is not None and row.get(f"outage_unresolved_{kind}"):
+        reason = (
+            f"{_describe_proof(kind, proven_us)}, and no later {kind} of the same clients and shard "
+            "shows whether it ended"
+        )
+        doubts = {Doubt.SPARSE_REQUESTS: reason, **doubts}
+        return Reading(column, Kind.UNKNOWN, low=proven_us, doubts=doubts)
+    waited_us = row.get("condition_observed_us" if column == "convergence_us" else column)
+    return Reading(column, Kind.NEVER_ENDED, None, NEVER, NEVER, doubts, waited_us)
+
+
+def _resolve_outage(row: Metrics, gap: Reading, kind: str) -> Reading:
+    """Turn the longest gap between successes into an outage, which lacks the gap's idle time."""
+    proven_us = row.get(f"outage_lower_bound_{kind}_us")
+    is_unresolved = row.get(f"outage_unresolved_{kind}")
+    if proven_us is not None:
+        rest = "too few have a known outcome to resolve the rest of the gap"
+        reason = f"{_describe_proof(kind, proven_us)}, and {rest}"
+    elif is_unresolved:
+        rest = "the request rate is too low to resolve it"
+        reason = f"no {kind} failed or waited in the longest gap, so {rest}"
+    else:
+        return gap
+    outage = gap._replace(low=proven_us or 0, doubts={Doubt.SPARSE_REQUESTS: reason, **gap.doubts})
+    if not is_unresolved:
+        return outage._replace(doubts={**gap.doubts, **outage.doubts})
+    if gap.kind is Kind.AT_LEAST:  # The outage may be shorter or longer than the gap.
+        return outage._replace(kind=Kind.UNKNOWN, value=None)
+    return outage._replace(kind=Kind.AT_MOST)
+
+
+def _describe_proof(kind: str, proven_us: int) -> str:
+    if proven_us < 100_000:
+        return f"the {kind}s prove no lasting outage"
+    return f"the {kind}s prove an outage of only {proven_us // 100_000 / 10:g} s"
+
+
+def _zero_for_null(row: Metrics, column: str) -> int | None:
+    """Return 0 if a null in `column` means that there was nothing to count or to time."""
+    if stale := _OF_STALE_READS.fullmatch(column):
+        return 0 if row.get(f"stale_share{stale[1]}") == 0 else None
+    if boot := _BOOT.fullmatch(column):
+        return 0 if row.get(f"availability_{boot[1]}") else None
+    if column == UNAVAILABLE:
+        return None if row.get("lost_writes") is None else 0
+    return 0 if column in _NULL_IS_ZERO and column in row else None
+
+
+def _find_doubts(row: Metrics, rules: _Rules) -> dict[Doubt, str]:
+    """Return the reasons why a metric may be higher than its stored value."""
+    doubts = {}
+    awaits_convergence = rules.is_raised_by_convergence and row.get("leader_changes") is None
+    if any(map(row.get, rules.unsettled_flags)):
+        state = row.get("unsettled")
+        doubts[Doubt.UNSETTLED] = f"the cluster had not settled when the trial ended ({state})"
+    elif awaits_convergence and row.get("divergence_final"):
+        doubts[Doubt.UNSETTLED] = "the replicas still differed when the trial ended"
+    if (rules.counts_losses or awaits_convergence) and (count := row.get(UNAVAILABLE)):
+        writes = f"{count:,} acknowledged {'write was' if count == 1 else 'writes were'}"
+        doubts[Doubt.UNAVAILABLE_WRITES] = f"{writes} only on servers that were down at the end"
+    if rules.counts_losses and (row.get(UNCHECKED) or row.get(LOWER_BOUND)):
+        doubts[Doubt.UNCHECKED_WRITES] = row.get(UNCHECKED) or HIDDEN_LOSSES
+    return doubts
+
+
+def _missing_success(row: Metrics, kinds: Sequence[str] | None) -> str:
+    """Return the first of the `kinds` of request of which none succeeded, or "" if there is none.
+
+    The final reads do not count, because they run after the faults have ended.
+    """
+    if kinds is None:
+        return ""
+    missing = [kind for kind in kinds if not all(row.get(column, 1) for column in _TRAFFIC[kind])]
+    if len(kinds) != 1 and not row.get("availability", 1):
+        return "request"
+    return missing[0] if missing else ""
+
+
+def read_or_provable(row: Metrics, column: str) -> Reading:
+    """Read a metric of stale reads, or else the part of them that the clients' history proves.
+
+    A column with `_ordered` in its name needs the order in which the database applied the writes,
+    which a real or imported trial lacks. Any other column is read as it is.
+    """
+    reading = read(row, column)
+    if reading.kind is not Kind.NOT_APPLICABLE or history_only_column(column) == column:
+        return reading
+    provable = read(row, history_only_column(column))
+    if provable.value is None or row.get("linearizable") == "valid":
+        return provable
+    return provable._replace(kind=Kind.AT_LEAST, high=math.inf)
+
+
+def history_only_column(column: str) -> str:
+    """Return the column that measures the same as `column` from the clients' history alone."""
+    return column.replace("_ordered", "")
+
+
+def why_loss_is_unknown(row: Metrics) -> str:
+    """Return why a trial has no count of lost writes, or why the count may miss some of its losses."""
+    doubts = read(row, "lost_writes").doubts
+    return next((doubts[it] for it in doubts if it is not Doubt.UNSETTLED), NO_VERSIONS)
+
+
+def is_unsettled(row: Metrics, column: str) -> bool:
+    """Return whether a metric could have grown if the trial had run longer."""
+    return Doubt.UNSETTLED in read(row, column).doubts
+
+
+def flag_metric_of(column: str) -> str:
+    """Return the metric that counts the trials in which the duration in `column` never ended."""
+    return column.removesuffix("_us") + "_censored"
+
+
+def timed_metric_of(column: str) -> str:
+    """Return the duration to which a result of `flag_metric_of` belongs, or else `column`."""
+    return column.removesuffix("censored") + "us" if column.endswith("_censored") else column
+
+
+def is_flag_of_bound(column: str) -> bool:
+    """Return whether a column only qualifies a metric, although its name begins with the metric's."""
+    return column == LOWER_BOUND
+
+
+def is_possible_loss(column: str) -> bool:
+    """Return whether a column counts writes that are not known to be lost, although they may be."""
+    return column == UNAVAILABLE
+
+
+def is_needed_for_readings(column: str) -> bool:
+    """Return whether `read` consults a column, which a summary should then keep in memory."""
+    is_about_outages = column.startswith(("outage_unresolved_", "outage_lower_bound_"))
+    return column in _CONTEXT or is_about_outages or timed_metric_of(column) != column
+
+
+# ---- Several seeds -------------------------------------------------------------------------------
+def combine(
+    readings: Iterable[Reading], statistic: Callable[[list[float]], float] = fmean
+) -> Reading:
+    """Return a statistic, such as the mean, the median or the maximum, of one metric's readings.
+
+    Something that never ended is infinite, so it decides a mean, but not always a median. Trials
+    without a value are left out and counted. If some values are upper and others lower bounds, the
+    result is the lower bound that holds for all.
+
+    >>> rows = [{"lost_writes": 4, "unchecked_writes": "keys expire"}, {"lost_writes": 0}, {}]
+    >>> word(combine(read(row, "lost_writes") for row in rows), "{:g}".format)
+    '2+*'
+    """
+    every = list(readings)
+    known = [(it, it.number) for it in every if it.number is not None]
+    doubts = {doubt: text for it in reversed(every) for doubt, text in it.doubts.items()}
+    kind = Kind.UNKNOWN if doubts else Kind.NOT_APPLICABLE
+    column = every[0].column if every else ""
+    nothing = Reading(column, kind, doubts=doubts, counted=len(known), trials=len(every))
+    if not known:
+        return nothing
+    low, high = statistic([it.low for it, _ in known]), statistic([it.high for it, _ in known])
+    result = nothing._replace(low=low, high=high)
+    if low == NEVER:
+        waits = [it.waited_us or 0 for it in every if it.never_ended]
+        return result._replace(
+            kind=Kind.NEVER_ENDED, waited_us=min(waits) or None, counted=len(waits)
+        )
+    least = statistic([it.low if it.kind is Kind.AT_MOST else number for it, number in known])
+    most = statistic([it.high if it.kind is Kind.AT_LEAST else number for it, number in known])
+    if most != statistic([number for _, number in known]):
+        return result._replace(kind=Kind.AT_LEAST, value=least)
+    return result._replace(kind=Kind.EXACT if least == most else Kind.AT_MOST, value=most)
+
+
+def read_mean(rows: Iterable[Metrics], column: str) -> Reading:
+    """Return the mean of a metric over the trials in `rows`."""
+    return combine(read(row, column) for row in rows)
+
+
+# ---- The words -----------------------------------------------------------------------------------
+class Wording(NamedTuple):
+    """The templates in which one kind of output writes readings.
+
+    The templates of bounds get a value's `text`, and its `number` and `unit`. Those of something
+    that never ended get the metric's `outcome`, such as "never converged", and the time `waited`.
+    The last two add the numbers `counted` and `trials` to a `text` that does not hold for all trials.
+    """
+
+    at_least: str
+    at_most: str
+    unknown: str
+    never: str
+    never_after_wait: str
+    never_in_some: str
+    value_in_some: str
+
+
+IN_TABLE = Wording(
+    at_least="{number}" + GROWTH_MARK + "{unit}",
+    at_most=UPPER_BOUND_MARK + "{text}",
+    unknown=NO_VALUE,
+    never="never",
+    never_after_wait=">{waited}",
+    never_in_some="{text} ({counted} of {trials})",
+    value_in_some="{text}" + OMISSION_MARK,
+)
+IN_SENTENCE = Wording(
+    at_least="at least {text}",
+    at_most="at most {text}",
+    unknown="unknown",
+    never="{outcome}",
+    never_after_wait="{outcome} (at least {waited})",
+    never_in_some="{text} in {counted} of {trials} trials",
+    value_in_some="{text} in {counted} of {trials} trials",
+)
+
+
+def word(reading: Reading, show: Callable[[float], str], wording: Wording = IN_TABLE) -> str:
+    """Return the text of a reading. `show` formats a number with its unit.
+
+    >>> from capray.common.theme import format_duration
+    >>> outage = read({"gap_write_us": 20_000_000, "gap_write_censored": True}, "gap_write_us")
+    >>> word(outage, format_duration), word(outage, format_duration, IN_SENTENCE)
+    ('>20 s', 'never ended (at least 20 s)')
+    """
+    if reading.never_ended:
+        template = wording.never_after_wait if reading.waited_us else wording.never
+        waited = show(reading.waited_us or 0)
+        text = template.format(outcome=describe_never_ended(reading.column), waited=waited)
+    elif reading.value is None:
+        return wording.unknown if reading.kind is Kind.UNKNOWN else NO_VALUE
+    else:
+        text = mark_bound(show(reading.value), reading.kind, wording)
+    if reading.counted == reading.trials:
+        return text
+    template = wording.never_in_some if reading.never_ended else wording.value_in_some
+    return template.format(text=text, counted=reading.counted, trials=reading.trials)
+
+
+def mark_bound(text: str, kind: Kind, wording: Wording = IN_TABLE) -> str:
+    """Mark the text of a value, such as `61 s`, if `kind` says that the value is only a bound."""
+    number, space, unit = text.partition(" ")
+    template = {Kind.AT_LEAST: wording.at_least, Kind.AT_MOST: wording.at_most}.get(kind, "{text}")
+    return template.format(text=text, number=number, unit=space + unit)
+
+
+def explain_bounds(readings: Iterable[Reading]) -> list[str]:
+    """Return a sentence for each mark of a bound that the texts of these readings have."""
+    kinds = {reading.kind for reading in readings}
+    notes = {Kind.AT_LEAST: GROWTH_NOTE, Kind.AT_MOST: UPPER_BOUND_NOTE}
+    return [note for kind, note in notes.items() if kind in kinds]
+
+
+def describe_never_ended(column: str) -> str:
+    """Return the words for a trial that ended before the event that `column` times.
+
+    >>> describe_never_ended("convergence_us"), describe_never_ended("my_wait_us")
+    ('never converged', 'never finished')
+    """
+    censoring = censoring_of(column)
+    return "never finished" if censoring is None else censoring.outcome
