@@ -193,6 +193,7 @@ def check_every_form(results, folder, window, window_us, heal_us, end_us):
     assert by_window(lines, window_us, heal_us) == count_from_histories(records, window_us, ends_us)
     check_plotly(extract_embedded_data(page)[f"data-time-{records[0].nodes}"], lines)
     assert "spans the heal" not in figure.caption
+    assert ("A window is split" in figure.caption) == bool(heal_us % window_us)
     return figure.to_svg(), lines
 
 

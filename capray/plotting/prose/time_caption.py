@@ -52,6 +52,8 @@ def describe_time_curves(curves: TimeCurves) -> TimeCaption:
         point += f" with a partition of {format_partition_duration(rows[0]['duration'])}"
     window = f"{curves.window_us / SECOND:g} s"
     opening = [f"Each line counts the requests of {trials} {point}, in windows of {window}."]
+    if any(it.since_us % curves.window_us for line in curves.lines for it in line.values[1:]):
+        opening.append("A window is split where a partition starts or heals.")
     if real:
         counts = [len(column.real_rows) for column in curves.columns if column.real_rows]
         opening.append(f"The markers count {_count_trials(counts, 'real')} in the same way.")
@@ -67,9 +69,12 @@ def describe_time_curves(curves: TimeCurves) -> TimeCaption:
 
 
 def note_outdated_counts(
-    curves: TimeCurves, results: Sequence[ShownResult], window_us: int
+    curves: TimeCurves, results: Sequence[ShownResult], window_us: int = 0
 ) -> TimeCurves:
-    """Name a correction that may apply to the stored counts, in the caption and in a note."""
+    """Name a correction that may apply to the stored counts, in the caption and in a note.
+
+    Counts that do not suit `window_us` were replaced for the figure, so they cannot be outdated.
+    """
     counted = [
         ([it for it in rows if has_counts([it], window_us)], manifest) for rows, manifest in results
     ]
