@@ -1,22 +1,23 @@
 """Keep the display names of a sweep's configurations true after `--set` and `--grid`.
 
-A name such as `Kafka acks=1` states a value. capray knows what its own names state, and removes a
-value that an option replaces. It cannot know that of a name from a script or a file, which only gets
-the changed settings appended. The values of axes are appended to every name later, at each point.
+A name such as `Kafka acks=1` states a value. If an option replaces a value that a name may state,
+the configuration is named after its database and the settings that still hold. Any other name stays.
+Both get the changed settings appended, and the values of axes follow later, at each point. Labels
+never change, so results still pair and resume.
 """
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Mapping, Sequence
+import re
+from collections.abc import Container, Iterable, Mapping, Sequence
 from typing import Any
 
 from msgspec.structs import replace
 
 from capray.policies import load
 from capray.policies.profiles import registered_profile
-from capray.scenario.parse_settings import fields_of, settings_of
-from capray.sweep.axes import partition_fields, varies_minority
+from capray.scenario.parse_settings import field_name, fields_of, settings_of
+from capray.sweep.axes import SETTINGS, find_field_varied_by_axis, partition_fields, varies_minority
 from capray.sweep.grid import Point, Sweep, Variant, build_scenario_dict, points
 from capray.sweep.nine_database_sweep import NAMED_AFTER_PARTITION, NAMES
 
@@ -30,15 +31,19 @@ def rename_changed_configurations(sweep: Sweep, given: Mapping[str, Settings]) -
     if not given and not any(grid.over for grid in sweep.grids):
         return sweep
     every_point = points(sweep)
-    uses: Counter[str] = Counter()
+    namesakes: dict[str, list[Variant]] = {}
     variants = []
     for variant in sweep.variants:
         changes = given.get(variant.policy, {})
         own_points = [point for point in every_point if point.line == variant.label]
-        if name := _correct_built_in_name(sweep, variant, own_points, changes):
-            uses[name] += 1  # Two names can have differed only in the replaced value.
-            name += f" #{uses[name]}" if uses[name] > 1 else ""
-            variant = replace(variant, name=name)
+        if name := _correct_name(sweep, variant, own_points, changes):
+            earlier = namesakes.setdefault(name, [])
+            if earlier:
+                replaced = dict(_list_changes(variant, own_points, changes))
+                name += _tell_apart(variant, earlier, replaced)
+            earlier.append(variant)
+            about = {key: value for key, value in variant.about.items() if key != "cap"}
+            variant = replace(variant, name=name, about=about)
         if changes:
             listed = ", ".join(f"{key}={value}" for key, value in changes.items())
             variant = replace(variant, name=f"{variant.name or variant.label} ({listed})")
@@ -46,13 +51,13 @@ def rename_changed_configurations(sweep: Sweep, given: Mapping[str, Settings]) -
     return replace(sweep, variants=variants)
 
 
-def _correct_built_in_name(
+def _correct_name(
     sweep: Sweep, variant: Variant, own_points: Sequence[Point], given: Settings
 ) -> str:
     """Return a name that is true at all of a configuration's points, or "" to keep its name."""
-    if NAMES.get(variant.label) != variant.name:
-        return ""
     profile = registered_profile(variant.policy)
+    if not (profile.title and own_points):
+        return ""
 
     def describe_points(settings: Settings) -> list[str]:
         """Describe the settings of each point, as if the configuration had only `settings`."""
@@ -63,17 +68,85 @@ def _correct_built_in_name(
         return [profile.describe_settings(it, ANY_SIZE) for it in parsed]
 
     texts = describe_points(variant.settings)
-    has_other_settings = set(texts) - {profile.describe_settings(variant.settings, ANY_SIZE)}
-    has_other_shape = any(_varies_topology(point) for point in own_points)
-    if not (has_other_settings or (has_other_shape and variant.label in NAMED_AFTER_PARTITION)):
-        return ""
+    before = profile.describe_settings(_parse_switches(variant.policy, variant.settings), ANY_SIZE)
     parts = common = _common_parts(texts)
+    has_other_settings = bool(set(texts) - {before})
+    if NAMES.get(variant.label) == variant.name:  # capray knows what its own names state.
+        has_other_shape = any(map(_varies_topology, own_points))
+        is_outdated = has_other_settings or (
+            has_other_shape and variant.label in NAMED_AFTER_PARTITION
+        )
+    else:
+        outdated = set(before.split(", ")).difference(common) - {""}
+        replaced = _find_replaced_settings(variant, own_points, given)
+        is_outdated = (
+            (has_other_settings and "cap" in variant.about)
+            or _mentions(variant, [*outdated, *map(str, replaced.values())])
+            or _differs_from_sibling(sweep, variant, replaced)
+        )
+    if not is_outdated:
+        return ""
     # A part such as `QUORUM` stands for two settings, of which an axis may replace only one.
     for key, value in variant.settings.items():
         without = describe_points({k: v for k, v in variant.settings.items() if k != key})
         if without != texts and _common_parts(without) == common:
             parts = [*parts, f"{key}={value}"]
     return f"{profile.title} {', '.join(parts)}".strip().replace(str(ANY_SIZE), "{nodes}")
+
+
+def _mentions(variant: Variant, values: Iterable[str]) -> bool:
+    """Return whether a configuration's name has one of `values`, such as `ONE`, as a whole word."""
+    name = variant.name or variant.label
+    return any(re.search(rf"(?<!\w){re.escape(it)}(?!\w)", name, re.IGNORECASE) for it in values)
+
+
+def _differs_from_sibling(sweep: Sweep, variant: Variant, settings: Settings) -> bool:
+    """Return whether a configuration of the same policy has another value for one of `settings`.
+
+    The two names then probably state that difference in words, as in `MySQL with failover`.
+    """
+    siblings = [it.settings for it in sweep.variants if it.policy == variant.policy]
+    return any(own.get(name) != value for own in siblings for name, value in settings.items())
+
+
+def _find_replaced_settings(
+    variant: Variant, own_points: Sequence[Point], given: Settings
+) -> Settings:
+    """Return those of a configuration's own settings to which an option gives another value."""
+    struct = load(variant.policy).Settings
+    changes = _list_changes(variant, own_points, given)
+    return {
+        name: own
+        for name, own in variant.settings.items()
+        if any(field == field_name(struct, name) and value != own for field, value in changes)
+    }
+
+
+def _list_changes(
+    variant: Variant, own_points: Sequence[Point], given: Settings
+) -> list[tuple[str, Any]]:
+    """Return the field of each setting that an option or an axis sets, with each of its values."""
+    changes = list(given.items())
+    for point in own_points:
+        for name, value in point.over.items():
+            target = find_field_varied_by_axis(name, variant.policy)
+            if target and target.part == SETTINGS:
+                changes.append((name.removeprefix(f"{SETTINGS}."), value))
+    return [(field_name(load(variant.policy).Settings, name), value) for name, value in changes]
+
+
+def _tell_apart(variant: Variant, namesakes: Sequence[Variant], replaced: Container[str]) -> str:
+    """Return the end of a name that earlier configurations have, because only a replaced value
+    distinguished their names."""
+    first, struct = namesakes[0], load(variant.policy).Settings
+    parts = [
+        f"{name}={value}"
+        for name, value in variant.settings.items()
+        if first.settings.get(name) != value and field_name(struct, name) not in replaced
+    ]
+    parts += [variant.shape] if variant.shape != first.shape else []
+    is_enough = parts and len(namesakes) == 1
+    return f", {', '.join(parts)}" if is_enough else f" #{len(namesakes) + 1}"
 
 
 def _parse_switches(policy: str, settings: Settings) -> Settings:

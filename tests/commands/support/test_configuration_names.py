@@ -6,6 +6,7 @@ import sys
 import pytest
 from msgspec.structs import replace
 
+from capray import Grid, Sweep, Variant
 from capray.addons.builtin_studies.partition_sweep import build_partition_sweep
 from capray.commands.support.sweep_axes import SweepAxes, sweep_over_axes
 from capray.commands.support.sweep_changes import SweepChanges, apply_sweep_changes
@@ -56,6 +57,46 @@ def test_a_name_from_a_script_gets_the_setting_appended():
     sweep = built_in("kafka")
     sweep = replace(sweep, variants=[replace(sweep.variants[0], name="Orders")])
     assert names(sweep, set=["acks=0"]) == ["Orders (acks=0)"]
+
+
+ONE = Variant(label="Cassandra ONE RF=3 (AP)", policy="cassandra", about={"cap": "AP"})
+MYSQL = Variant(label="No failover", policy="mysql", about={"cap": "CA"})
+FAILOVER = {"promote_after": "15s", "failover_tool_node": 1}
+
+
+@pytest.mark.parametrize(
+    ("variants", "changes", "expected"),
+    [
+        ([ONE], {"grid": ["read_consistency=ONE,QUORUM"]}, ["Cassandra RF=3"]),
+        (
+            [replace(ONE, about={})],
+            {"grid": ["read_consistency=QUORUM"]},
+            ["Cassandra ONE writes, QUORUM reads, RF=3"],
+        ),
+        ([ONE], {"grid": ["hinted_handoff=true,false"]}, [ONE.label]),
+        (
+            [Variant(label="3 voters", policy="zookeeper", settings={"voters": 3})],
+            {"set": ["voters=5"]},
+            ["ZooKeeper (voters=5)"],
+        ),
+        (
+            [MYSQL, Variant(label="Slow failover", policy="mysql", settings=FAILOVER)],
+            {"grid": ["promote_after=1s,3s"]},
+            ["MySQL async", "MySQL async, failover_tool_node=1"],
+        ),
+    ],
+)
+def test_a_name_from_a_script_is_replaced_if_it_may_state_a_replaced_value(
+    variants, changes, expected
+):
+    sweep = Sweep(name="mine", variants=variants, grids=[Grid(nodes=[5], durations=["5s"])])
+    assert names(sweep, **changes) == expected
+
+
+def test_a_renamed_configuration_is_no_longer_an_example_of_its_class():
+    sweep = Sweep(name="mine", variants=[ONE], grids=[Grid(nodes=[5], durations=["5s"])])
+    changed = apply_sweep_changes(sweep, SweepChanges(grid=["read_consistency=ONE,QUORUM"]))
+    assert changed.variants[0].about == {}
 
 
 WITHOUT_EXPERIMENTS = """
