@@ -13,7 +13,22 @@ def _never_uses_paxos(settings: CassandraSettings, scenario: Scenario) -> bool:
     return not (is_default or scenario.clients or asks_at(scenario, *serial))
 
 
+def _reads_ask_one_replica(settings: CassandraSettings, scenario: Scenario) -> bool:
+    levels = {settings.read_consistency, *(level for level, _ in scenario.workload.levels)}
+    levels.update(request.level for request in scenario.requests if request.level)
+    asks_more = settings.reads_sent_to == "all" or settings.speculative_retry == "always"
+    # Without a load, a user can still send reads at other levels by hand.
+    is_known = any(scenario.rates) and _never_uses_paxos(settings, scenario)
+    return is_known and levels <= {"ONE", "LOCAL_ONE"} and not asks_more
+
+
 RULES = (
+    Rule[CassandraSettings](
+        "read_repair",
+        _reads_ask_one_replica,
+        "a read at ONE asks one replica, and so has nothing to compare. "
+        "experiments/cassandra_repair.py shows read repair at QUORUM",
+    ),
     Rule[CassandraSettings](
         "commit_consistency cas_contention_timeout",
         _never_uses_paxos,
