@@ -31,14 +31,14 @@ from capray.ray_actors.user_files.changed_files import find_changed_files
 from capray.ray_actors.user_files.source_notes import temporary_results
 from capray.record.stored_records import is_real
 from capray.sweep.extend_seeds import keep_stored_fixed_seed_count
-from capray.sweep.grid import Sweep, inline_sweep_sample_files, sweep_from_manifest
+from capray.sweep.grid import Sweep, inline_sweep_sample_files, points, sweep_from_manifest
 from capray.sweep.provenance import (
     METRICS_REVISION,
     MODELS_REVISION,
     build_provenance,
 )
 from capray.sweep.results import SOURCES, LazyRows, Results, digest, sort_rows_by_key
-from capray.sweep.run import build_sweep_manifest, run_sweep
+from capray.sweep.run import build_sweep_manifest, rerun_row, run_sweep
 from capray.sweep.storage.manifest import Manifest
 from capray.sweep.trial_replay import scenario_of_row
 from capray.sweep.validity.corrections import (
@@ -304,8 +304,25 @@ def rerun(
         # The stored rows already check every trial, so a sample on the slower actors is enough.
         on_actors = "sample" if engine == "mixed" else "first-seed"
         where = EngineConfig(engine=engine, address=address, on_actors=on_actors)
-        with _run_in_temporary_directory(sweep_from_manifest(manifest), where) as rows:
-            yield rows
+        sweep = sweep_from_manifest(manifest)
+        with _run_in_temporary_directory(sweep, where) as rows:
+            repeated = _rerun_other_spellings(sweep, directory)
+            yield sort_rows_by_key([*rows, *repeated]) if repeated else rows
+
+
+def _rerun_other_spellings(sweep: Sweep, directory: Path) -> list[Row]:
+    """Rerun the rows that version 0.11.0 stored for a second spelling of a point's duration."""
+    every, distinct = (
+        {(point.variant.label, point.nodes, point.duration) for point in points(sweep, spelled)}
+        for spelled in (True, False)
+    )
+    others = every - distinct
+    stored = Results(directory).ordered() if others else ()
+    return [
+        rerun_row(sweep, row)
+        for row in stored
+        if (row["label"], row["nodes"], row["duration"]) in others
+    ]
 
 
 @contextmanager

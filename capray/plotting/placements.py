@@ -8,10 +8,15 @@ from __future__ import annotations
 
 import warnings
 from collections.abc import Collection, Iterator, Sequence
-from itertools import groupby
 
-from capray.common.theme import bracket_qualifier, format_count, join_names
+from capray.common.theme import bracket_qualifier, join_names
 from capray.errors import InputWarning
+from capray.measures.side_names import (
+    name_nodes,
+    name_side_by_nodes,
+    name_side_in_words,
+    side_order,
+)
 from capray.plotting.prose.trial_headline import is_partial_partition
 from capray.policies.profiles import profile_of
 from capray.record.record import FaultWindow, Record
@@ -19,23 +24,6 @@ from capray.replica.profile import Placement
 from capray.replica.sites import ZONE
 from capray.scenario.scenario import Scenario
 from capray.sweep.grid import Sweep, build_trial_scenario, points
-
-MOST_RANGES = 12  # A longer list of nodes is only counted, and `capray run --all` prints it.
-
-
-def name_nodes(nodes: Collection[int]) -> str:
-    """List node numbers, and abbreviate a run of more than three.
-
-    >>> name_nodes([4]), name_nodes([7, 0, 1, 2, 3]), name_nodes(range(0, 99, 3))
-    ('node 4', 'nodes 0-3,7', '33 nodes')
-    """
-    parts = []
-    for _, pairs in groupby(enumerate(sorted(nodes)), lambda pair: pair[1] - pair[0]):
-        run = [str(node) for _, node in pairs]
-        parts += [f"{run[0]}-{run[-1]}"] if len(run) > 3 else run
-    if len(parts) > MOST_RANGES:
-        return format_count(len(nodes), "node")
-    return f"{'node' if len(nodes) == 1 else 'nodes'} {','.join(parts)}"
 
 
 def name_zones(nodes: Collection[int], scenario: Scenario | None) -> str:
@@ -95,16 +83,13 @@ def _name_places(fault: FaultWindow) -> Iterator[tuple[Sequence[int], str]]:
         yield fault.nodes, "hit by the fault"
     if is_partial_partition(fault):
         return
-    total = sum(map(len, fault.groups))
-    for group in fault.groups:
+    for group in sorted(fault.groups, key=side_order):
         if name := fault.name_of(group):
             yield group, f"in {name}"
-        elif 2 * len(group) > total:
-            yield group, "on the majority side"
-        elif 2 * len(group) < total and len(fault.groups) == 2:
-            yield group, "on the minority side"
+        elif name := name_side_in_words(group, fault):
+            yield group, f"on the {name} side"
         else:
-            yield group, f"on node {min(group)}'s side"
+            yield group, f"on the side of {name_side_by_nodes(group)}"
 
 
 def describe_sampling(scenario: Scenario) -> str:

@@ -50,6 +50,7 @@ from capray.sweep.axes import (
 )
 from capray.sweep.export_tables import fill_display_name_placeholders
 from capray.sweep.oversized_trials import describe_oversized_trial
+from capray.sweep.places import Place, identify_duration
 from capray.sweep.size_limit import require_feasible_size
 from capray.sweep.study_registry import load_study
 from capray.sweep.user_measures import Function, load_user_measures, register_user_measures
@@ -381,6 +382,11 @@ class Point(msgspec.Struct, frozen=True):
         """
         return not self.max_seeds or index < self.max_seeds
 
+    @property
+    def place(self) -> Place:
+        """The value that identifies this point, and that `place_of_row` gives for its rows."""
+        return self.variant.label, self.nodes, identify_duration(self.duration)
+
 
 def inline_sweep_sample_files(sweep: Sweep) -> Sweep:
     """Return the sweep with each file of latency samples replaced by its content.
@@ -395,19 +401,23 @@ def inline_sweep_sample_files(sweep: Sweep) -> Sweep:
     return replace(sweep, base=inline_sample_files(sweep.base), variants=variants, grids=grids)
 
 
-def points(sweep: Sweep) -> list[Point]:
+def points(sweep: Sweep, every_spelling: bool = False) -> list[Point]:
     """Return a sweep's distinct combinations of configuration, cluster size and partition duration.
 
-    The combinations are in the order of the sweep's grids.
+    The combinations are in the order of the sweep's grids. A duration is identified by its length,
+    so `60s` and `1min` are one point. `every_spelling` keeps both, because the results of version
+    0.11.0 can have rows for both. Raises InputError if the sweep is too large to be listed.
     """
-    out: dict[tuple[str, int, str], Point] = {}
+    require_feasible_size(sweep)
+    out: dict[tuple[str, int, object], Point] = {}
     for grid in sweep.grids:
         for nodes, duration in product(grid.nodes, grid.durations):
+            length = duration if every_spelling else identify_duration(duration)
             for variant, values, base_label in _expand_variants_over_axes(sweep, grid):
                 point = Point(
                     variant, nodes, duration, grid.base, values, base_label, grid.max_seeds
                 )
-                out.setdefault((variant.label, nodes, duration), point)
+                out.setdefault((variant.label, nodes, length), point)
     return list(out.values())
 
 

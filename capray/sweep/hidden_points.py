@@ -10,7 +10,8 @@ from __future__ import annotations
 import msgspec
 
 from capray.errors import InputError, warn_input
-from capray.sweep.grid import Point, Sweep, points, trial_key
+from capray.sweep.grid import Point, Sweep, points
+from capray.sweep.places import Place
 from capray.sweep.validity.matching import identify_first_trial, most_seeds_of, name_grid_point
 
 OTHER_SCENARIO = (
@@ -22,11 +23,11 @@ FEWER_SEEDS = "fewer seeds; to run all seeds, put the grid with the larger `max_
 
 def warn_about_hidden_points(sweep: Sweep) -> None:
     """Issue a warning for each grid whose trials do not all run because of an earlier grid."""
-    running: dict[str, tuple[int, Point]] = {}
+    running: dict[Place, tuple[int, Point]] = {}
     hidden: dict[tuple[int, int, str], list[Point]] = {}
     for number, grid in enumerate(sweep.grids, 1):
         for point in points(msgspec.structs.replace(sweep, grids=(grid,))):
-            earlier, kept = running.setdefault(trial_key(point, 0), (number, point))
+            earlier, kept = running.setdefault(point.place, (number, point))
             if conflict := _describe_conflict(sweep, kept, point):
                 hidden.setdefault((number, earlier, conflict), []).append(point)
     for (number, earlier, conflict), (example, *others) in hidden.items():

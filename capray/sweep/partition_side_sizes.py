@@ -7,10 +7,11 @@ older rows and for partitions that have not run, and answer only what holds whic
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from functools import lru_cache
 from itertools import combinations
 
+from capray.measures.side_names import side_order
 from capray.replica.sites import Layout, site_order
 from capray.scenario.faults import placed_by_leader
 from capray.scenario.partition_shapes import (
@@ -27,11 +28,11 @@ from capray.scenario.zones import ZONE_NAMES
 
 
 def _possible_partitions(
-    shape: str, nodes: int, zones: Layout, has_leader: bool = True
+    shape: str, nodes: int, zones: Layout, has_leader: bool = True, leaders: Iterable[int] = ()
 ) -> Iterator[tuple[int, ResolvedPartition]]:
     """Yield each leader that can give a topology other sides, together with that partition.
 
-    Nothing is yielded for an unknown topology, or for one that names sites which `zones` lacks.
+    `leaders` are further leaders to try. Nothing is yielded for an unknown topology, or for one that names sites which `zones` lacks.
     """
     regions = tuple(ZONE_NAMES[zone] for zone in site_order(zones))
     is_named = named_shape(shape) is not None
@@ -42,13 +43,13 @@ def _possible_partitions(
         or shape_problems(shape, nodes, regions)
     ):
         return
-    leaders = {0}
+    tried = {0, *leaders}
     if has_leader and needs_zones(shape):
-        leaders.update(map(regions.index, regions))
+        tried.update(map(regions.index, regions))
     if has_leader and not is_named and placed_by_leader(shape):
         # The leader leaves its own group, so each group and each gap between groups needs a case.
-        leaders.update(int(it) + step for it in re.findall("[0-9]+", shape) for step in (0, 1))
-    for leader in sorted(leaders.intersection(range(nodes))):
+        tried.update(int(it) + step for it in re.findall("[0-9]+", shape) for step in (0, 1))
+    for leader in sorted(tried.intersection(range(nodes))):
         yield leader, resolve(shape, nodes, leader, regions=regions)
 
 
@@ -78,6 +79,47 @@ def certain_side_sizes(
         for _, partition in _possible_partitions(shape, nodes, zones, has_leader)
     }
     return splits.pop() if len(splits) == 1 else None
+
+
+@lru_cache(maxsize=1024)
+def certain_group_names(shape: str, nodes: int, zones: Layout = 0) -> tuple[str, ...]:
+    """Return the names that a topology gives its groups, in the order in which sides are shown.
+
+    The result is empty if no group has a name, or if the order depends on the leader.
+
+    >>> certain_group_names("west=0,1|east=2", 3)
+    ('east', 'west')
+    """
+    if named_shape(shape) is not None:
+        return ()
+    orders = set()
+    for _, partition in _possible_partitions(shape, nodes, zones):
+        named = sorted(zip(map(side_order, partition.groups), partition.names))
+        orders.add(tuple(name for _, name in named))
+    return orders.pop() if len(orders) == 1 else ()
+
+
+@lru_cache(maxsize=1024)
+def certain_group_order(
+    shape: str, nodes: int, zones: Layout, has_leader: bool, groups: Groups
+) -> tuple[int, ...]:
+    """Return the lowest node of each of a trial's `groups`, in the order in which its record has them.
+
+    The result is empty if different leaders would give these groups in different orders.
+
+    >>> certain_group_order("2,3|0,1", 4, 0, True, ((0, 1), (2, 3)))
+    (2, 0)
+    """
+    topology = named_shape(shape)
+    if topology and topology.select is not None and not topology.by_zone:
+        return ()  # The seed has chosen the nodes.
+    leaders = range(nodes) if has_leader else ()
+    orders = {
+        tuple(map(min, partition.groups))
+        for _, partition in _possible_partitions(shape, nodes, zones, has_leader, leaders)
+        if set(map(frozenset, partition.groups)) == set(map(frozenset, groups))
+    }
+    return orders.pop() if len(orders) == 1 else ()
 
 
 def describe_zones(zones: Layout) -> str:

@@ -338,7 +338,8 @@ def _create_rerunner(
 
 
 def _point_of_row(sweep: Sweep, row: Row) -> Point:
-    return next(point for point in points(sweep) if trial_key(point, row["seed"]) == row["key"])
+    stored = points(sweep, every_spelling=True)
+    return next(point for point in stored if trial_key(point, row["seed"]) == row["key"])
 
 
 def _remeasure_stored_real_trial(sweep: Sweep, results: ResultsWriter, row: Row) -> Row:

@@ -16,6 +16,10 @@ MOST_TRIALS = 10_000_000
 MANY_POINTS = 2_000  # Checking this many scenarios can take over ten seconds.
 
 
+class OversizedSweep(InputError):
+    """A sweep has so many points that not even a reader of its results may list them."""
+
+
 def count_trials(sweep: Sweep) -> int:
     """Return the number of trials with which a sweep starts.
 
@@ -36,7 +40,7 @@ def require_feasible_size(sweep: Sweep) -> None:
     points = sum(_count_points(sweep, grid) for grid in sweep.grids)
     reason = f"a sweep has at most {MOST_TRIALS:,} trials"
     if points > MOST_TRIALS:
-        raise InputError(
+        raise OversizedSweep(
             f"sweep: its {points:,} points are too many, because {reason}. "
             "Use fewer values on its axes"
         )

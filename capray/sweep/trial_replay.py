@@ -34,6 +34,7 @@ from capray.sweep.grid import (
     points,
     sweep_from_manifest,
 )
+from capray.sweep.places import place_of_row
 from capray.sweep.storage.manifest import SOURCES, Manifest
 
 # Between double quotes, such text means the same in POSIX shells and in PowerShell.
@@ -66,15 +67,16 @@ def _find_sweep_and_point_of_row(manifest: Manifest, row: Row) -> tuple[Sweep, P
     """
     spec_fields = {name: manifest[name] for name in ("spec", "version") if name in manifest}
     sweep, by_coordinates = _parse_sweep_and_index_points(msgspec.json.encode(spec_fields))
-    return sweep, by_coordinates.get((row.get("label"), row.get("nodes"), row.get("duration")))
+    spelled = row.get("label"), row.get("nodes"), row.get("duration")
+    return sweep, by_coordinates.get(spelled) or by_coordinates.get(place_of_row(row))
 
 
 @lru_cache(maxsize=4)
 def _parse_sweep_and_index_points(spec_fields: bytes) -> tuple[Sweep, dict[Any, Point]]:
     sweep = sweep_from_manifest(msgspec.json.decode(spec_fields))
-    return sweep, {
-        (point.variant.label, point.nodes, point.duration): point for point in points(sweep)
-    }
+    stored = points(sweep, every_spelling=True)
+    spelled = {(point.variant.label, point.nodes, point.duration): point for point in stored}
+    return sweep, {**{point.place: point for point in reversed(stored)}, **spelled}
 
 
 def replay_command(manifest: Manifest, row: Row, directory: Path | None = None) -> str:

@@ -165,7 +165,10 @@ def _availability_columns(summary: PartitionSummary, between: str) -> list[Sweep
         below = "overall" if summary.sides else "by side"
         return [SweepColumn("Availability", below, cells, ranges=spreads)]
     names = [format_count(nodes, "node") for nodes in summary.sides]
-    if len(names) == 2 and summary.sides[0] < summary.sides[1]:
+    own_names = {tuple(side.name for side in it.sides) for it in summary.stores}
+    if len(own_names) == 1 and all(common := own_names.pop()):
+        names = list(common)
+    elif len(names) == 2 and summary.sides[0] < summary.sides[1]:
         names = ["minority", "majority"]
     return [
         SweepColumn(

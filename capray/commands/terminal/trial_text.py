@@ -13,9 +13,15 @@ from capray.common.theme import format_count, format_duration
 from capray.errors import show_us
 from capray.measures.inputs.leadership_spans import leaders_at
 from capray.measures.readings import NEVER, read
+from capray.measures.side_names import (
+    name_nodes,
+    name_side_by_nodes,
+    name_side_in_words,
+    side_order,
+)
 from capray.plotting.data.request_tallies import OutcomeRow
 from capray.plotting.fault_caveats import describe_disk_stalls, extract_fault_details
-from capray.plotting.placements import describe_placements, name_nodes, name_zones
+from capray.plotting.placements import describe_placements, name_zones
 from capray.plotting.prose.outage import describe_outage
 from capray.plotting.prose.trial import TrialSummary
 from capray.plotting.prose.trial_faults import FaultDetails, format_seconds
@@ -122,7 +128,7 @@ def _describe_fault(fault: FaultWindow, record: Record, scenario: Scenario | Non
     elif len(fault.groups) > MOST_SIDES and not fault.group_names:
         what = f"{len(fault.groups)} sides"
     elif fault.groups:
-        what = " | ".join(map(describe_nodes, fault.groups))
+        what = " | ".join(map(describe_nodes, sorted(fault.groups, key=side_order)))
     else:
         nodes = details.nodes or fault.nodes
         what = name_fault(fault) + (f" on {describe_nodes(nodes)}" if nodes else "")
@@ -148,7 +154,7 @@ def label_rows(trial: TrialSummary, record: Record, scenario: Scenario | None) -
     if record.visitors or not sides:
         names = [row.label for row in sides]  # These are the names of the groups of clients.
     elif record.faults[0].groups:
-        names = _name_sides(trial.groups, record.faults[0])
+        names = [_label_side(group, record.faults[0]) for group in trial.groups]
     else:
         affected = len(_details(record, scenario).nodes or record.faults[0].nodes)
         counts = {"affected": affected, "others": record.nodes - affected}
@@ -159,14 +165,9 @@ def label_rows(trial: TrialSummary, record: Record, scenario: Scenario | None) -
     return [row._replace(label=label) for row, label in zip([before, main, *sides, after], labels)]
 
 
-def _name_sides(groups: Sequence[Sequence[int]], partition: FaultWindow) -> list[str]:
-    names = [partition.name_of(group) for group in groups]
-    if len(groups) == 2 and len(groups[0]) < len(groups[1]):
-        names = [names[0] or "minority", names[1] or "majority"]
-    return [
-        f"{name} ({format_count(len(group), 'node')})" if name else name_nodes(group)
-        for name, group in zip(names, groups)
-    ]
+def _label_side(nodes: Sequence[int], partition: FaultWindow) -> str:
+    name = name_side_in_words(nodes, partition)
+    return f"{name} ({format_count(len(nodes), 'node')})" if name else name_side_by_nodes(nodes)
 
 
 # ---- the key metrics -----------------------------------------------------------------------------

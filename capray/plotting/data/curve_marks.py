@@ -16,6 +16,7 @@ from capray.plotting.data.curve_axes import DURATION, NODES, CurveAxis, Tick
 from capray.policies.profiles import registered_profile
 from capray.sweep.grid import build_trial_scenario, points, sweep_from_manifest
 from capray.sweep.partition_side_sizes import needs_zones
+from capray.sweep.places import place_of_row
 
 if TYPE_CHECKING:
     from capray.sweep.storage.manifest import Manifest
@@ -26,11 +27,11 @@ def find_axis_marks(axes: Sequence[CurveAxis], manifest: Manifest) -> dict[tuple
     if manifest.get("kind") != "sweep":
         return {}
     sweep = sweep_from_manifest(manifest)
-    planned = {(point.variant.label, point.nodes, point.duration): point for point in points(sweep)}
+    planned = {point.place: point for point in points(sweep)}
 
     def marks_at(axis: CurveAxis, row: Row) -> Iterator[Tick]:
         profile = registered_profile(str(row.get("policy", "")))
-        point = planned.get((row["label"], row["nodes"], row["duration"]))
+        point = planned.get(place_of_row(row))
         if point is None or not profile.name or not row["duration_us"]:
             return
         try:

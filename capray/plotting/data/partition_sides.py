@@ -1,27 +1,95 @@
-"""Find the sides of a partition for which a trial's row has metrics.
+"""Find the sides of a partition for which a trial's row has metrics, and name them for a reader.
 
-A side is named as in those columns. If one group has most of the nodes, the sides are `minority` and
-`majority`. Otherwise each group is named after its nodes, as in `n0n1`.
+A side is stored as in those columns. If one group has most of the nodes, the sides are `minority` and
+`majority`. Otherwise each group is stored under its nodes, as in `n0n1`. The order and the names
+that a reader sees follow `capray.measures.side_names`.
 """
 
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 
 from capray.common.plain_data import Row
+from capray.common.theme import format_count
+from capray.measures.side_names import name_side_by_nodes, side_order
+from capray.plotting.data.plot_series import ZONES
+from capray.policies.profiles import registered_profile
+from capray.sweep.partition_side_sizes import certain_group_names, certain_group_order
 
 SIDES = ("minority", "majority")
 AVAILABILITY_OF = "availability_during_"  # A side's name completes this column.
 MEMBERS = re.compile(AVAILABILITY_OF + r"((?:n\d+)+)$")  # a side that is named after its nodes
+HALVES = ("with node 0", "without node 0")  # for even splits whose nodes differ between trials
 
 
 def measured_sides(row: Row) -> tuple[str, ...]:
-    """Return the sides of a trial, beginning with the minority or with the group of node 0.
+    """Return the stored names of a trial's sides, in the order in which they are shown.
 
     >>> measured_sides({"availability_during_n2n3": 0.0, "availability_during_n0n1": 1.0})
     ('n0n1', 'n2n3')
     """
     if any(row.get(AVAILABILITY_OF + side) is not None for side in SIDES):
         return SIDES
-    groups = filter(None, map(MEMBERS.match, row))
-    return tuple(sorted(it[1] for it in groups if row[it[0]] is not None))
+    columns = filter(None, map(MEMBERS.match, row))
+    sides = (it[1] for it in columns if row[it[0]] is not None)
+    return tuple(sorted(sides, key=lambda side: side_order(nodes_of_side(side))))
+
+
+def nodes_of_side(side: str) -> tuple[int, ...]:
+    """Return the nodes of a side that is stored under them, such as (0, 1) for `n0n1`."""
+    return tuple(map(int, side.split("n")[1:]))
+
+
+def name_measured_sides(trials: Sequence[Row]) -> tuple[str, ...]:
+    """Return a name for each position of `measured_sides` that is true in all of these trials.
+
+    The result is empty if the trials have no such names, because they were split in different ways.
+    """
+    names = {own for row in trials if (own := _name_own_sides(row))}
+    if len(names) == 1:
+        return names.pop()
+    sides = {own for row in trials if (own := measured_sides(row))}
+    if SIDES in sides:
+        return SIDES if sides == {SIDES} else ()
+    splits = {tuple(len(nodes_of_side(side)) for side in own) for own in sides}
+    if {len(split) for split in splits} == {2}:
+        return HALVES
+    if len(splits) != 1:
+        return ()
+    return tuple(f"side {at} ({format_count(n, 'node')})" for at, n in enumerate(splits.pop(), 1))
+
+
+def _name_own_sides(row: Row) -> tuple[str, ...]:
+    sides = measured_sides(row)
+    usual = sides if sides == SIDES else [name_side_by_nodes(nodes_of_side(it)) for it in sides]
+    given = list_given_names(row)
+    if len(given) != len(sides):  # The minority can consist of several groups.
+        return tuple(usual)
+    return tuple(name or fallback for name, fallback in zip(given, usual))
+
+
+def list_given_names(row: Row) -> tuple[str, ...]:
+    """Return the user's name, or "", for each group of a trial's partition in the order of the sides.
+
+    The result is empty if no group has a name, or if the row does not tell their order.
+    """
+    return certain_group_names(str(row.get("shape")), row.get("nodes") or 0, row.get(ZONES, 0))
+
+
+def locate_numbered_sides(row: Row, lowest_nodes: Sequence[int] = ()) -> list[int]:
+    """Return the positions in `measured_sides` of the sides that counts store as `side 1` and so on.
+
+    These numbers follow the groups of the trial's record. `lowest_nodes` has the lowest node of each
+    group, if the counts have stored it. The result is empty if the row does not tell the positions.
+    """
+    sides = measured_sides(row)
+    if sides in ((), SIDES):
+        return []
+    groups = tuple(map(nodes_of_side, sides))
+    if not lowest_nodes:
+        has_leader = bool(registered_profile(str(row.get("policy", ""))).leader)
+        shape, zones = str(row.get("shape")), row.get(ZONES, 0)
+        lowest_nodes = certain_group_order(shape, row["nodes"], zones, has_leader, groups)
+    lowest = list(map(min, groups))
+    return list(map(lowest.index, lowest_nodes)) if sorted(lowest) == sorted(lowest_nodes) else []

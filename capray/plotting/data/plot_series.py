@@ -26,6 +26,7 @@ from capray.measures.readings import (
     read,
     read_or_provable,
 )
+from capray.sweep.places import unify_durations
 from capray.sweep.stats import (
     MetricSummary,
     mean_interval,
@@ -101,12 +102,12 @@ def sort_rows(rows: Iterable[Row], names: Sequence[str] = ()) -> list[Row]:
 
 
 def normalize_rows(rows: Iterable[Row]) -> list[Row]:
-    """Return the result rows with defaults for any missing grid coordinates.
+    """Return the result rows with defaults for missing grid coordinates, and one spelling of durations.
 
     If a configuration ran with several partition topologies at one cluster size, the topology is
     appended to its label. Its trials without a partition are then repeated for each topology.
     """
-    rows = [_filled(row) for row in rows]
+    rows = unify_durations(map(_filled, rows))
     shapes: dict[str, list[str]] = {}
     for row in rows:
         seen = shapes.setdefault(row["label"], [])

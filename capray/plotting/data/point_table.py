@@ -21,7 +21,12 @@ from capray.plotting.data.applicability import (
     read_loss,
     stale_reads_apply,
 )
-from capray.plotting.data.partition_sides import AVAILABILITY_OF, SIDES, measured_sides
+from capray.plotting.data.partition_sides import (
+    AVAILABILITY_OF,
+    SIDES,
+    measured_sides,
+    name_measured_sides,
+)
 from capray.plotting.data.plot_series import names_by_label, read_point
 from capray.plotting.data.summary_by_database import STALE_COLUMNS
 from capray.plotting.prose.conditions import split_of
@@ -159,8 +164,8 @@ def _availability_columns(points: Sequence[Trials]) -> list[PointColumn]:
     first, second = zip(*pairs)
     if not any(sides):
         return [PointColumn("", "Availability", second)]
-    is_even = not any(SIDES in own for own in sides)
-    names = ("1st half", "2nd half") if is_even else ("minority", "majority")
+    split = [row for trials, own in zip(points, sides) if own for row in trials]
+    names = name_measured_sides(split) or SIDES
     return [PointColumn("Availability", name, own) for name, own in zip(names, (first, second))]
 
 

@@ -17,6 +17,7 @@ from capray.errors import duration_us
 from capray.measures.definition import Anomaly
 from capray.measures.findings import findings_of, is_linearizable
 from capray.measures.readings import is_unsettled
+from capray.measures.side_names import side_order
 from capray.plotting.data.applicability import (
     explain_unknown_loss,
     has_few_requests,
@@ -31,7 +32,12 @@ from capray.plotting.data.declared_facts import (
     find_cap_classes,
     is_nine_database_sweep,
 )
-from capray.plotting.data.partition_sides import SIDES, measured_sides
+from capray.plotting.data.partition_sides import (
+    SIDES,
+    measured_sides,
+    name_measured_sides,
+    nodes_of_side,
+)
 from capray.plotting.data.plot_series import (
     BROKE,
     WORKLOAD,
@@ -107,6 +113,7 @@ class SideSummary(NamedTuple):
     # The fractions of the side's requests that were stale reads or lost writes, in each trial.
     stale_parts: tuple[float, ...] = ()
     lost_parts: tuple[float, ...] = ()
+    name: str = ""  # The name that holds in all trials, such as `minority` or `nodes 0,1`, if any.
 
     @property
     def answered(self) -> float | None:
@@ -488,6 +495,8 @@ def _summarize_configuration(
     anomalies = count_anomalies(rows)
     is_decided = bool(anomalies) or set(verdicts) == {"valid"}
     sides = tuple(_side(rows, side, machines, old) for side, machines in _count_nodes_by_side(rows))
+    if len(names := name_measured_sides(rows)) == len(sides):
+        sides = tuple(side._replace(name=name) for side, name in zip(sides, names))
     stale_shares = _values(rows, *STALE_COLUMNS)
     lost_counts = _values(rows, "lost_writes", "lost_writes_during")
     lost_times_us = _values(rows, "lost_write_time_us")
@@ -636,8 +645,8 @@ def _count_nodes_by_side(rows: Sequence[Row]) -> list[tuple[str, int]]:
     if not sizes:
         return [("", nodes)]
     groups = {side for row in rows for side in measured_sides(row)}.difference(SIDES)
-    named = [(side, side.count("n")) for side in groups]
-    return sorted(named, key=lambda side: (side[1], side[0])) if len(named) > 1 else [("", nodes)]
+    ordered = sorted(groups, key=lambda side: side_order(nodes_of_side(side)))
+    return [(it, len(nodes_of_side(it))) for it in ordered] if len(groups) > 1 else [("", nodes)]
 
 
 def _minority_size(rows: Sequence[Row], nodes: int) -> int:

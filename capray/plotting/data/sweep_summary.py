@@ -225,8 +225,9 @@ def _explain_cells(table: PointTable) -> Iterator[str]:
     """Yield the meaning of those marks and columns of the table that are not obvious."""
     cells = [cell for column in table.results for cell in column.cells]
     rows = [row for trials in table.points for row in trials]
-    if any(names != SIDES for trials in table.points for names in shown_sides(trials)):
-        yield "In an even split, the first availability is that of the half with node 0."
+    has_halves = any(names != SIDES for trials in table.points for names in shown_sides(trials))
+    if has_halves and table.results[0].below == SIDES[0]:
+        yield "In an even split, the column of the minority shows the half with node 0."
     if any(row.get("discarded_writes") for row in rows):
         yield "Overwritten writes are those that last-write-wins discarded."
     yield from explain_bounds(cell.reading for cell in cells)

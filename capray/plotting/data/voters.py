@@ -26,7 +26,7 @@ def count_voters(manifest: Manifest) -> dict[tuple[str, int, str], Voters]:
     sweep = sweep_from_manifest(manifest)
     return {
         (point.variant.label, point.nodes, point.duration): voters
-        for point in points(sweep)
+        for point in points(sweep, every_spelling=True)
         if (voters := voters_at(sweep, point))
     }
 

@@ -406,7 +406,7 @@ def _count_zones(manifest: Manifest) -> dict[tuple[str, int, str], int | tuple[i
         return {}
     sweep = sweep_from_manifest(manifest)
     counts = {}
-    for point in points(sweep):
+    for point in points(sweep, every_spelling=True):
         scenario = build_scenario_dict(sweep, point, 0)
         zones = scenario.get("zones", 0)
         place = point.variant.label, point.nodes, point.duration

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from capray.common.theme import percent
+from capray.plotting.data.partition_sides import HALVES, SIDES
 from capray.plotting.data.summary_by_database import ALL, DatabaseSummary, PartitionSummary
 from capray.plotting.prose.mean_text import format_mean_count
 from capray.plotting.prose.unsettled_trials import mark_growth
@@ -42,10 +43,9 @@ def _describe_service(example: DatabaseSummary) -> str:
         return "accepted writes on both sides"
     if not (smaller.writes.answered or larger.writes.answered):
         return "accepted no writes"
-    is_even = smaller.machines == larger.machines
-    names = ("one half", "the other half") if is_even else ("the minority", "the majority")
-    for name, other in zip(names, (larger, smaller)):
-        side = names[0] if is_even else name
+    usual = HALVES if smaller.machines == larger.machines else SIDES
+    names = [_as_object(side.name or name) for side, name in zip(example.sides, usual)]
+    for side, other in zip(names, (larger, smaller)):
         if not other.answered:
             return f"served only {side}"
         if not other.writes.answered:
@@ -54,6 +54,13 @@ def _describe_service(example: DatabaseSummary) -> str:
         f"accepted {percent(smaller.writes.answered)} of the writes in {names[0]} "
         f"and {percent(larger.writes.answered)} in {names[1]}"
     )
+
+
+def _as_object(side: str) -> str:
+    """Turn the name of a side into the object of a sentence, such as `the minority`."""
+    if side in HALVES:
+        return f"the half {side}"
+    return f"the {side}" if side in SIDES else side
 
 
 def _describe_cost(example: DatabaseSummary) -> str:

@@ -20,6 +20,7 @@ from capray.measures.inputs.trial_data import TrialData
 from capray.measures.readings import IN_SENTENCE, Kind, Reading, word
 from capray.measures.service.outages import OutageFinder
 from capray.measures.service.request_gaps import Outage
+from capray.measures.side_names import name_nodes, name_side_by_nodes, name_side_in_words
 from capray.plotting.prose.story_formatting import is_partial
 from capray.record.record import FaultWindow, Record
 
@@ -60,11 +61,11 @@ def describe_outage(
     if is_shared and len(side) + sum(map(len, others)) == record.nodes:
         where = "every node"
     elif cut is not None:
-        where = _name_side(record, cut, side)
+        where = _name_side(cut, side)
     if main.nodes and main.nodes != serving.side and not _is_common(finder, kind, main, serving):
-        where = _name_side(record, cut, main.nodes) if cut else _name_nodes(main.nodes)
+        where = _name_side(cut, main.nodes) if cut else name_nodes(main.nodes)
         if main.nodes not in serving.groups:
-            where = f"the worst data centre ({_name_nodes(main.nodes)})"
+            where = f"the worst data centre ({name_nodes(main.nodes)})"
     where = f"for the client group {main.group}" if main.group else f"on {where}"
     if main.shard is not None:
         shard = "shard" if seen.logs is None else "topic partition"
@@ -94,7 +95,7 @@ def describe_outage(
         and has_clients
         and others[nodes].length_us >= main.length_us + SAME_US
     ):
-        text += f"; {_describe_side(others[nodes], _name_side(record, cut, nodes))}"
+        text += f"; {_describe_side(others[nodes], _name_side(cut, nodes))}"
     return text
 
 
@@ -112,21 +113,10 @@ def _describe_side(outage: Outage, side: str) -> str:
     return f"at most {text}" if outage.is_idle else text
 
 
-def _name_side(record: Record, fault: FaultWindow, side: Collection[int]) -> str:
+def _name_side(fault: FaultWindow, side: Collection[int]) -> str:
     """Name the nodes on one side of a fault, for example as `the majority side`."""
-    if name := fault.name_of(side):
-        return f"the {name} side"
-    sizes = [len(group) for group in fault.groups]
-    if sizes.count(len(side)) == 1 and set(side) in map(set, fault.groups):
-        if len(side) == max(sizes):
-            return "the majority side" if 2 * len(side) > record.nodes else "the largest side"
-        if len(sizes) == 2:
-            return "the minority side"
-    return _name_nodes(side)
-
-
-def _name_nodes(side: Collection[int]) -> str:
-    return f"{'nodes' if len(side) > 1 else 'node'} {','.join(map(str, sorted(side)))}"
+    name = name_side_in_words(side, fault)
+    return f"the {name} side" if name else name_side_by_nodes(side)
 
 
 def _outlasts_fault(record: Record, outage: Outage) -> bool:
@@ -170,7 +160,7 @@ def describe_writes_on_both_sides(record: Record) -> str:
 
 
 def _describe_counts(record: Record, fault: FaultWindow, counts: dict[tuple[int, ...], int]) -> str:
-    parts = [f"{count:,} on {_name_side(record, fault, side)}" for side, count in counts.items()]
+    parts = [f"{count:,} on {_name_side(fault, side)}" for side, count in counts.items()]
     if len(parts) > MOST_SIDES:
         parts = [f"{sum(counts.values()):,} on {len(parts)} sides"]
     when = "" if len(record.faults) == 1 else f" in the partition at {format_duration(fault.at)}"

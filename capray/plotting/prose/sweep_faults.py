@@ -35,7 +35,7 @@ def _faults(manifest: Manifest) -> Iterator[tuple[Place, Sequence[FaultWindow]]]
             yield (run.label, run.nodes, run.duration), others
     elif manifest.get("kind") == "sweep":
         sweep = sweep_from_manifest(manifest)
-        for point in points(sweep):
+        for point in points(sweep, every_spelling=True):
             place = point.variant.label, point.nodes, point.duration
             yield place, planned_fault_windows(sweep, point)
 

@@ -15,7 +15,7 @@ from collections.abc import Mapping, Sequence
 from itertools import pairwise
 from typing import NamedTuple
 
-from capray.common.theme import format_duration, percent
+from capray.common.theme import format_count, format_duration, percent
 from capray.measures.applications.bank_anomalies import find_bank_anomalies
 from capray.measures.consistency.list_anomalous_operations import (
     LOST,
@@ -42,6 +42,7 @@ from capray.measures.measure import measure
 from capray.measures.readings import Doubt, Kind, Metrics, Reading, read
 from capray.measures.service.availability import drop_boot_operations, find_boot_ends
 from capray.measures.service.outages import OutageFinder
+from capray.measures.side_names import name_side_by_nodes, name_side_in_words, side_order
 from capray.plotting.data.request_tallies import OutcomeRow, TrialRows, tally_requests
 from capray.plotting.data.request_tallies import RequestOutcome as RequestOutcome  # noqa: PLC0414
 from capray.plotting.prose.story_formatting import is_partial
@@ -63,7 +64,7 @@ WELL = 0.95  # A side with at least this availability counts as available.
 NONE = 0.02  # A side with at most this availability counts as unavailable.
 MARKS = {OLD: "stale", LOST: "lost"}
 MOST_SHOWN = 6  # the most faults that a figure shows
-MOST_NAMED = 3  # the most nodes that a row's label names
+
 BAD = ("stale", "missing", "lost")
 DOWN = KindsWith("can_stop_node")  # faults during which a node is not expected to serve requests
 
@@ -186,7 +187,7 @@ def summarize_trial(
     cut = next((fault for fault in record.faults if fault.groups), None)
     fault = cut or next(iter(record.faults), None)
     every = [tuple(range(record.nodes))]
-    groups = sorted(cut.groups, key=len) if cut and len(cut.groups) <= MOST_PARTS else every
+    groups = sorted(cut.groups, key=side_order) if cut and len(cut.groups) <= MOST_PARTS else every
     end = max([requests[-1].at if requests else 0.0, (fault.at if fault else 0) / S]) + 0.5
     rows = _rows(record, calendar, requests, fault_details.nodes)
     # The record can show more than the row, because no column counts a log's reordered records.
@@ -382,11 +383,8 @@ def _sides(
         return []
     if fault.groups:
         whole = 1 < len(fault.groups) <= MOST_PARTS and not (fault.blocked and is_partial(fault))
-        parts = sorted(fault.groups, key=len) if whole else []
-        sizes = [len(part) for part in parts]
-        labels = [
-            fault.name_of(part) or _side_label(part, sizes.count(len(part)) == 1) for part in parts
-        ]
+        parts = sorted(fault.groups, key=side_order) if whole else []
+        labels = [_side_label(part, fault) for part in parts]
     else:
         struck = nodes or tuple(fault.nodes)
         others = tuple(node for node in range(record.nodes) if node not in struck)
@@ -402,14 +400,11 @@ def _sides(
     ]
 
 
-def _side_label(part: Sequence[int], by_size: bool) -> str:
-    """Return `2 nodes`, or `nodes 0, 1` if another side has as many nodes."""
-    many = "s" if len(part) > 1 else ""
-    if by_size:
-        return f"{len(part)} node{many}"
-    return f"node{many} {', '.join(map(str, part[:MOST_NAMED]))}" + (
-        " ..." if len(part) > MOST_NAMED else ""
-    )
+def _side_label(part: Sequence[int], partition: FaultWindow) -> str:
+    """Name a side as the subject of a sentence. A minority or a majority is named by its size."""
+    if name_side_in_words(part, partition):
+        return partition.name_of(part) or format_count(len(part), "node")
+    return name_side_by_nodes(part)
 
 
 # ---- the sentence --------------------------------------------------------------------------------

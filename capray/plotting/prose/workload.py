@@ -56,7 +56,7 @@ def describe_sweep_workloads(manifest: Manifest, in_total: bool = False) -> dict
             load, total_of=point.nodes if in_total else 0
         )
         + _describe_scheduled(build_scenario_dict(sweep, point, 0))
-        for point in points(sweep)
+        for point in points(sweep, every_spelling=True)
         if (load := offered_load_of_point(sweep, point)) is not None
     }
 

@@ -28,6 +28,8 @@ from capray.sweep.comparable_spec import (
     nested_differences,
 )
 from capray.sweep.grid import Point, Sweep, build_scenario_dict, points, sweep_from_manifest
+from capray.sweep.places import identify_duration
+from capray.sweep.size_limit import OversizedSweep, require_feasible_size
 from capray.sweep.storage.manifest import Manifest
 
 SETTINGS = "settings."
@@ -57,13 +59,15 @@ class ResultParameters:
         if self.kind == "sweep":
             try:
                 self._read_points(sweep_from_manifest(manifest))
+            except OversizedSweep:
+                raise
             except InputError:  # A newer version's specification is compared as it is stored.
                 self.shared |= {name: spec.get(name) for name in ("variants", "grids")}
 
     def _read_points(self, sweep: Sweep) -> None:
+        require_feasible_size(sweep)
         for number, grid in enumerate(sweep.grids):
-            durations = (duration_us(it) if DURATION.fullmatch(it) else it for it in grid.durations)
-            self._places.append(set(product(grid.nodes, durations)))
+            self._places.append(set(product(grid.nodes, map(identify_duration, grid.durations))))
             corner = msgspec.structs.replace(
                 grid, nodes=grid.nodes[:1], durations=grid.durations[:1]
             )

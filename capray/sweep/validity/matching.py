@@ -18,7 +18,6 @@ import msgspec
 from capray.errors import InputError
 from capray.ray_actors.user_files.changed_files import find_changed_files
 from capray.record.stored_records import is_real
-from capray.scenario.faults import FIELD_DURATIONS
 from capray.scenario.links import inline_sample_files
 from capray.sweep.comparable_spec import (
     describe_first_difference,
@@ -31,10 +30,10 @@ from capray.sweep.grid import (
     Sweep,
     build_trial_scenario,
     coordinates,
-    partition_duration_us,
     points,
     sweep_from_stored_spec,
 )
+from capray.sweep.places import identify_duration
 from capray.sweep.provenance import MODELS_REVISION
 from capray.sweep.storage.manifest import SOURCES, Manifest, read_manifest
 from capray.sweep.storage.trials_file import stored_file
@@ -174,9 +173,7 @@ def fields_of_all_points(sweep: Sweep) -> dict[str, Any]:
 
 def place_of_point(point: Point) -> object:
     """Return a hashable value that identifies a point, however its duration is spelled."""
-    is_sampled = point.duration in FIELD_DURATIONS
-    duration = point.duration if is_sampled else partition_duration_us(point, 0)
-    return point.line, point.nodes, duration, frozenset(point.over)
+    return point.line, point.nodes, identify_duration(point.duration), frozenset(point.over)
 
 
 def _as_plain_data(value: Any) -> Any:

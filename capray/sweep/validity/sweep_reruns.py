@@ -40,7 +40,8 @@ class SweepRerunner(TrialRerunner):
         self.build_row = build_row
         self.engine = engine
         self.progress = progress
-        self.points = {_without_seed(trial_key(point, 0)): point for point in points(sweep)}
+        stored = points(sweep, every_spelling=True)
+        self.points = {_without_seed(trial_key(point, 0)): point for point in stored}
         self.scenarios: dict[tuple[str, int], Scenario] = {}
 
     def _point_of(self, row: Row) -> Point:

@@ -23,6 +23,7 @@ from capray.measures.consistency.list_anomalous_operations import (
 )
 from capray.measures.inputs.phases import intended_start_us, is_unanswered
 from capray.measures.measure import divergence_curve
+from capray.measures.side_names import name_side, side_order
 from capray.plotting.figures.interactive.style import (
     FAINT,
     GRID,
@@ -79,17 +80,15 @@ def lane_order(record: Record) -> list[int]:
 
 
 def side_names_by_node(record: Record) -> dict[int, str]:
-    """Map each node to its side of the first partition: `majority`, `minority` or `side N`.
+    """Map each node to the name of its side of the first partition, such as `majority`.
 
     A name that the user gave takes precedence. The result is empty if there was no partition.
     """
-    groups = next((fault.groups for fault in record.faults if fault.groups), ())
+    first = next((fault for fault in record.faults if fault.groups), None)
     sides: dict[int, str] = {}
-    for i, group in enumerate(groups, 1):
-        side = "majority" if 2 * len(group) > record.nodes else f"side {i}"
-        if len(groups) == 2 and 2 * len(group) < record.nodes:
-            side = "minority"
-        sides |= dict.fromkeys(group, side)
+    if first is not None:
+        for group in first.groups:
+            sides |= dict.fromkeys(group, name_side(group, first))
     for fault in reversed(record.faults):  # A node keeps the first name that its group had.
         for group, name in zip(fault.groups, fault.group_names or ()):
             if name:
@@ -282,7 +281,8 @@ def fault_name(fault: FaultWindow) -> str:
 
 def _name_groups(fault: FaultWindow) -> str:
     """List a partition's groups by name, or by their nodes if they have no name."""
-    return " | ".join(fault.name_of(group) or ",".join(map(str, group)) for group in fault.groups)
+    groups = sorted(fault.groups, key=side_order)
+    return " | ".join(fault.name_of(group) or ",".join(map(str, group)) for group in groups)
 
 
 def _shades(record: Record, order: Sequence[int]) -> list[dict[str, Any]]:

@@ -9,7 +9,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from capray.common.theme import LIGHT
+from capray.common.theme import LIGHT, format_count
+from capray.measures.side_names import name_side
 from capray.plotting.figures.static.canvas import Drawing, wrap_evenly
 from capray.plotting.prose.trial import (
     RequestOutcome,
@@ -102,13 +103,11 @@ class StripsDrawing(Drawing):
         kinds = [kind for kind in ("write", "read") if kind in present]
         for i, group in enumerate(trial.groups):
             side_requests = [request for request in trial.requests if request.node in group]
-            side = f"{len(group)} node{'s' if len(group) > 1 else ''}"
-            if [*map(len, trial.groups)] == [1, 1]:  # The sizes would not tell the sides apart.
-                side = f"Node {'AB'[group[0] > min(map(min, trial.groups))]}"
-            if trial.fault is not None:
-                side = trial.fault.name_of(group) or side
+            side = format_count(len(group), "node")
+            if trial.fault is not None and len(trial.groups) > 1:
+                side = name_side(group, trial.fault)
             self.text(0, side, 13, weight=700, down=12)
-            self.y += 0 if self.wide else 17
+            self.y += 0 if self.wide and len(side) <= len("minority") else 17
             for kind in kinds:
                 self.strip(
                     [request for request in side_requests if request.kind == kind], f"{kind}s"

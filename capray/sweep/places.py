@@ -1,0 +1,54 @@
+"""Identify the point of a sweep to which a result row belongs, however its duration is spelled."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from functools import lru_cache
+
+from capray.common.plain_data import Row
+from capray.errors import InputError, duration_us
+
+Length = int | str  # A duration in microseconds, or the name of a distribution of durations.
+Place = tuple[str, int, Length]  # The label of a configuration, a cluster size and a duration.
+
+
+@lru_cache(maxsize=4096)
+def identify_duration(duration: str) -> Length:
+    """Return the length of a fixed duration in microseconds. A distribution keeps its name.
+
+    >>> identify_duration("60s") == identify_duration("1min")
+    True
+    """
+    try:
+        return duration_us(duration)
+    except InputError:
+        return duration
+
+
+def place_of_row(row: Row) -> Place:
+    """Return the point of a result row."""
+    return str(row.get("label")), row.get("nodes") or 0, identify_duration(str(row.get("duration")))
+
+
+def unify_durations(rows: Iterable[Row]) -> list[Row]:
+    """Return the rows with one spelling for each duration, so that outputs can group them by it.
+
+    Version 0.11.0 ran a point once for each spelling. Such a repeated trial is returned only once,
+    because it is no further evidence. A row keeps its spelling if its scenario differs from its twin's.
+    """
+    rows = list(rows)
+    spellings: dict[Length, str] = {}
+    for duration in (texts := dict.fromkeys(row["duration"] for row in rows)):
+        spellings.setdefault(identify_duration(duration), duration)
+    if len(spellings) == len(texts):
+        return rows
+    unified = []
+    first_rows: dict[tuple[Place, int], Row] = {}
+    for row in rows:
+        place = place_of_row(row)
+        twin = first_rows.setdefault((place, row["seed"]), row)
+        if twin["duration"] == row["duration"]:
+            unified.append(row | {"duration": spellings[place[2]]})
+        elif "scenario" not in row or row["scenario"] != twin.get("scenario"):
+            unified.append(row)
+    return unified
