@@ -214,13 +214,20 @@ def test_the_fresh_option_does_not_delete_the_users_files(measured):
 
 @pytest.mark.parametrize(
     ("folder", "decides"),
-    [("clients", True), ("a_new_folder", True), ("report", False), ("experiments", False)],
+    [
+        ("policies", True),
+        ("a_new_folder", True),
+        ("addons/builtin_studies", True),
+        ("addons/play", False),
+        ("plotting", False),
+        ("experiments", False),
+    ],
 )
 def test_the_digest_of_capray_covers_every_folder_that_can_change_a_row(
     tmp_path, monkeypatch, folder, decides
 ):
     monkeypatch.setattr(provenance, "__file__", str(tmp_path / "sweep/provenance.py"))
-    (tmp_path / folder).mkdir()
+    (tmp_path / folder).mkdir(parents=True)
     digests = set()
     for text in ("retries = 1", "retries = 2"):
         (tmp_path / folder / "module.py").write_text(text)
