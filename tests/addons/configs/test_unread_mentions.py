@@ -15,6 +15,7 @@ from support.config_samples import bitnami, resource, services
 
 import capray
 from capray.addons.configs.parsing.comments import without_comments
+from capray.addons.configs.reading.mentions import find_mentions
 from capray.errors import InputError
 
 SECRET = "hunter2-Zq81xK"
@@ -163,3 +164,18 @@ def test_comment_is_not_read_as_a_setting(tmp_path):
 def test_removing_comments_keeps_the_line_numbers(pieces):
     text = "".join(pieces)
     assert without_comments(text).count("\n") == text.count("\n")
+
+
+@pytest.mark.parametrize(
+    ("policy", "text", "expected"),
+    [
+        ("cassandra", "- CASSANDRA_ENDPOINT_SNITCH=SimpleSnitch\n- TZ=${TZ}", [("simplesnitch",)]),
+        ("cassandra", "- 'MY_CLASS=SimpleSnitch'\n- TZ=${TZ}", []),
+        ("cassandra", "- endpoint_snitch: SimpleSnitch\n- TZ=${TZ}", [("simplesnitch",)]),
+        ("kafka", "OPTIONS=acks=1", [("True",)]),
+        ("kafka", "enable.idempotence acks=1", [("acks",), ("True",)]),
+        ("kafka", "- name: KAFKA_ACKS\n  value: 1", [("True",)]),
+    ],
+)
+def test_a_value_that_ends_in_the_name_of_a_key_is_no_mention(policy, text, expected):
+    assert [it.values for it in find_mentions(policy, text)] == expected

@@ -51,6 +51,8 @@ _BASE64 = re.compile(r"(?<![A-Za-z0-9+/])[A-Za-z0-9+/]{8,}+={0,2}(?=[\"',\s}]|$)
 _SEPARATOR = re.compile(
     r"""[\\"']{0,2}(?:,?\s+"?value"?:|,|[ \t]*\n\s*-(?= )|[ \t]*(?P<sign>[=:])|(?=\s|$))[ \t]*"""
 )
+# After `NAME=word`, the next item of a list is no value of `word`.
+_NEXT_ITEM = re.compile(r"""(?s)^["']?\s*\n\s*- .*""")
 _VALUE = re.compile(r"""(?:Number\w+\()?[\\"']{0,2}((?:-(?=\d))?[\w*][\w.*-]*)""")
 
 
@@ -241,14 +243,24 @@ def find_mentions(policy: str, text: str) -> Iterator[Mention]:
     text = re.sub(r"://[^\s/@]{1,200}@", "://", text)  # A password can look like an option.
     text = re.sub(r"(?:%[2-7][0-9A-F])+", lambda match: unquote(match[0]), text)
     key_in_name = cache(lambda name: _key_in_name(policy, name))
-    line, position = 1, 0
+    line, position, value_start = 1, 0, -1
     for match in _NAME.finditer(text):
         name = match[0].rstrip(".-")
-        if key := key_in_name(name):
-            line, position = line + text.count("\n", position, match.start()), match.start()
-            values = _values_after(policy, key, text[match.end() : match.end() + 300])
-            if values is not None:
-                yield Mention(key.name, normalize(name), values, line)
+        key = key_in_name(name)
+        if key is None:
+            continue
+        rest = text[match.end() : match.end() + 300]
+        if text.endswith("=", 0, match.start()):
+            rest = _NEXT_ITEM.sub("", rest)
+        separator = _SEPARATOR.match(rest)
+        if match.start() == value_start and not (separator and separator["sign"]):
+            continue  # This is the previous key's value, such as SimpleSnitch.
+        line, position = line + text.count("\n", position, match.start()), match.start()
+        values = _values_after(policy, key, rest)
+        if values is not None:
+            yield Mention(key.name, normalize(name), values, line)
+        if values and separator and (value := _VALUE.match(rest, separator.end())):
+            value_start = match.end() + value.start(1)
     line, position = 1, 0
     for match in _BASE64.finditer(text):
         with suppress(ValueError):
