@@ -24,6 +24,7 @@ from capray.addons.configs.fault_trials import (
     worst_row,
 )
 from capray.addons.configs.parsing.stop_keys import KILL_AT_ONCE
+from capray.addons.configs.read_routing import describe_read_routing
 from capray.addons.configs.requirements import (
     POWER_FAILURE,
     UNEXPIRED_TIMEOUT,
@@ -432,6 +433,7 @@ def footnotes(table: FaultTable) -> list[str]:
     count = len(first.trials)
     basis = f"its worst value in {count} trials" if count > 1 else "the result of one trial"
     notes = [
+        *describe_read_routing(table.scenario),
         f"Crashes (of the whole host) and partitions last {length} unless the row gives a time.",
         *_describe_planned_stops(table),
         *_describe_other_lengths(table),
@@ -545,6 +547,7 @@ def as_json(
         "faults": list(map(_row_as_json, table.rows)),
         "manual_promotion_loss_us": table.manual_promotion_loss_us,
         "summary": " ".join(filter(None, [headline(table), warning(table), *caveats(table)])),
+        "read_routing": describe_read_routing(table.scenario),
         "fix": fix,
         "rack_advice": rack_advice(table) or None,
         "remedies": remedies(table),

@@ -72,6 +72,8 @@ class Advice:
             the nodes that hold the data. A database with row locks needs more keys, or else the
             table measures the queue for one row.
         has_manual_promotion: Whether an operator can promote a follower if no failover happens.
+        read_routing: The settings with which the database's client libraries choose a server for
+            reads. If there are none, `describe_reads` also holds for remote clients.
         at_least: The settings whose value in a fix is a minimum, so that a larger value stays.
         at_most: The settings whose value in a fix is a maximum, so that a smaller value stays.
         prices: For a setting, a sentence on the costs that the table does not show. `{value}`
@@ -100,6 +102,7 @@ class Advice:
     detection: ClassVar[tuple[str, ...]] = ()
     keys: ClassVar[int] = 1
     has_manual_promotion: ClassVar[bool] = False
+    read_routing: ClassVar[tuple[str, ...]] = ()
     at_least: ClassVar[tuple[str, ...]] = ()
     at_most: ClassVar[tuple[str, ...]] = ()
     prices: ClassVar[Mapping[str, str]] = {}
@@ -127,6 +130,10 @@ class Advice:
     def table_notes(self, config: ClusterConfig, settings: Any) -> Sequence[str]:
         """Return sentences on harm that the cells of the table do not show."""
         return ()
+
+    def describe_reads(self, settings: Any) -> str:
+        """Say which servers answer the reads of the nodes' own clients, and what changes that."""
+        return ""
 
     def variant(self, settings: Any) -> str:
         """Return the kind of replication for the table's title, if the database has several."""

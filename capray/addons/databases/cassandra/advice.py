@@ -114,6 +114,9 @@ class CassandraAdvice(Advice):
         is_periodic = settings.commitlog_sync == "periodic"
         return "commitlog_sync is periodic" if is_periodic else ""
 
+    def describe_reads(self, settings: CassandraSettings) -> str:
+        return "Reads go to as many replicas as read_consistency requires."
+
     def missing_racks(self, settings: CassandraSettings) -> Settings:
         if settings.zones_as_racks and settings.strategy != "simple":
             return {}

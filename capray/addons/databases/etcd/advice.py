@@ -38,6 +38,14 @@ class EtcdAdvice(Advice):
         is_backported = setting != "pre_vote" and setting in config.places
         return () if is_backported else super().needed_version(setting, value, config)
 
+    def describe_reads(self, settings: EtcdSettings) -> str:
+        if settings.read_consistency == "serializable":
+            return "Reads go to any member, which answers alone (read_consistency=serializable)."
+        return (
+            "Reads go to any member, which first asks the leader. To read without the leader, add "
+            "--set read_consistency=serializable."
+        )
+
     def fixes(self, settings: EtcdSettings) -> Sequence[Settings]:
         return {} if settings.asks_first else {"pre_vote": "true"}, DEFAULT_TIMEOUTS
 

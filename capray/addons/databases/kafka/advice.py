@@ -101,6 +101,12 @@ class KafkaAdvice(Advice):
         # A request that times out before a slow follower has left the ISR is retried in vain.
         return *fixes, {"replica_lag_time_max": "10s", "request_timeout": "15s"}
 
+    def describe_reads(self, settings: KafkaSettings) -> str:
+        return (
+            "Reads go to the leader of each topic partition. Fetching from followers "
+            "(replica.selector.class) is not modelled."
+        )
+
     def describe_unsynced_default(self, settings: KafkaSettings) -> str:
         return "Kafka by default acknowledges messages before they are on disk"
 

@@ -17,6 +17,7 @@ ON_PRIMARY = "mongosh on the primary"
 
 class MongoDbAdvice(Advice):
     follower = "secondary"
+    read_routing = ("read_preference",)
     roles: ClassVar = {"arbiters": "an arbiter"}
     has_manual_promotion = True
     at_most = ("election_timeout",)
@@ -68,6 +69,16 @@ class MongoDbAdvice(Advice):
             "w=majority stop whenever one data-bearing member is down."
         )
         return (remedy,)
+
+    def describe_reads(self, settings: MongoSettings) -> str:
+        if settings.read_preference != "primary":
+            return (
+                f"Reads go to the members that read_preference={settings.read_preference} selects."
+            )
+        return (
+            "Reads go only to the primary. To read from secondaries, add "
+            "--set read_preference=secondaryPreferred."
+        )
 
     def follower_role(self, settings: MongoSettings, node: int) -> object:
         return settings.priorities[min(node, len(settings.priorities) - 1)]

@@ -43,6 +43,7 @@ SYNC_PRICE = "Commits wait for the disk, which lowers the write throughput."
 
 class MySqlAdvice(Advice):
     follower = "replica"
+    read_routing = ("target_server_type", "target_session_attrs")
     keys = 5
     group = "[mysqld]"
     has_manual_promotion = True
@@ -134,6 +135,11 @@ class MySqlAdvice(Advice):
             return SYNCED, {"group_replication_member_expel_timeout": "0s"}
         failover = [] if settings.promote_after_us else [{**SEMISYNC, "promote_after": "15s"}]
         return SYNCED, SEMISYNC, _reconnect_sooner(settings), *failover
+
+    def describe_reads(self, settings: MySqlSettings) -> str:
+        if settings.routing != "primary":
+            return f"Reads go to the server on each client's node (routing={settings.routing})."
+        return "Reads go only to the primary. To read from replicas, add --set routing=local-reads."
 
     def variant(self, settings: MySqlSettings) -> str:
         return "Group Replication" if settings.replication == "group" else ""

@@ -35,6 +35,7 @@ class ServerAdvice(Advice):
     """The advice that applies to PostgreSQL servers, whichever tool fails them over."""
 
     follower = "standby"
+    read_routing = ("target_server_type", "target_session_attrs")
     keys = 5
     flag = "-c {key}={value}"
     oldest_version = (9,)
@@ -68,6 +69,11 @@ class ServerAdvice(Advice):
         "repmgr.conf": "Change repmgr.conf on every server, and restart repmgrd.",
     }
     tried_on = "PostgreSQL 15"
+
+    def describe_reads(self, settings: ServerSettings) -> str:
+        if settings.standby_reads:
+            return "Reads go to the standby on a client's node, if it has one (standby_reads=true)."
+        return "Reads go only to the primary. To read from standbys, add --set standby_reads=true."
 
     def describe_disabled_syncs(self, settings: ServerSettings) -> str:
         if not settings.fsync:

@@ -18,6 +18,7 @@ FENCED = {"min_replicas_to_write": "1", "min_replicas_max_lag": "2s"}
 
 class RedisAdvice(Advice):
     follower = "replica"
+    read_routing = ("reads",)
     has_manual_promotion = True
     example_names = ("mymaster",)
     flag = "--{key} {value}"
@@ -75,6 +76,12 @@ class RedisAdvice(Advice):
         has_sentinel = settings.down_after_us < MAX_LENGTH_US
         faster = [{**FENCED, "down_after": "5s"}] if has_sentinel else []
         return FENCED, {"appendonly": "always"}, *faster
+
+    def describe_reads(self, settings: RedisSettings) -> str:
+        return (
+            "Reads go only to the primary. To read from replicas, add a client group with the "
+            "setting reads=replica."
+        )
 
     def describe_unsynced_default(self, settings: RedisSettings) -> str:
         return "" if settings.appendonly == "always" else "Redis does not sync each write"

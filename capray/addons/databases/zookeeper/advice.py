@@ -42,6 +42,14 @@ class ZooKeeperAdvice(Advice):
         """Ignore the tags of Confluent's images, which have version numbers of their own."""
         return tuple(config.version) if config.version[:1] == [3] else ()
 
+    def describe_reads(self, settings: ZooKeeperSettings) -> str:
+        if settings.read_mode == "sync":
+            return "Reads go to any server, which first syncs with the leader (read_mode=sync)."
+        return (
+            "Reads go to any server, which answers alone. To sync with the leader first, add "
+            "--set read_mode=sync."
+        )
+
     def fixes(self, settings: ZooKeeperSettings) -> Sequence[Settings]:
         return {"sync_limit": "2"}, {"tick_time": "1s", "sync_limit": "2"}
 
