@@ -37,6 +37,7 @@ from capray.scenario.faults import FIELD_DURATIONS, draw_duration
 from capray.scenario.named_faults import (
     apply_fault_profiles,
     note_ambiguous_crash,
+    note_replaced_faults,
     parse_fault_profile,
 )
 from capray.scenario.scenario import Scenario, from_dict
@@ -116,8 +117,8 @@ def trial_from_options(
     `fields` are top-level scenario fields, or the workload's `total_rate` and `keys`. None values
     are ignored. `is_real` says that real servers will run the trial. `toml` replaces the file.
 
-    A note is printed if a `--set` or `--rate` option has no effect. Raises InputError
-    for invalid input.
+    A note is printed if a `--set` or `--rate` option has no effect, or if an option replaces the
+    file's faults. Raises InputError for invalid input.
     """
     _refuse_cap_classes(str(fields.get("policy") or file or ""))
     of_workload = {name: fields.pop(name, None) for name in ("total_rate", "keys")}
@@ -150,10 +151,7 @@ def trial_from_options(
         translate_set_options(raw.get("policy", Scenario().policy), settings)
     )
     raw = apply_setting_overrides(raw, overrides)
-    if cut.shape is not None:
-        raw["faults"] = _faults(cut.shape, cut, seed)
-    if cut.fears:
-        raw = _with_named_faults(raw, cut, seed)
+    raw = _with_fault_options(raw, cut, seed, "--toml" if file is None else str(file))
     if config is not None:
         raw = config.with_planned_stops(raw)
         raw = raw if is_story(raw) else with_enough_keys(raw, seed)
@@ -275,6 +273,20 @@ def _table(raw: dict[str, Any], name: str) -> dict[str, Any]:
     if not isinstance(table, dict):
         raise invalid_value(name, table, f"a table: [{name}]")
     return table
+
+
+def _with_fault_options(
+    raw: dict[str, Any], options: FaultOptions, seed: int, source: str
+) -> dict[str, Any]:
+    """Return scenario data in which `--partition` or `--fault` replaces the faults of `source`."""
+    changed = raw
+    if options.shape is not None:
+        changed = {**raw, "faults": _faults(options.shape, options, seed)}
+    if options.fears:
+        changed = _with_named_faults(raw, options, seed)
+    if changed is not raw:
+        note_replaced_faults(raw, "--fault" if options.fears else "--partition", source)
+    return changed
 
 
 def _faults(shape: str, fault_options: FaultOptions, seed: int) -> list[dict[str, Any]]:
