@@ -12,7 +12,15 @@ from collections.abc import Callable, Container, Sequence
 from typing import Any, NamedTuple, Protocol
 
 from capray.measures.measure import definition_of
-from capray.record.operation_kinds import CONDITIONAL, COUNTS, DELETES, EXPIRING, REMOVALS, WRITES
+from capray.record.operation_kinds import (
+    CONDITIONAL,
+    COUNTS,
+    DELETES,
+    EXPIRING,
+    READS,
+    REMOVALS,
+    WRITES,
+)
 from capray.scenario.fault_kinds import kind_named
 
 
@@ -89,6 +97,31 @@ def _has_clients_with_other_writes(scenario: ScenarioFacts) -> bool:
     has_others = writes_with_ttl(scenario) or _deletes_keys(scenario) or _increments(scenario)
     merges = scenario.policy_class.merges_writes(scenario.policy_settings)
     return bool(scenario.clients and (compares or has_others or merges))
+
+
+def has_readers_under_faults(scenario: ScenarioFacts) -> bool:
+    """Return whether a scenario has faults, and named clients whose workload can include reads."""
+    usual_share = scenario.workload.read_share
+    shares = (usual_share if it.read_share is None else it.read_share for it in scenario.clients)
+    has_readers = any(shares) or (scenario.clients and _requests_any(scenario, READS))
+    return bool(scenario.faults and has_readers)
+
+
+def _has_group_of_several(scenario: ScenarioFacts) -> bool:
+    return bool(scenario.faults) and any(group.count > 1 for group in scenario.clients)
+
+
+def _may_have_only_separated_clients(scenario: ScenarioFacts) -> bool:
+    """Return whether the serving side may get no read, or no write, from its own clients."""
+    if not scenario.faults or all(group.beside is None for group in scenario.clients):
+        return False
+    steady = {
+        group.beside
+        for group in scenario.clients
+        if group.read_share is None and (group.rate or 0) >= 1
+    }
+    has_both_sides = len(scenario.faults) == 1 and {"majority", "minority"} <= steady
+    return not (None in steady or has_both_sides)
 
 
 def _removes_elements(scenario: ScenarioFacts) -> bool:
@@ -298,6 +331,24 @@ CORRECTIONS = (
         "A write that a running real replica holds is no longer lost, and the loss on real servers "
         "is unknown without a log or final reads.",
         is_only_for_real_trials=True,
+    ),
+    Correction(
+        9,
+        ("gap", "outage_unresolved", "outage_lower_bound", "recovery_first"),
+        "Each named client now has its own outage and recovery, which its group no longer hides.",
+        _has_group_of_several,
+    ),
+    Correction(
+        9,
+        ("gap", "outage_unresolved", "outage_lower_bound"),
+        "If no client is on the serving side, the other named clients now decide the outage.",
+        _may_have_only_separated_clients,
+    ),
+    Correction(
+        9,
+        ("unsettled",),
+        "A cluster has not settled while the reads of a named client still fail.",
+        has_readers_under_faults,
     ),
 )
 REVISION = max(correction.revision for correction in CORRECTIONS)

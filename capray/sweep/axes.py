@@ -101,6 +101,13 @@ def _fields_by_part(policy: str, assumed: Sequence[str] = ()) -> dict[str, Seque
     }
 
 
+def is_field_of_link(axis: str) -> bool:
+    """Return whether the name of an axis stands for one field of the link, such as `loss`."""
+    return not {axis.removeprefix("link.") + it for it in ("", "_us")}.isdisjoint(
+        Link.__struct_fields__
+    )
+
+
 def _varies_part(name: str, policy: str, part: str) -> bool:
     target = find_field_varied_by_axis(name, policy)
     return target is not None and target.part == part
@@ -223,10 +230,11 @@ def axis_combinations(over: Mapping[str, Iterable[Any]], policy: str) -> Iterato
 def apply_axis_values(raw: dict[str, Any], values: AxisValues) -> None:
     """Write one trial's values of the swept parameters into the scenario dictionary `raw`.
 
-    For example, `{"rate": 10}` sets `raw["workload"]["rate"]`.
+    For example, `{"rate": 10}` sets `raw["workload"]["rate"]`. An axis changes only its own field,
+    so the link keeps the other values of its preset, which can itself be an axis.
     """
     require_single_rate({name.removeprefix("workload."): value for name, value in values.items()})
-    for name, value in values.items():
+    for name, value in sorted(values.items(), key=lambda axis: is_field_of_link(axis[0])):
         target = find_field_varied_by_axis(name, raw["policy"])
         assert target is not None, name
         if target.part in (MINORITY, PARTITION):  # The sweep adds its partition afterwards.
@@ -240,10 +248,9 @@ def apply_axis_values(raw: dict[str, Any], values: AxisValues) -> None:
         elif target.part == "workload":
             raw["workload"] = override_workload(raw.get("workload", {}), plain)
         else:
-            table = raw.get(target.part, {})
-            if isinstance(table, str):  # expand a link preset to override one field
-                table = msgspec.to_builtins(link_preset(table))
-            raw[target.part] = {**table, **plain}
+            link = raw.get("link", Scenario().link)
+            table = msgspec.to_builtins(link_preset(link)) if isinstance(link, str) else link
+            raw["link"] = {**table, **plain}
 
 
 def format_label_suffix(values: AxisValues) -> str:

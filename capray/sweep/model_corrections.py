@@ -9,16 +9,17 @@ Keep `applies` narrow, because it also decides which stored trials a resumed swe
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from typing import NamedTuple
+from collections.abc import Callable, Mapping
+from typing import Any, NamedTuple
 
-from capray.measures.corrections import writes_with_ttl
+from capray.measures.corrections import has_readers_under_faults, writes_with_ttl
 from capray.policies import POLICIES
 from capray.record.operation_kinds import LOCKS, READS
 from capray.scenario.fault_kinds import kind_named
 from capray.scenario.fault_kinds.nodes import DiskFull
 from capray.scenario.scenario import Scenario
 from capray.simulation.net.settling import LIMIT_US
+from capray.sweep.axes import is_field_of_link
 
 
 class ModelCorrection(NamedTuple):
@@ -293,5 +294,32 @@ CORRECTIONS = (
         "Cassandra's driver now connects to the remote hosts that it discovers.",
         _may_use_remote_hosts,
     ),
+    ModelCorrection(
+        10,
+        tuple(POLICIES),
+        "A trial now also waits for a named client whose reads still fail.",
+        lambda scenario: scenario.runs_until_settled and has_readers_under_faults(scenario),
+    ),
 )
-REVISION = max(correction.revision for correction in CORRECTIONS)
+# This correction changes the scenarios themselves, so only a sweep's specification shows whether it
+# applies (`has_corrected_link_axis`).
+LINK_AXIS_CORRECTION = ModelCorrection(
+    10,
+    tuple(POLICIES),
+    "An axis such as loss now keeps the link's other values, and no longer sets a latency of 1 ms.",
+)
+REVISION = max(correction.revision for correction in (*CORRECTIONS, LINK_AXIS_CORRECTION))
+
+
+def has_corrected_link_axis(spec: Mapping[str, Any]) -> bool:
+    """Return whether a stored sweep varies a field of a link that its trials' `base` does not fix."""
+    for grid in spec.get("grids", ()):
+        over = grid.get("over", {})
+        if not any(map(is_field_of_link, over)):
+            continue
+        is_fixed = any("link" in it.get("base", {}) for it in (spec, grid)) or all(
+            "link" in variant.get("base", {}) for variant in spec["variants"]
+        )
+        if not is_fixed or {"link", "scenario.link"} & over.keys():
+            return True
+    return False

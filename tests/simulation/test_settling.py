@@ -239,3 +239,17 @@ def test_endless_and_overlapping_faults_hide_no_later_loss_or_outage(policy, set
             limit_us = max(row["write_outage"], longest_outage_us(record), 20 * SECOND)
             assert longest_outage_us(longer) <= limit_us, (faults, seed)
     assert confirmed
+
+
+@pytest.mark.extended
+def test_a_trial_waits_for_a_client_that_only_reads():
+    writer = {"name": "writer", "read_share": 0.0, "knows": [1, 2]}
+    reader = {"name": "reader", "read_share": 1.0, "knows": [0]}
+    partition = {"groups": [[0], [1, 2]], "for": "40s"}
+    scenario = scenario_of("zookeeper", partition, clients=[writer, reader], workload={"rate": 2})
+    row = measure(simulate(scenario))
+    assert row["recovery_first_read"] > 2 * MINUTE
+    assert not row["read_outage_censored"]
+    row = measure(simulate(replace(scenario, duration_us=150 * SECOND, until_settled=False)))
+    assert row["unsettled"] == "a remote client could not read yet"
+    assert not row["unsettled_loss"]

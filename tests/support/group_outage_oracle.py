@@ -12,7 +12,7 @@ SECOND_US = 1_000_000
 
 
 class Request(NamedTuple):
-    group: str
+    client: int
     shard: object
     kind: str
     sent: int
@@ -46,8 +46,10 @@ def draw_scenario(policy, seed):
     scenario["workload"] = {"keys": draw.choice([1, 3, 12 if policy == "kafka" else 100])}
     scenario["clients"] = []
     for number in range(draw.randint(1, 3)):
-        group = {"name": f"app{number}", "count": draw.randint(1, 2)}
+        group = {"name": f"app{number}", "count": draw.randint(1, 3)}
         group["rate"] = draw.choice([0.3, 2, 4])
+        if draw.random() < 0.3:
+            group["read_share"] = 1.0
         if draw.random() < 0.5:
             group["knows"] = draw.choice([[draw.randrange(nodes)], *sites])
         # The history does not show the leader, which decides between two equal sides.
@@ -65,16 +67,17 @@ def requests_of(record, lost=()):
         kind = "read" if op.f in ("read", "poll") else "write"
         over = op.deadline if op.complete is None else min(op.complete, op.deadline)
         is_ok = op.type == "ok" and op.complete <= op.deadline and position not in lost
-        group = record.visitors[op.session].group
-        requests.append(Request(group, shard, kind, op.invoke, over, is_ok))
+        requests.append(Request(op.session, shard, kind, op.invoke, over, is_ok))
     return sorted(requests, key=lambda it: it.sent)
 
 
-def counted_groups(record):
-    """Return the groups that the fault does not place on a smaller side."""
-    sides = record.faults[0].groups
-    cut_off = {node for side in sides if 2 * len(side) < record.nodes for node in side}
-    return {client.group for client in record.visitors if client.beside not in cut_off}
+def counted_requests(record, kind, lost=()):
+    """Return the reads or writes of the clients that are not on a smaller side, or else of all."""
+    fault = record.faults[0]
+    cut_off = {node for side in fault.groups if 2 * len(side) < record.nodes for node in side}
+    requests = [it for it in requests_of(record, lost) if it.kind == kind]
+    counted = [it for it in requests if record.visitors[it.client].beside not in cut_off]
+    return counted if any(it.sent >= fault.at for it in counted) else requests
 
 
 def split(requests, *fields):
@@ -91,14 +94,14 @@ def longest_run_us(requests, fault):
     return max((run[-1].sent - run[0].sent for run in runs), default=0)
 
 
-def _assumed_successes(group, fault):
-    """Return the time at which a group's idle shards recovered with it, and its last request."""
-    failed = [it for it in group if not it.is_ok and it.sent >= fault.at]
+def _assumed_successes(own, fault):
+    """Return the time at which a client's idle shards recovered with it, and its last request."""
+    failed = [it for it in own if not it.is_ok and it.sent >= fault.at]
     calm = max([fault.until, *(it.over for it in failed)])
     shards = {it.shard for it in failed}
-    proofs = [it.over for it in group if it.is_ok and it.over >= calm and it.shard in shards]
-    if proofs and min(proofs) - fault.until <= group[-1].sent - min(proofs):
-        return [min(proofs), group[-1].sent]
+    proofs = [it.over for it in own if it.is_ok and it.over >= calm and it.shard in shards]
+    if proofs and min(proofs) - fault.until <= own[-1].sent - min(proofs):
+        return [min(proofs), own[-1].sent]
     return []
 
 
@@ -124,14 +127,16 @@ def _unit_bounds_us(requests, fault, assumed=(), counts_idle=False):
 def bounds_us(requests, fault, is_sharded):
     """Return the lower and the upper bound of the outage of the counted reads or writes."""
     bounds = [_unit_bounds_us(requests, fault, counts_idle=True)]
-    for group in split(requests, "group"):
-        assumed = _assumed_successes(group, fault) if is_sharded and fault.until else []
-        bounds += [_unit_bounds_us(it, fault, assumed) for it in [group, *split(group, "shard")]]
+    for own in split(requests, "client"):
+        if own[-1].sent < fault.at:
+            continue
+        assumed = _assumed_successes(own, fault) if is_sharded and fault.until else []
+        bounds += [_unit_bounds_us(it, fault, assumed) for it in [own, *split(own, "shard")]]
     return tuple(map(max, zip(*bounds)))
 
 
 def has_recovered(requests):
-    """Return whether the last 30 s had only successes, of every group and shard that had failed."""
+    """Return whether the last 30 s had only successes, of every client and shard that had failed."""
     last = [it for it in requests if it.sent >= requests[-1].sent - 30 * SECOND_US]
-    failed = {(it.group, it.shard) for it in requests if not it.is_ok}
-    return all(it.is_ok for it in last) and failed <= {(it.group, it.shard) for it in last}
+    failed = {(it.client, it.shard) for it in requests if not it.is_ok}
+    return all(it.is_ok for it in last) and failed <= {(it.client, it.shard) for it in last}

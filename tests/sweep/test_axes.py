@@ -5,6 +5,7 @@ import pytest
 
 from capray.errors import InputError, InputWarning
 from capray.policies.abd.replica import Abd
+from capray.scenario.links import link_preset
 from capray.simulation.trial import simulate
 from capray.sweep.axes import parse_grid_axis_options
 from capray.sweep.grid import (
@@ -18,6 +19,7 @@ from capray.sweep.grid import (
     sweep_from_dict,
     variant_display_names,
 )
+from capray.sweep.model_corrections import has_corrected_link_axis
 from capray.sweep.run import build_sweep_manifest, run_sweep
 from capray.sweep.trial_replay import scenario_toml
 
@@ -216,3 +218,18 @@ def test_a_duration_in_the_base_is_ignored_with_a_note():
     with pytest.warns(InputWarning, match="base.duration is ignored"):
         [scenario] = with_axes(variants=(variant,))
     assert scenario.duration_us == 3_000_000
+
+
+@pytest.mark.parametrize(
+    ("base", "axes", "preset", "is_corrected"),
+    [
+        ({}, ["loss=0.1"], "lan", True),
+        ({}, ["link.loss=0.1", "link=wan"], "wan", True),
+        ({"link": "wan"}, ["loss=0.1"], "wan", False),
+    ],
+)
+def test_an_axis_of_the_link_keeps_its_other_values(base, axes, preset, is_corrected):
+    sweep = msgspec.structs.replace(over(*axes), base=base)
+    scenario = build_trial_scenario(sweep, points(sweep)[0], 0)
+    assert scenario.link == msgspec.structs.replace(link_preset(preset), loss=0.1)
+    assert has_corrected_link_axis(msgspec.to_builtins(sweep)) is is_corrected

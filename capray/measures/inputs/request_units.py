@@ -1,8 +1,9 @@
 """Decide whose requests belong together, for both outages and recovery times.
 
-A success says nothing about another application or another shard. Each named group of clients is
-therefore one unit, wherever it runs and whichever server it reaches, and each unit is also examined
-shard by shard. A node's own client belongs to its node (see capray.measures.inputs.serving_side).
+A success says nothing about another shard or another client, because even the members of one group
+choose their servers independently. Each named client is therefore one unit, wherever it runs and
+whichever server it reaches, and each unit is also examined shard by shard. Its group is only its
+label. A node's own client belongs to its node (see capray.measures.inputs.serving_side).
 """
 
 from __future__ import annotations
@@ -18,14 +19,14 @@ from capray.record.record import ClientPlacement
 
 
 class RequestUnits:
-    """The division of a history's requests into named groups of clients and into shards."""
+    """The division of a history's requests into named clients and into shards."""
 
     def __init__(self, seen: TrialData) -> None:
         self.seen = seen
         self.clients = seen.record.visitors if seen.has_record else []
 
     @cached_property
-    def _sessions(self) -> Times:
+    def sessions(self) -> Times:
         """The number of each request's named client, or -1 for a node's own client."""
         ops = self.seen.history
         if not self.clients:
@@ -35,13 +36,12 @@ class RequestUnits:
     @cached_property
     def is_named(self) -> Flags:
         """The flags of the requests that named clients sent."""
-        return self._sessions >= 0
+        return self.sessions >= 0
 
-    def groups(self) -> Iterator[tuple[ClientPlacement, Flags]]:
-        """Yield each named group of clients with the flags of its requests."""
-        for group in dict.fromkeys(self.clients):
-            is_member = np.array([*(client == group for client in self.clients), False], bool)
-            yield group, is_member[self._sessions]
+    def by_client(self) -> Iterator[tuple[ClientPlacement, Flags]]:
+        """Yield each named client with the flags of its requests."""
+        for number, client in enumerate(self.clients):
+            yield client, self.sessions == number
 
     @cached_property
     def shards(self) -> tuple[list[Hashable], Times | None]:

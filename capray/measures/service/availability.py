@@ -31,7 +31,7 @@ failover: The time from the start of the first fault until a request sent after 
     on the largest side, in microseconds. It is null if there is no fault or no such request
     succeeds.
 gap: The longest time without a durable write, or without a successful read, between the first fault
-    and the last request, in microseconds. It is measured for the worst shard and group of clients
+    and the last request, in microseconds. It is measured for the worst shard and named client
     on the serving side. If an outage never ended, the value is a lower bound and the `_censored`
     flag is true. It is null if there is no fault or no later request.
 outage_unresolved: True if the requests were too sparse to tell the length of the longest write
@@ -40,8 +40,12 @@ outage_unresolved: True if the requests were too sparse to tell the length of th
 outage_lower_bound: The longest write outage (`_write`) or read outage (`_read`) that failed and
     waiting requests prove, in microseconds. Only trials with named clients have these columns. It
     is null if the outage is null.
+requests_to_resolve: An estimate of how many requests each named client must send within a period,
+    so that the bounds of the write outage (`_write`) or read outage (`_read`) differ by less than
+    that period. Only trials with named clients have these columns. It is null if the outage is null,
+    or if the loss of some writes could not be checked.
 recovery_first: The time from the end of the last fault until every node's own client, and every
-    named group of clients on each shard, has had a new request served, in microseconds. If that
+    named client on each shard, has had a new request served, in microseconds. If that
     request succeeded without waiting, the idle time before the client sent it is subtracted. It is
     null if a fault never ends or some clients do not recover during the trial.
 recovery_last: The time from the end of the last fault to the scheduled start of the last
@@ -65,6 +69,7 @@ from capray.measures.inputs.phases import KINDS, FaultTimeline, metric_column_na
 from capray.measures.inputs.request_units import RequestUnits
 from capray.measures.inputs.request_waits import prompt_latency_us
 from capray.measures.inputs.trial_data import TrialData
+from capray.measures.service.outage_resolution import count_requests_to_resolve
 from capray.measures.service.outages import OutageFinder
 from capray.measures.service.recovery import recovery_times_us
 from capray.record.record import Operation
@@ -130,6 +135,14 @@ DEFINITIONS = definitions_from_docstring(
         how="us",
         since="2027-01-02",
         line="{kind} outage, lower bound",
+    ),
+    Definition(
+        "requests_to_resolve",
+        "H",
+        worse="neither",
+        how="count",
+        since="2027-01-03",
+        line="requests to resolve the {kind} outage",
     ),
     Definition(
         "recovery_first", "H", worse="higher", how="us", line="recovery of {kind}s for all clients"
@@ -394,6 +407,7 @@ def failover_columns(
         row[f"outage_unresolved_{kind}"] = outage and outage.is_unresolved
         if outages.units.clients:
             row[f"outage_lower_bound_{kind}_us"] = outage and outage.proven_us
+            row[f"requests_to_resolve_{kind}"] = outage and count_requests_to_resolve(outages, kind)
     return row
 
 

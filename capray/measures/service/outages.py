@@ -12,8 +12,9 @@ clients. A shard that nobody tries again is taken to recover with the cluster (`
 
 A data centre does not count while all its nodes are down, nor while they start afterwards.
 
-A named group of clients is examined alone in the same way (see capray.measures.inputs.request_units).
-All its requests count, at any server, except while a partition separates it from the serving side.
+Each named client is examined alone in the same way (see capray.measures.inputs.request_units). All
+its requests count, at any server, except while a partition separates it from the serving side. If
+only such separated clients send reads, or writes, their requests count throughout.
 """
 
 from __future__ import annotations
@@ -83,7 +84,7 @@ class OutageFinder:
         succeeded, failed = self._outcomes
         if nodes is None:
             served, requested = self._on_side
-            served = served | self._of_counted_groups & ~self._doubtful
+            served = served | self.of_counted_clients & ~self._doubtful
             failed = failed | self._doubtful
         else:
             served = requested = self._sent_to(nodes)
@@ -94,7 +95,7 @@ class OutageFinder:
             concerned &= ~(self._sent_to(datacenter) & (ops.due >= since) & (ops.due < until))
         is_later = ops.invoke >= begins
         if nodes is None:
-            concerned |= self._of_counted_groups & ops.of[kind]
+            concerned |= self.of_counted_clients & ops.of[kind]
             if (concerned & is_later & ~self.from_other_side).any():
                 concerned &= ~self.from_other_side
                 good &= ~(self.from_other_side & self.units.is_named)
@@ -102,16 +103,16 @@ class OutageFinder:
         if not sent.any():
             return None
         requests = UnitRequests(self.units, good, sent, sent & failed)
-        has_groups = nodes is None and bool(self.units.clients)
+        has_clients = nodes is None and bool(self.units.clients)
         outages: list[Outage] = []
-        if has_groups:
+        if has_clients:
             requests = requests._replace(
-                unverified=self._unverified, last_request_us=int(ops.due[sent].max())
+                unverified=self.unverified, last_request_us=int(ops.due[sent].max())
             )
-            outages += self._outages_of_groups(requests)
+            outages += self._outages_of_clients(requests)
         (_, positions), *shards = self.units.whole_and_shards(np.flatnonzero(good | sent))
         outages.append(requests.longest(positions, None))
-        if not has_groups or (sent & ~self._of_counted_groups).any():
+        if not has_clients or (sent & ~self.of_counted_clients).any():
             healthy = [] if counts_idle else requests.healthy_periods()
             for shard, own in shards:
                 outages.append(requests.longest(own, None if counts_idle else shard, healthy))
@@ -122,19 +123,20 @@ class OutageFinder:
         return worst._replace(
             ended=not unfinished,
             is_idle=self._is_idle(worst, kind, concerned, failed),
-            proven_us=max(outage.proven_us or 0 for outage in outages) if has_groups else None,
+            proven_us=max(outage.proven_us or 0 for outage in outages) if has_clients else None,
             is_untried=bool(unfinished) and all(outage.is_untried for outage in unfinished),
         )
 
-    def _outages_of_groups(self, requests: UnitRequests) -> Iterator[Outage]:
-        """Yield the longest outage of each named group, over all shards and for each shard."""
-        for placement, members in self.units.groups():
-            counted = members & self._of_counted_groups
+    def _outages_of_clients(self, requests: UnitRequests) -> Iterator[Outage]:
+        """Yield the longest outage of each named client, over all shards and for each shard."""
+        for placement, of_client in self.units.by_client():
+            counted = of_client & self.of_counted_clients
             own = requests.only(counted, requests.good & counted)
             if not own.sent.any():
                 continue
             limits = own.healthy_periods()
-            limits += [(at, at) for at in self._changes_of_side(placement.beside)]
+            if not (own.sent & self.from_other_side).any():
+                limits += [(at, at) for at in self._changes_of_side(placement.beside)]
             for shard, chosen in self.units.whole_and_shards(np.flatnonzero(own.good | own.sent)):
                 outage = own.longest(chosen, shard, limits, may_be_idle=True)
                 yield outage._replace(group=placement.group)
@@ -238,9 +240,19 @@ class OutageFinder:
         return (self.ops.origin >= 0) & ~self._comes_from(sides, self.ops.due)
 
     @cached_property
-    def _of_counted_groups(self) -> Flags:
-        """Flag the requests that named clients sent from the serving side or from outside."""
-        return self.units.is_named & ~self.from_other_side
+    def of_counted_clients(self) -> Flags:
+        """Flag the requests that named clients sent from the serving side or from outside.
+
+        If nobody sent a read or a write from there, all named clients count for that kind.
+        """
+        ops, is_named = self.ops, self.units.is_named
+        counted = is_named & ~self.from_other_side
+        is_later = ops.invoke >= (self.calendar.begins or 0)
+        expected = (is_named | self._on_side[1]) & is_later & ~self.from_other_side
+        for kind in ("read", "write"):
+            if not (expected & ops.of[kind]).any():
+                counted |= is_named & ops.of[kind]
+        return counted
 
     @cached_property
     def _leaves_no_evidence(self) -> Flags:
@@ -251,7 +263,7 @@ class OutageFinder:
 
     @cached_property
     def _doubtful(self) -> Flags:
-        """Flag the groups' writes that an isolated leader acknowledged and may have lost unnoticed."""
+        """Flag the named clients' writes that an isolated leader may have lost unnoticed."""
         ops, seen = self.ops, self.seen
         doubtful = np.zeros(len(ops), bool)
         if not self.units.clients or seen.record.roles is None:
@@ -261,10 +273,10 @@ class OutageFinder:
         if seen.keys is not None or seen.logs is not None or "txn" in ops.functions:
             doubtful &= self._leaves_no_evidence
         served, failed = self._on_side[0], self._outcomes[1]
-        return doubtful & self._of_counted_groups & ops.of["write"] & ~served & ~failed
+        return doubtful & self.of_counted_clients & ops.of["write"] & ~served & ~failed
 
     @cached_property
-    def _unverified(self) -> Flags:
+    def unverified(self) -> Flags:
         """Flag the acknowledged writes that are neither known to have lasted nor known to be lost.
 
         A server that is known to have lost other writes gets no such benefit of the doubt.

@@ -15,7 +15,7 @@ from capray.measures.inputs.request_units import RequestUnits
 from capray.measures.inputs.request_waits import request_ends, time_to_first_success_us
 from capray.measures.service.request_gaps import UnitRequests
 
-STABLE_US = 30_000_000  # A group without a failure in this last part of a trial works again.
+STABLE_US = 30_000_000  # A client without a failure in this last part of a trial works again.
 
 
 def recovery_times_us(
@@ -30,23 +30,23 @@ def recovery_times_us(
     for node in set(ops.node[of_nodes].tolist()):
         positions = np.flatnonzero(of_nodes & (ops.node == node))
         yield time_to_first_success_us(ops, positions, heal_us, prompt_us)
-    for _, members in units.groups():
-        yield from _recovery_times_of_group(units, members, kind, heal_us, prompt_us)
+    for _, own in units.by_client():
+        yield from _recovery_times_of_client(units, own, kind, heal_us, prompt_us)
 
 
-def _recovery_times_of_group(
-    units: RequestUnits, members: Flags, kind: str, heal_us: int, prompt_us: int
+def _recovery_times_of_client(
+    units: RequestUnits, own: Flags, kind: str, heal_us: int, prompt_us: int
 ) -> Iterator[int | None]:
-    """Yield the recovery time of a named group, over all shards and for each shard.
+    """Yield the recovery time of a named client, over all shards and for each shard.
 
     A shard may get no request of this kind after its last failure. It has then recovered with that
-    failure if the group's other shards recovered, or if it served the group in a stable end.
+    failure if the client's other shards recovered, or if it served the client in a stable end.
     """
     ops = units.seen.history
-    sent = members & ops.of[kind] & (ops.invoke >= (units.seen.calendar.begins or 0))
+    sent = own & ops.of[kind] & (ops.invoke >= (units.seen.calendar.begins or 0))
     healthy = UnitRequests(units, sent & ops.ok, sent, sent & ~ops.ok).healthy_periods()
     has_recovered = any(since >= heal_us for since, _ in healthy)
-    later = members & ops.of[""] & (ops.invoke >= heal_us)
+    later = own & ops.of[""] & (ops.invoke >= heal_us)
     at_end = later & (ops.due >= int(ops.due[ops.of[""]].max()) - STABLE_US)
     is_stable = ops.ok[at_end].all()
     for _, positions in units.whole_and_shards(np.flatnonzero(later)):

@@ -41,7 +41,7 @@ class Outage(NamedTuple):
         nodes: The equal side or the data centre that had this outage, if not the whole serving side.
         is_idle: True if no request failed or waited in this time. The length is then only an upper
             bound, which a higher request rate may lower.
-        group: The named group of clients that had this outage, or "".
+        group: The group of the named client that had this outage, or "".
         proven_us: The longest outage that failures and waits prove. It is None without named clients.
         is_untried: True if the outage has not ended only because its clients did not try again.
     """
@@ -79,7 +79,7 @@ class _Gaps(NamedTuple):
 
 
 class UnitRequests(NamedTuple):
-    """The reads or the writes of one side, data centre or group of clients.
+    """The reads or the writes of one side, data centre or named client.
 
     Attributes:
         good: The lasting successes.

@@ -299,6 +299,9 @@ class Settling:
             elif status.is_starting or host in lagging:
                 is_leader = network.roles.get(host) == "leader"
                 yield Unsettled(host, "had not caught up", "", is_leader, is_leader)
+        if any(it.can_read is False and it.can_write is not False for it in running.values()):
+            what = "a remote client could not read yet"
+            yield Unsettled(None, what, can_lose_writes=False, can_cause_outage=False)
 
     def _lagging_replicas(self, running: dict[int, NodeStatus]) -> set[int]:
         """Return the nodes that a recently acknowledged write has not been replicated to.

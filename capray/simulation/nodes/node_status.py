@@ -10,13 +10,14 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
+from capray.record.operation_kinds import READS
 from capray.record.record import Operation
 from capray.replica import SECOND, PendingWork
 
 if TYPE_CHECKING:
     from capray.simulation.nodes.node import Node
 
-RECENT_US = 5 * SECOND  # A write that failed this recently shows that an outage may continue.
+RECENT_US = 5 * SECOND  # A request that failed this recently shows that an outage may continue.
 # Every replica must have stored something since a write that is about this old. The delay is long,
 # so that ordinary replication lag does not look like a replica that has stopped.
 REPLICATION_US = 15 * SECOND
@@ -37,6 +38,7 @@ class NodeStatus(msgspec.Struct, kw_only=True):
             accepted.
         work: What the policy reports as pending.
         can_write: Whether the client's writes succeed, or None if there is no evidence.
+        can_read: The same for the reads of a remote client. A node's own client reports None.
         acknowledged: The key and the start of a write that every replica should have by now.
         stored_at: When the replica last stored a write, or -1 if it has reported none.
     """
@@ -49,6 +51,7 @@ class NodeStatus(msgspec.Struct, kw_only=True):
     changes: dict[int, bool]
     work: PendingWork | None
     can_write: bool | None
+    can_read: bool | None = None
     acknowledged: tuple[str, int] | None
     stored_at: int
 
@@ -62,9 +65,13 @@ def encode_status(node: Node, now: int, first_fault_at: int, calm_since: int) ->
     node.replica.now = node.clock(now)
     history = node.client.history
     exit_reason = _exit_reason(node)
-    can_write = None
+    can_write = can_read = None
     if node.scenario.rates[node.id]:
-        can_write = _can_write(history, now, first_fault_at, calm_since)
+        writes = [op for op in history if op.f in WRITES or op.f in CONDITIONAL_WRITES]
+        can_write = _is_served(writes, now, first_fault_at, calm_since)
+        if node.id >= node.scenario.nodes:
+            reads = [op for op in history if op.f in READS]
+            can_read = _is_served(reads, now, first_fault_at, calm_since)
     status = NodeStatus(
         is_running=is_running,
         exit_reason=exit_reason,
@@ -74,6 +81,7 @@ def encode_status(node: Node, now: int, first_fault_at: int, calm_since: int) ->
         changes={it.fault: it.what == "taken" for it in node.members if it.fault >= 0},
         work=node.replica.pending_work() if is_running or exit_reason is not None else None,
         can_write=can_write,
+        can_read=can_read,
         acknowledged=_first_write_between(
             history, max(calm_since, now - REPLICATION_US), now - RECENT_US
         ),
@@ -88,23 +96,22 @@ def _exit_reason(node: Node) -> str | None:
     return next((it.why for it in reversed(node.members) if it.what == "exits"), "")
 
 
-def _can_write(
-    history: list[Operation], now: int, first_fault_at: int, calm_since: int
+def _is_served(
+    requests: list[Operation], now: int, first_fault_at: int, calm_since: int
 ) -> bool | None:
-    """Return whether a client's writes succeed as they did before the first fault.
+    """Return whether a client's reads, or its writes, succeed as they did before the first fault.
 
-    The result is None if the client has sent no write since `calm_since`, because an earlier write
-    shows nothing about the recovery.
+    The result is None if none of the `requests` was sent since `calm_since`, because an earlier
+    request shows nothing about the recovery.
     """
-    writes = [op for op in history if op.f in WRITES or op.f in CONDITIONAL_WRITES]
-    if not any(op.invoke >= calm_since for op in writes):
+    if not any(op.invoke >= calm_since for op in requests):
         return None
-    writes.sort(key=lambda op: op.invoke)
-    healthy = [op.type == "ok" for op in writes if (op.deadline or 0) < first_fault_at]
-    if healthy and not any(op.type == "ok" for op in writes):
-        return None  # These settings never let the client write, whatever the faults did.
+    requests = sorted(requests, key=lambda op: op.invoke)
+    healthy = [op.type == "ok" for op in requests if (op.deadline or 0) < first_fault_at]
+    if healthy and not any(op.type == "ok" for op in requests):
+        return None  # These settings never let such a request succeed, whatever the faults did.
     since = max(calm_since, now - RECENT_US)
-    recent = [op for op in writes if op.invoke >= since] or writes[-1:]
+    recent = [op for op in requests if op.invoke >= since] or requests[-1:]
     fails_without_faults = True in healthy and False in healthy[healthy.index(True) :]
     if fails_without_faults or any(op.f in CONDITIONAL_WRITES for op in recent):
         return any(op.type == "ok" for op in recent)

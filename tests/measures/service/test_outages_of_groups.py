@@ -1,10 +1,14 @@
 """The outages and the recovery of named groups of clients, and the conditions on their bounds."""
 
 import pytest
+from msgspec.structs import replace
+from support import group_outage_oracle as oracle
 
 from capray import measure, simulate
 from capray.addons.choose.constraints import parse_constraint
 from capray.measures.corrections import CORRECTIONS
+from capray.measures.readings import read
+from capray.measures.service.outage_resolution import suggest_rate
 from capray.measures.story_expectations import MeasuredRecord, judge
 from capray.plotting.prose.outage import describe_outage
 from capray.record.record import ClientPlacement, FaultWindow, Operation, Record
@@ -69,6 +73,66 @@ def test_a_working_group_hides_no_group_that_is_expected_to_be_served(beside, ex
     assert bounds(record_of(FAILING, beside=beside)) == expected
 
 
+def test_a_working_member_hides_neither_the_outage_nor_the_recovery_of_another():
+    record = replace(
+        record_of(FAILING, isolate(2, 10, 60)), visitors=[ClientPlacement("a", -1)] * 2
+    )
+    assert bounds(record) == (59, 60)
+    assert measure(record)["recovery_first_write"] == 9 * S
+
+
+def test_a_group_of_three_has_the_outage_of_its_worst_member():
+    raw = {"policy": "abd", "nodes": 3, "duration": "14s", "workload": {"rate": 4}}
+    raw["faults"] = [{"shape": "0|1,2", "at": "1s", "for": "12s"}]
+    raw["clients"] = [{"count": 3, "settings": {"sticky": True}}]
+    record = simulate(raw)
+    requests = oracle.counted_requests(record, "write")
+    lower, upper = zip(
+        *(
+            oracle.bounds_us(own, record.faults[0], False)
+            for own in oracle.split(requests, "client")
+        )
+    )
+    assert min(lower) < S < 10 * S < max(lower)
+    assert bounds(record) == (max(lower) / S, max(upper) / S)
+
+
+def test_separated_clients_count_if_nobody_else_sends_requests():
+    record = replace(record_of(FAILING), visitors=[ClientPlacement("a", 2)] * 2)
+    assert bounds(record) == (59, 60)
+
+
+@pytest.mark.parametrize(
+    ("clients", "applies"),
+    [
+        ([{}], False),
+        ([{"count": 2}], True),
+        ([{"beside": 0}], True),
+        ([{"name": "a", "beside": 0}, {"name": "b", "rate": 3}], False),
+        ([{"name": "a", "beside": 0}, {"name": "b", "rate": 3, "read_share": 1.0}], True),
+    ],
+)
+def test_the_corrections_of_outages_concern_only_members_and_separated_clients(clients, applies):
+    scenario = from_dict({"policy": "abd", "clients": clients, "faults": [{"at": "1s"}]})
+    latest = [it for it in CORRECTIONS if it.revision == 9 and "gap" in it.metrics]
+    assert any(it.applies(scenario) for it in latest) is applies
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("seed", range(3))
+def test_the_suggested_rate_settles_a_limit(seed):
+    def measure_at(rate):
+        raw = {"policy": "etcd", "nodes": 3, "clients": [{"count": 8, "rate": rate}]}
+        raw["faults"] = [{"kind": "crash-process", "nodes": [0, 1], "at": "2s", "for": "6s"}]
+        return measure(simulate(raw | {"duration": "60s"}, seed))
+
+    limit, sparse = parse_constraint("write_outage<=15s"), measure_at(0.4)
+    assert limit.why_unknown(sparse)
+    rate = int(suggest_rate(sparse, limit.measure, limit.limit).split()[4])
+    assert rate <= 10
+    assert measure_at(rate)["write_outage"] <= limit.limit
+
+
 def test_a_group_counts_only_while_it_is_on_the_serving_side():
     faults = isolate(2, 10, 40), isolate(1, 50, 90)
     assert bounds(record_of(FAILING, *faults, beside=2)) == (19, 20)
@@ -107,7 +171,8 @@ def test_a_condition_is_decided_only_outside_the_bounds(batch, limit_s, verdict)
 
 
 def test_the_description_names_the_group_and_both_bounds():
-    text = describe_outage(record_of(SPARSE), "write", 70 * S)
+    record = record_of(SPARSE)
+    text = describe_outage(record, "write", read(measure(record), "gap_write_us"))
     assert text.startswith("at most 70 s for the client group batch")
     assert "an outage of only 18 s" in text
 
@@ -129,6 +194,7 @@ def test_writes_that_an_isolated_primary_may_have_lost_confirm_no_limit():
     record = simulate(scenario | {"faults": [{"shape": "0|1,2", "at": "2s", "for": "12s"}]})
     lower_s, upper_s = bounds(record)
     assert lower_s < 3 < upper_s
+    assert not suggest_rate(measure(record), "gap_write_us", 3 * S)
 
 
 @pytest.mark.extended

@@ -1,4 +1,4 @@
-"""The outages and recovery of named groups agree with an independent computation.
+"""The outages and recovery of named clients agree with an independent computation.
 
 The long form checks 500 scenarios.
 """
@@ -21,21 +21,17 @@ SCENARIOS = 500 if os.environ.get("CAPRAY_FULL") else 2 * len(TURNS)
 
 def check_outage(record, row, kind):
     fault = record.faults[0]
-    groups = oracle.counted_groups(record)
-
-    def counted(lost=()):
-        requests = oracle.requests_of(record, lost)
-        return [it for it in requests if it.kind == kind and it.group in groups]
-
-    if not any(it.sent >= fault.at for it in counted()):
+    counted = oracle.counted_requests(record, kind)
+    if not any(it.sent >= fault.at for it in counted):
         return
     reported = row[f"outage_lower_bound_{kind}_us"], row[f"gap_{kind}_us"]
-    for unit in oracle.split(counted(), "group", "shard"):
+    for unit in oracle.split(counted, "client", "shard"):
         assert oracle.longest_run_us(unit, fault) <= reported[0] <= reported[1]
     # A history cannot show a lost write that was overwritten, so only that fact comes from capray.
     lost = set(trial_data_of(record).lost)
     is_sharded = len(oracle.split(oracle.requests_of(record), "shard")) > 1
-    assert reported == oracle.bounds_us(counted(lost), fault, is_sharded)
+    counted = oracle.counted_requests(record, kind, lost)
+    assert reported == oracle.bounds_us(counted, fault, is_sharded)
 
 
 def check_recovery(record, row, kind):
@@ -44,16 +40,16 @@ def check_recovery(record, row, kind):
         assert not row[f"recovery_first_{kind}_censored"]
     heal_us = record.faults[0].until or record.end  # A server can still be starting at the end.
     later = [it for it in requests if it.kind == kind and it.sent >= heal_us]
-    for group in oracle.split(later, "group"):
-        is_failing = group[-1].sent >= requests[-1].sent - 30 * oracle.SECOND_US
-        if is_failing and not any(it.is_ok for it in group):
+    for own in oracle.split(later, "client"):
+        is_failing = own[-1].sent >= requests[-1].sent - 30 * oracle.SECOND_US
+        if is_failing and not any(it.is_ok for it in own):
             assert row[f"recovery_first_{kind}_censored"]
 
 
 @pytest.mark.extended
 @pytest.mark.filterwarnings("ignore::capray.errors.InputWarning")
 @pytest.mark.parametrize("seed", range(SCENARIOS))
-def test_outages_and_recovery_are_those_of_the_worst_group_and_shard(seed):
+def test_outages_and_recovery_are_those_of_the_worst_client_and_shard(seed):
     record = simulate(oracle.draw_scenario(TURNS[seed % len(TURNS)], seed), seed)
     row = measure(record)
     for kind in ("read", "write"):
