@@ -1,4 +1,7 @@
-"""The prefixes of module paths that version 0.11.0 changed. `*` stands for a database."""
+"""The folders and modules of version 0.11.0 that have moved, with their current paths.
+
+An entry also covers every module below it, unless a longer entry does. `*` stands for a database.
+"""
 
 _PREFIXES = {
     "capray.atomic_write": "capray.common.atomic_write",
