@@ -30,6 +30,7 @@ from capray import (
 from capray.addons.builtin_studies.mysql.real_data import (
     FAULT_AT_S,
     MEASUREMENTS,
+    METRICS,
     PROBE,
     REAL,
     measured_hosts,
@@ -183,6 +184,7 @@ STUDY = Study(
     sweep=build_sweep,
     options=add_options,
     row_of=measure_trial,
+    titles=METRICS | MODE_COLUMNS,
     answers=collect_answers,
     page=build_page,
     seeds={"ci": 2, "default": 16, "full": 16},

@@ -1,12 +1,202 @@
-"""Which leader-based databases stay available during a partial network partition?
+"""Which leader-based databases stay available in a partial network partition?
 
-    python experiments/partial_partitions.py --scale ci
+In a partial partition, some links fail although no node is down. The study applies five such
+topologies for 60 s each, and places them relative to the current leader. Three topologies come from
+"Omni-Paxos" by Ng, Haridi and Carbone (EuroSys 2023). Two come from "Raft does not Guarantee
+Liveness in the face of Network Faults" by Howard and Abraham (2020).
 
-The experiment is defined in capray/addons/builtin_studies/partial_partitions.py.
-Run the script with `--help` for its method and its options.
+In the JSON output, `published` is the outcome that these sources report, and `within` says whether
+the simulation had the same outcome. The report names the protocol rule that decides each outcome.
+
+To adapt a copy, edit the constants at its top.
+
+    python experiments/partial_partitions.py --scale ci --engine local
+    python experiments/partial_partitions.py --policy Raft ZooKeeper --shape quorum-loss --json
 """
 
-from capray.commands.experiment import start
+from __future__ import annotations
+
+from argparse import ArgumentParser, Namespace
+from collections import Counter
+from collections.abc import Iterable, Sequence
+from itertools import product
+from typing import Any, NamedTuple
+
+from capray import (
+    Answer,
+    Grid,
+    Page,
+    Part,
+    Study,
+    Sweep,
+    Variant,
+    run_sweep_script,
+)
+from capray.addons.builtin_studies.partial_partition_outcomes import (
+    COLUMNS,
+    PUBLISHED,
+    OutcomeCell,
+    Shape,
+    row_of,
+)
+from capray.addons.builtin_studies.partial_partition_report import (
+    DESK,
+    PHONE,
+    QUESTION,
+    READING,
+    rules_table,
+    summarize_outcomes,
+    table_figure,
+    tabulate_outcomes,
+)
+from capray.addons.builtin_studies.partial_partition_rules import (
+    BOTH,
+    CHECK_QUORUM,
+    OMNI,
+    PAPER,
+    POSTGRES,
+    PRE_VOTE,
+    RAFT,
+    SENTINEL,
+    ZAB,
+)
+from capray.common.plain_data import Row
+from capray.errors import show_us
+from capray.sweep.study_framework.measured_vs_published import (
+    describe_agreement,
+    group_by,
+)
+from capray.sweep.study_framework.study import select_names
+from capray.sweep.study_framework.table_rows import select_table_rows
+
+
+class Policy(NamedTuple):
+    """A row of the outcome table, which is a policy with its settings."""
+
+    name: str
+    policy: str
+    settings: dict[str, Any]
+
+    def under(self, shape: Shape) -> str:
+        """Return the label of this configuration's trials under a partition topology."""
+        return f"{self.name} | {shape.name}"
+
+
+# The published outcomes and the deciding rules belong to these names, so rename a row that you change.
+POLICIES = (
+    Policy(OMNI, "omnipaxos", {}),
+    Policy(PAPER, "omnipaxos", {"election": "paper"}),
+    Policy(RAFT, "etcd", {"pre_vote": False, "check_quorum": False}),
+    Policy(PRE_VOTE, "etcd", {"pre_vote": True, "check_quorum": False}),
+    Policy(CHECK_QUORUM, "etcd", {"version": "3.4"}),
+    Policy(BOTH, "etcd", {"version": "3.5"}),
+    Policy(ZAB, "zookeeper", {}),
+    Policy(SENTINEL, "redis", {}),
+    Policy(POSTGRES, "postgres", {"standby": 2, "promotion": "automatic", "rejoin": "never"}),
+)
+SHAPES = (
+    Shape("quorum-loss", "quorum loss", 5),
+    Shape("constrained-election", "constrained election", 5),
+    Shape("chain", "chain", 3),
+    Shape("hanging-leader", "hanging leader", 5),
+    Shape("hanging-followers", "hanging followers", 5),
+)
+CUT_US = 60_000_000  # The Omni-Paxos artifact uses partitions of 60, 120 and 240 s.
+
+# The workload has only evenly spaced writes, so that some writes fall into each half second in
+# which a hub loses its leader.
+LOAD = {"quiet_us": 2_000_000, "workload": {"rate": 4, "read_share": 0.0, "arrivals": "even"}}
+
+
+def options(parser: ArgumentParser) -> None:
+    """Add the option that selects the partition topologies."""
+    names = "; ".join(shape.name for shape in SHAPES)
+    help_text = f"Run only these. The default is all of them: {names}."
+    parser.add_argument("--shape", nargs="+", help=help_text)
+
+
+def sweep_of(given: Namespace, *, policy: Sequence[str] = ()) -> Sweep:
+    """Build a sweep with one variant per configuration and topology.
+
+    Raise InputError for an unknown name.
+    """
+    names = select_names("shape", given.shape, [shape.name for shape in SHAPES])
+    shapes = [shape for shape in SHAPES if shape.name in names]
+    variants = [
+        Variant(
+            label=row.under(shape),
+            policy=row.policy,
+            settings=row.settings,
+            shape=shape.name,
+        )
+        for shape in shapes
+        for row in POLICIES
+    ]
+    grids = [
+        Grid(
+            nodes=(shape.nodes,),
+            durations=(show_us(CUT_US),),
+            labels=tuple(variant.label for variant in variants if variant.shape == shape.name),
+        )
+        for shape in shapes
+    ]
+    sweep = Sweep(
+        name="partial-partitions",
+        variants=tuple(variants),
+        grids=tuple(grids),
+        at_us=10_000_000,
+        after_us=10_000_000,
+        base=LOAD,
+    )
+    return select_table_rows(sweep, policy)
+
+
+def build_outcome_cells(rows: Iterable[Row]) -> list[OutcomeCell]:
+    """Group the rows into the cells of the outcome table, in the order of POLICIES and SHAPES."""
+    by_label = group_by(rows, lambda row: str(row["label"]))
+    table = []
+    for policy, shape in product(POLICIES, SHAPES):
+        trials = by_label.get(policy.under(shape), [])
+        for outcome, alike in Counter(str(row["outcome"]) for row in trials).most_common(1):
+            typical = [row for row in trials if row["outcome"] == outcome]
+            served, silent_us, changes = (
+                sum(row[name] or 0 for row in typical) / alike
+                for name in ("nodes_served", "silence_us", "changes")
+            )
+            place = (policy.name, shape.name, shape.nodes, outcome, alike, len(trials))
+            published = PUBLISHED.get(place[:2])
+            table.append(OutcomeCell(*place, served, silent_us / 1_000_000, changes, published))
+    return table
+
+
+def page(sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]) -> Page:
+    """Build the report of the study of partial partitions."""
+    table = build_outcome_cells(rows)
+    cut_s = CUT_US / 1_000_000
+    return Page(
+        answer=f"{summarize_outcomes(table, cut_s)} {describe_agreement(answers)}",
+        table=tabulate_outcomes(table),
+        figures={"table": table_figure(table, DESK, cut_s)},
+        narrow={"table": table_figure(table, PHONE, cut_s)},
+        parts=[Part("Protocol rules that decide each outcome", rules_table(table))],
+        reading=READING,
+    )
+
+
+STUDY = Study(
+    question=QUESTION,
+    sweep=sweep_of,
+    options=options,
+    fixed={
+        "durations": "the outcomes and their explanations are defined for a partition of 60 s",
+        "nodes": "each topology has the size that its paper gives it",
+    },
+    row_of=row_of,
+    answers=lambda sweep, rows: [cell.answer() for cell in build_outcome_cells(rows)],
+    page=page,
+    seeds={"ci": 1, "default": 10, "full": 50},
+    columns=COLUMNS,
+)
 
 if __name__ == "__main__":
-    start("partial_partitions")
+    run_sweep_script(STUDY, __doc__)

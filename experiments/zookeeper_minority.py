@@ -221,6 +221,7 @@ STUDY = Study(
     sweep=sweep_of,
     options=options,
     row_of=row_of,
+    titles={SERVES: TITLES["serves"]},
     beside=(SERVES,),
     answers=answers,
     page=page,

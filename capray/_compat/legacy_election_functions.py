@@ -9,8 +9,8 @@ from typing import Any
 from msgspec.structs import replace
 
 from capray._compat.variant_labels import with_coordinates
-from capray.addons.builtin_studies import raft_elections
-from capray.addons.builtin_studies.raft_elections import (
+from capray.addons.builtin_studies import raft_answers
+from capray.addons.builtin_studies.raft_answers import (
     COLUMNS,
     UNPUBLISHED,
     add_pilot_stage,
@@ -74,7 +74,7 @@ def answers(
     variants = tuple(Variant(label=label, policy="etcd", note=notes[label]) for label in labels)
     grids = (Grid(nodes=(5,), durations=("0s",)),)
     sweep = Sweep(name="", study="raft_elections", variants=variants, grids=grids)
-    return [answer.as_json() for answer in raft_elections.answers(with_coordinates(sweep), rows)]
+    return [answer.as_json() for answer in raft_answers.answers(with_coordinates(sweep), rows)]
 
 
 measures = answers_table

@@ -323,7 +323,7 @@ VALUES: dict[str, dict[str, object]] = {
         "TITLES": {"elections": "Time without a leader", "splits": "Split votes"}
     },
     "capray.sweep.study_framework.measured_vs_published": {"MANY": 100},
-    "capray.addons.builtin_studies.pacelc.study": {
+    "capray.experiments.pacelc": {
         "EXACTLY": (
             "\n<br><span class='faint caption'>A request pays the network delay once for "
             "each consecutive\nmessage. {close} of {all} measured slopes are within "
@@ -352,7 +352,7 @@ VALUES: dict[str, dict[str, object]] = {
         }
     },
     "capray.addons.builtin_studies.pbs.study": {"RECALLED": "checked against the paper"},
-    "capray.addons.builtin_studies.replace_member": {
+    "capray.experiments.members": {
         "ANSWER": (
             "Remove the failed server first. If you add the new server first, it counts "
             "towards the quorum before it is running. In that case, {stopping} accepted no "
@@ -370,11 +370,15 @@ VALUES: dict[str, dict[str, object]] = {
     "capray.studies.pacelc.page": {
         "HEADS": {"delay": "Latency against delay", "plane": "The PACELC plane"}
     },
-    "capray.addons.builtin_studies.pacelc.trials": _PACELC,
+    "capray.addons.builtin_studies.pacelc.trials": {
+        **_PACELC,
+        "CUT_US": 20_000_000,
+        "CUT_AT_US": 8_000_000,
+    },
     "capray.studies.pacelc_page": {
         "HEADS": {"slopes": "Slopes", "delay": "Latency against delay", "plane": "The PACELC plane"}
     },
-    "capray.addons.builtin_studies.partial_partitions": {
+    "capray.experiments.partial_partitions": {
         "Q": "quorum-loss",
         "C": "constrained-election",
         "CHAIN": "chain",
@@ -387,7 +391,7 @@ VALUES: dict[str, dict[str, object]] = {
     "capray.addons.builtin_studies.pbs.page": {
         "TITLES": {"curves": "P(fresh)", "latencies": "Latencies", "versions": "Versions behind"}
     },
-    "capray.addons.builtin_studies.redis_failover": {
+    "capray.experiments.redis_failover": {
         "MEASURED_FAILOVER_S": 6.694,
         "MEASURED_LOSSES": {
             ("beside", 0, 10): (192, 194, 197, 199, 204),

@@ -8,12 +8,12 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from capray import plot_over_time
-from capray.addons.builtin_studies.kafka_unclean_election import draw_outcomes_svg
 from capray.addons.play.animation.select_compared_policies import build_session_from_file
 from capray.addons.play.player_page import render_player_page
 from capray.addons.play.site.story_page import story_page
 from capray.addons.play.site.story_presentation import load_presentation
 from capray.commands.experiment import parse_request
+from capray.experiments.kafka import draw_outcomes_svg
 from capray.plotting.figures.static.canvas import render_svg_versions
 from capray.plotting.figures.static.curves_svg import NARROW
 from capray.plotting.pages.curves_html import OWN_PAGE

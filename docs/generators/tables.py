@@ -6,7 +6,8 @@ import textwrap
 from inspect import getdoc
 
 import capray
-from capray.addons.builtin_studies import replace_member
+from capray.addons.builtin_studies.members_outcomes import ADD, REMOVE
+from capray.addons.builtin_studies.members_report import format_case_cell
 from capray.common.vocabulary import metric_column, metric_names
 from capray.errors import show_us
 from capray.measures.measure import DEFINED
@@ -62,12 +63,12 @@ def tabulate_replacement_orders() -> str:
     for label, group in group_by(of_three, lambda one: one["store"]).items():
         by_order = {one["order"]: one for one in group}
         if label.startswith(("etcd", "ZooKeeper", "Cassandra")):
-            added, removed = by_order[replace_member.ADD], by_order[replace_member.REMOVE]
+            added, removed = by_order[ADD], by_order[REMOVE]
             found.append(
                 (
                     label,
-                    replace_member.format_case_cell(added),
-                    replace_member.format_case_cell(removed),
+                    format_case_cell(added),
+                    format_case_cell(removed),
                     added["rule"],
                 )
             )

@@ -16,11 +16,11 @@ import msgspec
 import pytest
 
 from capray.addons.builtin_studies.pbs import study as pbs
-from capray.addons.builtin_studies.real_server_validation import pad_partition_duration
 from capray.commands import differential
 from capray.commands.maintenance.experiments_index import TO_COPY, fixed_axes
 from capray.commands.support import experiment_script_cli
 from capray.errors import duration_us
+from capray.experiments.real_servers import pad_partition_duration
 from capray.sweep.comparable_spec import describe_first_difference
 from capray.sweep.grid import build_trial_scenario, points
 from capray.sweep.results import Results

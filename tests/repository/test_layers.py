@@ -94,10 +94,6 @@ def find_imports(node: ast.AST, children: Callable, kind: str = "statement") -> 
         return typing + [
             found for child in node.orelse for found in find_imports(child, children, kind)
         ]
-    if isinstance(node, ast.If) and ast.unparse(node.test) == "__name__ == '__main__'":
-        # When a study's file runs as a script, it uses the public API like any other script.
-        inner = (found for child in children(node) for found in find_imports(child, children, kind))
-        return [found for found in inner if found.module != "capray"]
     imports = []
     for child in children(node):
         if not isinstance(child, (ast.Name, ast.expr_context)):  # half of all nodes
@@ -164,16 +160,16 @@ def imports_of(path: Path) -> list[Import]:
         ),
         ("if TYPE_CHECKING:\n import capray.common.theme", ("capray.common.theme", "typing")),
         (
-            "import_module('capray.addons.builtin_studies.locks')",
-            ("capray.addons.builtin_studies.locks", "name"),
+            "import_module('capray.addons.builtin_studies.locks_metrics')",
+            ("capray.addons.builtin_studies.locks_metrics", "name"),
         ),
         (
             "importlib.import_module(f'capray.addons.builtin_studies.{name}')",
             ("capray.addons.builtin_studies", "name"),
         ),
         (
-            "TABLE = {'x': 'capray.addons.builtin_studies.locks:STUDY'}",
-            ("capray.addons.builtin_studies.locks", "name"),
+            "TABLE = {'x': 'capray.addons.builtin_studies.locks_metrics:STUDY'}",
+            ("capray.addons.builtin_studies.locks_metrics", "name"),
         ),
         ("import_module('ray')", ("ray", "name")),
         ("import_module(name)", ("", "computed")),

@@ -176,9 +176,7 @@ RENAMED_ARGUMENTS: dict[str, dict[str, dict[str, str]]] = {
         "add_read_times": {"asked": "requested_times"},
         "setups": {"asked": "requested_times"},
     },
-    "capray.addons.builtin_studies.real_server_validation": {
-        "pad_partition_duration": {"asked": "duration"}
-    },
+    "capray.experiments.real_servers": {"pad_partition_duration": {"asked": "duration"}},
     "capray.addons.browser.runtime.counterexample_story": {
         "CounterexampleStory.__new__": {"says": "complaint"}
     },
@@ -222,7 +220,9 @@ RENAMED_ARGUMENTS: dict[str, dict[str, dict[str, str]]] = {
     "capray.addons.builtin_studies.mongodb.real_data": {
         "MeasurementSource.__new__": {"says": "description"}
     },
-    "capray.addons.builtin_studies.partial_partitions": {"Shape.__new__": {"said": "source_name"}},
+    "capray.addons.builtin_studies.partial_partition_outcomes": {
+        "Shape.__new__": {"said": "source_name"}
+    },
     "capray.addons.why.narrate_events": {"NarratedEvent.__new__": {"said": "description"}},
 }
 

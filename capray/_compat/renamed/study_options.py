@@ -17,23 +17,21 @@ _CUT = ("durations", "--cut", {"dest": "cut", "nargs": "+"})
 _FOR = ("durations", "--for", {"dest": "cut", "nargs": "+"})
 # Each option has its axis, its flag and the keywords of `add_argument`.
 OLD_STUDY_OPTIONS: dict[str, list[tuple[str, str, dict[str, Any]]]] = {
-    "capray.addons.builtin_studies.ladder.study": [_POLICY],
-    "capray.addons.builtin_studies.locks": [("durations", "--lasts", {"dest": "lasts"})],
-    "capray.addons.builtin_studies.pacelc.study": [_POLICY],
-    "capray.addons.builtin_studies.partial_partitions": [_POLICY],
+    "capray.experiments.ladder": [_POLICY],
+    "capray.experiments.locks": [("durations", "--lasts", {"dest": "lasts"})],
+    "capray.experiments.pacelc": [_POLICY],
+    "capray.experiments.partial_partitions": [_POLICY],
     "capray.experiments.postgres_failover": [_CUT],
-    "capray.addons.builtin_studies.production_latency": [
+    "capray.experiments.production_latency": [
         ("durations", "--durations", {"dest": "durations", "nargs": "+"}),
         _NODES,
     ],
-    "capray.addons.builtin_studies.real_server_validation": [_FOR],
-    "capray.addons.builtin_studies.redis_failover": [_CUT, _NODES],
+    "capray.experiments.real_servers": [_FOR],
+    "capray.experiments.redis_failover": [_CUT, _NODES],
     "capray.experiments.repair_ablation": [
         ("durations", "--cut", {"dest": "cut", "action": "append"})
     ],
-    "capray.addons.builtin_studies.replace_member": [
-        ("policy", "--store", {"dest": "store", "nargs": "+"})
-    ],
+    "capray.experiments.members": [("policy", "--store", {"dest": "store", "nargs": "+"})],
     "capray.experiments.zookeeper_minority": [_FOR],
 }
 

@@ -44,11 +44,12 @@ class RangeReport(NamedTuple):
         answers: Sequence[Answer],
         finding: str = "",
         format_cell: Callable[[Answer], str] = format_range,
+        plotted: Sequence[Answer] = (),
     ) -> Page:
         """Return the page with the ranges of the answers `shown`, followed by all `answers`.
 
-        `finding` is HTML that opens the page. If nothing is shown, the table and the plot compare
-        the simulation with real servers instead.
+        `finding` is HTML that opens the page. `plotted` limits the plot to some of the shown answers.
+        If nothing is shown, the table and the plot compare the simulation with real servers instead.
         """
         lead, parts = [finding], [real_comparison_section(answers), all_answers_section(answers)]
         if shown:
@@ -56,7 +57,11 @@ class RangeReport(NamedTuple):
             table = tabulate_answers(shown, self.metrics, format_cell=format_cell)
             parts.insert(0, Part("Ranges of the trials", render_html_table(table[0], table[1:])))
             title = f"{self.database} in a network partition"
-            plot = RangePlot(shown, self.metrics, title, self.conditions)
+            caption = self.conditions
+            drawn = len({answer.place for answer in plotted or shown})
+            if drawn < len(table) - 1:
+                caption += f" The figure shows {drawn} of the {len(table) - 1} rows of the table."
+            plot = RangePlot(plotted or shown, self.metrics, title, caption)
         else:
             table, plot = tabulate_verdicts(answers), plot_real_comparison(answers, self.database)
         return Page(

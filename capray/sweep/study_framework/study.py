@@ -95,6 +95,8 @@ class Study(NamedTuple):
         after: A function that is called with the parsed options after the answer is printed.
         on_request: Groups of further configurations, which run only if `--policy` names their group
             or selects them in the usual way. The function `sweep` must then not take `policy`.
+        titles: The title of each column of `row_of` that is no standard metric, with its unit in
+            parentheses. The results store the titles, and `capray compare` shows them.
 
     >>> study = Study(question="Which side stays available?", sweep=lambda _: Sweep(name="mine"))
     >>> study.seeds["ci"]
@@ -121,6 +123,7 @@ class Study(NamedTuple):
     table: Callable[[Results], Sequence[Sequence[str]]] | None = None
     after: Callable[[Namespace], None] | None = None
     on_request: Mapping[str, Sequence[Variant]] = {}
+    titles: Mapping[str, str] = {}
 
     @property
     def is_any_sweep(self) -> bool:

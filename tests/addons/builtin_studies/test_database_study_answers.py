@@ -8,16 +8,16 @@ from __future__ import annotations
 import re
 
 import pytest
-from capray.experiments.mysql import MODE_COLUMNS
 
 from capray.addons.builtin_studies.mongodb.real_data import MEASURES as MONGODB_METRICS
-from capray.addons.builtin_studies.mongodb.study import COMPARED_METRICS
+from capray.addons.builtin_studies.mongodb.trial_metrics import COMPARED_METRICS
 from capray.addons.builtin_studies.mysql.real_data import METRICS as MYSQL_METRICS
 from capray.addons.builtin_studies.postgres_failover.real_data import MEASURES
 from capray.addons.builtin_studies.real_comparison import ENOUGH_TRIALS
-from capray.addons.builtin_studies.real_server_validation import COLUMNS
+from capray.addons.builtin_studies.real_servers_metrics import COLUMNS
 from capray.commands.experiment import parse_request
 from capray.errors import InputError
+from capray.experiments.mysql import MODE_COLUMNS
 from capray.replica import SECOND
 from capray.sweep.grid import points
 
@@ -57,33 +57,30 @@ def test_mysql_shows_a_write_that_any_trial_lost(lost, cell):
 
 
 @pytest.mark.parametrize(
-    ("duration", "weak", "strict", "opening"),
+    ("duration", "verdict", "cell"),
     [
-        ("60s", "invalid", "valid", "It depends on the write concern and the read concern: 3 of 4"),
-        ("60s", "valid", "valid", "In these trials, 0 of 4"),
-        ("60s", "invalid", "unknown", "In these trials, 3 of 4"),
-        ("6s", "invalid", "valid", "The partition is too short to tell"),
+        ("60s", "valid", "2 of 2 trials"),
+        ("60s", "unknown", "0 of 2 trials (2 unknown)"),
+        ("6s", "invalid", "0 of 2 trials"),
     ],
 )
-def test_mongodb_depends_on_the_concerns_only_if_their_verdicts_differ(
-    duration, weak, strict, opening
+def test_mongodb_counts_the_linearizable_trials_and_says_if_the_partition_is_too_short(
+    duration, verdict, cell
 ):
-    def measure(label, seed):
-        return dict.fromkeys(COMPARED_METRICS, 0) | {
-            "linearizable": strict if "linearizable" in label else weak
-        }
+    row = dict.fromkeys(COMPARED_METRICS, 0) | {
+        "linearizable": verdict,
+        "gap_write_us": 11 * SECOND,
+    }
+    page, _ = report("mongodb", ["--durations", duration], lambda *_: row)
+    assert {(line[1], line[-1]) for line in page.table[1:]} == {(cell, "11")}
+    assert ("too short to tell" in page.answer) is (duration == "6s")
 
-    text, _ = conclude("mongodb", ["--durations", duration], measure)
-    assert text.startswith(opening)
 
-
-@pytest.mark.parametrize(("lost", "amount"), [(0, "and 0 writes"), (3, "and 0 to 3 writes")])
+@pytest.mark.parametrize(("lost", "amount"), [(0, "0"), (3, "0 to 3")])
 def test_kafka_gives_the_outage_and_any_loss_with_acks_all(lost, amount):
-    text, _ = conclude(
-        "kafka_cuts", [], lambda _, seed: {"gap_out": 30 + seed, "lost": lost * seed}
-    )
-    assert "write outage was 30 to 31 s" in text
-    assert f"{amount} with acks=all min.insync.replicas=2" in text
+    page, _ = report("kafka_cuts", [], lambda _, seed: {"gap_out": 30 + seed, "lost": lost * seed})
+    place = "leader partitioned, 30 s; acks=all min.insync.replicas=2"
+    assert [place, "not observed", "30 to 31", amount] in page.table
 
 
 @pytest.mark.parametrize(("outage_s", "words"), [(30, "30"), (180, "180 or more")])
@@ -96,12 +93,17 @@ def test_a_postgres_outage_that_outlasts_the_trial_is_a_lower_bound(outage_s, wo
     assert ("had not ended" in page.answer) is ("or more" in words)
 
 
-def test_kafka_reports_a_loss_under_a_fault_that_its_first_sentence_does_not_describe():
+def test_kafka_reports_a_loss_under_a_fault_that_its_plot_leaves_out():
     def measure(label, seed):
         return {"gap_out": 1, "lost": 9 * seed * label.startswith("every broker alone, 60 s")}
 
-    text, _ = conclude("kafka_cuts", ["--scale", "default"], measure)
-    assert "up to 9 in one trial (every broker alone, 60 s" in text
+    page, _ = report("kafka_cuts", ["--scale", "default"], measure)
+    assert {line[-1] for line in page.table if line[0].startswith("every broker alone, 60 s")} == {
+        "0 to 9"
+    }
+    assert f"of the {len(page.table) - 1} rows" in page.figures[
+        "kafka_cuts"
+    ].layout.title.text.replace("<br>", " ")
 
 
 def test_a_real_patroni_run_does_not_judge_trials_with_another_outcome():

@@ -8,30 +8,31 @@ from typing import Any
 
 import pytest
 
-from capray.addons.builtin_studies.partial_partitions import (
+from capray.addons.builtin_studies.partial_partition_outcomes import (
     CHANGES,
-    CUT_US,
     FEW,
+    SERVES,
+    SPLITS,
+    STALLS,
+    OutcomeCell,
+    outcome_of,
+    row_of,
+)
+from capray.addons.builtin_studies.partial_partition_report import (
+    format_outcome_cell,
+    summarize_outcomes,
+)
+from capray.addons.builtin_studies.partial_partition_rules import (
     OMNI,
     PAPER,
-    POLICIES,
     PRE_VOTE,
     RAFT,
     RULES,
-    SERVES,
-    SHAPES,
-    SPLITS,
-    STALLS,
     ZAB,
-    OutcomeCell,
-    build_outcome_cells,
-    format_outcome_cell,
-    outcome_of,
-    row_of,
-    summarize_outcomes,
 )
 from capray.commands.experiment import parse_request
 from capray.errors import InputError
+from capray.experiments.partial_partitions import CUT_US, POLICIES, SHAPES, build_outcome_cells
 from capray.plotting.study_reports.page import draw
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate

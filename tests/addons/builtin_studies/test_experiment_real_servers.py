@@ -15,10 +15,16 @@ import msgspec
 import pytest
 from support.recordings import REAL_SERVERS
 
-from capray.addons.builtin_studies import real_server_validation as script
 from capray.addons.builtin_studies.real_comparison import ENOUGH_TRIALS
+from capray.addons.builtin_studies.real_servers_metrics import COLUMNS, row_of, script_measures
+from capray.addons.builtin_studies.real_servers_report import (
+    answer_of,
+    median_interval,
+    repeat_run_columns,
+)
 from capray.commands.experiment import parse_request, run_study
 from capray.errors import InputError
+from capray.experiments import real_servers as script
 from capray.measures.measure import measure
 from capray.record.record import Operation
 from capray.replica.tcp import retransmission_at
@@ -46,7 +52,7 @@ def answers(*arguments: str, seeds: int) -> dict[str, Answer]:
         for seed in range(seeds):
             scenario = build_trial_scenario(sweep, point, seed)
             place = {"label": point.variant.label, "duration": point.duration}
-            rows.append({**place, **script.row_of(scenario, simulate(scenario, seed))})
+            rows.append({**place, **row_of(scenario, simulate(scenario, seed))})
     return {answer.measure: answer for answer in script.answers(sweep, rows)}
 
 
@@ -75,7 +81,7 @@ def test_the_studys_reference_values_match_the_index_of_real_runs() -> None:
 @pytest.mark.parametrize("name", list(INDEX))
 def test_metrics_computed_from_real_histories_match_the_index(name: str) -> None:
     found, measured = (
-        script.script_measures(read_real_server_record(name, REAL_SERVERS)),
+        script_measures(read_real_server_record(name, REAL_SERVERS)),
         INDEX[name]["measured"],
     )
     for column in ("failover_w_all", "failover_r_all", "min_last_ok_r", "min_last_ok_w"):
@@ -219,9 +225,9 @@ def test_an_unmeasured_duration_or_setting_has_results_but_no_reference_values()
 # ---- how it is judged ----------------------------------------------------------------------------
 def judge_redis(measure: str, values: list[int | None]) -> Answer:
     """Judge made-up trials against the real Redis, which lost 194 writes and failed over in 6.694 s."""
-    rows = [{script.COLUMNS[measure]: value} for value in values] * ENOUGH_TRIALS
+    rows = [{COLUMNS[measure]: value} for value in values] * ENOUGH_TRIALS
     real = script.MEASURED["redis", "leader_cut"][measure]
-    return script.answer_of("redis leader_cut", "10s", measure, rows, real)
+    return answer_of("redis leader_cut", "10s", measure, rows, real)
 
 
 @pytest.mark.parametrize(
@@ -244,7 +250,7 @@ def test_agreement_with_real_redis_is_judged_within_per_metric_tolerances(
 
 def test_additional_real_runs_are_compared_by_their_median_only() -> None:
     def verdict(simulated: list[float | None], variant: str, comparable: bool = True) -> Any:
-        fields = script.repeat_run_columns(
+        fields = repeat_run_columns(
             "etcd", variant, "rec_first_ok_w", simulated * ENOUGH_TRIALS, comparable
         )
         return fields["again_within"]
@@ -266,7 +272,7 @@ def test_cassandra_read_availability_is_pooled_over_three_write_consistency_leve
         middle, least, most = known[f"cassandra_rf3_{level} minority2", "10s"][measure]
         values += {3: [least, middle, most], 2: [least, most], 1: [middle]}[runs]
     for level in ("one", "wany_rone", "wall_rone"):
-        told = script.repeat_run_columns(f"cassandra_rf3_{level}", "minority2", measure, 0.84, True)
+        told = repeat_run_columns(f"cassandra_rf3_{level}", "minority2", measure, 0.84, True)
         spread = [told[name] for name in ("again_runs", "again_low", "again_high")]
         assert spread == [len(values), min(values), max(values)]
         assert told["again"] == pytest.approx(median(values), abs=6e-5)
@@ -276,7 +282,7 @@ def test_cassandra_read_availability_is_pooled_over_three_write_consistency_leve
 def test_the_median_confidence_interval_has_95_percent_coverage(count: int) -> None:
     """Of n values the median lies below the rank-th with probability sum C(n, i) / 2^n; the next
     narrower pair of ranks covers less than 95 %."""
-    low, high = script.median_interval([float(i) for i in range(count)])
+    low, high = median_interval([float(i) for i in range(count)])
     if count < 6:
         assert (low, high) == ((0.0, count - 1.0) if count > 1 else (None, None))
         return
@@ -326,7 +332,7 @@ def test_the_study_prints_json_rows_and_writes_a_report_and_figure(
     monkeypatch.setattr(sys, "argv", [str(ROOT / "experiments" / "real_servers.py"), *options])
     run_study("real_servers")
     rows = [json.loads(line) for line in capsys.readouterr().out.splitlines()]
-    assert [row["measure"] for row in rows] == list(script.COLUMNS)
+    assert [row["measure"] for row in rows] == list(COLUMNS)
     columns = {"measure", "published", "simulated", "low", "high", "within"}
     assert all(columns <= row.keys() for row in rows)
     assert "behave like real servers?" in (tmp_path / "out" / "report.html").read_text()

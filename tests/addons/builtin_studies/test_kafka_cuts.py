@@ -16,7 +16,7 @@ from capray.addons.builtin_studies.kafka_cuts.real_data import (
     SETTINGS,
     RealMeasurement,
 )
-from capray.addons.builtin_studies.kafka_cuts.study import answers, row_of
+from capray.addons.builtin_studies.kafka_cuts.trial_metrics import answers, row_of
 from capray.addons.builtin_studies.real_comparison import ENOUGH_TRIALS
 from capray.commands.experiment import parse_request
 from capray.simulation.trial import simulate

@@ -7,13 +7,9 @@ from typing import Any
 
 import pytest
 
-from capray.addons.builtin_studies.kafka_unclean_election import (
-    FATES,
-    answers,
-    draw_outcomes_svg,
-    page,
-)
+from capray.addons.builtin_studies.kafka_metrics import FATES
 from capray.commands.experiment import parse_request
+from capray.experiments.kafka import answers, draw_outcomes_svg, page
 from capray.plotting.figures.static.message_outcomes_by_config import (
     COUNT,
     MessageOutcomes,

@@ -8,15 +8,18 @@ import msgspec
 import pytest
 from support.operations import operation
 
-from capray.addons.builtin_studies.ladder import study as ladder_study
 from capray.addons.builtin_studies.ladder import verdict_table as ladder
-from capray.addons.builtin_studies.ladder.configurations import RUNGS
-from capray.addons.builtin_studies.ladder.faults_and_explanations import FAULTS, WHY
-from capray.addons.builtin_studies.ladder.study import cell_label
-from capray.addons.builtin_studies.ladder.verdict_table import build_ladder_cells
+from capray.addons.builtin_studies.ladder.explanations import WHY
+from capray.addons.builtin_studies.ladder.report import (
+    cell_label,
+    smallest_window,
+    summarize_ladder,
+)
 from capray.addons.guarantees.trial_levels import LEVELS, check_trial_levels
 from capray.commands.experiment import parse_request
 from capray.errors import InputError
+from capray.experiments import ladder as ladder_study
+from capray.experiments.ladder import FAULTS, RUNGS, build_ladder_cells
 from capray.measures.checkers.weak.causal import check_pram
 from capray.plotting.study_reports.page import draw
 from capray.record.record import Record, Version
@@ -59,7 +62,7 @@ def table(tmp_path_factory):
     _, rows = run_sweep(
         msgspec.structs.replace(whole, variants=kept, base=base), directory, "local"
     )
-    window = ladder_study.smallest_window
+    window = smallest_window
     # a trial is simulated again for its window: one of them, not each
     with pytest.MonkeyPatch.context() as patched:
         patched.setattr(
@@ -151,7 +154,7 @@ def test_a_single_violating_trial_lowers_the_reported_consistency_level():
 
 def test_the_finding_calls_a_configuration_linearizable_only_if_every_trial_was():
     def finding(*rows):
-        return ladder_study.summarize_ladder(build_ladder_cells(rows))
+        return summarize_ladder(build_ladder_cells(rows))
 
     assert "stayed linearizable and lost no write: <b>etcd</b>" in finding(row(0), row(1))
     for other in (row(1, linearizable="invalid"), row(1, linearizable="unknown"), row(1, lost=1)):

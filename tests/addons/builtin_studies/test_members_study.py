@@ -9,16 +9,10 @@ import msgspec
 import pytest
 from support.extended import extended
 
-from capray.addons.builtin_studies.replace_member import (
-    ADD,
-    CASES,
-    REMOVE,
-    answers,
-    format_case_cell,
-    page,
-    row_of,
-)
+from capray.addons.builtin_studies.members_outcomes import ADD, REMOVE, row_of
+from capray.addons.builtin_studies.members_report import format_case_cell
 from capray.commands.experiment import parse_request
+from capray.experiments.members import CASES, answers, page
 from capray.simulation.trial import simulate
 from capray.sweep.grid import build_trial_scenario, points
 from capray.sweep.study_framework.measured_vs_published import Answer

@@ -6,8 +6,9 @@ from argparse import Namespace
 import pytest
 
 from capray.addons.builtin_studies.mongodb.real_data import REAL, SOURCES
-from capray.addons.builtin_studies.mongodb.study import CHOICES, answers, page, row_of, sweep_of
+from capray.addons.builtin_studies.mongodb.trial_metrics import row_of
 from capray.errors import InputError
+from capray.experiments.mongodb import CHOICES, answers, page, sweep_of
 from capray.simulation.trial import simulate
 from capray.sweep.grid import build_trial_scenario, points
 

@@ -5,12 +5,12 @@ from __future__ import annotations
 from argparse import Namespace
 
 import pytest
-from capray.experiments.mysql import STUDY, build_page, build_sweep, collect_answers
 
 from capray.addons.builtin_studies.mysql.real_data import METRICS, REAL
 from capray.addons.builtin_studies.real_comparison import ENOUGH_TRIALS
 from capray.common.plain_data import Row
 from capray.errors import InputError
+from capray.experiments.mysql import STUDY, build_page, build_sweep, collect_answers
 from capray.simulation.trial import simulate
 from capray.sweep.grid import build_trial_scenario, points
 

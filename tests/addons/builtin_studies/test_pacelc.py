@@ -5,7 +5,7 @@ import msgspec
 import pytest
 
 from capray.addons.builtin_studies.pacelc import trials as pacelc
-from capray.addons.builtin_studies.pacelc.study import summarize_pacelc
+from capray.addons.builtin_studies.pacelc.report import summarize_pacelc
 from capray.commands.experiment import parse_request
 from capray.errors import InputError
 from capray.plotting.study_reports.page import draw

@@ -6,11 +6,11 @@ import os
 
 import msgspec
 import pytest
-from capray.experiments.postgres_failover import MEASURED, STUDY
 
 from capray.addons.builtin_studies.postgres_failover.real_data import REAL, RealMeasurement
 from capray.commands.experiment import parse_request
 from capray.common.plain_data import Row
+from capray.experiments.postgres_failover import MEASURED, STUDY
 from capray.simulation.trial import simulate
 from capray.sweep.grid import build_trial_scenario, points
 

@@ -16,7 +16,18 @@ import msgspec
 import pytest
 from support.recordings import REAL_SERVERS
 
-from capray.addons.builtin_studies import raft_elections as study
+from capray.addons.builtin_studies.raft_answers import (
+    LIMIT_US,
+    PUBLISHED,
+    SPLIT_LATENCY_US,
+    answer_for_split_vote,
+    answers,
+    answers_for_range,
+    measure_election,
+    rows_with_label,
+    split_vote_probability,
+)
+from capray.addons.builtin_studies.raft_report import page
 from capray.addons.builtin_studies.real_comparison import recovery_with_idle_time
 from capray.addons.builtin_studies.real_servers_data import MEASUREMENTS
 from capray.addons.real_servers.agreement import judge_agreement
@@ -24,6 +35,7 @@ from capray.addons.real_servers.comparison import SIMULATED_SEEDS
 from capray.commands.experiment import parse_request
 from capray.commands.reproduce import reproduce_directory
 from capray.errors import InputError
+from capray.experiments import raft_elections as study
 from capray.measures.measure import measure
 from capray.plotting.study_reports.page import draw
 from capray.scenario.scenario import Scenario, from_dict
@@ -66,21 +78,21 @@ def elected(scenario: Scenario, trials: int) -> list[dict[str, Any]]:
 def election(trial: Trial) -> dict[str, Any]:
     """The row of one election; what comes after it is not simulated."""
     row: dict[str, Any] = {"heard_us": None}
-    while (row["heard_us"] is None or row["heard_us"] > trial.now) and trial.now < study.LIMIT_US:
-        trial.advance(min(study.LIMIT_US, trial.now + 250_000))
+    while (row["heard_us"] is None or row["heard_us"] > trial.now) and trial.now < LIMIT_US:
+        trial.advance(min(LIMIT_US, trial.now + 250_000))
         record: Any = SimpleNamespace(
             faults=trial.network.fault_windows, trace=trial.network.traced_messages()
         )
-        row = study.measure_election(record)
+        row = measure_election(record)
     return row
 
 
-@pytest.mark.parametrize("name", study.PUBLISHED)
+@pytest.mark.parametrize("name", PUBLISHED)
 def test_election_times_match_figure_16_of_the_raft_paper(name: str) -> None:
     """ATC 2014, figure 16: mean and median within 7 %, 10th and 99th percentile within 15 %, 90th
     within 20 %, as far as so many elections can tell."""
     rows = elections(["--range", name], ELECTIONS)[name]
-    for found in study.answers_for_range(name, rows):
+    for found in answers_for_range(name, rows):
         assert found["within"], found
 
 
@@ -99,7 +111,7 @@ def test_a_constant_vote_persist_time_misses_the_papers_fastest_elections() -> N
     were published to be over by 19.7."""
     rows = elections(["--range", "12-24", "--persist-ms", "8"], 200)["12-24"]
     assert min(row["leaderless_us"] for row in rows) >= 20_000
-    found = {answer["measure"]: answer for answer in study.answers_for_range("12-24", rows)}
+    found = {answer["measure"]: answer for answer in answers_for_range("12-24", rows)}
     assert not found["p10"]["within"]
 
 
@@ -116,12 +128,12 @@ def test_wider_election_timeout_ranges_shorten_the_time_without_a_leader() -> No
 
 def test_split_votes_follow_the_closed_form() -> None:
     """Thesis, 9.2; the closed form itself against its values, .06 %, 5.2 %, 18.1 %."""
-    shares = [round(100 * study.split_vote_probability(5, 4, share), 2) for share in study.SPLITS]
+    shares = [round(100 * split_vote_probability(5, 4, share), 2) for share in study.SPLITS]
     assert shares == [0.06, 5.23, 18.08]
     rows = elections(["--range", "150-300", "--splits"], ELECTIONS)
     for share in study.SPLITS:
         own = [{**row, "nodes": 5} for row in rows[f"split {share}"]]
-        assert study.answer_for_split_vote(share, own)["within"]
+        assert answer_for_split_vote(share, own)["within"]
 
 
 def test_the_report_plots_split_vote_rates_against_the_closed_form(tmp_path: Path) -> None:
@@ -129,7 +141,7 @@ def test_the_report_plots_split_vote_rates_against_the_closed_form(tmp_path: Pat
     words = ["--range", "12-24", "--splits", "0.1", "0.2", "--trials", "4"]
     run_sweep(parse_request("raft_elections", words)[1], tmp_path, "local")
     counted, form, *_ = figures(Results(tmp_path))["splits"].data
-    exact = [study.split_vote_probability(5, 4, share) for share in (0.1, 0.2)]
+    exact = [split_vote_probability(5, 4, share) for share in (0.1, 0.2)]
     assert list(counted.x) == list(form.x) == [0.1, 0.2] and list(form.y) == exact
     page = draw(tmp_path).read_text()
     assert all(f"<td>latency {share} of the range</td>" in page for share in (0.1, 0.2))
@@ -142,7 +154,7 @@ def test_split_votes_follow_the_closed_form_for_4_and_7_servers() -> None:
     for servers in (4, 7):
         words = ["--range", "150-300", "--splits", "0.3", "--servers", str(servers)]
         rows = elections(words, 100)["split 0.3"]
-        found = study.answer_for_split_vote(0.3, [{**row, "nodes": servers} for row in rows])
+        found = answer_for_split_vote(0.3, [{**row, "nodes": servers} for row in rows])
         exact = {4: 0.657, 7: 0.25569}[servers]
         assert found["within"] and found["published"] == pytest.approx(exact, abs=1e-5)
 
@@ -151,9 +163,9 @@ def test_the_first_of_four_timeouts_fires_a_fifth_into_the_range_on_average() ->
     """Ongaro's thesis, 9.2: the first of s uniform timeouts comes after 1 / (s + 1) of the range in
     the mean. With a constant latency it is heard of four latencies later (the heartbeat, the
     request, the vote, the new leader's append), but where the vote was split."""
-    width = study.SPLIT_LATENCY_US / 0.01
+    width = SPLIT_LATENCY_US / 0.01
     rows = elections(["--range", "150-300", "--splits"], ELECTIONS)["split 0.01"]
-    first = [(row["heard_us"] - 4 * study.SPLIT_LATENCY_US - 4 * width) / width for row in rows]
+    first = [(row["heard_us"] - 4 * SPLIT_LATENCY_US - 4 * width) / width for row in rows]
     kept = [share for share in first if share <= 1]
     assert len(kept) > 0.99 * ELECTIONS and sum(kept) / len(kept) == pytest.approx(
         1 / 5, abs=3.3 * 0.163 / ELECTIONS**0.5
@@ -171,10 +183,10 @@ def test_a_timeout_range_that_never_elects_a_leader_stops_after_the_pilot_trials
     sweep = msgspec.structs.replace(sweep, after_us=1_000_000)
     digest_of, found = run_sweep(sweep, tmp_path, "local")
     rows = list(found)
-    assert [len(study.rows_with_label(rows, name)) for name in given.range] == [4, 8]
+    assert [len(rows_with_label(rows, name)) for name in given.range] == [4, 8]
     assert run_sweep(sweep, tmp_path, "local")[0] == digest_of, "begun again, it is the same"
-    answers = study.answers(sweep, study.rows_with_label(rows, "150-150"))
-    assert {(one.simulated, one["unfinished"]) for one in answers} == {(None, 4)}
+    results = answers(sweep, rows_with_label(rows, "150-150"))
+    assert {(one.simulated, one["unfinished"]) for one in results} == {(None, 4)}
     drawn = [line.name for line in figures(Results(tmp_path))["elections"].data]
     assert drawn == ["150-150 ms (4 of 4 unfinished)", "20-30 ms"]
 
@@ -284,7 +296,7 @@ def test_elections_that_never_end_count_as_longer_than_all_others() -> None:
     in our tests": such trials are not left out of a range's quantiles."""
     times = (160_000, 150_000, None, None, 170_000)
     rows = [{"label": "150-150", "leaderless_us": us} for us in times]
-    found = {answer["measure"]: answer for answer in study.answers_for_range("150-150", rows)}
+    found = {answer["measure"]: answer for answer in answers_for_range("150-150", rows)}
     simulated = [found[name]["simulated"] for name in ("p10", "median", "p90", "mean")]
     assert simulated == [150.0, 160.0, None, None]
     assert {answer["unfinished"] for answer in found.values()} == {2}
@@ -308,12 +320,12 @@ def test_results_of_an_earlier_version_can_be_rendered_reproduced_and_resumed(
 def finding_of(times_us: list[int | None], *words: str) -> str:
     _, sweep, _ = parse_request("raft_elections", ["--range", "150-300", *words])
     rows = [{"label": "150-300", "leaderless_us": us} for us in times_us]
-    return study.page(sweep, rows, study.answers(sweep, rows)).answer
+    return page(sweep, rows, answers(sweep, rows)).answer
 
 
 def test_the_finding_compares_only_enough_elections_of_the_papers_configuration() -> None:
     stored = Results(ROOT / "results" / "ci-raft-elections").rows()
-    times_us = [row["leaderless_us"] for row in study.rows_with_label(stored, "150-300")]
+    times_us = [row["leaderless_us"] for row in rows_with_label(stored, "150-300")]
     assert "matches 5 of 5 published values" in finding_of(times_us)
     assert "differs from 5" in finding_of([5 * us for us in times_us])
     assert "undecided for 5" in finding_of(times_us[:10])

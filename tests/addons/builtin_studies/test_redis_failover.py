@@ -10,7 +10,7 @@ import msgspec
 import pytest
 
 from capray.addons.builtin_studies.real_comparison import ENOUGH_TRIALS
-from capray.addons.builtin_studies.redis_failover import SplitBrainModel, compare_real_loss
+from capray.addons.builtin_studies.redis_answers import SplitBrainModel, compare_real_loss
 from capray.commands.experiment import parse_request, run_study
 from capray.errors import InputError
 from capray.sweep.run import run_sweep

@@ -1,4 +1,1 @@
-"""The study that compares Kafka under network partitions with a real Kafka cluster.
-
-Start with `study.py`.
-"""
+"""The metrics and the real measurements of experiments/kafka_cuts.py."""

@@ -12,7 +12,7 @@ import sys
 from collections.abc import Iterable, Sequence
 
 from capray.addons.builtin_studies.kafka_cuts.real_data import EVENTS, SETTINGS
-from capray.addons.builtin_studies.kafka_cuts.study import answers
+from capray.addons.builtin_studies.kafka_cuts.trial_metrics import answers
 from capray.sweep.results import Results
 from capray.sweep.study_framework.measured_vs_published import (
     UNKNOWN_CAUSE,

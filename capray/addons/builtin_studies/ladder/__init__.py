@@ -1,2 +1,1 @@
-"""The study of which consistency level each policy reaches under each fault. Start with
-`study.py`."""
+"""The metrics, the verdicts and the report of experiments/ladder.py."""

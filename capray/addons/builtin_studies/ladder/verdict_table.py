@@ -8,11 +8,8 @@ fault kept the documented promise, violated it, or left it open.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from itertools import product
 from typing import Any, NamedTuple
 
-from capray.addons.builtin_studies.ladder.configurations import RUNGS
-from capray.addons.builtin_studies.ladder.faults_and_explanations import FAULTS
 from capray.addons.guarantees.documented import Claim, FaultColumn, LadderConfig
 from capray.addons.guarantees.trial_levels import (
     BESIDE,
@@ -29,7 +26,7 @@ from capray.measures.measure import measure
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
 from capray.sweep.stats import mean_of, round_significant, wilson_interval
-from capray.sweep.study_framework.measured_vs_published import PUBLICATION, Answer, group_by
+from capray.sweep.study_framework.measured_vs_published import PUBLICATION, Answer
 
 KEPT = (  # The standard metrics that a ladder row keeps.
     *("availability", "availability_worst_node", "availability_during"),
@@ -300,20 +297,6 @@ def violation_rate_bound(trials: int) -> float:
     This is the exact form of the rule of three (Clopper and Pearson 1934).
     """
     return round_significant(1 - 0.05 ** (1 / trials))
-
-
-def build_ladder_cells(rows: Sequence[Row]) -> list[LadderCell]:
-    """Group the ladder's rows into cells, ordered by configuration and then by fault.
-
-    Rows with an unknown label are ignored.
-    """
-    by_seed = sorted(rows, key=lambda row: row["seed"])
-    by_label = group_by(by_seed, lambda row: str(row["label"]))
-    return [
-        cell_of(rung, fault, by_label[label])
-        for rung, fault in product(RUNGS, FAULTS)
-        if (label := rung.under(fault)) in by_label
-    ]
 
 
 def cell_of(rung: LadderConfig, fault: FaultColumn, rows: list[Row]) -> LadderCell:

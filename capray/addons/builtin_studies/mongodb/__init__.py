@@ -1,4 +1,1 @@
-"""The study of whether MongoDB is CP or AP, with a comparison against real replica sets.
-
-Start with `study.py`.
-"""
+"""The metrics, the real measurements and the plot of experiments/mongodb.py."""

@@ -9,6 +9,7 @@ from typing import Any, NamedTuple
 
 from capray.addons.builtin_studies.real_measurements import Measurement, load_measurements
 
+AT_S = 10  # The start of the fault.
 MEASUREMENTS = load_measurements("capray.addons.builtin_studies.mongodb")
 MEASURES = MEASUREMENTS.titles
 

@@ -1,1 +1,1 @@
-"""The study of latency against consistency (PACELC). Start with `study.py`."""
+"""The expected latencies, the metrics and the report of experiments/pacelc.py."""

@@ -44,8 +44,7 @@ from capray.sweep.study_framework.measured_vs_published import (
 
 NODES = 5
 # Requests before AT_US are left out of the latencies, because the cluster is still starting.
-AT_US, CUT_US = 4 * SECOND, 20 * SECOND
-CUT_AT_US = 8 * SECOND
+AT_US = 4 * SECOND
 # A pause of 1 us, whose only purpose is to record which node is the leader.
 MARK = {"kind": "pause", "nodes": [], "at_us": AT_US, "for_us": 1}
 KINDS, ROLES = ("read", "write"), ("leader", "other")
@@ -259,13 +258,13 @@ def pattern_rows(rows: Sequence[Row], pattern: MessagePattern, part: str = "") -
     return [row for row in matching if row["label"] not in others]
 
 
-def slopes(rows: Sequence[Row]) -> list[Slope]:
+def slopes(rows: Sequence[Row], patterns: Sequence[MessagePattern] = PATTERNS) -> list[Slope]:
     """Fit latency against delay for every configuration, request kind and role, once per seed.
 
     A combination is left out unless some seed has latencies at two or more delays.
     """
     fitted = []
-    for pattern, kind, role in product(PATTERNS, KINDS, ROLES):
+    for pattern, kind, role in product(patterns, KINDS, ROLES):
         column, by_seed = f"latency_{kind}_{role}_us", dict[int, list[tuple[int, int]]]()
         for row in pattern_rows(rows, pattern):
             if row[column] is not None:
@@ -363,10 +362,12 @@ MEASURED: dict[str, tuple[str, str, float, str, int, int]] = {
 }
 
 
-def build_pacelc_points(rows: Sequence[Row]) -> list[PacelcPoint]:
+def build_pacelc_points(
+    rows: Sequence[Row], patterns: Sequence[MessagePattern] = PATTERNS
+) -> list[PacelcPoint]:
     """Return a point for every configuration that has both healthy and partitioned trials."""
-    lines, plane = slopes(rows), []
-    for pattern in PATTERNS:
+    lines, plane = slopes(rows, patterns), []
+    for pattern in patterns:
         parts = {part: pattern_rows(rows, pattern, part) for part in (HEALTHY, CUT)}
         if not all(parts.values()):
             continue
@@ -388,7 +389,7 @@ def build_pacelc_points(rows: Sequence[Row]) -> list[PacelcPoint]:
     return plane
 
 
-def answers(rows: Sequence[Row]) -> list[Answer]:
+def answers(rows: Sequence[Row], patterns: Sequence[MessagePattern] = PATTERNS) -> list[Answer]:
     """Return how steeply each configuration's request latency grows with the network delay,
     together with its PACELC class and metrics.
 
@@ -408,9 +409,9 @@ def answers(rows: Sequence[Row]) -> list[Answer]:
             base_us=line.base_us,
             source=line.pattern.why,
         )
-        for line in slopes(rows)
+        for line in slopes(rows, patterns)
     ]
-    for place in build_pacelc_points(rows):
+    for place in build_pacelc_points(rows, patterns):
         name, trials = place.pattern.name, place.worst.trials
         about: dict[str, Any] = {"place": name, "about": {"label": name, "trials": trials}}
         comparison: dict[str, Any] = {"published": place.pattern.published, "within": place.within}

@@ -1,1 +1,1 @@
-"""The study that compares simulated transactions with a real PostgreSQL. Start with `study.py`."""
+"""The scenarios, the metrics and the real measurements of experiments/transactions.py."""

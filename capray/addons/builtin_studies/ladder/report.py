@@ -1,57 +1,21 @@
-"""Which consistency level does each configuration reach under each fault, and does it match the
-documentation?
-
-The study runs most policies, with the settings that change their guarantees, under many faults:
-network partitions of several topologies, crashes, pauses, slow nodes, clock skew, clock drift, and
-combinations of these. There are five nodes and two keys. Each node gets 10 operations per second,
-and links take 0.5 ms + Exp(2 ms), so that operations on a key contend. The configurations are
-defined in capray/addons/guarantees/documented.py.
-
-Each history is checked for linearizability, sequential consistency, causal memory, causal
-consistency, PRAM, the session guarantees and regularity (capray/addons/guarantees/trial_levels.py). A cell
-of the table shows the strongest level that held in every trial. A violation is a proof, and you can
-replay its trial. A level that held only means that these trials did not violate it.
-
-In the JSON output, `published` is the level that the database's documentation promises under the
-fault. The report cites the source. `within` is false if a trial violated that level or lost an
-acknowledged write that must be kept. It is null if the checkers could not decide, and true
-otherwise. `low` and `high` are the weakest and the strongest level of a single trial.
-
-    python experiments/ladder.py --scale ci --engine local
-    python experiments/ladder.py --policy "etcd lease reads" etcd --fault "leader alone" none --seeds 20 --json
-"""
+"""The finding, the tables and the figure of experiments/ladder.py."""
 
 from __future__ import annotations
 
 import html
-from argparse import ArgumentParser, Namespace
 from collections.abc import Sequence
 
 import plotly.graph_objects as go
 
-from capray.addons.builtin_studies.ladder.configurations import RUNGS
-from capray.addons.builtin_studies.ladder.faults_and_explanations import (
-    AT_US,
-    CI_FAULTS,
-    CI_RUNGS,
-    FAULTS,
-    LINK,
-    LOAD_US,
-    NODES,
-    WHY,
-    WORKLOAD,
-)
+from capray.addons.builtin_studies.ladder.explanations import WHY
 from capray.addons.builtin_studies.ladder.verdict_table import (
     NONE,
     LadderCell,
-    build_ladder_cells,
     rank,
-    row_of,
     strongest_level,
     violation_rate_bound,
     worst_status_by_level,
 )
-from capray.addons.guarantees.documented import FaultColumn, LadderConfig
 from capray.addons.guarantees.trial_levels import BUDGET, CHAIN, LEVELS, has_merge_versions
 from capray.common.plain_data import Row
 from capray.common.theme import bracket_qualifier, format_count, join_names
@@ -63,62 +27,11 @@ from capray.measures.checkers.verdict import AT_LEAST
 from capray.plotting.figures.interactive.style import INK, LineStyle, apply_common_layout
 from capray.plotting.study_reports.drawing import make_scatter
 from capray.policies.display_names import spell_out_policy
-from capray.sweep.grid import Grid, Sweep, Variant
-from capray.sweep.run import build_sweep_manifest
 from capray.sweep.storage.manifest import Manifest
-from capray.sweep.study_framework.measured_vs_published import Answer, group_by, render_html_table
-from capray.sweep.study_framework.page_content import Page, Part
-from capray.sweep.study_framework.study import Study, select_names
-from capray.sweep.study_framework.table_rows import select_table_rows
+from capray.sweep.study_framework.measured_vs_published import group_by, render_html_table
 from capray.sweep.trial_replay import replay_command
 
-QUIET_US = 8_000_000  # This is longer than TCP's backoff after a partition of 8 s.
 MOST_NAMED_FAULTS = 3  # The main finding only counts the faults if there are more.
-
-
-def options(parser: ArgumentParser) -> None:
-    """Add the option that selects the faults."""
-    names = "; ".join(fault.name for fault in FAULTS)
-    help_text = (
-        f"Run only these, instead of the selection that --scale makes. The choices are: {names}."
-    )
-    parser.add_argument("--fault", nargs="+", metavar="NAME", help=help_text)
-
-
-def sweep_of(given: Namespace, *, policy: Sequence[str] = ()) -> Sweep:
-    """Build a sweep with one variant per configuration and fault. Raise InputError for an unknown
-    name.
-    """
-    small = given.scale == "ci"
-    faults = select_names("fault", given.fault, [fault.name for fault in FAULTS])
-    sweep = Sweep(
-        name="ladder",
-        variants=tuple(
-            variant(rung, fault)
-            for rung in RUNGS
-            if policy or not small or rung.name in CI_RUNGS
-            for fault in FAULTS
-            if fault.name in (faults if given.fault or not small else CI_FAULTS)
-        ),
-        grids=(Grid(nodes=(NODES,), durations=("0s",)),),
-        at_us=AT_US,
-        after_us=LOAD_US - AT_US,
-        base={"link": LINK, "quiet_us": QUIET_US, "workload": WORKLOAD},
-    )
-    return select_table_rows(sweep, policy)
-
-
-def variant(rung: LadderConfig, fault: FaultColumn) -> Variant:
-    """Build the variant for one cell: a configuration and its workload under one fault."""
-    workload = {"workload": {**WORKLOAD, **rung.workload}} if rung.workload else {}
-    return Variant(
-        label=rung.under(fault),
-        policy=rung.policy,
-        settings=rung.settings,
-        shape="none",
-        base={**fault.base, **workload},
-        note=fault.words,
-    )
 
 
 MEANING = {
@@ -183,24 +96,6 @@ WIDTH = 7 * COLUMN  # The minimum width, which fits into a small window. A wider
 LETTER = 11  # The pixels to allow per letter, so that a line of a cell can end with a mark.
 
 
-def page(sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]) -> Page:
-    """Build the report of the ladder study."""
-    table = build_ladder_cells(rows)
-    return Page(
-        answer=summarize_ladder(table),
-        table=tabulate_levels(table),
-        figures={"ladder": figure(table)},
-        parts=[
-            Part("Violated and undecided guarantees", render_deviations(table)),
-            Part("Results by configuration", render_policy_tables(table)),
-            Part("Counterexamples", counterexamples(table, build_sweep_manifest(sweep, "", ""))),
-            Part("Consistency levels", render_level_glossary()),
-        ],
-        reading=render_reading_guide(rows, table),
-    )
-
-
-# ---- The table as a figure -----------------------------------------------------------------------
 def figure(table: Sequence[LadderCell]) -> go.Figure:
     """Draw the table with one row per configuration and one column per fault.
 
@@ -208,7 +103,7 @@ def figure(table: Sequence[LadderCell]) -> go.Figure:
     """
     at = {(cell.rung.name, cell.fault.name): cell for cell in table}
     names = list(dict.fromkeys(name for name, _ in at))
-    faults = [fault.name for fault in FAULTS if fault.name in {name for _, name in at}]
+    faults = list(dict.fromkeys(fault for _, fault in at))
     grid = [[at.get((name, fault)) for fault in faults] for name in names]
     width = max(WIDTH, len(faults) * COLUMN)
     letters = width // len(faults) // LETTER
@@ -333,10 +228,8 @@ def format_hover_text(cell: LadderCell | None) -> str:
     return "<br>".join(lines)
 
 
-# ---- Sections of the report ----------------------------------------------------------------------
 READING = """
-<p>Each configuration ran under each fault with five nodes, two keys and ten operations per
-second per node. Each history, including its final reads, was checked at every consistency level.
+<p>Each history, including its final reads, was checked at every consistency level.
 A cell shows the strongest level that held in <b>every</b> trial. One violation is a proof, and
 you can replay its trial.</p>
 <p>A level that held only means that the cell's trials (at least {few}) did not violate it. After
@@ -366,8 +259,11 @@ def render_reading_guide(rows: Sequence[Row], table: Sequence[LadderCell]) -> st
     )
 
 
-def summarize_ladder(table: Sequence[LadderCell]) -> str:
-    """Return the main finding: which configurations stayed linearizable and which lost writes."""
+def summarize_ladder(table: Sequence[LadderCell], known_faults: int | None = None) -> str:
+    """Return the main finding: which configurations stayed linearizable and which lost writes.
+
+    `known_faults` is the number of faults of which the table has a selection.
+    """
     names = dict.fromkeys(cell.rung.name for cell in table)
     weak = {cell.rung.name for cell in table if cell.level != CHAIN[0] or cell.loses}
     strong = [name for name in names if name not in weak]
@@ -379,7 +275,7 @@ def summarize_ladder(table: Sequence[LadderCell]) -> str:
         else "no configuration was shown to stay linearizable without losing writes"
     )
     return (
-        f"In every fault scenario that ran ({faults} of {len(FAULTS)}), {finding}. "
+        f"In every fault scenario that ran ({faults} of {known_faults or faults}), {finding}. "
         f"{_describe_losses(table)}<br><span class='faint caption'>{promises_kept(table)} "
         f"Each scenario ran {format_count(trials, 'trial')}, and more trials can lower a level.</span>"
     )
@@ -470,7 +366,7 @@ def render_policy_tables(table: Sequence[LadderCell]) -> str:
             name=html.escape(name),
             policy=html.escape(rung.policy),
             settings=html.escape(settings or "default settings"),
-            why=html.escape(WHY[name]),
+            why=html.escape(WHY.get(name, "")),
             table=render_html_table(HEADS, rows),
             sources="".join(f"<li>{html.escape(source)}</li>" for source in sources),
         )
@@ -574,26 +470,3 @@ def render_level_glossary() -> str:
             for name, text in MEANING.items()
         )
     )
-
-
-QUESTION = "Which consistency level does each configuration reach under each fault?"
-STUDY = Study(
-    question=QUESTION,
-    sweep=sweep_of,
-    options=options,
-    fixed={
-        "durations": "each fault has its own schedule, which --fault selects",
-        "nodes": "the faults and the documented guarantees are written for five nodes",
-    },
-    row_of=row_of,
-    answers=lambda sweep, rows: [cell.answer() for cell in build_ladder_cells(rows)],
-    page=page,
-    seeds={"ci": 2, "default": 6, "full": 40},
-    on_actors="sample",
-)
-
-
-if __name__ == "__main__":
-    from capray import run_sweep_script
-
-    run_sweep_script(STUDY, __doc__)

@@ -1,62 +1,31 @@
-"""How much latency does consistency cost in a healthy network, and what happens in a partition
-(PACELC)?
-
-The study makes two measurements for each configuration.
-
-1. Every link has the same constant one-way delay d, disks take no time, and d is varied. The study
-fits the slope of the median latency against d, for reads and for writes, at the leader and at other
-nodes. It compares each slope with the number of consecutive messages that the protocol needs
-(capray/addons/builtin_studies/pacelc/trials.py). In a sequentially consistent database, a read and a write
-together take at least d (Lipton and Sandberg 1988).
-
-2. Links take 10 ms + Exp(1 ms). The study reports the median latency of the healthy cluster, and
-the availability and the fraction of stale reads during a network partition of 20 s. The partition
-puts the leader (or node 0) and one other node in the minority (Abadi 2012).
-
-In the JSON output, `published` is the slope that the protocol implies, or Abadi's PACELC class, and
-`expected_from` tells them apart. `within` allows a slope to differ by 0.1 d.
-
-    python experiments/pacelc.py --scale ci --engine local
-    python experiments/pacelc.py --policy etcd "etcd lease reads" --delay 1ms 10ms 50ms --json
-"""
+"""The finding, the tables and the figures of experiments/pacelc.py."""
 
 from __future__ import annotations
 
 import html
-from argparse import ArgumentParser, Namespace
 from collections.abc import Sequence
 from itertools import product
 from textwrap import wrap
-from typing import Any
+from typing import NamedTuple
 
 import plotly.graph_objects as go
 
 from capray.addons.builtin_studies.pacelc.trials import (
-    AT_US,
-    CUT,
-    CUT_AT_US,
-    CUT_US,
     HEALTHY,
     KINDS,
-    MARK,
     MEASURED,
-    NODES,
     PATTERNS,
     PLACES,
     ROLES,
     TOLERANCE,
-    WORST_AVAILABLE,
+    MessagePattern,
     PacelcPoint,
     Slope,
-    answers,
-    build_pacelc_points,
     pattern_rows,
-    row_of,
     slopes,
 )
 from capray.common.plain_data import Row
 from capray.common.theme import LINES, format_count, join_names
-from capray.errors import duration_us, invalid_value
 from capray.plotting.figures.interactive.style import COLOURS as COLOUR_RING
 from capray.plotting.figures.interactive.style import (
     INK,
@@ -67,94 +36,12 @@ from capray.plotting.figures.interactive.style import (
 )
 from capray.plotting.study_reports.drawing import make_panels, make_scatter
 from capray.policies.display_names import spell_out_policy
-from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.stats import Summary, summarize
 from capray.sweep.study_framework.measured_vs_published import (
-    Answer,
-    describe_agreement,
     group_by,
     render_html_table,
 )
-from capray.sweep.study_framework.page_content import Page, Part
-from capray.sweep.study_framework.study import Study
-from capray.sweep.study_framework.table_rows import select_table_rows
 
-DELAYS = {
-    "ci": ("2ms", "10ms", "40ms"),
-    "default": ("1ms", "2ms", "5ms", "10ms", "20ms", "50ms"),
-    "full": ("1ms", "2ms", "3ms", "5ms", "7ms", "10ms", "15ms", "20ms", "30ms", "40ms", "50ms"),
-}
-# The request rate is so low that the median operation overlaps no other operation. This matters
-# because a ZooKeeper sync waits for outstanding proposals, which it would usually find at 20
-# requests per second and a delay of 50 ms.
-SLOPES: dict[str, Any] = {
-    "disk": "memory",
-    "quiet_us": 1_000_000,
-    "workload": {"rate": 1, "keys": 100},
-    "faults": [MARK],
-}
-PLANE: dict[str, Any] = {
-    "link": {"floor_us": 10_000, "latency": {"shape": "exponential", "mean_us": 1000}},
-    "workload": {"rate": 5, "keys": 5},
-}
-# SERIAL takes 6 d, and that time must fit into the clients' timeout of 1 s twice.
-LONGEST_US = 50_000
-
-
-def options(parser: ArgumentParser) -> None:
-    """Add the option that selects the delays."""
-    help_text = (
-        "Two or more one-way delays with units, for example 1ms 10ms. The default depends on "
-        "--scale."
-    )
-    parser.add_argument("--delay", nargs="+", help=help_text)
-
-
-def sweep_of(given: Namespace, *, policy: Sequence[str] = ()) -> Sweep:
-    """Build the sweep of the PACELC study for the selected configurations.
-
-    Each configuration runs without a partition at every constant delay. It also runs on links of
-    about 10 ms, both with and without a network partition. Raise InputError for an unknown
-    configuration or an invalid delay.
-    """
-    delays = list(dict.fromkeys(given.delay or DELAYS[given.scale]))
-    for delay in delays:
-        if not 0 < duration_us(delay, "delay") <= LONGEST_US:
-            raise invalid_value("delay", delay, "a duration above 0 and up to 50ms")
-    if len(set(map(duration_us, delays))) < 2:
-        raise invalid_value("delay", " ".join(delays), "at least two different delays")
-    cut = {"kind": "partition", "shape": "leader-minority", "at_us": CUT_AT_US, "for_us": CUT_US}
-    parts = {
-        delay: {
-            **SLOPES,
-            "link": {"latency": {"shape": "constant", "value_us": duration_us(delay)}},
-        }
-        for delay in delays
-    }
-    parts |= {HEALTHY: {**PLANE, "faults": [MARK]}, CUT: {**PLANE, "faults": [MARK, cut]}}
-    variants = [
-        Variant(
-            label=pattern.under(part),
-            policy=pattern.policy,
-            settings=pattern.settings,
-            shape="none",
-            base=base,
-            note=pattern.why,
-        )
-        for pattern in PATTERNS
-        for part, base in parts.items()
-    ]
-    sweep = Sweep(
-        name="pacelc",
-        variants=tuple(variants),
-        grids=(Grid(nodes=(NODES,), durations=("0s",)),),
-        at_us=AT_US,
-        after_us=CUT_AT_US + CUT_US + 5_000_000 - AT_US,
-    )
-    return select_table_rows(sweep, policy)
-
-
-# ---- figures -------------------------------------------------------------------------------------
 COLOURS = {"read": LINES["blue"], "write": LINES["red"]}
 SYMBOLS = {"leader": "diamond", "other": "circle"}
 DASHES = {"leader": "dash", "other": "solid"}
@@ -165,9 +52,30 @@ LOOKS = {
 COLUMNS = 5
 
 
+class PlaneSetup(NamedTuple):
+    """The links and the partition of the trials that assign the PACELC classes.
+
+    A message takes `floor_ms` plus an exponential time with the mean `jitter_ms`.
+    """
+
+    floor_ms: float
+    jitter_ms: float
+    topology: str
+    partition_s: float
+
+    @property
+    def links(self) -> str:
+        """The links in words, with their mean delay."""
+        return f"links of about {self.floor_ms + self.jitter_ms:g} ms"
+
+
+# The setup that the captions name by default.
+USUAL = PlaneSetup(10, 1, "leader-minority", 20)
+
+
 def slope_figure(lines: Sequence[Slope]) -> go.Figure:
     """Plot the measured slope of latency against delay, beside the slope that the protocol implies."""
-    names = [pattern.name for pattern in PATTERNS if any(line.pattern is pattern for line in lines)]
+    names = list(dict.fromkeys(line.pattern.name for line in lines))
     aside = dict(zip(LOOKS, (-0.24, -0.08, 0.08, 0.24)))
     y = [names.index(line.pattern.name) + aside[line.kind, line.role] for line in lines]
     expected, bar = [line.expected for line in lines], LineStyle(INK, "line-ns-open", "")
@@ -205,18 +113,20 @@ def slope_figure(lines: Sequence[Slope]) -> go.Figure:
     return figure.update_layout(margin={"l": 210, "b": 110})
 
 
-def delay_figure(rows: Sequence[Row], most: int = COLUMNS) -> go.Figure:
+def delay_figure(
+    rows: Sequence[Row], most: int = COLUMNS, patterns: Sequence[MessagePattern] = PATTERNS
+) -> go.Figure:
     """Plot each configuration's median latency against the delay, with the fitted lines.
 
     A row of the figure has at most `most` panels.
     """
-    shown = [pattern for pattern in PATTERNS if pattern_rows(rows, pattern)]
+    shown = [pattern for pattern in patterns if pattern_rows(rows, pattern)]
     across = min(most, max(1, len(shown)))
     down = -(-len(shown) // across) or 1
     titles = ["<br>".join(wrap(pattern.name, 14)) for pattern in shown]
     room = {"horizontal_spacing": 0.1 / across, "vertical_spacing": 0.4 / (down + 1)}
     figure, at = make_panels(titles, across, shared_xaxes=True, shared_yaxes="all", **room)
-    lines = slopes(rows)
+    lines = slopes(rows, patterns)
     for line in lines:
         if line.found.mean is not None:
             panel = at[shown.index(line.pattern)]
@@ -261,7 +171,9 @@ def _delays(rows: Sequence[Row], line: Slope, legend: bool) -> tuple[go.Scatter,
     )
 
 
-def plane_figure(plane: Sequence[PacelcPoint], across: int = 2) -> go.Figure:
+def plane_figure(
+    plane: Sequence[PacelcPoint], across: int = 2, setup: PlaneSetup = USUAL
+) -> go.Figure:
     """Plot availability during the partition against the median latency of the healthy cluster.
 
     A marker is hollow if reads were stale or acknowledged writes were lost.
@@ -274,8 +186,9 @@ def plane_figure(plane: Sequence[PacelcPoint], across: int = 2) -> go.Figure:
             if x.mean is not None and y.mean is not None:
                 figure.add_trace(_mark(i, place, x, y, panel == at[0]), **panel)
     caption = (
-        "Links take 10 ms + Exp(1 ms). A partition of 20 s puts the leader or node 0 in "
-        "the minority. All nodes are counted.<br>Hollow markers had stale reads or lost "
+        f"Links take {setup.floor_ms:g} ms + Exp({setup.jitter_ms:g} ms). The partition "
+        f"({setup.topology}) lasts {setup.partition_s:g} s. "
+        "All nodes are counted.<br>Hollow markers had stale reads or lost "
         "writes. Points are means over "
         f"{max((place.worst.trials for place in plane), default=0)} seeds with 95% "
         "confidence intervals."
@@ -316,7 +229,6 @@ def _seeds(lines: Sequence[Slope]) -> int:
     return max((line.found.trials for line in lines), default=0)
 
 
-# ---- The report ----------------------------------------------------------------------------------
 READING = """
 <p>In the sweep of delays, every link has the same constant one-way delay d, and disks take no
 time. A request's latency is therefore d times the number of consecutive messages that it needs.
@@ -341,30 +253,9 @@ consistent. Of the {below} such configurations, {broken} were not linearizable e
 partition.</p>"""
 
 
-def page(sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]) -> Page:
-    """Build the report of the PACELC study."""
-    lines, plane = slopes(rows), build_pacelc_points(rows)
-    figures = {"slopes": slope_figure(lines), "delay": delay_figure(rows)} if lines else {}
-    narrow = {"delay": delay_figure(rows, 2)} if lines else {}
-    if plane:
-        figures["plane"] = plane_figure(plane)
-        narrow["plane"] = plane_figure(plane, 1).update_layout(height=960, margin_b=60)
-    agreement = f"<span class='faint caption'>{describe_agreement(answers)}</span>"
-    return Page(
-        answer=f"{summarize_pacelc(lines, plane)}<br>{agreement}",
-        table=tabulate_latencies(plane, rows),
-        main_figure="delay" if lines else "",
-        figures=figures,
-        narrow=narrow,
-        parts=[
-            Part("Slopes", slope_table(lines)),
-            Part("PACELC classes", plane_table(plane)),
-        ],
-        reading=READING.format(worst=f"{WORST_AVAILABLE:.0%}"),
-    )
-
-
-def summarize_pacelc(lines: Sequence[Slope], plane: Sequence[PacelcPoint]) -> str:
+def summarize_pacelc(
+    lines: Sequence[Slope], plane: Sequence[PacelcPoint], setup: PlaneSetup = USUAL
+) -> str:
     """Return the main finding: the latency that the network adds, and who avoids it at what cost."""
     if not lines:
         return "The trials cannot show how latency grows, because that needs two delays."
@@ -375,7 +266,7 @@ def summarize_pacelc(lines: Sequence[Slope], plane: Sequence[PacelcPoint]) -> st
     finding = f"Every 10 ms of one-way delay added {join_names(added)}."
     if writes := [it.write_us.mean / 1000 for it in plane if not it.broken and it.write_us.mean]:
         finding = (
-            f"On healthy links of about 11 ms, the median write took {_format_range_ms(writes)} in "
+            f"On healthy {setup.links}, the median write took {_format_range_ms(writes)} in "
             f"the {format_count(len(writes), 'configuration')} that showed no violation of "
             f"linearizability. {finding}"
         )
@@ -393,9 +284,11 @@ def _format_range_ms(values_ms: Sequence[float]) -> str:
     return f"<b>{' to '.join(map(str, ends))} ms</b>"
 
 
-def tabulate_latencies(plane: Sequence[PacelcPoint], rows: Sequence[Row]) -> list[list[str]]:
+def tabulate_latencies(
+    plane: Sequence[PacelcPoint], rows: Sequence[Row], setup: PlaneSetup = USUAL
+) -> list[list[str]]:
     """Tabulate each configuration's median latencies and violations in the healthy cluster."""
-    heads = ["medians on links of about 11 ms", "read (ms)", "write (ms)", "not linearizable in"]
+    heads = [f"medians on {setup.links}", "read (ms)", "write (ms)", "not linearizable in"]
     lines = []
     for place in plane:
         medians = (place.read_us.mean, place.write_us.mean)
@@ -456,25 +349,3 @@ def _show(summary: Summary, scale: float, digits: int) -> str:
         return "-"
     ends = [f"{x / scale:.{digits}f}" for x in (summary.low, summary.high) if x is not None]
     return f"{summary.mean / scale:.{digits}f}" + (f" [{', '.join(ends)}]" if ends else "")
-
-
-QUESTION = "How much latency does consistency cost in a healthy network?"
-STUDY = Study(
-    question=QUESTION,
-    sweep=sweep_of,
-    options=options,
-    fixed={
-        "durations": "the question is about a healthy network, whose latency --delay varies",
-        "nodes": "the expected numbers of messages are counted for five replicas",
-    },
-    row_of=row_of,
-    answers=lambda sweep, rows: answers(rows),
-    page=page,
-    seeds={"ci": 3, "default": 8, "full": 30},
-)
-
-
-if __name__ == "__main__":
-    from capray import run_sweep_script
-
-    run_sweep_script(STUDY, __doc__)

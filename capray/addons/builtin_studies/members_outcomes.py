@@ -1,0 +1,111 @@
+"""Measure a trial of experiments/members.py, and classify the outcome of its replacement."""
+
+from __future__ import annotations
+
+from math import inf
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from capray.common.plain_data import Row
+from capray.common.theme import DARK, LIGHT
+from capray.measures.inputs.phases import FaultTimeline
+from capray.measures.inputs.trial_data import TrialData
+from capray.measures.service.outages import OutageFinder
+from capray.measures.service.request_gaps import Outage
+from capray.record.record import Record
+from capray.replica import SECOND
+from capray.scenario.scenario import Scenario
+from capray.sweep.run import build_default_row
+from capray.sweep.study_framework.measured_vs_published import (
+    Answer,
+)
+
+RECOVERS = 10  # A write must succeed more than this many seconds after the last failure.
+ADD, REMOVE = "add first", "remove first"
+ORDERS = (ADD, REMOVE)
+PAUSE_S = 5  # An election alone causes no write outage longer than this.
+
+
+class ReplacementCase(NamedTuple):
+    """A cluster size and the number of its servers that have failed."""
+
+    nodes: int
+    dead: int
+
+    @property
+    def description(self) -> str:
+        return f"{self.nodes} servers, {('one', 'two')[self.dead - 1]} dead"
+
+
+def case_of(answer: Answer) -> ReplacementCase:
+    """Return the cluster size and the number of failed servers that a result describes."""
+    return ReplacementCase(answer["servers"], answer["dead"])
+
+
+class Outcome(NamedTuple):
+    """An outcome of a member replacement, with its name in the results, its legend and its colour."""
+
+    name: str
+    text: str
+    colour: str
+
+
+GOES_ON = Outcome("goes on", "stays available and survives another failure", DARK["answered"])
+REFUSED = Outcome("refused", "rejects the first step and stays available", LIGHT["warn"])
+NEXT_LOSS = Outcome("next loss", "stays available until another failure", DARK["stale"])
+STOPS = Outcome("stops", "has a write outage during the replacement", LIGHT["rule"])
+# The outcomes from the best to the worst.
+OUTCOMES = {outcome.name: outcome for outcome in (GOES_ON, REFUSED, NEXT_LOSS, STOPS)}
+
+
+def row_of(scenario: Scenario, record: Record) -> Row:
+    """Compute a trial's standard metrics and four more columns.
+
+    They hold the write outage before the last failure and whether it ended, the writes that
+    succeeded after that failure, and the reason if the first step was rejected.
+    """
+    last_loss_us = scenario.faults[-1].at_us
+    outage = _find_outage_until(record, last_loss_us - scenario.workload.deadline_us)
+    first_step_us = min(fault.at_us for fault in scenario.faults if fault.kind in ("add", "remove"))
+    first = next(fault for fault in record.faults if fault.at == first_step_us)
+    return {
+        **build_default_row(scenario, record),
+        "beside_pause_s": outage.length_us / SECOND,
+        "beside_pause_ended": outage.ended,
+        "beside_end": _count_writes_after(record, last_loss_us + RECOVERS * SECOND),
+        "beside_refused": first.note,
+    }
+
+
+def _find_outage_until(record: Record, until_us: int) -> Outage:
+    """Return the standard write outage of the requests before `until_us`.
+
+    The new server's clients do not count, because their requests fail until it has joined.
+    """
+    new = record.nodes - 1
+    history = [op for op in record.history if op.invoke < until_us and op.node != new]
+    faults = [fault for fault in record.faults if fault.at < until_us]
+    earlier = replace(record, history=history, faults=faults, versions=None)
+    seen = TrialData(history, FaultTimeline(faults, record.nodes), record=earlier)
+    outage = OutageFinder(seen).write_outage
+    assert outage is not None, "the clients write after the first failure"
+    return outage
+
+
+def _count_writes_after(record: Record, since_us: int) -> int:
+    """Count the successful writes after `since_us`, or return 0 if some key accepted none."""
+    writes = [op for op in record.history if op.f == "write" and (op.complete or inf) > since_us]
+    accepted = [op for op in writes if op.type == "ok"]
+    serving = {op.node for op in accepted}
+    tried = {op.key for op in writes if op.node in serving and op.invoke > since_us}
+    return len(accepted) if tried <= {op.key for op in accepted} else 0
+
+
+def outcome_of(row: Row) -> Outcome:
+    """Classify a trial's row as one of OUTCOMES."""
+    if row["beside_pause_s"] > PAUSE_S:
+        return STOPS
+    if not row["beside_end"]:
+        return NEXT_LOSS
+    return REFUSED if row["beside_refused"] else GOES_ON

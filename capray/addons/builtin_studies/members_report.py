@@ -1,0 +1,160 @@
+"""The finding, the table and the figure of experiments/members.py."""
+
+from __future__ import annotations
+
+import html
+from collections.abc import Sequence
+from operator import itemgetter
+from textwrap import wrap
+
+import plotly.graph_objects as go
+from msgspec.structs import replace
+
+from capray.addons.builtin_studies.members_outcomes import (
+    ADD,
+    GOES_ON,
+    NEXT_LOSS,
+    ORDERS,
+    OUTCOMES,
+    PAUSE_S,
+    REFUSED,
+    REMOVE,
+    STOPS,
+    ReplacementCase,
+    case_of,
+)
+from capray.common.theme import bracket_qualifier, format_count, join_names
+from capray.plotting.study_reports.drawing import (
+    ColouredCell,
+    describe_trial_count,
+    plot_cell_table,
+)
+from capray.sweep.study_framework.measured_vs_published import (
+    Answer,
+    group_by,
+    tabulate_answers,
+)
+from capray.sweep.study_framework.text_table import TextTable
+
+# The text of a table cell, for the outcomes that show no number.
+_CELL_TEXTS = {GOES_ON.name: "available", REFUSED.name: "rejected", NEXT_LOSS.name: "no spare left"}
+
+
+def _format_outage(answer: Answer) -> str:
+    return f"{'' if answer['pause_ended'] else 'over '}{int(answer['longest_pause_s'] + 0.5)} s"
+
+
+def format_case_cell(answer: Answer) -> str:
+    """Return the text of the table cell that shows one result of the study."""
+    text = _CELL_TEXTS.get(answer.simulated) or f"{_format_outage(answer)} outage"
+    if answer["alike"] < answer["trials"]:
+        return f"{text} ({answer['alike']}/{answer['trials']})"
+    return text
+
+
+QUESTION = "Should you add a replacement server first, or remove the failed server first?"
+IN_A_SENTENCE = {
+    "etcd, unchecked": "etcd without strict-reconfig-check",
+    "ZooKeeper, restarts": "ZooKeeper with rolling restarts",
+}
+VERDICTS = {  # By the orders that had an outage which the other order avoided.
+    (ADD,): "Remove the failed server first.",
+    (REMOVE,): "Add the new server first.",
+    (ADD, REMOVE): "The safer order depends on the configuration.",
+    (): "These trials do not show that one order is safer.",
+}
+FIRST_STEPS = {ADD: "the new server was added first", REMOVE: "a failed server was removed first"}
+
+
+def summarize_orders(answers: Sequence[Answer]) -> str:
+    """Return the main finding: the safer order, and the write outages of both orders."""
+    harmful = set()
+    avoidable: list[Answer] = []
+    exceptions = []
+    by_case = group_by(answers, lambda answer: (answer["store"], case_of(answer)))
+    for (name, case), pair in by_case.items():
+        stopped = [answer["order"] for answer in pair if answer.simulated == STOPS.name]
+        if len(stopped) == len(ORDERS):
+            exceptions.append(f"{_name_in_bold(name)} with {bracket_qualifier(case.description)}")
+            continue
+        avoidable += pair
+        if len(stopped) < len(pair):
+            harmful.update(stopped)
+    sentences = [VERDICTS[tuple(order for order in ORDERS if order in harmful)]]
+    for order, own in group_by(avoidable, itemgetter("order")).items():
+        sentences.append(f"If {FIRST_STEPS[order]}, {_describe_outages(own)}.")
+    if exceptions:
+        opening = "That excludes" if avoidable else "They cover only"
+        sentences.append(f"{opening} {join_names(exceptions)}, where both orders had an outage.")
+    return " ".join(sentences)
+
+
+def _name_in_bold(name: str) -> str:
+    return f"<b>{html.escape(IN_A_SENTENCE.get(name) or bracket_qualifier(name))}</b>"
+
+
+def _describe_outages(answers: Sequence[Answer]) -> str:
+    """Return a clause with each configuration's longest outage among the results of one order."""
+    stopped = [answer for answer in answers if answer.simulated == STOPS.name]
+    phrases = []
+    for name, own in group_by(stopped, itemgetter("store")).items():
+        worst = max(own, key=lambda answer: (not answer["pause_ended"], answer["longest_pause_s"]))
+        phrases.append(f"{_format_outage(worst)} in {_name_in_bold(name)}")
+    if phrases:
+        return f"the longest write outage was {join_names(phrases)}"
+    trials = format_count(sum(answer["trials"] for answer in answers), "trial")
+    return f"no write outage during the replacement exceeded {PAUSE_S} s in {trials}"
+
+
+def tabulate_first_case(answers: Sequence[Answer]) -> TextTable:
+    """Tabulate both orders for the smallest cluster, because all cases exceed a screen."""
+    case = min(map(case_of, answers))
+    cells = [replace(it, measure=it["order"]) for it in answers if case_of(it) == case]
+    headings = dict(zip(ORDERS, ORDERS))
+    return tabulate_answers(
+        cells, headings, itemgetter("store"), case.description, format_case_cell
+    )
+
+
+def figure(
+    answers: Sequence[Answer],
+    cases: Sequence[ReplacementCase],
+    narrow: bool = False,
+    starts_s: int = 20,
+) -> go.Figure:
+    """Draw the outcome of each configuration, case and order as a table of coloured cells.
+
+    The caption says that the new server starts `starts_s` seconds after it is added.
+    """
+    stores = list(dict.fromkeys(answer["store"] for answer in answers))
+    columns = [(case, order) for case in cases for order in ORDERS]
+    # Leave a gap between cases.
+    places = [column + 0.25 * (column // 2) for column in range(len(columns))]
+    answers = [answer for answer in answers if case_of(answer) in cases]
+    boxes = [
+        ColouredCell(
+            places[columns.index((case_of(answer), answer["order"]))],
+            stores.index(answer["store"]),
+            OUTCOMES[answer.simulated].colour,
+            "<br>".join(wrap(format_case_cell(answer), 10 if narrow else 14)),
+        )
+        for answer in answers
+    ]
+    heads = [
+        (f"<b>{case.description.replace(', ', '<br>')}</b><br>" if order == ADD else "<br><br>")
+        + (order.replace(" ", "<br>") if narrow else order)
+        for case, order in columns
+    ]
+    trials = describe_trial_count((answer["trials"] for answer in answers), "cell")
+    below = 130 if narrow else 60
+    drawn = plot_cell_table(
+        QUESTION,
+        f"{trials}; the new server starts {starts_s} s after it is added",
+        boxes,
+        {outcome.colour: outcome.text for outcome in OUTCOMES.values()},
+        dict(zip(places, heads)),
+        [name.replace(", ", "<br>") for name in stores],
+        150 + below + 40 * len(stores),
+        size=10 if narrow else 12,
+    )
+    return drawn.update_layout(margin={"t": 150, "l": 74 if narrow else 130, "r": 10, "b": below})

@@ -1,0 +1,62 @@
+"""Compute the row of a trial of experiments/mongodb.py."""
+
+from __future__ import annotations
+
+from itertools import pairwise
+
+from capray.addons.builtin_studies.mongodb.real_data import (
+    AT_S,
+)
+from capray.common.plain_data import Row
+from capray.measures.consistency.list_anomalous_operations import wrong_answers
+from capray.record.record import Record
+from capray.replica import SECOND
+from capray.scenario.scenario import Scenario
+from capray.sweep.run import build_default_row
+
+SHARES = (
+    *("stale_share_during", "availability_during_minority_write"),
+    "availability_during_minority_read",
+)
+COMPARED_METRICS = ("lost_writes", *SHARES, "gap_write_us")
+
+
+def row_of(scenario: Scenario, record: Record) -> Row:
+    """Compute the result row of a trial of the MongoDB study.
+
+    A trial that compares write and read concerns gets a selection of the standard metrics. A trial
+    that repeats a real measurement gets the metrics in `MEASURES`, in which times are in seconds
+    and None means that the event never happened.
+    """
+    if not scenario.clients:
+        row = build_default_row(scenario, record)
+        return {
+            name: row[name] for name in ("record", "messages", "linearizable", *COMPARED_METRICS)
+        }
+    began = AT_S * SECOND
+    ended = max((fault.until or 0 for fault in record.faults), default=began)
+
+    def first(role: str, old: bool, since: int = began) -> float | None:
+        roles = record.roles or []
+        times = [
+            at
+            for at, node, new_role in roles
+            if (new_role, node == 0) == (role, old) and at >= since
+        ]
+        return (times[0] - since) / SECOND if times else None
+
+    writes = [op for op in record.history if op.f == "write"]
+    # A failed write may have no completion time in the history, but the client's next write begins
+    # when it ends.
+    ends = [op.complete or after.invoke for op, after in pairwise(writes)]
+    return {
+        "record": record.digest(),
+        "messages": record.counters["messages"],
+        "elected": first("elected", old=False),
+        "writable": first("leader", old=False),
+        "steps_down": first("follower", old=True),
+        "leads_again": first("leader", old=True, since=ended),
+        "election": int(first("elected", old=False) is not None),
+        "longest": max(end - op.invoke for op, end in zip(writes, ends)) / SECOND,
+        "lost": sum(record.history[at].f == "write" for at in wrong_answers(record)),
+    }

@@ -1,0 +1,243 @@
+"""The finding, the tables and the figure of experiments/partial_partitions.py."""
+
+from __future__ import annotations
+
+import html
+from collections.abc import Sequence
+from math import cos, pi, sin
+from typing import NamedTuple
+
+import plotly.graph_objects as go
+
+from capray.addons.builtin_studies.partial_partition_outcomes import (
+    CHANGES,
+    OUTCOMES,
+    SERVES,
+    OutcomeCell,
+    Shape,
+)
+from capray.addons.builtin_studies.partial_partition_rules import (
+    OMNI,
+    PAPER,
+    RULES,
+)
+from capray.common.theme import LIGHT, bracket_qualifier, format_count, join_names
+from capray.plotting.figures.interactive.style import INK
+from capray.plotting.study_reports.drawing import (
+    ColouredCell,
+    describe_trial_count,
+    plot_cell_table,
+)
+from capray.scenario.partition_shapes import resolve
+from capray.sweep.study_framework.measured_vs_published import (
+    group_by,
+    render_html_table,
+)
+
+QUESTION = "Which databases stay available in a partial network partition?"
+CUT_S = 60  # The default for the partition's duration in the finding and the caption.
+COLOURS = {outcome.name: outcome.colour for outcome in OUTCOMES}
+
+
+READING = """
+<p>Some links fail, but no node is down. The diagram above each column shows the links
+that still work, and the star marks the leader at the start of the partition. A cell gives the
+number of nodes at which writes succeeded in the last third of the partition, without the final
+second. It also gives the longest write outage.</p>
+<p>The topologies quorum loss, constrained election and chain come from Ng, Haridi and Carbone
+("Omni-Paxos", EuroSys 2023). The two hanging topologies come from Howard and Abraham ("Raft does
+not Guarantee Liveness in the face of Network Faults", 2020). A check mark means that the outcome
+matches the source, and &ne; means that it differs. The table of protocol rules explains each
+outcome. A cell has no mark if the sources report nothing.</p>
+<p>Raft's two extensions, pre-vote and check-quorum, are settings of the <code>etcd</code>
+policy. Plain Raft recovers from quorum loss only because servers that cannot reach the leader
+disrupt it. Pre-vote prevents that recovery, and check-quorum restores it. This is why sources
+disagree on whether Raft deadlocks under quorum loss.</p>"""
+
+
+def _shapes_of(table: Sequence[OutcomeCell]) -> list[Shape]:
+    """Return the table's topologies in the order of their first cells."""
+    return list(
+        dict.fromkeys(Shape(it.shape, it.shape.replace("-", " "), it.nodes) for it in table)
+    )
+
+
+def summarize_outcomes(table: Sequence[OutcomeCell], cut_s: float = CUT_S) -> str:
+    """Return the main finding: which configurations always stay available or keep changing leaders."""
+    shape_names = {shape.name: shape.source_name for shape in _shapes_of(table)}
+    tried = list(dict.fromkeys(cell.policy for cell in table))
+    failing = {
+        cell.policy for cell in table if cell.outcome != SERVES.name or cell.alike < cell.trials
+    }
+    names = [name for name in tried if name not in failing]
+    if OMNI in names and PAPER in names:  # The protocol's name then covers both of its elections.
+        names.remove(PAPER)
+    safe = join_names([f"<b>{html.escape(bracket_qualifier(name))}</b>" for name in names])
+    whom = f"Only {safe}" if safe and failing else safe or "No configuration"
+    shapes = format_count(len({cell.shape for cell in table}), "partial partition")
+    trials = format_count(min(cell.trials for cell in table), "trial")
+    served = (
+        f"{whom} stayed available in every trial, with {shapes} of {cut_s:g} s and "
+        f"{trials} of each. Available means that a majority of the nodes accepted writes in the "
+        "partition's last third under a stable leader, and that no write was lost."
+    )
+    changing = [
+        (
+            f"In the partial partition called “{shape_names[cell.shape]}”, "
+            f"<b>{html.escape(cell.policy)}</b> changed "
+            f"leaders {cell.changes:.0f} times{' on average' if cell.alike > 1 else ''}"
+            f"{_describe_share_of_trials(cell)}."
+        )
+        for cell in table
+        if cell.outcome == CHANGES.name
+    ]
+    return " ".join([served, *changing])
+
+
+def _describe_share_of_trials(cell: OutcomeCell) -> str:
+    return "" if cell.alike == cell.trials else f" in {cell.alike} of {cell.trials} trials"
+
+
+def tabulate_outcomes(table: Sequence[OutcomeCell]) -> list[list[str]]:
+    """Tabulate the most common outcome of each configuration under each topology."""
+    shapes = _shapes_of(table)
+    lines = [["configuration", *(shape.source_name for shape in shapes)]]
+    for name, cells in group_by(table, lambda cell: cell.policy).items():
+        texts = {cell.shape: cell.outcome + _describe_share_of_trials(cell) for cell in cells}
+        lines.append([name, *(texts.get(shape.name, "not run") for shape in shapes)])
+    return lines
+
+
+class TableLayout(NamedTuple):
+    """The dimensions of the outcome table for one window width, in pixels or in rows."""
+
+    row: int  # The height of a row.
+    left: int  # The margin for the row names. If it is 0, each name is drawn above its row.
+    top: float  # The distance from the middle of a row to the top of its cells, in rows.
+    text: int
+    star: int
+    above: float = 1.35  # The distance from the table to the middle of a diagram, in rows.
+
+
+DESK = TableLayout(row=46, left=215, top=0.46, text=12, star=17)
+PHONE = TableLayout(row=56, left=0, top=0.14, text=10, star=11, above=1.5)
+WIDE, HIGH = 0.3, 0.72  # The horizontal and vertical radius of a diagram, in columns and rows.
+LEGEND = 84  # In pixels. On a phone, the legend has one entry per line.
+
+
+def table_figure(
+    table: Sequence[OutcomeCell], frame: TableLayout = DESK, cut_s: float = CUT_S
+) -> go.Figure:
+    """Draw the outcome of each configuration and topology, with a diagram above each column."""
+    names = list(dict.fromkeys(cell.policy for cell in table))
+    shapes = {shape.name: shape for shape in _shapes_of(table)}
+    above = 112 if frame.left else 124
+    below = LEGEND if frame.left else LEGEND + 50
+    heads = [shape.source_name.replace(" ", "<br>") for shape in shapes.values()]
+    drawn = plot_cell_table(
+        QUESTION,
+        _key(table, frame, cut_s),
+        [
+            ColouredCell(
+                list(shapes).index(cell.shape),
+                names.index(cell.policy),
+                COLOURS[cell.outcome],
+                format_outcome_cell(cell, short=not frame.left),
+            )
+            for cell in table
+        ],
+        {outcome.colour: outcome.text for outcome in OUTCOMES},
+        {x: f"<b>{head}</b>" for x, head in enumerate(heads)},
+        names,
+        above + round(frame.row * (len(names) + frame.above + HIGH)) + below,
+        frame.text,
+        frame.top,
+    )
+    for x, shape in enumerate(shapes.values()):
+        _draw_cluster(drawn, shape, x, frame)
+    drawn.update_yaxes(range=[len(names) - 0.5, -frame.above - HIGH - 0.15])
+    if not frame.left:
+        drawn.update_yaxes(tickvals=[])
+        for y, name in enumerate(names):
+            label = {"text": f"<b>{name}</b>", "showarrow": False, "font": {"size": 11}}
+            drawn.add_annotation(x=-0.48, y=y - 0.31, xanchor="left", **label)
+    margin = {"l": frame.left or 4, "r": 24 if frame.left else 4, "t": above, "b": below}
+    return drawn.update_layout(margin=margin)
+
+
+def _key(table: Sequence[OutcomeCell], frame: TableLayout, cut_s: float) -> str:
+    """Return the caption that explains the symbols in the outcome table."""
+    trials = describe_trial_count((cell.trials for cell in table), "cell")
+    differs = any(cell.within is False for cell in table)
+    marks = "✓ as published, ≠ differs" if differs else "✓ as published"
+    lines = [
+        f"partition of {cut_s:g} s; ★ initial leader; {marks}",
+        f"nodes that accept writes at the end; {trials}",
+        "outage: the longest time without a write",
+    ]
+    return "<br>".join(lines if not frame.left else [lines[0], "; ".join(lines[1:])])
+
+
+def format_outcome_cell(cell: OutcomeCell, short: bool = False) -> str:
+    """Return a cell's text, which is usually the number of available nodes and the write outage."""
+    mark = {True: " ✓", False: " ≠", None: ""}[cell.within]
+    some = "" if cell.alike == cell.trials else f"<br>{cell.alike} of {cell.trials} trials"
+    served = f"{cell.served:.0f} of {cell.nodes}" + ("" if short else " nodes")
+    after = f"<br>outage {cell.silence_s:.1f} s" if cell.silence_s >= 0.5 else ""
+    texts = {
+        "stalls": "stalls" if short else "unavailable",
+        "changes leaders": f"{cell.changes:.0f} leader<br>changes",
+        "loses writes": f"{served},<br>{'data loss' if short else 'writes lost'}",
+    }
+    text = texts.get(cell.outcome, served + after)
+    return text + mark + some
+
+
+def _draw_cluster(drawn: go.Figure, shape: Shape, x: int, frame: TableLayout) -> None:
+    """Draw a diagram of the links that work in a topology, with the initial leader, node 0, as a
+    star.
+    """
+    count = shape.nodes
+    blocked = set(resolve(shape.name, count, 0).blocked)
+    turns = [2 * pi * node / count for node in range(count)]
+    at = [(x + WIDE * sin(turn), -frame.above - HIGH * cos(turn) + 0.1) for turn in turns]
+    links = [(a, b) for a in range(count) for b in range(a) if (a, b) not in blocked]
+    x_of_links, y_of_links = zip(*(end for a, b in links for end in (at[a], at[b], (None, None))))
+    plain = {"showlegend": False, "hoverinfo": "skip"}
+    line = {"color": INK, "width": 2 if frame.left else 1.3}
+    drawn.add_scatter(x=x_of_links, y=y_of_links, mode="lines", line=line, **plain)
+    marker = {
+        "opacity": 1,
+        "symbol": ["star", *["circle"] * (count - 1)],
+        "size": [frame.star, *[round(0.6 * frame.star)] * (count - 1)],
+        "color": [LIGHT["cut"], *[INK] * (count - 1)],
+    }
+    x_of_nodes, y_of_nodes = zip(*at)
+    drawn.add_scatter(x=x_of_nodes, y=y_of_nodes, mode="markers", marker=marker, **plain)
+
+
+def rules_table(table: Sequence[OutcomeCell]) -> str:
+    """Render a table of each outcome, the published outcome and the rule that decides the outcome."""
+    heads = (
+        *("topology", "configuration", "simulated", "deciding rule", "published"),
+        *("write outage (s)", "leader changes"),
+    )
+    rows = [
+        (
+            shape.source_name,
+            cell.policy,
+            cell.outcome,
+            RULES.get((cell.policy, cell.shape), "-"),
+            cell.published or "-",
+            f"{cell.silence_s:.1f}",
+            f"{cell.changes:.0f}",
+        )
+        for shape in _shapes_of(table)
+        for cell in table
+        if cell.shape == shape.name
+    ]
+    caption = (
+        "The write outage is the longest time without a successful write. Both the outage "
+        "and the leader changes are measured during the partition."
+    )
+    return f"{render_html_table(heads, rows)}<p class=caption>{caption}</p>"

@@ -1,0 +1,158 @@
+"""The report of experiments/redis_failover.py."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+import plotly.graph_objects as go
+
+from capray.addons.builtin_studies.redis_answers import (
+    as_real_comparison,
+    build_split_brain_model,
+    plain_name,
+)
+from capray.common.plain_data import Row
+from capray.errors import duration_us
+from capray.plotting.figures.interactive.style import LineStyle, apply_common_layout
+from capray.plotting.study_reports.drawing import describe_trial_count, plot_against_setting
+from capray.plotting.study_reports.trial_ranges import (
+    describe_trials,
+    format_range,
+)
+from capray.replica import SECOND
+from capray.sweep.grid import Sweep
+from capray.sweep.study_framework.measured_vs_published import (
+    Answer,
+    describe_agreement,
+    group_by,
+)
+from capray.sweep.study_framework.page_content import Page
+from capray.sweep.study_framework.study import all_answers_section
+from capray.sweep.study_framework.text_table import TextTable
+
+READING = """
+<p>The network partition leaves the primary on the minority side. The primary keeps accepting
+writes while the majority elects a new primary. When the partition heals, the old primary becomes
+a replica and discards those writes.</p>
+<p>Let r be the writes per second per client, D the partition's duration and T the failover time.
+With m nodes on the primary's side and n on the other, capray's formula predicts r x m D lost
+writes if clients are partitioned with their nodes, and r x (m D + n T) if all clients can still
+reach the old primary. The scenario is that of Jepsen's test of 2013. If min-replicas-to-write
+exceeds the number of replicas on the primary's side, the primary rejects writes after
+min-replicas-max-lag plus 1 s. Squares mark our measurements of real Redis 7.0 servers with
+Sentinel.</p>"""
+
+
+def describe_losses(answers: Sequence[Answer]) -> str:
+    """Give the largest loss of any trial, and the failover time, for the longest partition."""
+    losses = [answer for answer in answers if answer.measure == "lost" and answer["trials"]]
+    if not losses:
+        return "No trial has a number of lost writes."
+    cut = max((answer["cut"] for answer in losses), key=duration_us)
+    by_setting = group_by(
+        (answer for answer in losses if answer["cut"] == cut), lambda answer: answer["min_replicas"]
+    )
+    amounts = []
+    for replicas, group in sorted(by_setting.items()):
+        most = max(answer["most"] for answer in group)
+        amount = f"up to <b>{most:,.0f}</b>" if most else "<b>0</b>"
+        amounts.append(
+            f"{amount} acknowledged writes"
+            + f" with min-replicas-to-write {replicas}" * bool(replicas)
+        )
+    sentences = [
+        f"In a partition of {duration_us(cut) / SECOND:g} s, Redis lost {', and '.join(amounts)}."
+    ]
+    if any(answer.left_out for answer in answers if answer.measure == "lost"):
+        sentences.append("The loss of some trials is unknown.")
+    sentences += [
+        f"The failover took {format_range(answer, 's')}."
+        if answer["trials"]
+        else "No failover was completed before the heal."
+        for answer in answers
+        if (answer.measure, answer["cut"]) == ("failover_s", cut)
+    ]
+    return " ".join(sentences)
+
+
+def _describe_conditions(sweep: Sweep) -> str:
+    split = build_split_brain_model(sweep, sweep.variants[0])
+    return (
+        f"The primary's side had {split.minority} of {split.nodes} nodes, "
+        "and each node's client sent "
+        f"{split.rate:g} writes per second until {sweep.after_us / SECOND:g} s after the heal."
+    )
+
+
+def _format_expected_loss(answer: Answer) -> str:
+    if answer.published is None:
+        return "n/a"
+    verdict = {True: "", False: " (differs)", None: " (undecided)"}[answer.within]
+    return f"{answer.published:,.0f}{verdict}"
+
+
+def tabulate_losses(losses: Sequence[Answer]) -> TextTable:
+    """Tabulate the simulated, predicted and real losses, beginning with the longest partition."""
+    headings = ("partition", "clients", "min replicas", "lost writes", "formula", "real Redis")
+    places = {"beside": "beside their nodes", "outside": "reach every node"}
+    rows = [
+        (
+            answer["cut"],
+            places[answer["placement"]],
+            str(answer["min_replicas"]),
+            format_range(answer),
+            _format_expected_loss(answer),
+            _format_expected_loss(as_real_comparison(answer)),
+        )
+        for answer in sorted(losses, key=lambda answer: -duration_us(answer["cut"]))
+    ]
+    return [headings, *rows]
+
+
+def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
+    """Build the report, which plots lost writes against the partition's duration."""
+    losses = [answer for answer in answers if answer.measure == "lost"]
+    by_line = group_by(
+        sorted(losses, key=lambda answer: duration_us(answer["cut"])),
+        lambda answer: plain_name(answer["placement"], answer["min_replicas"]),
+    )
+    real_losses = [
+        as_real_comparison(answer) for answer in losses if answer["measured"] is not None
+    ]
+    details = [_describe_conditions(sweep), describe_trials(answers), describe_agreement(answers)]
+    if real_losses:
+        details.insert(
+            -1, "The failover times are compared with real servers, and the losses with a formula."
+        )
+        verdicts = [answer.within for answer in real_losses]
+        details.append(
+            "Of the real losses in the table, the simulation matches "
+            f"{verdicts.count(True)} and differs from "
+            f"{verdicts.count(False)}, with {verdicts.count(None)} undecided."
+        )
+    return Page(
+        answer=f"{describe_losses(answers)}<br>{' '.join(details)}",
+        table=tabulate_losses(losses),
+        figures={"redis_failover": figure(by_line)},
+        parts=[all_answers_section([*answers, *real_losses])],
+        reading=READING,
+    )
+
+
+def figure(by_line: dict[str, list[Answer]]) -> go.Figure:
+    """Plot the simulated, predicted and measured lost writes against the partition's duration."""
+    beside = {
+        "published": ("capray's formula", LineStyle("", "x-thin-open", "")),
+        "measured": ("real Redis 7.0", LineStyle("", "square-open", "")),
+    }
+    drawn = plot_against_setting(
+        by_line, lambda answer: duration_us(answer["cut"], "cut") / SECOND, beside, size=6, line=2
+    )
+    drawn.update_xaxes(title="partition duration (s)", rangemode="tozero")
+    drawn.update_yaxes(title="lost acknowledged writes", rangemode="tozero")
+    summary = describe_trial_count(
+        answer["trials"] for series in by_line.values() for answer in series
+    )
+    return apply_common_layout(
+        drawn, "Acknowledged writes that Redis loses in a split brain", summary, 520
+    )
