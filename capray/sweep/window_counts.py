@@ -73,6 +73,8 @@ class TrialCounts(msgspec.Struct, omit_defaults=True):
         splits_us: The starts and heals of the partitions. A flapping partition has only its first
             start and its last heal. This is None in the counts of version 0.11.0, whose windows
             were never split.
+        lowest_nodes: The lowest node of each group, which tells the numbered sides apart. This is
+            empty in version 0.11.0, and unless all partitions of the trial had the same groups.
     """
 
     window_us: Annotated[int, msgspec.Meta(gt=0)]
@@ -82,6 +84,7 @@ class TrialCounts(msgspec.Struct, omit_defaults=True):
     staleness: Staleness
     series: list[CountedSeries]
     splits_us: list[int] | None = None
+    lowest_nodes: list[int] = []
 
     @property
     def boundaries_us(self) -> list[int]:
@@ -160,7 +163,8 @@ def count_trial(scenario: Scenario, seen: TrialData, window_us: int = 0) -> Tria
         return TrialCounts(length_us, *span, _limit_spans(partitions), staleness_of(seen), series)
 
     counts = count_in(window_us) if window_us else _fit_counts(count_in, scenario, span)
-    return msgspec.structs.replace(counts, splits_us=splits_us)
+    lowest_nodes = _find_lowest_nodes(seen.calendar.cuts)
+    return msgspec.structs.replace(counts, splits_us=splits_us, lowest_nodes=lowest_nodes)
 
 
 def _fit_counts(
@@ -185,6 +189,12 @@ def _find_boundaries(partitions: Sequence[Sequence[Span]], trial: Span) -> list[
         edges = [list(chain(*edges))]
     ends = {end for own in edges for end in (min(own), max(own))}
     return sorted(at for at in ends if trial[0] < at < trial[1])
+
+
+def _find_lowest_nodes(partitions: Sequence[FaultWindow]) -> list[int]:
+    if len({it.groups for it in partitions}) != 1 or len(partitions[0].groups) > MOST_SIDES:
+        return []
+    return [min(group) for group in partitions[0].groups if group]
 
 
 def _join(numbers: list[int]) -> str:
@@ -236,24 +246,24 @@ def _select_sides(seen: TrialData) -> dict[str, Flags]:
 
 
 def side_of(node: int, partition: FaultWindow | None, nodes: int) -> str:
-    """Name the side of the client beside `node`. The node is negative for a client on no side."""
+    """Return the stored name of the side of `node`, which is negative for a client on no side."""
     if partition is None:
         return ALL_CLIENTS
     if node < 0:
         return OUTSIDE
     majority = sides_of(partition.groups, nodes).get("majority")
     if len(partition.groups) <= MOST_SIDES and (partition.group_names or not majority):
-        for number, group in enumerate(partition.groups, 1):
+        for number, group in enumerate(partition.groups):
             if node in group:
-                return partition.name_of(group) or f"side {number}"
+                return partition.name_of(group) or numbered_side(number)
     if majority:
         return MAJORITY if node in majority else MINORITY
     return ALL_CLIENTS
 
 
-def rank_side(side: str) -> tuple[bool, bool, str]:
-    """Return the key by which figures sort the sides, beginning with the minority."""
-    return side != MINORITY, side != MAJORITY, side
+def numbered_side(group: int) -> str:
+    """Return the stored name of a group without a name, from its position in the record."""
+    return f"side {group + 1}"
 
 
 def staleness_of(seen: TrialData) -> Staleness:

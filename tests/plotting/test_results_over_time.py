@@ -81,12 +81,16 @@ def due(op):
     return op.invoke if op.intended is None else op.intended
 
 
-def name_side(node, record):
+def name_side(node, record, records):
     groups = record.faults[0].groups
     [own] = [group for group in groups if node in group]
-    if all(2 * len(group) <= record.nodes for group in groups):
-        return f"side {groups.index(own) + 1}"
-    return "majority side" if 2 * len(own) > record.nodes else "minority side"
+    if any(2 * len(group) > record.nodes for group in groups):
+        return "majority side" if 2 * len(own) > record.nodes else "minority side"
+    if any(
+        sorted(map(sorted, it.faults[0].groups)) != sorted(map(sorted, groups)) for it in records
+    ):
+        return "with node 0" if 0 in own else "without node 0"
+    return f"node {own[0]}" if len(own) == 1 else f"nodes {min(own)},{max(own)}"
 
 
 def count_from_histories(records, window_us, ends_us):
@@ -111,7 +115,7 @@ def count_from_histories(records, window_us, ends_us):
                 continue
             flags = {}
             if due(op) >= booted[op.f]:
-                flags[f"availability_{op.f}", name_side(op.node, record)] = op in served
+                flags[f"availability_{op.f}", name_side(op.node, record, records)] = op in served
             if (op.f, op.type) == ("read", "ok"):
                 earlier = [it for it in writes if it.key == op.key and it.complete < op.invoke]
                 newest = max((order.get((it.key, it.value), ()) for it in earlier), default=())
@@ -205,7 +209,7 @@ def is_label(element, pattern):
 @pytest.mark.parametrize("policy", ["abd", "zookeeper", "cassandra"])
 @pytest.mark.parametrize(
     ("shape", "nodes", "sides", "bands"),
-    [("majority", 5, 2, 1), ("halves", 4, 2, 1), ("0|1,2|3,4", 5, 3, 1), ("flapping", 3, 2, 2)],
+    [("majority", 5, 2, 1), ("halves", 4, 2, 1), ("3,4|0|1,2", 5, 3, 1), ("flapping", 3, 2, 2)],
 )
 def test_every_plotted_value_agrees_with_the_histories(
     tmp_path, policy, shape, nodes, sides, bands
@@ -297,6 +301,46 @@ def test_only_counts_of_the_current_form_can_differ_from_a_rerun(small):
     assert compare_with_rerun(now | {"window_counts": changed}, now)
     del changed["splits_us"]
     assert not compare_with_rerun(now | {"window_counts": changed}, now)
+
+
+def row_titles(results):
+    return re.findall("Availability, ([^<]+)<", capray.plot_over_time(results).to_svg())
+
+
+@pytest.mark.parametrize(
+    ("shape", "titles"),
+    [
+        ("0,1|2,3|4", ["node 4", "nodes 0,1", "nodes 2,3"]),
+        ("east=0,1,2|west=3,4", ["west", "east"]),
+        ("east=0,1,2|3,4", ["minority side", "east"]),
+        ("2,3|b=0,1|a=4", ["a", "b", "nodes 2,3"]),
+    ],
+)
+def test_the_sides_have_the_order_and_the_names_of_the_tables(tmp_path, shape, titles):
+    results = sweep(tmp_path, ["crdt"], shape, [5], seeds=1)
+    assert row_titles(results) == titles
+    assert (
+        row_titles(edited(results, tmp_path, lambda it: it["window_counts"].pop("lowest_nodes")))
+        == titles
+    )
+    record = replay(results.manifest(), results.rows()[0])
+    panels = capray.plot_over_time({"it": record}).layout.annotations
+    assert [it.text for it in panels[:-1]] == [f"<b>Availability, {it}</b>" for it in titles]
+
+
+def test_sides_with_unknown_nodes_keep_their_numbers_and_get_a_warning(tmp_path):
+    def change(row):
+        row["shape"] = "random-halves"
+        del row["window_counts"]["lowest_nodes"]
+
+    older = edited(sweep(tmp_path, ["crdt"], "halves", [4]), tmp_path, change)
+    assert row_titles(older) == ["side 1", "side 2"]
+    assert "can differ from that in the tables" in capray.plot_over_time(older).caption
+
+
+def test_a_duration_selects_its_point_in_any_spelling(small, tmp_path):
+    _, lines = plot(small, tmp_path / "it.svg", where={"duration": "1000ms"})
+    assert {it["duration"] for it in lines} == {"1s"}
 
 
 def test_the_panels_of_the_plotly_figure_zoom_together(small, tmp_path):

@@ -19,9 +19,10 @@ from capray.common.text_files import format_csv
 from capray.measures.inputs.phases import Span
 from capray.measures.measure import WINDOW_COUNTS
 from capray.plotting.data.plot_series import names_by_label
+from capray.plotting.data.time_sides import name_common_sides, sort_sides, translate_sides
 from capray.replica import SECOND
 from capray.sweep.storage.compact_rows import CompactRow
-from capray.sweep.window_counts import Kind, TrialCounts, parse_counts, rank_side, window_starts
+from capray.sweep.window_counts import Kind, TrialCounts, parse_counts, window_starts
 
 TIME_TITLE = "Availability and stale reads over time"
 MOST_REPORTED_COLUMNS = 48  # A report or an export with more configurations omits the figure.
@@ -86,6 +87,8 @@ class TimeColumn(NamedTuple):
         span: The period that all of `rows` reached.
         is_cut_short: Whether windows were left out, because only some seeds reached them.
         overlaps: Why some windows span the start or the heal of a partition, if any do.
+        side_order: The names of the partition's sides in the order of the tables, or None if the
+            stored numbers of the sides could not be translated.
     """
 
     name: str
@@ -97,11 +100,13 @@ class TimeColumn(NamedTuple):
     span: Span
     is_cut_short: bool
     overlaps: frozenset[Overlap]
+    side_order: Sequence[str] | None
 
     @property
     def sides(self) -> tuple[str, ...]:
         """The sides that had requests, in the order of their rows."""
-        return tuple(sorted({it.side for it in self.lines if it.kind != "stale"}, key=rank_side))
+        sides = (line.side for line in self.lines if line.kind != "stale")
+        return tuple(sort_sides(sides, self.side_order or ()))
 
 
 class TimeCurves(NamedTuple):
@@ -182,8 +187,9 @@ def build_time_curves(
     by_label: dict[str, list[Row]] = {label: [] for label in names}
     for row in rows:
         by_label[row["label"]].append(row)
+    sides = name_common_sides([*rows, *real])
     columns = [
-        _build_column(own, [row for row in real if row["label"] == label], counts, window_us)
+        _build_column(own, [it for it in real if it["label"] == label], counts, window_us, sides)
         for label, own in by_label.items()
         if own
     ]
@@ -197,8 +203,17 @@ def read_counts(row: Mapping[str, object]) -> TrialCounts:
 
 
 def _build_column(
-    rows: Sequence[Row], real: Sequence[Row], counts: Mapping[int, TrialCounts], window_us: int
+    rows: Sequence[Row],
+    real: Sequence[Row],
+    counts: Mapping[int, TrialCounts],
+    window_us: int,
+    sides: Sequence[str],
 ) -> TimeColumn:
+    trials = [*rows, *real]
+    side_order = None
+    if translation := translate_sides(trials, [counts[id(row)] for row in trials], sides):
+        translated, side_order = translation
+        counts = dict(zip(map(id, trials), translated))
     by_source: dict[Source, list[Row]] = {}
     for row in rows:
         source: Source = "real" if row.get("real_server") else "simulated"
@@ -228,6 +243,7 @@ def _build_column(
         _common_span(drawn, window_us),
         any(pool.span[1] < trial.until_us for pool in pools for trial in pool.trials),
         frozenset(overlap for pool in pools for overlap in pool.find_overlaps()),
+        side_order,
     )
 
 

@@ -11,8 +11,9 @@ from dataclasses import dataclass, field
 
 from capray.measures.consistency.list_anomalous_operations import stale_read_ages
 from capray.measures.inputs.trial_data import TrialData, trial_data_of
+from capray.plotting.data.time_sides import RecordSides
 from capray.record.record import Record
-from capray.sweep.window_counts import side_of, staleness_of
+from capray.sweep.window_counts import staleness_of
 
 
 @dataclass
@@ -49,7 +50,7 @@ class WindowCounts:
         """False for a log without stale reads, because a consumer that lags is never stale."""
         return not self.is_log or any(self.stale_reads.part.values())
 
-    def add_trial(self, record: Record) -> None:
+    def add_trial(self, record: Record, sides: RecordSides) -> None:
         """Add the requests of one trial to the counts."""
         seen = trial_data_of(record)
         ops = seen.history
@@ -60,7 +61,8 @@ class WindowCounts:
                 continue
             due = int(ops.due[position])
             window = due // self.window_us
-            side = side_of(int(ops.origin[position]), seen.calendar.partition_at(due), record.nodes)
+            partition = seen.calendar.partition_at(due)
+            side = sides.name(int(ops.origin[position]), partition, record.nodes)
             self.availability.setdefault(side, Fractions()).count(window, bool(ops.ok[position]))
             if stale is not None and ops.is_read[position] and ops.acknowledged[position]:
                 self.stale_reads.count(window, position in stale)

@@ -116,6 +116,10 @@ def _describe_omissions(curves: TimeCurves) -> Iterator[str]:
         if names := [column.name for column in columns if overlap in column.overlaps]:
             window = "A window" if len(names) == len(columns) else f"For {_name(names)}, a window"
             yield f"{window} spans the heal or the start of a partition, because {reason}."
+    if names := [column.name for column in columns if column.side_order is None]:
+        trials = _trials_of(names, curves)
+        order = "so the order of side 1, side 2 and so on can differ from that in the tables"
+        yield f"The counts of the {trials} do not tell the nodes of each side, {order}."
     if any(column.is_cut_short for column in columns):
         yield "A line ends with its shortest trial."
     if any(share < 1 for column in columns for share in column.partitions.values()):

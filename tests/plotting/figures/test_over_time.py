@@ -70,7 +70,7 @@ def test_a_window_without_requests_or_successful_reads_is_a_gap():
         record, history=[op for op in record.history if not 6 * S <= op.invoke < 7 * S]
     )
     lines = lines_of(capray.plot_over_time({"it": record}))
-    assert lines["Availability, side 1", "it"][2:] == [0, 0, 0, 1, None, 1]
+    assert lines["Availability, node 0", "it"][2:] == [0, 0, 0, 1, None, 1]
     assert lines["Stale reads", "it"][2:] == [None, None, None, 0, None, 0]
 
 

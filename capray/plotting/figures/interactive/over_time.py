@@ -21,6 +21,7 @@ from capray.plotting.data.configuration_styles import (
     make_distinguishable,
 )
 from capray.plotting.data.curves import AVAILABILITY, STALE_READS
+from capray.plotting.data.time_sides import RecordSides, sort_sides
 from capray.plotting.data.time_windows import Fractions, WindowCounts
 from capray.plotting.figures.interactive.restylable import (
     build_restylable_figure,
@@ -38,7 +39,7 @@ from capray.plotting.figures.interactive.style import (
 )
 from capray.record.record import Record
 from capray.replica import SECOND
-from capray.sweep.window_counts import active_spans, rank_side
+from capray.sweep.window_counts import active_spans
 
 TITLE = "Availability and stale reads"
 MOST_WINDOWS = 10_000
@@ -72,10 +73,11 @@ def plot_over_time(
     every = [record for own in trials.values() for record in own]
     window_us, window_count = _require_window(window, every)
     counts = {name: WindowCounts(window_us) for name in trials}
+    sides = RecordSides(every)
     for name, own in trials.items():
         for record in own:
-            counts[name].add_trial(record)
-    panels = _list_panels(counts)
+            counts[name].add_trial(record, sides)
+    panels = _list_panels(counts, sides.order)
     layout = _lay_out(title, _write_notes(trials, counts, window_us), panels, list(trials))
     layout["shapes"] = _shade_faults(every, window_count * window_us)
     styles = assign_configuration_styles({name: own[0].policy for name, own in trials.items()})
@@ -127,7 +129,7 @@ def require_few_windows(window: str | int, window_us: int, length_us: int) -> No
         raise invalid_value("window", window, accepts)
 
 
-def _list_panels(counts: Mapping[str, WindowCounts]) -> list[TimePanel]:
+def _list_panels(counts: Mapping[str, WindowCounts], order: Sequence[str]) -> list[TimePanel]:
     sides = {side for own in counts.values() for side in own.availability}
     panels = [
         TimePanel(
@@ -140,7 +142,7 @@ def _list_panels(counts: Mapping[str, WindowCounts]) -> list[TimePanel]:
                 if side in own.availability
             },
         )
-        for side in sorted(sides, key=rank_side)
+        for side in sort_sides(sides, order)
     ]
     stale = {name: own.stale_reads for name, own in counts.items() if own.stale_reads_apply}
     highest = max(

@@ -1,0 +1,105 @@
+"""Give the sides in the figures over time the order and the names that they have in the tables.
+
+Counts store a side without a name as `side 1` and so on, in the order of the record's groups. That
+order can differ between seeds, so each trial is translated before its counts are added to others.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+from msgspec.structs import replace
+
+from capray.common.plain_data import Row
+from capray.measures.inputs.phases import sides_of
+from capray.measures.side_names import name_side, side_order
+from capray.plotting.data.partition_sides import (
+    AVAILABILITY_OF,
+    SIDES,
+    list_given_names,
+    locate_numbered_sides,
+    measured_sides,
+    name_measured_sides,
+)
+from capray.record.record import FaultWindow, Record
+from capray.sweep.window_counts import (
+    MAJORITY,
+    MINORITY,
+    MOST_SIDES,
+    TrialCounts,
+    numbered_side,
+    side_of,
+)
+
+NUMBERED = frozenset(map(numbered_side, range(MOST_SIDES)))
+_TITLES = dict(zip(SIDES, (MINORITY, MAJORITY)))
+
+
+def sort_sides(sides: Iterable[str], order: Sequence[str]) -> list[str]:
+    """Sort sides by their places in `order`. Any others, such as all clients, follow by name."""
+    known = [*order, MINORITY, MAJORITY]
+    return sorted(set(sides), key=lambda it: (known.index(it) if it in known else len(known), it))
+
+
+def name_common_sides(trials: Sequence[Row]) -> tuple[str, ...]:
+    """Return the names that hold for the sides of all those trials in which none has a majority."""
+    return name_measured_sides([row for row in trials if measured_sides(row) != SIDES])
+
+
+def translate_sides(
+    rows: Sequence[Row], counts: Sequence[TrialCounts], common: Sequence[str]
+) -> tuple[list[TrialCounts], list[str]] | None:
+    """Return the counts of one configuration with the shown names, and the order of those names.
+
+    `common` is the result of `name_common_sides` for the whole figure. The result is None if a trial
+    does not tell which nodes its numbered sides had.
+    """
+    shown = common or name_measured_sides(rows)
+    translated = []
+    order: list[str] = []
+    for row, trial in zip(rows, counts):
+        names = name_measured_sides([row]) if measured_sides(row) == SIDES else shown
+        names = [_TITLES.get(name, name) for name in names]
+        given = list_given_names(row)
+        positions = dict(enumerate(locate_numbered_sides(row, trial.lowest_nodes)))
+        if len(given) == len(names) and given.count("") == 1:  # Only one side can have a number.
+            positions = dict.fromkeys(range(len(given)), given.index(""))
+        by_stored = {numbered_side(it): names[at] for it, at in positions.items() if names}
+        if any(it.side in NUMBERED and it.side not in by_stored for it in trial.series):
+            return None
+        series = [replace(it, side=by_stored.get(it.side, it.side)) for it in trial.series]
+        translated.append(replace(trial, series=series))
+        order += (
+            [a or b for a, b in zip(given, names)] if len(given) == len(names) else given or names
+        )
+    return translated, order
+
+
+class RecordSides:
+    """Names the sides in the figure of records. `order` has the names in the order of the panels."""
+
+    def __init__(self, records: Sequence[Record]) -> None:
+        partitions = [(it, record.nodes) for record in records for it in record.faults if it.groups]
+        # These rows have only the columns from which the sides are read.
+        rows = [
+            {AVAILABILITY_OF + side: 1 for side in sides_of(partition.groups, nodes)}
+            for partition, nodes in partitions
+        ]
+        self._common = name_common_sides(rows)
+        self.order = [
+            self.name(group[0], partition, nodes)
+            for partition, nodes in partitions
+            for group in sorted(filter(None, partition.groups), key=side_order)
+        ]
+
+    def name(self, node: int, partition: FaultWindow | None, nodes: int) -> str:
+        """Name the side of the client beside `node`. The arguments are those of `side_of`."""
+        stored = side_of(node, partition, nodes)
+        if partition is None or stored not in NUMBERED:
+            return stored
+        groups = sorted(filter(None, partition.groups), key=side_order)
+        position = next(at for at, group in enumerate(groups) if node in group)
+        if self._common and "majority" not in sides_of(partition.groups, nodes):
+            return self._common[position]
+        name = name_side(groups[position], partition)
+        return _TITLES.get(name, name)
