@@ -7,9 +7,10 @@ from contextlib import contextmanager, suppress
 from typing import Any
 
 import ray
-from ray.exceptions import RayError
+from ray.exceptions import RayError, RaySystemError
 
 from capray.ray_actors.cluster.ray_internals import current_client
+from capray.ray_actors.cluster.worker_starts import raise_if_ray_gave_up
 
 _fetched: dict[Any, Any] = {}
 
@@ -28,5 +29,12 @@ def fetch_together(finished: list[Any]) -> Iterator[None]:
 
 
 def get_result(call: Any) -> Any:
-    """Return the result of a Ray call or raise its error, as `ray.get` does."""
-    return _fetched.pop(call) if call in _fetched else ray.get(call)
+    """Return the result of a Ray call or raise its error, as `ray.get` does.
+
+    Raises InputError if Ray could not start a worker for the call.
+    """
+    try:
+        return _fetched.pop(call) if call in _fetched else ray.get(call)
+    except RaySystemError as error:
+        raise_if_ray_gave_up(error)
+        raise

@@ -17,6 +17,7 @@ from capray.errors import InputError, print_note
 from capray.ray_actors.cluster.connection_owner import CONNECTION
 from capray.ray_actors.cluster.ray_cluster import cluster_can_grow
 from capray.ray_actors.cluster.ray_internals import DRAINED_WHILE_IDLE
+from capray.ray_actors.cluster.worker_starts import explain_dead_raylet
 
 READ_EVERY_S = 1.0  # The driver asks Ray about the cluster at most this often.
 SILENT_WAIT_S = 3.0  # A shorter wait for resources is normal, and is not reported.
@@ -112,13 +113,15 @@ class MachineMonitor:
         if now < self.next_check:
             return
         self.next_check = now + READ_EVERY_S
-        self.report_dead_machines()
         cluster = read_cluster()
         if not cluster.cpus and not cluster_can_grow():
+            if cluster.dead:
+                raise explain_dead_raylet()
             raise InputError(
                 "engine: The Ray that capray started on this machine has no CPU, so no trial can "
                 "run. Run the command again, or use --engine local, which runs without Ray."
             )
+        self.report_dead_machines()
         if not cluster.cpus:
             awaited = "a machine with CPUs"
         elif now - self.last_unblocked < SILENT_WAIT_S:

@@ -85,6 +85,7 @@ class RayConnection:
                     lambda _: self._identify() == identity,
                     self._report_silence,
                     self._describe_stored_trials,
+                    self.shut_down_in_background,
                 ),
                 daemon=True,
             ).start()

@@ -2,7 +2,8 @@
 
 Ray would exit after a minute with a message about its internals. Until then every call to the head
 hangs, so an exception could not reach the main thread. A thread therefore watches the head, and
-exits the process itself.
+exits the process itself. If no sweep is running, the thread disconnects instead, so that the program
+continues.
 """
 
 from __future__ import annotations
@@ -24,10 +25,12 @@ def exit_if_head_node_goes_silent(
     is_connected_to: Callable[[str], bool],
     report_silence: Callable[[float], None],
     describe_stored_trials: Callable[[], str],
+    disconnect_if_unused: Callable[[], None],
 ) -> None:
     """Exit with code 2 if the control store at `gcs` (host:port) is silent for `HEAD_TIMEOUT_S`.
 
-    The function returns once this process has disconnected from that cluster.
+    The function returns instead once this process has disconnected from that cluster, which
+    `disconnect_if_unused` may do.
     """
     last_reached = time.monotonic()
     while is_connected_to(gcs):
@@ -38,6 +41,9 @@ def exit_if_head_node_goes_silent(
             silence_s = time.monotonic() - last_reached
             report_silence(silence_s)
             if silence_s > HEAD_TIMEOUT_S:
+                disconnect_if_unused()
+                if not is_connected_to(gcs):
+                    return
                 print(
                     f"\ncapray: engine: The Ray cluster's head node, {gcs}, has died. "
                     + describe_stored_trials(),

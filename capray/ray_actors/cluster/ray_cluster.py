@@ -13,6 +13,7 @@ import sys
 import threading
 import time
 from collections.abc import Callable, Iterator
+from concurrent.futures import Future
 from contextlib import contextmanager, nullcontext, suppress
 from pathlib import Path
 from typing import Any
@@ -30,17 +31,28 @@ from capray.ray_actors.cluster.ray_address import LOCAL_ADDRESS, check_reachable
 from capray.ray_actors.cluster.ray_internals import (
     NoRayNodeHere,
     UnsupportedRay,
+    call_before_driver_connects,
     create_token_silently,
+    current_client,
     fork_workers,
     ignore_uv_run,
     keep_own_sigterm,
     keep_token_private,
     omit_unused_ray_processes,
+    quote_raylet_commands,
     require_ray_node_on_this_machine,
     shield_ray_from_group_signals,
+    start_workers_on_demand,
 )
-from capray.ray_actors.cluster.ray_job import JOB_CONFIG_VARIABLE, runtime_env_of_job
+from capray.ray_actors.cluster.ray_job import (
+    JOB_CONFIG_VARIABLE,
+    is_ray_job,
+    quoted_interpreter,
+    runtime_env_of_job,
+)
 from capray.ray_actors.cluster.worker_code import runtime_env_with_capray
+from capray.ray_actors.cluster.worker_starts import WorkersCannotStart, require_first_workers
+from capray.ray_actors.user_files.sent_files import is_ray_on_one_machine
 
 # A raylet that contacts its object store too early waits a second by default before it tries again.
 # These variables shorten that wait.
@@ -52,6 +64,8 @@ START_ATTEMPTS = 4  # The attempts to start Ray, each of which times out after 3
 FIRST_RETRY_PAUSE_S = 2.0  # The pause before the second attempt. Each later pause is twice as long.
 # The path of a Unix socket has at most 103 bytes on macOS and 107 on Linux, and Ray adds up to 68.
 LONGEST_TMPDIR = 35
+# With a lower limit on open files, Ray's C++ code can end the driver or make it wait for minutes.
+FEWEST_OPEN_FILES = 80
 PACKAGE_PARENT = str(Path(__file__).parents[3])  # The folder that contains this copy of capray.
 QUIET_OPTIONS = {"log_to_driver": False, "logging_level": "ERROR", "configure_logging": True}
 
@@ -69,14 +83,15 @@ def start_ray(address: str | None = None, dashboard: bool = False) -> None:
     """
     if CONNECTION.serves(address):
         return
+    _require_enough_open_files()
     target = resolve_address(address)
     if target == LOCAL_ADDRESS:
         _start_local_ray(dashboard)
         return
     try:
         _join_cluster(target)
-    except UnsupportedRay:
-        ray.shutdown()  # The client's names can be checked only after it has connected.
+    except (UnsupportedRay, WorkersCannotStart):
+        ray.shutdown()  # These problems show only when Ray has begun to connect.
         raise
     except Exception as error:  # noqa: BLE001 (Ray raises a bare Exception on a timeout.)
         cause = _summarize_error(error)[:160]
@@ -106,6 +121,19 @@ def start_ray(address: str | None = None, dashboard: bool = False) -> None:
             )
 
 
+def _require_enough_open_files() -> None:
+    if sys.platform == "win32":
+        return
+    import resource
+
+    _, limit = resource.getrlimit(resource.RLIMIT_NOFILE)  # Ray raises the soft limit by itself.
+    if 0 <= limit < FEWEST_OPEN_FILES:
+        raise InputError(
+            f"engine: Ray cannot start with a limit of {limit} open files (ulimit -n). It needs at "
+            f"least {FEWEST_OPEN_FILES}, and recommends 8192; --engine local runs without Ray."
+        )
+
+
 def _join_cluster(address: str) -> None:
     check_reachable(address)  # A mistyped address must not cost the present connection.
     CONNECTION.shut_down()
@@ -116,9 +144,15 @@ def _join_cluster(address: str) -> None:
         keep_own_sigterm(),
         uv_hook,
         require_ray_node_on_this_machine(),
+        call_before_driver_connects(require_first_workers),
         runtime_env_with_capray(address) as runtime_env,
     ):
         ray.init(address=address, runtime_env=runtime_env, **QUIET_OPTIONS)
+        interpreter = {} if is_ray_job() or current_client() else quoted_interpreter()
+        # Only a connection tells whether the whole cluster is on this machine.
+        if interpreter and is_ray_on_one_machine():
+            ray.shutdown()
+            ray.init(address=address, runtime_env=runtime_env | interpreter, **QUIET_OPTIONS)
     CONNECTION.adopt(address)
 
 
@@ -137,6 +171,8 @@ def _start_local_ray(dashboard: bool) -> None:
         with (
             fewer_processes,
             fork_workers(),
+            quote_raylet_commands(),
+            start_workers_on_demand(),
             keep_own_sigterm(),
             shield_ray_from_group_signals(),
             keep_token_private(),
@@ -144,9 +180,8 @@ def _start_local_ray(dashboard: bool) -> None:
             ignore_uv_run(),
             _hide_surrounding_job(),
         ):
-            context = _start_with_retries(
-                lambda: ray.init(job_config=SameCaprayJobConfig(), **options)
-            )
+            start = lambda: ray.init(job_config=SameCaprayJobConfig(), **options)
+            context = _call_in_lasting_thread(lambda: _start_with_retries(start))
     except InputError:
         raise
     except Exception as error:  # noqa: BLE001 (Ray raises a bare Exception on a timeout.)
@@ -207,11 +242,32 @@ class SameCaprayJobConfig(JobConfig):  # type: ignore[misc]
 
         if Path("capray").is_dir() and Path.cwd().resolve() != Path(PACKAGE_PARENT).resolve():
             hook = {"worker_process_setup_hook": import_capray_from_driver_path}
-            self.set_runtime_env({**self.runtime_env, **hook})
+            self.set_runtime_env({**self.runtime_env, **hook, **quoted_interpreter()})
 
 
 class RayStartTimeout(InputError):
     """Ray did not start on this machine in time, in any of `START_ATTEMPTS` attempts."""
+
+
+def _call_in_lasting_thread(function: Callable[[], Any]) -> Any:
+    """Return the result of `function`, which runs in a thread that lasts as long as this process.
+
+    Linux kills Ray's processes as soon as the thread that has started them ends (prctl(2)).
+    """
+    if threading.current_thread() is threading.main_thread():
+        return function()
+    result: Future[Any] = Future()
+
+    def call_and_stay() -> None:
+        try:
+            result.set_result(function())
+        except BaseException as error:  # noqa: BLE001 (The caller's thread raises it.)
+            result.set_exception(error)
+        else:
+            threading.Event().wait()
+
+    threading.Thread(target=call_and_stay, name="capray-ray-parent", daemon=True).start()
+    return result.result()
 
 
 def _start_with_retries(start: Callable[[], Any]) -> Any:

@@ -9,21 +9,25 @@ from __future__ import annotations
 
 import logging
 import os
+import shlex
 import signal
+import subprocess
 import sys
 import threading
 import warnings
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
 from inspect import getattr_static, signature
+from pathlib import Path
 from pkgutil import resolve_name
 from typing import Any
 
 import ray
 
 from capray.errors import InputError, invalid_value
+from capray.ray_actors.cluster import raylet_watcher
 from capray.ray_actors.cluster.forking.handle import FORK_SERVER
 
 NODE_CLASS = "ray._private.node:Node"
@@ -49,6 +53,7 @@ CLIENT_FIELDS = (
 )
 # `fork_workers` needs these attributes of Ray's `Node`.
 NODE_FIELDS = ("_ray_params.worker_path", "get_session_dir_path")
+PRESTART_OPTION = "--num_prestart_python_workers="  # An option of the raylet.
 WORKING_VERSION = "2.61"
 FIRST_FORKING_VERSION = (2, 61)  # The forked workers of Ray 2.59 and 2.60 crash as they connect.
 OUTAGE_CODES = ("UNAVAILABLE", "CANCELLED")  # The statuses of a gRPC call on a broken link.
@@ -95,10 +100,7 @@ def fork_workers() -> Iterator[None]:
         def start_with_script(script: str) -> int | None:
             node._ray_params.worker_path = script
             start_raylet(node, *args, **kwargs)
-            try:
-                return int(node.all_processes["raylet"][0].process.pid)
-            except (AttributeError, LookupError):
-                return None
+            return _find_raylet_pid(node)
 
         version = tuple(map(int, ray.__version__.split(".")[:2]))
         if version >= FIRST_FORKING_VERSION and all(_has(node, field) for field in NODE_FIELDS):
@@ -108,6 +110,56 @@ def fork_workers() -> Iterator[None]:
             start_raylet(node, *args, **kwargs)
 
     with _replaced(NODE_CLASS, "start_raylet", start_with_fork_server):
+        yield
+
+
+def _find_raylet_pid(node: Any) -> int | None:
+    try:
+        return int(node.all_processes["raylet"][0].process.pid)
+    except (AttributeError, LookupError):
+        return None
+
+
+@contextmanager
+def quote_raylet_commands() -> Iterator[None]:
+    """Let the commands of a raylet that starts during the block contain any path.
+
+    Ray joins the commands of the workers and agents by the rules of Windows, but on other systems
+    the raylet splits them like a POSIX shell, for which an apostrophe begins a quotation.
+    """
+    with ExitStack() as stack:
+        if sys.platform != "win32":
+            stack.enter_context(_replaced("subprocess", "list2cmdline", shlex.join))
+        yield
+
+
+@contextmanager
+def start_workers_on_demand() -> Iterator[None]:
+    """Keep a raylet that starts during the block from starting workers in advance.
+
+    `ray.init` waits for such workers inside Ray's native code, and never returns if one of them dies.
+    """
+    start_process = _find(f"{SERVICES}:start_ray_process")
+
+    def start_without_workers(command: list[str], *args: Any, **kwargs: Any) -> Any:
+        words = [f"{PRESTART_OPTION}0" if it.startswith(PRESTART_OPTION) else it for it in command]
+        return start_process(words, *args, **kwargs)
+
+    with _replaced(SERVICES, "start_ray_process", start_without_workers):
+        yield
+
+
+@contextmanager
+def call_before_driver_connects(callback: Callable[[Path], object]) -> Iterator[None]:
+    """Let `ray.init` give `callback` the folder with the logs of the node that it has found."""
+    connect = _find(f"{WORKER}:connect")
+
+    def call_and_connect(*args: Any, **kwargs: Any) -> Any:
+        if logs := local_log_folder():
+            callback(logs)
+        return connect(*args, **kwargs)
+
+    with _replaced(WORKER, "connect", call_and_connect):
         yield
 
 
@@ -152,8 +204,19 @@ def shield_ray_from_group_signals() -> Iterator[None]:
 
     `timeout` and CI runners send SIGTERM to the driver's whole group. If the raylet ended first, a
     driver with a large result in the raylet's object store would exit inside Ray's native code,
-    before it could handle the signal. Linux still kills Ray's processes when the driver ends.
+    before it could handle the signal. Linux still kills Ray's processes when the driver ends, and
+    `raylet_watcher.py` kills those that the raylet has started.
     """
+    start_raylet = _find(f"{NODE_CLASS}.start_raylet")
+
+    def start_with_watcher(node: Any, *args: Any, **kwargs: Any) -> None:
+        start_raylet(node, *args, **kwargs)
+        if (pid := _find_raylet_pid(node)) and _has(node, "get_session_dir_path"):
+            script = [raylet_watcher.__file__, str(pid), node.get_session_dir_path()]
+            with suppress(OSError):  # The raylet has already died, which Ray reports.
+                watcher = subprocess.Popen([sys.executable, "-IS", *script], process_group=pid)
+                threading.Thread(target=watcher.wait, daemon=True).start()
+
     popen = _find(f"{SERVICES}:ConsolePopen")
     dies_with_driver = _find("ray._private.utils:detect_fate_sharing_support")
     with ExitStack() as stack:
@@ -161,6 +224,7 @@ def shield_ray_from_group_signals() -> Iterator[None]:
             stack.enter_context(
                 _replaced(SERVICES, "ConsolePopen", partial(popen, process_group=0))
             )
+            stack.enter_context(_replaced(NODE_CLASS, "start_raylet", start_with_watcher))
         yield
 
 
@@ -346,6 +410,12 @@ def has_started_head() -> bool:
     """Return whether `ray.init` in this process has started the Ray to which it is connected."""
     is_head = _find(f"{WORKER}:_global_node.is_head")
     return is_head is not None and bool(is_head())
+
+
+def local_log_folder() -> Path | None:
+    """Return the folder with the logs of this machine's Ray node, or None if there is no node."""
+    get_folder = _find(f"{WORKER}:_global_node.get_logs_dir_path")
+    return Path(get_folder()) if get_folder else None
 
 
 def read_machines_cluster() -> str | None:

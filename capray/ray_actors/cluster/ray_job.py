@@ -1,9 +1,11 @@
-"""Tell whether this program runs as a Ray job, and what the job has uploaded, without importing Ray."""
+"""Read the runtime environment of a surrounding Ray job, and complete others, without importing Ray."""
 
 from __future__ import annotations
 
 import json
 import os
+import shlex
+import sys
 from itertools import pairwise
 from pathlib import Path
 from typing import Any
@@ -20,6 +22,16 @@ def is_ray_job() -> bool:
 def runtime_env_of_job() -> dict[str, Any]:
     """Return the runtime environment of the Ray job that runs this driver, or {} outside a job."""
     return json.loads(os.environ.get(JOB_CONFIG_VARIABLE, "{}")).get("runtime_env") or {}
+
+
+def quoted_interpreter() -> dict[str, str]:
+    """Return the field that a runtime environment needs to start this interpreter, if it needs one.
+
+    Ray starts the workers of any runtime environment through bash, without quoting the interpreter's
+    path. The field suits only a Ray on this machine, because other machines may have other paths.
+    """
+    quoted = shlex.quote(sys.executable)
+    return {} if sys.platform == "win32" or quoted == sys.executable else {"py_executable": quoted}
 
 
 def is_in_uploaded_folder(path: Path) -> bool:

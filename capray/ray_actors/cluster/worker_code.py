@@ -100,7 +100,7 @@ def verify_head_of_client() -> None:
     if current_client() is None:
         return
     options = actor_placement_options(current_ray_node_id())
-    problem, _ = ray.get(verify_machine(None, num_cpus=0, **options))
+    problem, _ = get_result(verify_machine(None, num_cpus=0, **options))
     if problem:
         raise InputError(
             f"{problem} That machine is the head, which needs the same packages as the workers if "

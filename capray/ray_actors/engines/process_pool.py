@@ -15,6 +15,7 @@ from contextlib import contextmanager
 
 from capray.common.this_machine import may_fork, most_pool_workers
 from capray.errors import TrialsFailed
+from capray.ray_actors.cluster.forking.launcher import die_with_parent
 from capray.ray_actors.jobs.shared_prefix import (
     group_jobs_by_shared_prefix,
     run_jobs_with_shared_prefix,
@@ -30,6 +31,7 @@ from capray.ray_actors.jobs.trial_jobs import (
 
 def _initialize_worker() -> None:
     """Prepare a pool worker. It ignores Ctrl-C, because the parent process handles interrupts."""
+    die_with_parent()  # It would otherwise wait forever for more work.
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     reduce_gc_frequency()
 

@@ -13,6 +13,7 @@ from capray.errors import InputError
 from capray.ray_actors.cluster.call_results import fetch_together
 from capray.ray_actors.cluster.cluster_state import READ_EVERY_S, MachineMonitor
 from capray.ray_actors.cluster.connection_owner import CONNECTION
+from capray.ray_actors.cluster.worker_starts import WorkerStartWatch
 from capray.ray_actors.jobs.trial_jobs import JobResult
 
 
@@ -42,12 +43,13 @@ def drive_runs_and_yield_finished_jobs(
     `show_status` receives the state of the cluster, as a text for the progress line.
     """
     monitor = MachineMonitor(show_status)
+    starts = WorkerStartWatch()
     with _abandon_silent_link_on_interrupt():
         while calls := {call: (run, call) for run in runs for call in run.submit_waiting_jobs()}:
             active = {run for run, _ in calls.values()}
             awaited = min(getattr(run, "awaited_resources", "") for run in active)
             monitor.report(awaited, max(getattr(run, "activity", "") for run in active))
-            answered = _wait_for_answers(list(calls))
+            answered = wait_for_answers(list(calls), starts)
             with fetch_together(answered), explain_runtime_env_failure():
                 # With ray://, `ray.wait` returns equal references and not the same objects.
                 for run, call in (calls[reference] for reference in answered):
@@ -88,10 +90,13 @@ def cancel_tasks(calls: Collection[Any]) -> None:
             ray.cancel(call)
 
 
-def _wait_for_answers(calls: list[Any]) -> list[Any]:
+def wait_for_answers(calls: list[Any], starts: WorkerStartWatch) -> list[Any]:
     """Return all completed `calls`, or none if it is time to look at the cluster again.
 
     The cost of `ray.wait` grows with the pending calls, so a busy driver takes many answers at once.
+    Raises InputError if `starts` finds that the workers cannot start.
     """
     answered, _ = ray.wait(calls, num_returns=len(calls), timeout=0)
-    return list(answered or ray.wait(calls, num_returns=1, timeout=READ_EVERY_S)[0])
+    answered = answered or ray.wait(calls, num_returns=1, timeout=READ_EVERY_S)[0]
+    starts.count_wait(bool(answered))
+    return list(answered)

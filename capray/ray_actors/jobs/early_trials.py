@@ -27,6 +27,7 @@ from tempfile import TemporaryFile
 from threading import Thread
 
 from capray.common.this_machine import may_fork, usable_cpus
+from capray.ray_actors.cluster.forking.launcher import die_with_parent
 from capray.ray_actors.jobs.cross_check import PredictionStore
 from capray.ray_actors.jobs.shared_prefix import (
     group_jobs_by_shared_prefix,
@@ -190,6 +191,7 @@ def _run_trials_in_child_process(
     """Run families in the child `index` until none is left, and send each result to the parent."""
     if sys.platform == "win32":
         raise NotImplementedError("Windows cannot fork")
+    die_with_parent()
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     # With these ends open, a child would block forever after its parent's death.
     for read_end, _ in pipes:

@@ -38,12 +38,13 @@ from capray.ray_actors.cluster.worker_code import (
     start_verified_task,
     verify_machine,
 )
+from capray.ray_actors.cluster.worker_starts import WorkerStartWatch
 from capray.ray_actors.jobs.cross_check import PredictionStore
 from capray.ray_actors.jobs.driver_loop import (
-    _wait_for_answers,
     cancel_tasks,
     drive_runs_and_yield_finished_jobs,
     explain_runtime_env_failure,
+    wait_for_answers,
 )
 from capray.ray_actors.jobs.early_trials import sort_families_for_first_figure
 from capray.ray_actors.jobs.shared_prefix import group_jobs_by_shared_prefix
@@ -334,6 +335,7 @@ def map_in_tasks(
     waiting = deque(arguments)
     running: list[Any] = []
     monitor = MachineMonitor(show_status)
+    starts = WorkerStartWatch()
     try:
         while waiting or running:
             while waiting and len(running) < 2 * max(1, read_cluster().cpus):
@@ -341,7 +343,7 @@ def map_in_tasks(
                     start_verified_task(function, *waiting.popleft(), max_retries=MOST_DEATHS)
                 )
             monitor.report()
-            answered = _wait_for_answers(running)
+            answered = wait_for_answers(running, starts)
             with fetch_together(answered), explain_runtime_env_failure():
                 for call in answered:
                     running.remove(call)
@@ -360,8 +362,9 @@ def find_verified_machine(needed: object) -> str:
     options = {"num_cpus": 0, **actor_placement_options(here)} if has_cpus else {}
     call = verify_machine(needed, **options)
     monitor = MachineMonitor()
+    starts = WorkerStartWatch()
     try:
-        while not _wait_for_answers([call]):
+        while not wait_for_answers([call], starts):
             monitor.report("" if has_cpus or read_cluster().free_cpus >= 1 else "a free CPU")
     except BaseException:
         cancel_tasks([call])

@@ -150,7 +150,7 @@ def current_delivery() -> Delivery:
         return Delivery()
     if connection != _upload.connection:
         obstacle = "your program has called ray.init() itself. Pass the address to capray instead."
-        return Delivery(obstacle="" if _is_ray_on_one_machine() else obstacle)
+        return Delivery(obstacle="" if is_ray_on_one_machine() else obstacle)
     for path, state in _upload.states.items():
         if path not in FILES_WRITTEN_BY_TRIALS and read_file_state(path) != state:
             change = f"{path.name} has changed since capray connected to Ray."
@@ -169,7 +169,7 @@ def _is_importable(module: ModuleType) -> bool:
     return sent is not None and sent.resolve() == Path(str(module.__file__)).resolve()
 
 
-def _is_ray_on_one_machine() -> bool:
+def is_ray_on_one_machine() -> bool:
     """Return whether Ray has only one node, which has CPUs, as after a plain `ray.init()`."""
     nodes = sys.modules["ray"].nodes()
     return len(nodes) == 1 and bool(nodes[0]["Resources"].get("CPU"))

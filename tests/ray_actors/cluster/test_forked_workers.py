@@ -95,11 +95,9 @@ def test_a_forked_worker_stands_in_for_its_launcher_and_each_ends_with_the_other
 
 
 @pytest.mark.extended
-def test_the_server_ends_with_the_raylet_and_kills_its_agents(mock_ray):
+def test_the_server_ends_with_the_raylet(mock_ray):
     mock_ray.start()
-    with subprocess.Popen(["cat"], process_group=mock_ray.raylet.pid, **PIPES) as agent:
-        mock_ray.raylet.kill()
-        assert agent.wait(60) < 0
+    mock_ray.raylet.kill()
     assert mock_ray.server.process.wait(60) == 0
 
 

@@ -48,6 +48,10 @@ NAMES = {
     "ray._private.worker:ensure_token_if_auth_enabled": None,
     "ray._private.worker:_global_node": None,
     "ray._private.worker:_global_node.is_head": None,
+    "ray._private.worker:_global_node.get_logs_dir_path": None,
+    "ray._private.worker:connect": None,
+    f"{SERVICES}:start_ray_process": None,
+    "subprocess:list2cmdline": None,
     f"{CONSTANTS}:RAY_DISABLE_FAILURE_SIGNAL_HANDLER": None,
     f"{CONSTANTS}:{UV_RUN_VARIABLE}": None,
     f"{TOKEN_SETUP}:generate_and_save_token": None,
@@ -94,7 +98,8 @@ def mock(monkeypatch):
     monkeypatch.setattr(ray, "shutdown", lambda: setattr(it, "is_connected", False))
     monkeypatch.setattr(ray, "is_initialized", lambda: it.is_connected)
     monkeypatch.setattr(ray, "get_runtime_context", lambda: it.context)
-    monkeypatch.setattr(ray._private.worker, "_global_node", SimpleNamespace(is_head=lambda: False))
+    node = SimpleNamespace(is_head=lambda: False, get_logs_dir_path=str)
+    monkeypatch.setattr(ray._private.worker, "_global_node", node)
     # Only versions before 2.61 have this function.
     monkeypatch.setattr(resolve_name(TOKEN_SETUP), "generate_and_save_token", Mock(), raising=False)
     for name in STORE_FUNCTIONS:
@@ -138,6 +143,7 @@ def test_capray_goes_on_or_names_a_working_version(monkeypatch, mock, name, addr
         assert "head" in connection.cluster_address()
         assert not ray_internals.is_ray_worker()
         ray_internals.read_machines_cluster()
+        ray_internals.local_log_folder()
         ray_internals.store_on_head("key", b"")
         ray_internals.read_from_head("key")
         ray_internals.delete_from_head("key")

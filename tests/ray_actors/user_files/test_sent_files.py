@@ -51,7 +51,7 @@ def project(tmp_path, monkeypatch):
         patch.setattr(sent_files, "FILES_MATCHED_BY_STRINGS", {})
         patch.setattr(sent_files, "_upload", sent_files._Upload())
         patch.setattr(sent_files, "_identify_connection", lambda: ("node", "job"))
-        patch.setattr(sent_files, "_is_ray_on_one_machine", lambda: False)
+        patch.setattr(sent_files, "is_ray_on_one_machine", lambda: False)
         patch.setattr(pickle_by_value, "_noted_obstacles", set())
         yield tmp_path
     discard_outdated_pickles()

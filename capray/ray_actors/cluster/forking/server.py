@@ -21,13 +21,13 @@ from pathlib import Path
 from typing import NamedTuple
 
 from capray.ray_actors.cluster.forking.launcher import SCRIPT_VARIABLE
+from capray.ray_actors.cluster.raylet_watcher import CHECK_RAYLET_EVERY_S, is_running
 from capray.ray_actors.cluster.worker_bootstrap import (
     digest_of_package,
     find_problem,
     loaded_source_digest,
 )
 
-CHECK_RAYLET_EVERY_S = 0.2
 CHECK_SOURCES_AFTER_S = 5.0  # Reading the sources takes 0.1 s, which is too long for every fork.
 # NumPy's linear algebra would otherwise start threads as soon as it is imported.
 ONE_THREAD = {"OMP_NUM_THREADS": "1", "OPENBLAS_NUM_THREADS": "1"}
@@ -87,7 +87,7 @@ def _fork_for_each_launcher(raylet_pid: int) -> socket.socket:
     signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # Linux then reaps the workers.
     sources_checked_at = time.monotonic()
     with socket.socket(fileno=os.dup(0)) as listener:
-        while _is_running(raylet_pid):
+        while is_running(raylet_pid):
             if not select.select([listener], [], [], CHECK_RAYLET_EVERY_S)[0]:
                 continue
             if len(os.listdir("/proc/self/task")) > 1:
@@ -101,23 +101,12 @@ def _fork_for_each_launcher(raylet_pid: int) -> socket.socket:
                 signal.signal(signal.SIGCHLD, signal.SIG_DFL)
                 return launcher
             launcher.close()
-    # After SIGKILL of the driver, the raylet's agent would try to reach the head for another minute.
-    with suppress(ProcessLookupError):
-        os.killpg(raylet_pid, signal.SIGKILL)
     os._exit(0)
 
 
 def _stop(reason: str) -> None:
     print(reason, file=sys.stderr, flush=True)
     os._exit(1)  # `sys.exit` would wait for other threads, and leave the launchers waiting too.
-
-
-def _is_running(pid: int) -> bool:
-    """Return whether the process `pid` exists and is not a zombie."""
-    try:
-        return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] != "Z"
-    except OSError:
-        return False
 
 
 def _take_over_from_launcher(launcher: socket.socket, variables: dict[str, str]) -> WorkerRequest:
