@@ -29,7 +29,9 @@ def plot_time_curves(curves: TimeCurves, title: str = "") -> Plain:
     """Return the figure with its title as plotly.js reads it."""
     sheet = PlotlySheet(SCREEN_WIDTH)
     _PlotlyTimeGrid(sheet, curves).draw()
-    return sheet.to_plotly(title)
+    figure = sheet.to_plotly(title)
+    figure["layout"]["hoverdistance"] = -1  # After a zoom, the middle of a window can be far away.
+    return figure
 
 
 class _PlotlyTimeGrid(TimeGrid):
