@@ -22,6 +22,7 @@ from capray.common.atomic_write import replace_file, write_file
 from capray.common.install_advice import command_to_install_extra
 from capray.common.theme import FONT
 from capray.errors import InputError, invalid_value
+from capray.plotting.figures.result_files import refuse_file_of_results
 from capray.plotting.pages.figure_html import figure_to_standalone_html
 
 PICTURES = ("png", "svg", "pdf")
@@ -49,8 +50,10 @@ def resolve_file_format(path: Path, field: str = "figure", drawn_here: bool = Fa
 
     A path without an extension, or below `/dev/`, selects html. Otherwise, raise InputError if the
     extension is unknown, or if the format needs kaleido and kaleido is not installed. With
-    `drawn_here`, capray draws the figure itself, so SVG does not need kaleido.
+    `drawn_here`, capray draws the figure itself, so SVG does not need kaleido. A file of stored
+    results, such as their report.html, is refused too.
     """
+    refuse_file_of_results(field, path, path)
     kind = path.suffix.lower().removeprefix(".")
     if kind in PAGES or not kind or str(path).startswith("/dev/"):
         return "html"
