@@ -31,7 +31,7 @@ MAY_IMPORT = {
     "sweep/study_framework": "record replica policies scenario measures sweep",
     "plotting/data": "record replica policies measures/checkers measures sweep",
     "plotting/study_reports": "policies sweep sweep/study_framework plotting/data",
-    "plotting": "record replica policies scenario sweep sweep/study_framework plotting/data plotting/study_reports",
+    "plotting": "record replica policies scenario measures sweep sweep/study_framework plotting/data plotting/study_reports",
     "addons": "",
     "addons/html_page": "",
     "addons/guarantees": "record replica policies scenario simulation measures/checkers measures",
