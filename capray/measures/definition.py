@@ -74,13 +74,6 @@ class Definition(NamedTuple):
     kind: Anomaly | None = None
 
 
-class Censoring(NamedTuple):
-    """The column that flags a trial whose timed event never happened, and the words for that."""
-
-    flag: str
-    outcome: str
-
-
 def definitions_from_docstring(
     words: str | None, *definitions: Definition, since: str = ""
 ) -> tuple[Definition, ...]:

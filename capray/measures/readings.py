@@ -24,7 +24,7 @@ from capray.measures.consistency.lost_writes import (
     UNAVAILABLE,
     UNCHECKED,
 )
-from capray.measures.measure import censoring_of
+from capray.measures.measure import NEVER_HAPPENED, definition_of
 
 Metrics = Mapping[str, Any]
 NEVER = math.inf
@@ -474,11 +474,19 @@ def explain_bounds(readings: Iterable[Reading]) -> list[str]:
     return [note for kind, note in notes.items() if kind in kinds]
 
 
+def times_an_event(column: str) -> bool:
+    """Return whether a column is a built-in duration that a trial may be too short to end."""
+    definition = definition_of(column)
+    return (
+        column.endswith("_us") and definition is not None and definition.measure in NEVER_HAPPENED
+    )
+
+
 def describe_never_ended(column: str) -> str:
     """Return the words for a trial that ended before the event that `column` times.
 
     >>> describe_never_ended("convergence_us"), describe_never_ended("my_wait_us")
     ('never converged', 'never finished')
     """
-    censoring = censoring_of(column)
-    return "never finished" if censoring is None else censoring.outcome
+    definition = definition_of(column)
+    return NEVER_HAPPENED.get(definition.measure if definition else "", "never finished")

@@ -29,6 +29,7 @@ from capray.measures.conditions import (
     by_write_order,
     contradicting_column,
     describe_contradiction,
+    explain_open_limit,
 )
 from capray.measures.consistency.commuting import infer_set_or_counter
 from capray.measures.inputs.final_reads import mark_final_reads
@@ -316,6 +317,8 @@ def _measure(parts: re.Match[str], seen: MeasuredRecord, at_us: int | None) -> A
         return holds, observed
     reading = read(seen.measurement, column, needs_evidence=False)
     if text != "null" and (reason := _why_undecided(reading, compared, text)):
+        if Doubt.SPARSE_REQUESTS in reading.doubts and compared.startswith("<"):
+            reason = explain_open_limit(seen.measurement, column, _wanted(text, 0, column))
         return False, Unknown(reason)
     other = contradicting_column(seen.measurement, column, seen.is_story)
     if holds and other and not _compare(other, compared, text, seen.measurement)[0]:

@@ -166,7 +166,10 @@ def build_sweep_manifest(sweep: Sweep, engine: str, command: str) -> Manifest:
         if name not in ("until", "study", "measures") or value
     }
     provenance = build_provenance((variant.policy for variant in sweep.variants), spec)
-    return new_manifest("sweep", sweep.name, engine, command, spec, **provenance)
+    manifest = new_manifest("sweep", sweep.name, engine, command, spec, **provenance)
+    if sweep.study and (titles := load_study(sweep.study).titles):
+        manifest["metric_titles"] = dict(titles)  # A reader of the results never runs the study.
+    return manifest
 
 
 @spell_options_as(ARGUMENTS)

@@ -138,7 +138,7 @@ NEVER = {"convergence_us": None, "convergence_censored": True, "condition_observ
     ("before", "after", "row"),
     [
         ({"gap_write_us": 10.66e6}, {"gap_write_us": 3e6}, "Write outage 10.7 s 3.0 s better"),
-        ({"latency_p99_us": 2000.0}, {"latency_p99_us": 2001.0}, "2.000 ms 2.001 ms worse"),
+        ({"latency_p99_us": 2000.0}, {"latency_p99_us": 2030.0}, "2.00 ms 2.03 ms worse"),
         ({"convergence_us": 9e6, "convergence_censored": False}, NEVER, "9.0 s >25 s worse"),
         ({"gap_write_us": 8e6}, {"gap_write_us": 5e6, "gap_write_censored": True}, ">5 s worse"),
         (
@@ -229,3 +229,27 @@ def test_the_figure_omits_what_only_one_result_has_and_says_so(compare, tmp_path
     assert "Stale reads" not in texts
     assert "9 nodes" not in " ".join(texts)
     assert "only one result fills (2 points). Stale reads: only one" in " ".join(texts)
+
+
+def test_a_difference_that_rounds_away_is_only_counted(compare):
+    tables = ([trial(gap_write_us=4_537_190 + more, availability=0.5)] for more in (0, 20))
+    code, text = compare(*tables)
+    assert code == 1
+    assert "Write outage" not in text
+    assert "The exit code is 1 only because of 1 difference too small to show" in text
+
+
+def test_a_visible_difference_explains_the_exit_code(compare):
+    tables = ([trial(gap_write_us=4_537_190 + it, availability=it / 40)] for it in (0, 20))
+    code, text = compare(*tables)
+    assert code == 1
+    assert "Write outage" not in text
+    assert "The table omits 1 difference too small to show" in text
+
+
+@pytest.mark.parametrize(("only_worse", "expected"), [(True, 1), (False, 2)])
+def test_trials_without_a_successful_write_are_not_linearizable(compare, only_worse, expected):
+    tables = (point(linearizable="valid", availability_write=it) for it in (1.0, 0.0))
+    code, text = compare(*tables, measures=["linearizable"], only_worse=only_worse)
+    assert code == expected
+    assert re.search(r"Linearizable trials +3 of 3 +n/a", text)

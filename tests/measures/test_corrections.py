@@ -7,7 +7,8 @@ from support.tiny_sweep import TINY_SWEEP
 
 from capray.commands.reproduce import reproduce_directory
 from capray.measures.corrections import CORRECTIONS
-from capray.measures.measure import DEFINITIONS, censoring_of, measure
+from capray.measures.measure import DEFINITIONS, measure
+from capray.measures.readings import flag_metric_of, times_an_event
 from capray.simulation.trial import simulate
 from capray.sweep.run import run_sweep
 
@@ -59,7 +60,7 @@ def test_a_trial_in_which_nothing_succeeded_is_not_called_linearizable():
 def test_every_censored_flag_belongs_to_a_time_metric():
     partition = {"shape": "0|1,2", "at": "1s", "for": "1s"}
     row = measure(simulate({"policy": "abd", "nodes": 3, "duration": "3s", "faults": [partition]}))
-    flags = {censoring.flag for censoring in map(censoring_of, row) if censoring}
+    flags = set(map(flag_metric_of, filter(times_an_event, row)))
     assert flags == {column for column in row if column.endswith("_censored")}
 
 

@@ -18,8 +18,8 @@ from capray.commands.terminal.trial_text import list_key_metrics
 from capray.common.theme import format_duration
 from capray.common.vocabulary import metric_name
 from capray.measures.conditions import contradicting_column
-from capray.measures.measure import DEFINITIONS, censoring_of, find_column
-from capray.measures.readings import NEVER, Doubt, is_unsettled, read
+from capray.measures.measure import DEFINITIONS, find_column
+from capray.measures.readings import NEVER, Doubt, is_unsettled, read, times_an_event
 from capray.measures.story_expectations import MeasuredRecord, judge
 from capray.plotting.curves_file import load_curves
 from capray.plotting.prose.trial import summarize_trial
@@ -91,7 +91,7 @@ def test_conditions_summaries_and_comparisons_use_the_column_of_a_name(policy):
         required = parse_constraint(f"{name}={value!r}{unit}")
         if required.value_in(row) == NEVER:
             assert judge(f"{name} <= {value}{unit}", seen).holds is False
-            assert not censoring_of(column) or value_or_never(row, column) == NEVER
+            assert not times_an_event(column) or value_or_never(row, column) == NEVER
             continue
         if is_unsettled(row, column):
             assert required.why_unknown(row), name
@@ -147,7 +147,7 @@ def test_plots_and_compare_use_the_column_of_a_name(policy):
     assert [panel.metric.column for panel in panels] == columns == list(names.values())
     for panel, (name, column) in zip(panels, names.items()):
         plotted = [point.estimate.mean for point in panel.points.get("a", ())]
-        if censoring_of(column) and value_or_never(row, column) == NEVER:
+        if times_an_event(column) and value_or_never(row, column) == NEVER:
             assert not plotted and panel.censored and column not in lines, name
         else:
             expected = pytest.approx([row[name], 2 * row[name]], rel=1e-5)

@@ -293,10 +293,10 @@ def test_the_regression_check_fails_if_the_second_result_lacks_a_latency_metric(
 
     def results(name: str, slow: int | None, stale: int | None) -> Path:
         quick = rows([0.9, 0.9, 0.9], measure="availability")
-        table = [{**row, "latency_p99_us": 900, "staleness_max_us": stale} for row in quick]
+        staleness = {"staleness_max_us": stale, "stale_share": 0.1 if stale else 0.0}
+        table = [{**row, "latency_p99_us": 900, **staleness} for row in quick]
         for row in quick:
             other = {"key": f"other|{row['key']}", "label": "other", "latency_p99_us": slow}
-            staleness = {"staleness_max_us": stale, "stale_share": 0.1 if stale else 0.0}
             table.append({**row, **other, **staleness})
         return directory(tmp_path / name, table)
 

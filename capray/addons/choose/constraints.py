@@ -19,9 +19,13 @@ from typing import NamedTuple
 from capray.common.theme import format_duration
 from capray.common.vocabulary import metric_name
 from capray.errors import UNITS_US, duration_us, invalid_value
-from capray.measures.conditions import contradicting_column, describe_contradiction
+from capray.measures.conditions import (
+    contradicting_column,
+    describe_contradiction,
+    explain_open_limit,
+)
 from capray.measures.measure import DEFINITIONS, find_column, unknown_metric
-from capray.measures.readings import NEVER, Doubt, Metrics, Reading, combine, read
+from capray.measures.readings import NEVER, Metrics, Reading, combine, read
 from capray.sweep.adaptive_seeds import standard_metric_names
 from capray.sweep.stats import round_significant
 
@@ -97,10 +101,13 @@ class Constraint(NamedTuple):
             return "the rolling restart did not finish"
         if self._verdict(reading) is None:
             name = metric_name(self.measure).removesuffix("_us")
-            doubts = dict(reading.doubts)
-            if len(doubts) > 1 and self.limit >= (trial.get(self.measure) or 0):
-                doubts.pop(Doubt.SPARSE_REQUESTS, None)  # Even the whole gap meets the limit.
-            return next(iter(doubts.values()), f"the trial has no value for {name}")
+            is_upper_limit = self.sign != ">=" and self.measure.endswith("_us")
+            reason = (
+                explain_open_limit(trial, self.measure, self.limit)
+                if is_upper_limit
+                else reading.reason
+            )
+            return reason or f"the trial has no value for {name}"
         other = self._contradicted_by(trial, is_story)
         return describe_contradiction(trial, other) if other else ""
 

@@ -215,7 +215,7 @@ def by_phase(measurement: Measurement, phases: Sequence[str]) -> Iterator[tuple[
             and not twice
             and any(measurement.get(column) is not None for column in names)
         ):
-            yield label, [format_measure_value(column, measurement.get(column)) for column in names]
+            yield label, [_format_reading(measurement, column) for column in names]
 
 
 def by_region(measurement: Measurement, regions: Sequence[str]) -> Iterator[tuple[str, list[str]]]:
@@ -238,13 +238,17 @@ def format_whole_trial_rows(measurement: Measurement) -> Iterator[tuple[str, str
     """
     for heading in VERDICTS_FIRST:
         for label, name in _lines(DEFINED[heading], measurement):
-            reading, value = read(measurement, name), measurement.get(name)
-            if value is None and not reading.never_ended:
-                continue
-            if reading.kind in (Kind.EXACT, Kind.NOT_APPLICABLE):
-                yield label, format_measure_value(name, value)
-            else:
-                yield label, word(reading, partial(format_measure_value, name), IN_SENTENCE)
+            if measurement.get(name) is not None or censored(measurement, name):
+                yield label, _format_reading(measurement, name)
+
+
+def _format_reading(measurement: Measurement, name: str) -> str:
+    reading, value = read(measurement, name), measurement.get(name)
+    if reading.kind in (Kind.EXACT, Kind.NOT_APPLICABLE) or (
+        value is None and not reading.never_ended
+    ):
+        return format_measure_value(name, value)
+    return word(reading, partial(format_measure_value, name), IN_SENTENCE)
 
 
 def _lines(

@@ -8,11 +8,19 @@ from capray.common.plain_data import Row
 from capray.common.theme import format_duration, percent
 from capray.measures.definition import Anomaly
 from capray.measures.findings import anomaly_kind_of, unit_of
-from capray.measures.measure import censoring_of
-from capray.measures.readings import Kind, Reading, combine, read, timed_metric_of, word
+from capray.measures.readings import (
+    Kind,
+    Reading,
+    combine,
+    describe_never_ended,
+    read,
+    timed_metric_of,
+    times_an_event,
+    word,
+)
 from capray.plotting.data.applicability import read_loss
 from capray.plotting.data.change_size import is_decided
-from capray.plotting.data.metric_titles import title_of
+from capray.plotting.data.metric_titles import declared_title, title_of
 from capray.plotting.data.point_table import count_linearizable
 from capray.sweep.comparison.point_differences import SIDES, Line, is_significant
 from capray.sweep.comparison.verdicts import is_tolerated
@@ -35,7 +43,6 @@ METRIC_NAMES: Mapping[str, str] = {  # The metrics whose titles are long or ambi
     "linearizable": "Linearizable trials",
     "recovery_first_write_us": "First write after the heal",
 }
-MOST_EXTRA_DECIMALS = 6
 # The qualifiers of a verdict, each with the sentence that explains it.
 EXPLANATIONS: Mapping[str, str] = {
     "new": "No trial of the first result has this anomaly at that point.",
@@ -56,16 +63,17 @@ def format_reading(mean: Reading, extra_decimals: int = 0) -> str:
     return word(mean, lambda value: format_value(value, mean.column, extra_decimals))
 
 
-def name_metric(column: str) -> str:
-    """Return the name of a metric in a comparison.
+def name_metric(column: str, rows: Sequence[Row] = ()) -> str:
+    """Return the name of a metric in a comparison of the trials in `rows`.
 
     >>> name_metric("gap_write_us"), name_metric("convergence_censored")
     ('Write outage', 'Trials that never converged')
     """
     timed = timed_metric_of(column)
-    if timed != column and (censoring := censoring_of(timed)):
-        return f"Trials that {censoring.outcome}"
-    return METRIC_NAMES.get(column) or title_of(column)
+    if timed != column and times_an_event(timed):
+        return f"Trials that {describe_never_ended(timed)}"
+    is_standard = column in METRIC_NAMES and not declared_title(column, rows)
+    return METRIC_NAMES[column] if is_standard else title_of(column, rows)
 
 
 def format_value(value: float, metric: str, extra_decimals: int = 0) -> str:
@@ -113,20 +121,18 @@ def _average(metric: str, trials: Sequence[Row]) -> Reading:
 
 
 def format_both(means: Sequence[Reading], line: Line | None) -> tuple[str, str]:
-    """Return the texts of two means, with enough decimals to show a significant difference."""
-    first, second = means
-    extra = 0
-    if line and is_decided(line) and first.value is not None and second.value is not None:
-        for decimals in range(MOST_EXTRA_DECIMALS + 1):
-            if (
-                len(
-                    {format_value(it, first.column, decimals) for it in (first.value, second.value)}
-                )
-                > 1
-            ):
-                extra = decimals
-                break
-    return format_reading(first, extra), format_reading(second, extra)
+    """Return the texts of two means, with a further decimal if a test of several seeds needs it."""
+    first, second = map(format_reading, means)
+    if first == second and line and is_decided(line) and means[0].trials > 1:
+        finer = format_reading(means[0], 1), format_reading(means[1], 1)
+        return finer if finer[0] != finer[1] else (first, second)
+    return first, second
+
+
+def rounds_away(means: Sequence[Reading], line: Line | None) -> bool:
+    """Return whether two means have the same text, so that a table cannot show their difference."""
+    first, second = format_both(means, line)
+    return first == second and all(mean.value is not None for mean in means)
 
 
 def judge_difference(
@@ -134,6 +140,8 @@ def judge_difference(
 ) -> tuple[str, ...]:
     """Return the words that mark a difference, such as `worse` and `new`, or none if there is none."""
     first, second = means
+    if rounds_away(means, line):
+        return ()
     if line and only_worse and is_tolerated(line):
         return ("tolerated",)
     if line and is_decided(line):
@@ -148,8 +156,7 @@ def judge_difference(
             if all(it.counted == it.trials and not it.never_ended for it in means)
             else ("untested",)
         )
-    is_visible = format_reading(first) != format_reading(second) and first.value != second.value
-    return ("untested",) if line["told_apart"] is None and is_visible else ()
+    return ("untested",) if line["told_apart"] is None and first.value != second.value else ()
 
 
 def _judge_decided(means: Sequence[Reading], line: Line) -> tuple[str, ...]:

@@ -12,10 +12,9 @@ from typing import NamedTuple
 
 from capray.common.plain_data import Row
 from capray.measures.findings import anomaly_kind_of
-from capray.measures.measure import censoring_of
-from capray.measures.readings import Reading, history_only_column, timed_metric_of
+from capray.measures.readings import Reading, history_only_column, timed_metric_of, times_an_event
 from capray.plotting.data.change_size import change_sizer, is_decided
-from capray.plotting.data.compared_values import average_both, judge_difference
+from capray.plotting.data.compared_values import average_both, judge_difference, rounds_away
 from capray.sweep.comparison.point_differences import (
     Line,
     is_confirmed_regression,
@@ -55,6 +54,11 @@ class ComparedPoint(NamedTuple):
     def place(self) -> Place:
         """The point's label, cluster size and duration in the first result."""
         return place_of(self.trials[0][0])
+
+    @property
+    def examples(self) -> list[Row]:
+        """One trial of each result."""
+        return [trials[0] for trials in self.trials]
 
 
 class ComparedValue(NamedTuple):
@@ -106,7 +110,7 @@ def _merge_flags(lines: Mapping[str, Line]) -> dict[str, Line]:
             del merged[metric]
             if firmness(flag) > firmness(lines[timed]):
                 merged[timed] = lines[timed] | {name: flag[name] for name in VERDICT_FIELDS}
-        elif timed != metric and censoring_of(timed) and (flag["first"] or flag["second"]):
+        elif timed != metric and times_an_event(timed) and (flag["first"] or flag["second"]):
             merged[timed] = merged.pop(metric)  # The event never happened in one of the results.
     return merged
 
@@ -146,8 +150,20 @@ def _list_configuration(
     for metric in metrics:
         for point in points:
             line = point.lines.get(metric)
-            if line and is_decided(line) and not is_main(point, metric):
-                yield compare(point, metric)
+            is_changed = line and is_decided(line) and not is_main(point, metric)
+            if is_changed and (value := compare(point, metric)).verdict:
+                yield value
+
+
+def drop_rounded(points: Sequence[ComparedPoint], lines: Sequence[Line]) -> list[Line]:
+    """Return those of the compared values in `lines` whose difference does not round away."""
+    rounded = {
+        id(line)
+        for point in points
+        for metric, line in point.lines.items()
+        if is_decided(line) and rounds_away(average_both(metric, point.trials, line), line)
+    }
+    return [line for line in lines if id(line) not in rounded]
 
 
 def thin_out(values: Sequence[ComparedValue], failing: Sequence[Line]) -> list[ComparedValue]:

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
+from capray.common.plain_data import Row
 from capray.common.theme import format_count, join_names
 from capray.measures.findings import anomaly_kind_of
 from capray.measures.measure import definition_of
-from capray.measures.readings import timed_metric_of
+from capray.measures.readings import read, timed_metric_of
 from capray.plotting.data.change_size import is_decided
 from capray.plotting.data.comparison_table import ComparedPoint, ComparedValue, list_compared_values
 from capray.plotting.data.correction_notes import note_corrections
@@ -33,7 +34,6 @@ from capray.plotting.data.summary_by_database import default_size_and_duration
 from capray.plotting.prose.curves_caption import LINEARIZABLE_TRIALS
 from capray.record.stored_records import is_real
 from capray.sweep.comparison.verdicts import is_damage
-from capray.sweep.stats import verdict_to_bool
 from capray.sweep.storage.manifest import NO_MANIFEST
 from capray.sweep.user_measures import is_user_measure_column
 
@@ -58,19 +58,20 @@ def build_comparison_curves(
     # The agreement of a simulation and real servers is a finding, so it is always drawn.
     if are_comparable and len({is_real(it.manifest) for it in results}) == 1:
         results, notes = _omit_unchanged(results, points, values)
-    further = list(map(_metric_for, _list_changed_metrics(values)))
+    examples = [row for result in results for row in result.rows[:1]]
+    further = [_metric_for(column, examples) for column in _list_changed_metrics(values)]
 
     def draw(excluded: Sequence[str] = (), x: str = "") -> Curves:
         rows = combine_results(results, pairs)
         for row in rows:
-            row[LINEARIZABLE.column] = verdict_to_bool(row.get("linearizable"))
+            row[LINEARIZABLE.column] = read(row, "linearizable").value
         named = dict.fromkeys(map(timed_metric_of, measures))
-        metrics = with_all_clients(list(map(_metric_for, named)), rows)
+        metrics = with_all_clients([_metric_for(column, examples) for column in named], rows)
         return build_curves(
             rows,
             NO_MANIFEST,
             metrics,
-            title_for(metrics),
+            title_for(metrics if metrics or "availability" in rows[0] else further),
             overlay=bool(x) or None,
             x=x,
             further_metrics=further,
@@ -106,7 +107,9 @@ def _list_changed_metrics(values: Sequence[ComparedValue]) -> list[str]:
     Any other metric counts only if none of those changed.
     """
     changed = [
-        it for it in values if (it.line and is_decided(it.line)) or "undecided" in it.verdict
+        it
+        for it in values
+        if (it.verdict and it.line and is_decided(it.line)) or "undecided" in it.verdict
     ]
     notable = [
         value
@@ -120,11 +123,11 @@ def _list_changed_metrics(values: Sequence[ComparedValue]) -> list[str]:
     return list(by_subject.values())
 
 
-def _metric_for(column: str) -> Metric:
+def _metric_for(column: str, rows: Sequence[Row]) -> Metric:
     """Return a metric whose title sets it apart from its namesake during the partition."""
     if column == "linearizable":
         return LINEARIZABLE
-    metric = metric_for(column)
+    metric = metric_for(column, rows)
     has_namesake = column.startswith(("availability", "stale_")) and definition_of(column)
     if has_namesake and not {"before", "during", "after"} & set(column.split("_")):
         return metric._replace(title=f"{metric.title}, whole trial")

@@ -230,8 +230,8 @@ class Curves(NamedTuple):
         return next((line.name or label for line in self.printed_lines if line.label == label), "")
 
 
-def metric_for(column: str) -> Metric:
-    """Return the title and the unit for any numeric column of the results."""
+def metric_for(column: str, rows: Sequence[Row] = ()) -> Metric:
+    """Return the title and the unit for any numeric column of the results in `rows`."""
     for metric in (AVAILABILITY, STALE_READS, LOST_WRITE_TIME, LOST_WRITES, ALL_LOST_WRITES):
         if metric.column == column:
             return metric
@@ -239,7 +239,7 @@ def metric_for(column: str) -> Metric:
     units = {"us": "seconds", "share": SHARE_UNITS.get(column.partition("_")[0], "")}
     if column.startswith("availability") and column.endswith(("_read", "_write")):
         units["share"] = f"% of {column.rpartition('_')[2]}s"
-    return Metric(column, title_of(column), units.get(how, ""), how)
+    return Metric(column, title_of(column, rows), units.get(how, ""), how)
 
 
 def require_metric(name: str, rows: Sequence[Row]) -> Metric:
@@ -254,8 +254,8 @@ def require_metric(name: str, rows: Sequence[Row]) -> Metric:
     if values and not any(isinstance(value, int | float) for value in values):
         raise invalid_value("metrics", name, "a metric for which some trial has a number")
     if any(isinstance(row.get(column), bool) for row in rows):
-        return Metric(column, title_of(column), "% of trials", "share")
-    return metric_for(column)
+        return Metric(column, title_of(column, rows), "% of trials", "share")
+    return metric_for(column, rows)
 
 
 def with_all_clients(metrics: Sequence[Metric], rows: Sequence[Row]) -> list[Metric]:

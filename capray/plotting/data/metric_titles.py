@@ -6,12 +6,14 @@ request. The metric's own words come from its definition unless `TITLES` has sho
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 
+from capray.common.plain_data import Row
 from capray.common.theme import join_names
 from capray.measures.definition import Definition
 from capray.measures.measure import definition_of
 
+OWN_TITLES = "titles of metrics"  # The column with the titles that a row's study declares.
 TITLES = {  # by column without its phase, side, kind and unit
     "availability_worst_node": "availability of the worst node",
     "stale_share_ordered": "stale reads",
@@ -44,14 +46,21 @@ QUALIFIERS = {  # in the order in which they follow the title
 }
 
 
-def title_of(column: str) -> str:
-    """Return the title of a result column, for a panel of a figure.
+def declared_title(column: str, rows: Iterable[Row]) -> str:
+    """Return the title that the study of some trials gives a column, or "" if it gives none."""
+    return next((row[OWN_TITLES][column] for row in rows if column in row.get(OWN_TITLES, ())), "")
+
+
+def title_of(column: str, rows: Iterable[Row] = ()) -> str:
+    """Return the title of a result column, for a panel of a figure of the trials in `rows`.
 
     >>> title_of("stale_share_ordered_after"), title_of("messages_per_op")
     ('Stale reads after the heal', 'Messages per operation')
     >>> title_of("latency_p99_during_majority_write_us")
     'p99 latency for writes during the partition, majority side'
     """
+    if declared := declared_title(column, rows):
+        return _capitalize(declared)
     name, definition = column.removesuffix("_us"), definition_of(column)
     if definition is None:
         return _capitalize(name.replace("_", " "))

@@ -12,6 +12,7 @@ from capray.common.vocabulary import metric_column
 from capray.measures.definition import Definition
 from capray.measures.measure import DEFINITIONS, definition_of
 from capray.measures.readings import read
+from capray.plotting.data.metric_titles import OWN_TITLES
 from capray.plotting.data.plot_series import (
     BROKE,
     LINE_NAME,
@@ -78,7 +79,8 @@ def select_measure_columns(rows: Sequence[Mapping[str, Any]]) -> list[MeasureCol
             "us" if name.endswith("_us") else "count",
         )
         for name in columns
-        if name not in (OF_RESULT, BROKE, LINE_NAME, WORKLOAD, TOTAL_WORKLOAD, ZONES, VOTERS)
+        if name
+        not in (OF_RESULT, BROKE, LINE_NAME, WORKLOAD, TOTAL_WORKLOAD, ZONES, VOTERS, OWN_TITLES)
         and is_user_measure_column(name)
     ]
     lines = [*SUMMARY, *custom]

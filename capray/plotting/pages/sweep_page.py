@@ -22,6 +22,7 @@ from capray.plotting.data.cap_points import LARGEST
 from capray.plotting.data.correction_notes import correction_paragraph
 from capray.plotting.data.curve_dimensions import describe_setting, describe_swept_values
 from capray.plotting.data.curves import Curves, build_curves
+from capray.plotting.data.metric_titles import OWN_TITLES
 from capray.plotting.data.plot_series import (
     BROKE,
     LINE_NAME,
@@ -393,6 +394,7 @@ def add_display_names(rows: Sequence[Row], manifest: Manifest) -> list[Row]:
             TOTAL_WORKLOAD: total_workloads.get(place),
             ZONES: zones.get(place),
             VOTERS: voters.get(place),
+            OWN_TITLES: manifest.get("metric_titles"),
         }
         more = {column: text for column, text in words.items() if text}
         return row | more if more else row

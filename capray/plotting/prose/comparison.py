@@ -20,7 +20,7 @@ from capray.plotting.data.compared_values import (
 )
 from capray.plotting.data.comparison_table import ComparedPoint, ComparedValue
 from capray.plotting.data.curve_results import choose_headings
-from capray.plotting.data.plot_series import DEFAULT_DEADLINE_US, names_by_label
+from capray.plotting.data.plot_series import BROKE, DEFAULT_DEADLINE_US, names_by_label
 from capray.plotting.data.summary_by_database import PartitionSummary, summarize_partition
 from capray.plotting.prose.curves_caption import describe_real_servers
 from capray.plotting.prose.headline import format_partition_duration
@@ -93,7 +93,7 @@ def describe_comparison(
     ]
     changes = [
         Change(
-            name_metric(value.metric),
+            name_metric(value.metric, value.point.examples),
             *format_both(value.means, value.line),
             ", ".join(value.verdict),
             _format_interval(value),
@@ -106,6 +106,7 @@ def describe_comparison(
     real = [row for it in points for own in it.trials for row in own if row.get("real_server")]
     notes += [describe_real_servers(real)] if real else []
     listed = {value.point.place[0] for value in values}
+    listed.update(it.place[0] for it in points if any(map(is_significant, it.lines.values())))
     if shown and (others := [name for label, name in headings.items() if label not in listed]):
         subject = (
             join_names(others)
@@ -198,7 +199,7 @@ def _describe_scope(
     fixed = [] if "Nodes" in axes else [format_count(example["nodes"], "node")]
     if "Partition" not in axes:
         length = _locate(points[0])["Partition"]
-        fixed.append(f"partition of {length}" if example["duration_us"] else "no partition")
+        fixed += [f"partition of {length}"] if example["duration_us"] else _name_faults(points)
     subject = names[0] if len(names) == 1 else f"{len(names)} configurations"
     where = format_count(len(points), "point") + (f" ({', '.join(fixed)})" if fixed else "")
     counts = [sorted(map(len, side)) for side in zip(*(point.trials for point in points))]
@@ -210,6 +211,26 @@ def _describe_scope(
     if any(map(_leaves_out_seeds, points)):
         scope += " The means cover only the seeds that both results have."
     return scope
+
+
+def _name_faults(points: Sequence[ComparedPoint]) -> list[str]:
+    """Return the phrase for the faults of points whose sweep adds no partition, if one fits all."""
+    rows = [row for point in points for row in point.examples]
+    # A study with its own columns does not store whether its trials had faults.
+    [first, *others] = {
+        row.get(BROKE, "no partition" if "availability" in row else "") for row in rows
+    }
+    return [first] if first and not others else []
+
+
+def describe_rounded_differences(hidden: int, decide_exit_code: bool) -> list[str]:
+    """Return a sentence on the differences that the table omits because they round away."""
+    if not hidden:
+        return []
+    count = format_count(hidden, "difference")
+    if decide_exit_code:
+        return [f"The exit code is 1 only because of {count} too small to show (see --json)."]
+    return [f"The table omits {count} too small to show (see --json)."]
 
 
 def _leaves_out_seeds(point: ComparedPoint) -> bool:

@@ -12,8 +12,8 @@ from typing import NamedTuple
 from capray.common.plain_data import Row
 from capray.common.theme import bracket_qualifier, format_count, format_duration, join_names
 from capray.measures.measure import CONDITION_COLUMNS as CONDITION_COLUMNS  # noqa: PLC0414
-from capray.measures.measure import censoring_of, definition_of
-from capray.measures.readings import read
+from capray.measures.measure import definition_of
+from capray.measures.readings import read, times_an_event
 from capray.plotting.data.metric_titles import join_titles, title_of
 from capray.plotting.data.plot_series import ZONES, names_by_label
 from capray.plotting.data.voters import describe_voters
@@ -205,7 +205,7 @@ def _describe_period(rows: Sequence[Row], columns: Iterable[str]) -> str:
         definition = definition_of(column)
         parts = set(column.split("_"))
         # A custom metric's period is unknown, and the titles of these others imply theirs.
-        if definition is None or censoring_of(column) or parts & {"before", "after", "final"}:
+        if definition is None or times_an_event(column) or parts & {"before", "after", "final"}:
             continue
         noun = NOUNS.get(definition.measure) or title_of(definition.measure)
         (during if "during" in parts else whole)[noun] = None

@@ -94,7 +94,6 @@ def describe_curves(
     failure = describe_failed_sweep(every_row, names_by_label(every_row)).finding
     conditions = describe_conditions(rows, columns)
     fixed = _describe_result(rows) if RESULT in rows[0] else _describe_fixed_values(axes)
-    faults = "The trials also contain other faults." if any(BROKE in row for row in rows) else ""
     missing = describe_missing_values(rows, (it for it in columns if it != CONVERGENCE))
     # The conditions already count the trials that did not converge.
     if CONVERGENCE in columns and (unknown := count_missing(rows, CONVERGENCE).omitted):
@@ -109,7 +108,12 @@ def describe_curves(
     def assemble(
         source: str, anomalies: Sequence[str], opening: str = "Points are", is_brief: bool = False
     ) -> list[str]:
-        scenario = conditions.period, *fixed, *_describe_scenario(axes, is_brief), faults
+        scenario = (
+            conditions.period,
+            *fixed,
+            *_describe_scenario(axes, is_brief),
+            _describe_faults(rows),
+        )
         seeds = _describe_seeds(seed_counts, has_medians, opening)
         if as_markers:
             seeds = "Each marker is a single trial."
@@ -127,6 +131,14 @@ def describe_curves(
         assemble(_describe_source(manifest, rows, "lines"), anomalies, "The lines join"),
         assemble(_warn_of_busy_machine(rows), of_drawn_lines.findings, is_brief=True),
     )
+
+
+def _describe_faults(rows: Sequence[Row]) -> str:
+    """Mention the faults that are no axis of the sweep, and name them if they are the only ones."""
+    [first, *others] = {row.get(BROKE, "") for row in rows}
+    if first and not others and not any(row["duration_us"] for row in rows):
+        return f"Each trial has {first}."
+    return "The trials also contain other faults." if first or others else ""
 
 
 def _find_unplotted_anomalies(
@@ -196,14 +208,18 @@ def describe_missing_values(
 
     `group` introduces the sentence if the rows are only some of a figure's trials.
     """
-    notes = ((title_of(column), describe_missing(rows, column)) for column in columns)
+    notes = ((title_of(column, rows[:1]), describe_missing(rows, column)) for column in columns)
     return [f"{title}: {group}{', ' if group else ''}{note}." for title, note in notes if note]
 
 
 def describe_unknown_loss(rows: Sequence[Row]) -> list[str]:
-    """Say if no trial has a count of lost writes, because a missing panel would suggest no loss."""
+    """Say if no trial has a count of lost writes, because a missing panel would suggest no loss.
+
+    A study that does not store that metric may count its losses in a column of its own.
+    """
     columns = ("lost_writes", "lost_writes_during", "lost_write_time_us")
-    if any(row.get(column) is not None for row in rows for column in columns):
+    counts = [row[column] for row in rows for column in columns if column in row]
+    if not counts or any(count is not None for count in counts):
         return []
     return ["Whether writes were lost is unknown, because no plotted trial has a count of them."]
 

@@ -6,7 +6,7 @@ other nodes had about the same outage.
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from itertools import combinations
 
 import numpy as np
@@ -66,7 +66,7 @@ def describe_outage(
         where = _name_side(cut, main.nodes) if cut else name_nodes(main.nodes)
         if main.nodes not in serving.groups:
             where = f"the worst data centre ({name_nodes(main.nodes)})"
-    where = f"for the client group {main.group}" if main.group else f"on {where}"
+    where = f"for {_name_client(record, main.group)}" if main.group else f"on {where}"
     if main.shard is not None:
         shard = "shard" if seen.logs is None else "topic partition"
         where += f" on its worst {shard}" if main.group else f" for the worst {shard}"
@@ -81,22 +81,28 @@ def describe_outage(
         and not _outlasts_fault(record, main)
     ):
         text += ", ended by a failover"
-    # The clients of a side that lost writes saw no outage, and the loss has a line of its own.
-    losers = {seen.history[position].node for position in seen.lost}
-    nodes = max(
-        filter(losers.isdisjoint, others), key=lambda it: others[it].length_us, default=None
-    )
-    # The servers that named clients have left had no outage that a client experienced.
-    has_clients = (finder.from_other_side & finder.ops.of[kind]).any()
-    if (
-        cut
-        and rest
-        and nodes
-        and has_clients
-        and others[nodes].length_us >= main.length_us + SAME_US
-    ):
+    if cut and rest and (nodes := _find_longer_outage(finder, kind, main, others)):
         text += f"; {_describe_side(others[nodes], _name_side(cut, nodes))}"
     return text
+
+
+def _find_longer_outage(
+    finder: OutageFinder, kind: str, main: Outage, others: Mapping[tuple[int, ...], Outage]
+) -> tuple[int, ...]:
+    """Return the side whose clients had a longer outage than the serving side, or no nodes."""
+    # The servers that named clients have left had no outage that a client experienced.
+    if not (finder.from_other_side & finder.ops.of[kind]).any():
+        return ()
+    # The clients of a side that lost writes saw no outage, and the loss has a line of its own.
+    losers = {finder.seen.history[position].node for position in finder.seen.lost}
+    nodes = max(filter(losers.isdisjoint, others), key=lambda it: others[it].length_us, default=())
+    return nodes if nodes and others[nodes].length_us >= main.length_us + SAME_US else ()
+
+
+def _name_client(record: Record, group: str) -> str:
+    """Name the member of a group of clients that had an outage."""
+    count = sum(client.group == group for client in record.visitors)
+    return f"the {f'worst of {count} clients in the' if count > 1 else 'client'} group {group}"
 
 
 def _is_common(finder: OutageFinder, kind: str, outage: Outage, serving: ServingSide) -> bool:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from capray.common.plain_data import Row
 from capray.measures.findings import unit_of
 from capray.plotting.data.compared_values import name_metric
 from capray.sweep.comparison.point_differences import Line
@@ -15,20 +16,23 @@ TOLERANCE_REASONS = {
 }
 
 
-def describe_tolerated_changes(tolerated: Sequence[Line]) -> list[str]:
-    """Return a sentence for each configuration and reason, with each metric's largest change."""
+def describe_tolerated_changes(tolerated: Sequence[Line], rows: Sequence[Row]) -> list[str]:
+    """Return a sentence for each configuration and reason, with each metric's largest change.
+
+    `rows` has a trial of each result, for the titles of a study's metrics.
+    """
     groups: dict[tuple[str, Verdict], dict[str, list[Line]]] = {}
     for line in tolerated:
         by_metric = groups.setdefault((line["configuration"], Verdict(line["verdict"])), {})
         by_metric.setdefault(line["measure"], []).append(line)
     return [
         f"Tolerated for {label}, {TOLERANCE_REASONS[verdict]}: "
-        f"{'; '.join(map(_describe_tolerated_metric, by_metric.values()))}."
+        f"{'; '.join(_describe_tolerated_metric(it, rows) for it in by_metric.values())}."
         for (label, verdict), by_metric in groups.items()
     ]
 
 
-def _describe_tolerated_metric(lines: Sequence[Line]) -> str:
+def _describe_tolerated_metric(lines: Sequence[Line], rows: Sequence[Row]) -> str:
     """Return for example `p99 latency (up to +5% at 2 points)`."""
     measure = lines[0]["measure"]
     changes = [line["difference"] for line in lines]
@@ -40,4 +44,4 @@ def _describe_tolerated_metric(lines: Sequence[Line]) -> str:
     else:
         size = f"{max(changes, key=abs):+.3g}"
     extent = f"up to {size} at {len(lines)} points" if len(lines) > 1 else size
-    return f"{name_metric(measure)} ({extent})"
+    return f"{name_metric(measure, rows)} ({extent})"

@@ -20,9 +20,9 @@ from capray.addons.real_servers.comparison import (
 from capray.addons.real_servers.plan import simulate_first_leader
 from capray.common.plain_data import Row
 from capray.errors import TrialFailure, TrialsFailed
-from capray.measures.conditions import is_lower_bound
 from capray.measures.inputs.leadership_spans import leaders_at
-from capray.measures.measure import censoring_of, measure
+from capray.measures.measure import measure
+from capray.measures.readings import Doubt, flag_metric_of, read, times_an_event
 from capray.ray_actors.engines.engine import Engine
 from capray.ray_actors.jobs.trial_jobs import Job
 from capray.record.record import Record
@@ -101,7 +101,7 @@ def seeds_with_real_leader(scenario: Scenario, real: Record) -> list[int]:
 def measure_trial(scenario: Scenario, record: Record) -> dict[str, Any]:
     """Return a trial's seed, its digest, and the compared metrics with their censoring flags."""
     metrics = measure_like_real_trial(scenario, record)
-    flags = [censoring.flag for column in METRICS if (censoring := censoring_of(column))]
+    flags = map(flag_metric_of, filter(times_an_event, METRICS))
     compared = {column: metrics.get(column) for column in (*METRICS, *flags)}
     return {"seed": record.seed, "digest": record.digest(), **compared}
 
@@ -131,7 +131,10 @@ def judge_schedules(
     for number, (row, record) in enumerate(zip(rows, records)):
         # Measuring the record again keeps a stored trial comparable after a metric is corrected.
         metrics, scenario = measure(record), models[number, ""]
-        columns = [it for it in METRICS if metrics.get(it) or not is_lower_bound(metrics, it)]
+        hidden = {Doubt.UNAVAILABLE_WRITES, Doubt.UNCHECKED_WRITES}
+        columns = [
+            it for it in METRICS if metrics.get(it) or hidden.isdisjoint(read(metrics, it).doubts)
+        ]
         tables = {
             name: compare_with_simulation(metrics, simulated[number, name], scenario, columns)
             for name in ("", *WRONG_TIMEOUTS)
