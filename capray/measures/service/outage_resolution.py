@@ -22,8 +22,9 @@ LEAST_MARGIN_US = 500_000
 def count_requests_to_resolve(finder: OutageFinder, kind: str) -> int | None:
     """Return how many requests each client must send within the wanted distance of the bounds.
 
-    Only a part of those requests are of this `kind` and go to the shard that is used least. The
-    result is None if a higher rate may not help, because some writes have an unknown outcome.
+    Only a part of those requests are of this `kind` and go to the least used shard that had
+    failures. The result is None if a higher rate may not help, because some writes have an unknown
+    outcome.
     """
     ops, units = finder.ops, finder.units
     counted = finder.of_counted_clients & ops.of[""]
@@ -31,13 +32,16 @@ def count_requests_to_resolve(finder: OutageFinder, kind: str) -> int | None:
     if not of_kind.any() or (of_kind & finder.unverified).any():
         return None
     _, shards = units.shards
+    if shards is None:
+        shards = np.zeros(len(ops), np.int64)
+    if (failed := of_kind & ~ops.ok).any():
+        of_kind &= np.bincount(shards[failed], minlength=int(shards.max()) + 1)[shards] > 0
     names = [client.group for client in units.clients]
     groups = np.array([*map(names.index, names), -1], np.int64)[units.sessions]
     interval = unit_count = 0
     for group in set(groups[of_kind].tolist()):
         is_member = groups == group
-        positions = np.flatnonzero(of_kind & is_member)
-        by_shard = np.array([len(positions)]) if shards is None else np.bincount(shards[positions])
+        by_shard = np.bincount(shards[of_kind & is_member])
         by_shard = by_shard[by_shard > 0]
         interval = max(interval, -(-int((counted & is_member).sum()) // int(by_shard.min())))
         unit_count += names.count(names[group]) * len(by_shard)
@@ -59,7 +63,7 @@ def suggest_rate(row: Mapping[str, Any], column: str, limit_us: float) -> str:
         return ""
     margin_us = max((limit_us - row[f"outage_lower_bound_{kind}_us"]) / 2, LEAST_MARGIN_US)
     rate = math.ceil(requests * 1_000_000 / margin_us)
-    step = 10 ** (len(str(rate)) - 1)
+    step = 10 ** max(len(str(rate)) - 2, 0)  # This rounds up to two significant digits.
     rate = -(-rate // step) * step
     unit = "request/s" if rate == 1 else "requests/s"
     return f"a rate of about {rate} {unit} for each client should settle it"
