@@ -19,8 +19,12 @@ from capray.record.stored_records import is_real
 from capray.scenario.scenario import Scenario
 from capray.sweep.comparison.code_differences import join_first_names
 from capray.sweep.model_corrections import CORRECTIONS as MODEL_CORRECTIONS
+from capray.sweep.model_corrections import (
+    LINK_AXIS_CORRECTION,
+    ModelCorrection,
+    has_corrected_link_axis,
+)
 from capray.sweep.model_corrections import REVISION as LATEST_MODEL_REVISION
-from capray.sweep.model_corrections import ModelCorrection
 from capray.sweep.provenance import METRICS_REVISION, MODELS_REVISION
 from capray.sweep.storage.manifest import Manifest
 
@@ -29,11 +33,13 @@ class Revisions(NamedTuple):
     """The revisions of the models and of the metrics with which some results were computed.
 
     `is_real` says that they ran on real servers, to which some corrections are limited.
+    `has_link_axis` says that `LINK_AXIS_CORRECTION` concerns their sweep.
     """
 
     models: int
     metrics: int
     is_real: bool = False
+    has_link_axis: bool = False
 
 
 CURRENT_REVISIONS = Revisions(LATEST_MODEL_REVISION, LATEST_METRIC_REVISION)
@@ -57,9 +63,9 @@ class TrialCorrection(NamedTuple):
 
 def revisions_of(manifest: Manifest) -> Revisions:
     """Return the revisions in a manifest, which are 0 for the earliest releases."""
-    return Revisions(
-        manifest.get(MODELS_REVISION, 0), manifest.get(METRICS_REVISION, 0), is_real(manifest)
-    )
+    models, metrics = (manifest.get(name, 0) for name in (MODELS_REVISION, METRICS_REVISION))
+    has_link_axis = manifest.get("kind") == "sweep" and has_corrected_link_axis(manifest["spec"])
+    return Revisions(models, metrics, is_real(manifest), has_link_axis)
 
 
 def find_corrections(
@@ -79,6 +85,9 @@ def find_corrections(
         elif _has_corrected_model(scenario, model) and model.applies(scenario):
             columns = _select_columns_of_model(changed, model.changes_record(scenario))
             found.append(TrialCorrection(model.rule, True, (scenario.policy,), columns))
+    if old.has_link_axis and old.models < LINK_AXIS_CORRECTION.revision <= new.models:
+        columns = frozenset(changed if "record" in changed else ())  # The scenario changes too.
+        found.append(TrialCorrection(LINK_AXIS_CORRECTION.rule, True, ("link",), columns))
     for metric in METRIC_CORRECTIONS:
         if metric.is_only_for_real_trials and not old.is_real:
             continue
