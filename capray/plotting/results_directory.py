@@ -46,6 +46,7 @@ from capray.sweep.grid import variant_display_names
 from capray.sweep.results import LazyRows, Results, require_coordinate_columns
 from capray.sweep.run import message_trace_window
 from capray.sweep.storage.manifest import Manifest
+from capray.sweep.storage.old_files import record_exports
 from capray.sweep.storage.rows import results_directory
 from capray.sweep.study_framework.measured_vs_published import as_csv
 from capray.sweep.study_framework.study import PAGE_WITHOUT_CODE, StudyResults, read_study_results
@@ -54,6 +55,7 @@ from capray.sweep.trial_replay import replay, scenario_of_row
 if TYPE_CHECKING:
     from capray.plotting.curves_file import StoredPlot
     from capray.plotting.data.curves import Curves
+    from capray.plotting.figures.files import PictureFormat
 
 ResultsLike = str | Path | Results | LazyRows | tuple[str, LazyRows]
 PLACE = ("label", "nodes", "duration")  # the columns that identify a grid point
@@ -227,19 +229,35 @@ def save_figures(
     }
     if set(formats) == {"svg"} and not files.has_kaleido():
         wanted = _drop_plotly_figures(wanted)
-    make_generated_folder(results.path, folder.name)
-    for path in wanted:
-        clear_links(folder, path.name)
-    for name, text in numbers.items():
-        replace_generated_file(folder / f"{name}.csv", text)
-    problem = files.write_pictures(wanted, files.PictureFormat(width, font))
-    if problem:
-        raise InputError(problem)
+    tables = {folder / f"{name}.csv": text for name, text in numbers.items()}
+    written = _write_exports(folder, wanted, tables, files.PictureFormat(width, font))
     pictures = {name: drawn[name] for name in drawn if any(it.stem == name for it in wanted)}
     for note in describe_needed_widths(pictures, width, redraw):
         warn_input(note)
-    written = [*wanted, *(folder / f"{name}.csv" for name in numbers)]
-    return sorted([*written, *_link_earlier_names(written)])
+    return sorted(written)
+
+
+def _write_exports(
+    folder: Path, figures: dict[Path, Any], tables: dict[Path, str], look: PictureFormat
+) -> list[Path]:
+    """Write figures and tables into the results' `folder`, record them, and return all new paths.
+
+    Raises InputError if some figures cannot be converted, after it has written the other files.
+    """
+    from capray.plotting.figures.files import write_pictures
+
+    make_generated_folder(folder.parent, folder.name)
+    for path in figures:
+        clear_links(folder, path.name)
+    for path, text in tables.items():
+        replace_generated_file(path, text)
+    if problem := write_pictures(figures, look):
+        svgs = [it for it in figures if isinstance(figures[it], str) and it.suffix == ".svg"]
+        record_exports(folder.parent, [*svgs, *tables])
+        raise InputError(problem)
+    written = [*figures, *tables, *_link_earlier_names([*figures, *tables])]
+    record_exports(folder.parent, written)
+    return written
 
 
 def _find_script_plot(results: Results, exported: Collection[str]) -> StoredPlot | None:
@@ -349,7 +367,6 @@ def _figures(
     }
     if manifest["spec"].get("study"):
         study = read_study_results(results.path)
-        store_custom_figures(results.path, **study.page.figures)  # `--fresh` finds exports by name.
         numbers = {} if study.page is PAGE_WITHOUT_CODE else {"answers": as_csv(study.answers)}
         return {**custom, **study.page.figures}, numbers
     if manifest["kind"] == "pbs":

@@ -9,10 +9,10 @@ from __future__ import annotations
 from functools import cache, lru_cache
 
 from capray.errors import InputError, invalid_value
-from capray.policies import POLICIES, entry_point_policies, load, load_uncached
+from capray.policies import POLICIES, entry_point_policies, load
 from capray.replica import Replica
 from capray.replica.profile import DatabaseProfile
-from capray.replica.user_modules import MAIN, import_user_module
+from capray.replica.user_modules import import_user_module
 
 NO_PROFILE = DatabaseProfile()
 
@@ -28,7 +28,7 @@ def profile_of(policy: type[Replica] | str) -> DatabaseProfile:
     'Redis Sentinel'
     """
     if isinstance(policy, str):
-        return _built_in_profile(policy) if policy in POLICIES else profile_of(_class_of(policy))
+        return _built_in_profile(policy) if policy in POLICIES else profile_of(load(policy))
     if policy.database_profile:
         return _load_profile(policy.database_profile)
     return _built_in_profile(policy.name) if policy.name in POLICIES else NO_PROFILE
@@ -47,7 +47,7 @@ def declared_profile(policy: str, policy_class: type[Replica] | None = None) -> 
     if policy in POLICIES:
         return _built_in_profile(policy)
     try:
-        place = (policy_class or _class_of(policy)).database_profile
+        place = (policy_class or load(policy)).database_profile
     except InputError:  # The scenario reports an unknown policy.
         return NO_PROFILE
     return _load_profile(place) if place else NO_PROFILE
@@ -96,18 +96,12 @@ def _installed_names() -> tuple[str, ...]:
     return tuple(sorted(entry_point_policies()))
 
 
-def _class_of(policy: str) -> type[Replica]:
-    """Load a policy's class. A notebook may have redefined a class of the main module."""
-    return (load_uncached if policy.startswith(f"{MAIN}:") else load)(policy)
-
-
 @cache
 def _built_in_profile(name: str) -> DatabaseProfile:
     package = POLICIES[name].partition(":")[0].rpartition(".")[0]
     return _load_profile(f"{package}.profile:Profile")
 
 
-@lru_cache(maxsize=64)
 def _load_profile(place: str) -> DatabaseProfile:
     """Return the profile that a value of `Replica.database_profile` names."""
     if place in POLICIES:
@@ -120,4 +114,10 @@ def _load_profile(place: str) -> DatabaseProfile:
     if not (isinstance(profile, type) and issubclass(profile, DatabaseProfile)):
         accepts = "a subclass of capray.replica.profile.DatabaseProfile"
         raise invalid_value("database_profile", place, accepts)
+    return _instance_of(profile)
+
+
+@lru_cache(maxsize=64)
+def _instance_of(profile: type[DatabaseProfile]) -> DatabaseProfile:
+    """Return the one instance of a profile. The class is the key, because a reload replaces it."""
     return profile()

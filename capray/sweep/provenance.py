@@ -15,8 +15,11 @@ from typing import Any, Final
 
 from capray.errors import NOTED
 from capray.measures.corrections import REVISION
+from capray.ray_actors.cluster.pickle_by_value import note_file_contents
+from capray.ray_actors.user_files.outdated_code import require_current_code
 from capray.ray_actors.user_files.private_inputs import PrivateInputs, script_option_digests
 from capray.ray_actors.user_files.user_sources import (
+    MAIN_FILE,
     extract_definitions_from_main_script,
     read_module_and_local_import_sources,
     read_profile_and_client_sources,
@@ -55,6 +58,8 @@ def build_provenance(policies: Iterable[str], spec: Any = None) -> dict[str, Any
     `read as` records how ambiguous input was interpreted. `metrics_revision` and
     `models_revision` are version numbers that increase when a bug in a metric or in a database
     model is fixed. Empty fields are omitted.
+
+    Raises InputError if this process has imported an earlier version of a source.
     """
     fields = spec if isinstance(spec, Mapping) else {}
     classes = [Scenario(policy=name).policy_class for name in sorted(set(policies))]
@@ -100,6 +105,8 @@ def _describe_user_files(
         private.digests.update(script_option_digests())
     if not code and any(it.__module__.partition(".")[0] != "capray" for it in definitions):
         private.doubt = "your code has no source file"  # It was typed at Python's prompt.
+    require_current_code(sources, code.get(MAIN_FILE, ""), definitions)
+    note_file_contents({name: it for name, it in sources.items() if name != MAIN_FILE})
     return {"sources": sources, HAS_UNKNOWN_INPUTS: bool(private), PRIVATE_INPUTS: private}
 
 

@@ -272,5 +272,6 @@ def test_fresh_deletes_every_export_but_none_of_the_users_files(tmp_path, monkey
     store_custom_figures(tmp_path, own=plot_curves(tmp_path).to_plotly())
     save_figures(tmp_path, "svg", "pdf", "png")
     names = "figures/mine.png", "histories/mine.edn", "sources/mine.py", "over-time.html"
+    names += "figures/over-time.png", "figures/curves.pdf"  # The user replaces the second export.
     write_files(tmp_path, dict.fromkeys(names, "mine"))
     assert start() == results | {tmp_path / name for name in names}

@@ -7,14 +7,12 @@ first of them is its default. A scenario names a custom library as `package.modu
 
 from __future__ import annotations
 
-from functools import lru_cache
-
 from capray.errors import invalid_value, unknown_name
 from capray.policies.clients.base import Library
 from capray.policies.profiles import all_profiles, declared_profile, registered_profile
 from capray.replica import Replica
 from capray.replica.profile import DatabaseProfile
-from capray.replica.user_modules import import_user_module
+from capray.replica.user_modules import ClassLoader, import_user_module
 
 SHARED_LIBRARIES = {
     "balancer": "capray.policies.clients.balancer:Balancer",
@@ -43,7 +41,7 @@ def all_libraries() -> dict[str, str]:
     return dict(sorted(places.items()))
 
 
-@lru_cache(maxsize=64)
+@ClassLoader
 def load_library(name: str) -> type[Library]:
     """Return the class of the named client library, or raise InputError if there is none."""
     place = SHARED_LIBRARIES.get(name, name)

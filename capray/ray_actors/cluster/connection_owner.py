@@ -66,6 +66,11 @@ class RayConnection:
         """Whether an open engine or an interactive trial needs the connection."""
         return bool(self.sessions or self.interactive_trials)
 
+    @property
+    def renewable_address(self) -> str:
+        """The address of a connection that capray has made and no longer uses, or else ""."""
+        return self._own_address if self.is_own and not self.is_in_use else ""
+
     def cluster_address(self) -> str:
         """Return the connected cluster's address, or "" for a Ray that this process has started."""
         return "" if self._identify() is None or has_started_head() else connected_address()
@@ -112,7 +117,7 @@ class RayConnection:
             if target == "auto" and self.is_private:
                 print_note("This machine belongs to no other Ray cluster, so the trials run on it.")
             return True
-        if self.is_own and not self.is_in_use:
+        if self.renewable_address:
             return False
         cluster = self.cluster_address()
         place = f"the Ray cluster at {cluster}" if cluster else "a Ray on this machine"
@@ -132,7 +137,7 @@ class RayConnection:
 
     def shut_down_in_background(self) -> None:
         """Begin to end a direct connection that capray has made and no longer uses."""
-        if self.is_own and not self.is_in_use and current_client() is None:
+        if self.renewable_address and current_client() is None:
             self.shutdown_lock.acquire()
             threading.Thread(target=self._shut_down_and_release_lock).start()
 

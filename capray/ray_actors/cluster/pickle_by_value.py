@@ -12,6 +12,7 @@ from __future__ import annotations
 import copyreg
 import pickle
 import sys
+from collections.abc import Mapping
 from functools import cache, lru_cache, partial
 from inspect import get_annotations
 from io import BytesIO
@@ -20,10 +21,11 @@ from typing import Any, Final, get_type_hints
 
 import msgspec
 
+from capray.common.module_loads import count_edits
 from capray.errors import InputError, print_note
 from capray.ray_actors.user_files.module_files import is_user_module
 from capray.ray_actors.user_files.sent_files import Delivery, current_delivery
-from capray.scenario.fault_kinds import KINDS
+from capray.scenario.fault_kinds import KINDS, kind_named
 from capray.scenario.faults import RECEIVED, load_user_fault_kind
 from capray.scenario.scenario import VALIDATED, Scenario
 
@@ -36,6 +38,8 @@ FIELD: Final = {  # Maps each argument of `msgspec.field` to its attribute in a 
 _pickles_by_definition: dict[Any, bytes] = {}
 _delivery = Delivery()  # What the workers had when those pickles were made.
 _noted_obstacles: set[str] = set()
+_versions: dict[object, object] = {}  # Each definition's latest pickle, and each file's content.
+_changes = 0  # How often an entry of `_versions` has been replaced.
 
 
 def pickle_user_definition(one: Any) -> bytes:
@@ -48,7 +52,30 @@ def pickle_user_definition(one: Any) -> bytes:
         if own:
             discard_outdated_pickles()
         _pickles_by_definition[one] = _pickle_by_value(one) if own else b""
+        _note_version(one, _pickles_by_definition[one])
     return _pickles_by_definition[one]
+
+
+def discard_pickles() -> None:
+    """Forget the cached pickles, because the user may have redefined a name that they contain."""
+    _pickles_by_definition.clear()
+
+
+def note_file_contents(contents: Mapping[str, object]) -> None:
+    """Note the user's files by name, because a worker may load one that this process never does."""
+    for name, content in contents.items():
+        _note_version(name, content)
+
+
+def _note_version(key: object, version: object) -> None:
+    global _changes
+    _changes += _versions.get(key, version) != version
+    _versions[key] = version
+
+
+def user_code_edition() -> int:
+    """Return a number that grows whenever a worker may have kept outdated code of the user."""
+    return _changes + count_edits()
 
 
 def discard_outdated_pickles() -> None:
@@ -56,7 +83,7 @@ def discard_outdated_pickles() -> None:
     global _delivery
     delivery = current_delivery()
     if delivery != _delivery:
-        _pickles_by_definition.clear()
+        discard_pickles()
     _delivery = delivery
 
 
@@ -111,7 +138,8 @@ def _restore_scenario(
     if policy:
         scenario.__dict__["policy_class"] = unpickle_user_definition(policy)
     for kind, data in faults.items():
-        if data:
+        # In the driver, an entry would hide the class of a reloaded module.
+        if data and kind_named(kind) is not unpickle_user_definition(data):
             RECEIVED[kind] = unpickle_user_definition(data)
     return scenario
 

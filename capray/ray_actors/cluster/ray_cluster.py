@@ -52,7 +52,7 @@ from capray.ray_actors.cluster.ray_job import (
 )
 from capray.ray_actors.cluster.worker_code import runtime_env_with_capray
 from capray.ray_actors.cluster.worker_starts import WorkersCannotStart, require_first_workers
-from capray.ray_actors.user_files.sent_files import is_ray_on_one_machine
+from capray.ray_actors.user_files.sent_files import find_changed_upload, is_ray_on_one_machine
 
 # A raylet that contacts its object store too early waits a second by default before it tries again.
 # These variables shorten that wait.
@@ -82,7 +82,10 @@ def start_ray(address: str | None = None, dashboard: bool = False) -> None:
     not be replaced, or if the cluster is unreachable.
     """
     if CONNECTION.serves(address):
-        return
+        # Only a new connection can send the user's edited files to the workers.
+        if not (CONNECTION.renewable_address and find_changed_upload()):
+            return
+        address = CONNECTION.renewable_address
     _require_enough_open_files()
     target = resolve_address(address)
     if target == LOCAL_ADDRESS:

@@ -54,6 +54,7 @@ MINIMUM_VERSIONS = {
 # Only an installed package contains the experiment scripts, and workers never import them.
 SKIPPED_FOLDERS = ("__pycache__", "experiments")
 DIGEST_ATTRIBUTE = "_source_digest"  # The module `capray` keeps its digest for the whole process.
+EDITION_VARIABLE = "CAPRAY_CODE_EDITION"  # Ray reuses a worker only for the same value.
 CODE_REMEDY = (
     "Install the driver's capray there, or pass --address instead of calling ray.init(), so that "
     "capray sends its code. If you have edited capray since this program started, start it again."

@@ -21,12 +21,13 @@ from ray import cloudpickle
 from capray.errors import InputError
 from capray.ray_actors.cluster import worker_bootstrap
 from capray.ray_actors.cluster.call_results import get_result
-from capray.ray_actors.cluster.pickle_by_value import discard_outdated_pickles
+from capray.ray_actors.cluster.pickle_by_value import discard_outdated_pickles, user_code_edition
 from capray.ray_actors.cluster.placement import actor_placement_options, current_ray_node_id
 from capray.ray_actors.cluster.ray_address import CLIENT_SCHEME
-from capray.ray_actors.cluster.ray_internals import current_client
-from capray.ray_actors.cluster.ray_job import runtime_env_of_job
+from capray.ray_actors.cluster.ray_internals import current_client, has_started_head
+from capray.ray_actors.cluster.ray_job import quoted_interpreter, runtime_env_of_job
 from capray.ray_actors.cluster.worker_bootstrap import (
+    EDITION_VARIABLE,
     call_if_code_matches,
     find_problem,
     import_matching_copy,
@@ -68,8 +69,24 @@ def start_verified_task(function: Callable[..., Any], *arguments: Any, **options
 
     Returns the Ray call, which `get_verified_result` reads.
     """
+    call = cloudpickle.dumps((function, arguments))  # This can begin a new edition of the code.
+    options = with_current_workers(options)
     task = _verified_task.options(**options) if options else _verified_task
-    return task.remote(loaded_source_digest(), cloudpickle.dumps((function, arguments)))
+    return task.remote(loaded_source_digest(), call)
+
+
+def with_current_workers(options: dict[str, Any]) -> dict[str, Any]:
+    """Complete the options of a task or actor, so that it avoids workers with the user's old code.
+
+    The only field that the runtime environment in `options` may have is `env_vars`.
+    """
+    variables = options.get("runtime_env", {}).get("env_vars", {})
+    if edition := user_code_edition():
+        variables = variables | {EDITION_VARIABLE: str(edition)}
+    if not variables:
+        return options
+    interpreter = quoted_interpreter() if has_started_head() else {}
+    return options | {"runtime_env": {"env_vars": variables, **interpreter}}
 
 
 def get_verified_result(call: Any) -> Any:

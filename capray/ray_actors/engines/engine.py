@@ -20,6 +20,7 @@ import msgspec
 
 from capray.common.install_advice import command_to_install_extra
 from capray.errors import InputError, invalid_value, warn_input
+from capray.ray_actors.cluster.pickle_by_value import discard_pickles
 from capray.ray_actors.cluster.ray_address import LOCAL_ADDRESS
 from capray.ray_actors.engines.mixed_engine import MixedEngine
 from capray.ray_actors.engines.ray_session import RaySession
@@ -201,6 +202,7 @@ class Engine:
         self.compared_policies = self.mixed.compared_policies
 
     def __enter__(self) -> Self:
+        discard_pickles()
         if self.where.engine != "local":
             # Ray reads this variable when it is imported.
             os.environ.setdefault("RAY_DEDUP_LOGS_SKIP_REGEX", HIDDEN_RAY_WARNINGS)

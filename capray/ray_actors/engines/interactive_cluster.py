@@ -75,16 +75,21 @@ class ActorInteractiveTrial:
         import ray
 
         from capray.ray_actors.cluster.connection_owner import CONNECTION
+        from capray.ray_actors.cluster.pickle_by_value import discard_pickles
         from capray.ray_actors.cluster.placement import actor_placement_options
         from capray.ray_actors.cluster.ray_cluster import start_ray
-        from capray.ray_actors.cluster.worker_code import verify_head_of_client
+        from capray.ray_actors.cluster.worker_code import (
+            verify_head_of_client,
+            with_current_workers,
+        )
         from capray.ray_actors.jobs.tasks import find_verified_machine
         from capray.ray_actors.network_actor import NetworkActor
 
+        discard_pickles()
         start_ray(address)
         verify_head_of_client()
         self.ray = ray
-        options = actor_placement_options(find_verified_machine(scenario))
+        options = with_current_workers(actor_placement_options(find_verified_machine(scenario)))
         self.network = ray.remote(NetworkActor).options(num_cpus=0, **options).remote()
         ray.get(self.network.open.remote(scenario, seed))
         self.connection = CONNECTION

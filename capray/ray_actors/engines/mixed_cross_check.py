@@ -12,7 +12,6 @@ from typing import Any
 
 from capray.ray_actors.cluster.forking.handle import FORK_VARIABLE
 from capray.ray_actors.cluster.ray_cluster import workers_are_forked
-from capray.ray_actors.cluster.ray_job import quoted_interpreter
 from capray.ray_actors.fleet.fleet_run import FleetPool, FleetRun
 from capray.ray_actors.jobs.cross_check import (
     PredictionStore,
@@ -118,7 +117,7 @@ def run_in_tasks_and_on_actors(
     if in_both and workers_are_forked():
         # Forked workers share Python's hash seed, so they would agree on the results of a policy
         # that depends on the order of a set of strings.
-        tasks.options = {"runtime_env": {"env_vars": {FORK_VARIABLE: "0"}, **quoted_interpreter()}}
+        tasks.options = {"runtime_env": {"env_vars": {FORK_VARIABLE: "0"}}}
     on_repeat = hash_record if isinstance(then, WithRecordHash) else then
     actors = CrossCheckRun(
         copies, awaited, fleets, in_flight, on_repeat, sites, predictions=predictions, beside=tasks

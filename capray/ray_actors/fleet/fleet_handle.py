@@ -23,7 +23,11 @@ from capray.ray_actors.cluster.call_results import get_result
 from capray.ray_actors.cluster.placement import actor_placement_options
 from capray.ray_actors.cluster.ray_internals import current_client
 from capray.ray_actors.cluster.worker_bootstrap import loaded_source_digest
-from capray.ray_actors.cluster.worker_code import get_verified_result, verify_machine
+from capray.ray_actors.cluster.worker_code import (
+    get_verified_result,
+    verify_machine,
+    with_current_workers,
+)
 from capray.ray_actors.fleet.reservation import Reservation
 from capray.ray_actors.jobs.trial_jobs import Job, JobTuple, Then, estimate_trial_cost
 from capray.ray_actors.network_actor import NetworkActor
@@ -159,7 +163,7 @@ class FleetHandle:
             options |= actor_placement_options(self.machine, self.group)
         return (
             ray.remote(NetworkActor)
-            .options(num_cpus=0, **options)
+            .options(num_cpus=0, **with_current_workers(options))
             .remote(
                 self.nodes_per_actor, self.placement, title, self.ray_calls, loaded_source_digest()
             )

@@ -10,5 +10,6 @@
 Start with `shared_files.py`, which makes these decisions with the help of `git_status.py`.
 `module_files.py` and `user_sources.py` find the code, and `data_files.py` finds its data without
 running it. `sent_files.py` sends files, `private_inputs.py` digests the unshared ones, and
-`changed_files.py` compares the stored ones. docs/custom-code.md has a table of all cases.
+`changed_files.py` compares the stored ones. `outdated_code.py` makes sure that the files are the code
+that runs. docs/custom-code.md has a table of all cases.
 """

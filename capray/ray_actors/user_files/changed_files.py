@@ -77,8 +77,13 @@ def _is_equivalent(content: str | bytes, digest: str, copy: Path) -> bool:
         return False
     if not is_code:
         return _with_unix_newlines(stored) == _with_unix_newlines(content)
+    return is_same_code(stored, content)
+
+
+def is_same_code(one: str | bytes, other: str | bytes) -> bool:
+    """Return whether two Python sources differ at most in comments, formatting and docstrings."""
     try:
-        return _dump_syntax(stored) == _dump_syntax(content)
+        return one == other or _dump_syntax(one) == _dump_syntax(other)
     except (SyntaxError, ValueError, RecursionError):
         return False
 

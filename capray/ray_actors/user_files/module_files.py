@@ -15,14 +15,14 @@ import tokenize
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import suppress
 from functools import cache
+from importlib.util import decode_source
 from pathlib import Path
 from types import ModuleType
 from typing import Final
 
+from capray.common.module_loads import INSTALLED, loads_of
 from capray.ray_actors.user_files.git_status import select_ignored
 
-# The names of the folders that hold installed packages.
-INSTALLED: Final = {"site-packages", "dist-packages"}
 PYTHON: Final = Path(sysconfig.get_path("stdlib")).resolve()
 # A folder with one of these files holds results or a virtual environment.
 GENERATED_FOLDER_MARKS: Final = ("trials.jsonl", "trials.jsonl.gz", "report.html", "pyvenv.cfg")
@@ -137,10 +137,9 @@ def read_source_file(path: Path) -> str:
 
 
 def read_main_script() -> list[str]:
-    """Return the text of the running script, or the text of each cell of the notebook."""
+    """Return the text with which the running script started, or that of each cell of the notebook."""
     main = sys.modules["__main__"]
-    file = Path(getattr(main, "__file__", None) or ".")
-    texts = [read_source_file(file)] if file.suffix == ".py" and file.is_file() else []
+    texts = [decode_source(load.source or b"") for load in loads_of(main)[-1:]]
     return texts + list(map(str, getattr(main, "In", ())))  # IPython's history of input cells
 
 

@@ -151,13 +151,20 @@ def current_delivery() -> Delivery:
     if connection != _upload.connection:
         obstacle = "your program has called ray.init() itself. Pass the address to capray instead."
         return Delivery(obstacle="" if is_ray_on_one_machine() else obstacle)
-    for path, state in _upload.states.items():
-        if path not in FILES_WRITTEN_BY_TRIALS and read_file_state(path) != state:
-            change = f"{path.name} has changed since capray connected to Ray."
-            return Delivery(obstacle=f"{change} {RECONNECT_REMEDY}")
+    if path := find_changed_upload():
+        change = f"{path.name} has changed since capray connected to Ray."
+        return Delivery(obstacle=f"{change} {RECONNECT_REMEDY}")
     modules = frozenset(name for name, it in loaded_user_modules().items() if _is_importable(it))
     too_late = f"the module had not been imported when capray connected to Ray. {RECONNECT_REMEDY}"
     return Delivery(modules, _upload.obstacle or too_late)
+
+
+def find_changed_upload() -> Path | None:
+    """Return a file that has changed since the present connection sent it, if there is one."""
+    for path, state in _upload.states.items():
+        if path not in FILES_WRITTEN_BY_TRIALS and read_file_state(path) != state:
+            return path if _upload.connection == _identify_connection() else None
+    return None
 
 
 def _is_importable(module: ModuleType) -> bool:

@@ -142,7 +142,7 @@ def extract_definitions_from_main_script(names: Iterable[str]) -> dict[str, str]
     Returns that file and the user modules that it imports, by file name.
     """
     pending = {name.partition(".")[0] for name in names}
-    statements = _top_level_statements_of_main_script() if pending else []
+    statements = top_level_statements_of_main_script() if pending else []
     chosen = {i for i, statement in enumerate(statements) if "*" in statement.binds}
     resolved = set[str]()
     while pending:
@@ -164,7 +164,7 @@ def extract_definitions_from_main_script(names: Iterable[str]) -> dict[str, str]
     return dict(sorted(sources.items()))
 
 
-def _top_level_statements_of_main_script() -> list[Statement]:
+def top_level_statements_of_main_script() -> list[Statement]:
     """Return the top-level statements of the running script or of the notebook's cells."""
     statements = []
     for text in read_main_script():

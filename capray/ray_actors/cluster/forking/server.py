@@ -23,6 +23,7 @@ from typing import NamedTuple
 from capray.ray_actors.cluster.forking.launcher import SCRIPT_VARIABLE
 from capray.ray_actors.cluster.raylet_watcher import CHECK_RAYLET_EVERY_S, is_running
 from capray.ray_actors.cluster.worker_bootstrap import (
+    EDITION_VARIABLE,
     digest_of_package,
     find_problem,
     loaded_source_digest,
@@ -35,6 +36,7 @@ ONE_THREAD = {"OMP_NUM_THREADS": "1", "OPENBLAS_NUM_THREADS": "1"}
 WORKER_VARIABLES = {
     *("RAY_JOB_ID", "RAY_RAYLET_PID", "RAY_LD_PRELOAD_ON_WORKERS", "SPT_NOENV"),
     *("__RAY_WORKER_PROCESS_SETUP_HOOK_ENV_VAR", "_", "OLDPWD", "PWD", "SHLVL"),
+    EDITION_VARIABLE,  # capray sets this one, which no import reads.
 }
 
 
