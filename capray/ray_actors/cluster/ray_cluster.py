@@ -10,6 +10,7 @@ import importlib
 import os
 import signal
 import sys
+import tempfile
 import threading
 import time
 from collections.abc import Callable, Iterator
@@ -168,7 +169,7 @@ def _start_local_ray(dashboard: bool) -> None:
     options = {"address": LOCAL_ADDRESS, "include_dashboard": dashboard, **QUIET_OPTIONS}
     # Ray's own count ignores the affinity, and rounds a quota of half a CPU down to 0.
     options["num_cpus"] = usable_cpus()
-    _keep_socket_paths_short()
+    _choose_temporary_folder()
     fewer_processes = nullcontext() if dashboard else omit_unused_ray_processes()
     try:
         with (
@@ -194,11 +195,17 @@ def _start_local_ray(dashboard: bool) -> None:
     CONNECTION.adopt(LOCAL_ADDRESS)
 
 
-def _keep_socket_paths_short() -> None:
-    """Send Ray's files to /tmp if its sockets would get too long a path below `TMPDIR`."""
-    if sys.platform == "win32":  # Ray uses TCP there, and /tmp does not exist.
-        return
-    if len(os.fsencode(os.environ.get("TMPDIR", ""))) > LONGEST_TMPDIR:
+def _choose_temporary_folder() -> None:
+    """Send Ray's files to the system's temporary folder if Ray cannot use the user's.
+
+    Ray accepts only ASCII in that path, and its Unix sockets need a short one.
+    """
+    if not (chosen := os.environ.get("RAY_TMPDIR", "")).isascii():
+        raise invalid_value("RAY_TMPDIR", chosen, "a path with only ASCII characters")
+    if sys.platform == "win32":  # Ray uses TCP there.
+        if not tempfile.gettempdir().isascii():
+            os.environ.setdefault("RAY_TMPDIR", os.path.expandvars(r"%SystemRoot%\Temp"))
+    elif len(folder := os.environ.get("TMPDIR", "")) > LONGEST_TMPDIR or not folder.isascii():
         os.environ.setdefault("RAY_TMPDIR", "/tmp")
 
 

@@ -83,10 +83,11 @@ def test_a_private_ray_inside_a_job_does_not_inherit_the_jobs_files(start):
     [
         ({"TMPDIR": "/short"}, None),
         ({"TMPDIR": "/long" * 10}, "/tmp"),
+        ({"TMPDIR": "/Zoë"}, "/tmp"),
         ({"TMPDIR": "/long" * 10, "RAY_TMPDIR": "/mine"}, "/mine"),
     ],
 )
-def test_ray_avoids_a_tmpdir_that_is_too_long_for_its_sockets(start, variables, folder):
+def test_ray_avoids_a_tmpdir_that_it_cannot_use(start, variables, folder):
     assert start("local", **variables).get("RAY_TMPDIR") == folder
 
 
