@@ -395,11 +395,6 @@ def combine(
     return result._replace(kind=Kind.EXACT if least == most else Kind.AT_MOST, value=most)
 
 
-def read_mean(rows: Iterable[Metrics], column: str) -> Reading:
-    """Return the mean of a metric over the trials in `rows`."""
-    return combine(read(row, column) for row in rows)
-
-
 # ---- The words -----------------------------------------------------------------------------------
 class Wording(NamedTuple):
     """The templates in which one kind of output writes readings.

@@ -568,7 +568,7 @@ def _describe_possible_regressions(table: Sequence[Line]) -> list[str]:
     reasons = []
     if with_fewer_values:
         line, *others = with_fewer_values
-        more = f", and likewise for {len(others)} more" if others else ""
+        more = f", and likewise for {format_count(len(others), 'more value')}" if others else ""
         reasons.append(
             f"more trials of the second result lack {line['measure']} for {name_point(line)} "
             f"({describe_left_out_trials(line)}){more}"

@@ -58,7 +58,7 @@ def test_an_event_that_never_happened_is_the_worst_and_missing_values_are_named(
     found = metric.as_json()
     assert (found["max"], found["never_ended_seeds"], found["unknown_seeds"]) == (None, [2], [3])
     text = "\n".join(format_seeds_summary(from_dict({"policy": "etcd"}), trials, [metric]))
-    assert "1 s to never converged" in text and "omits 1 trial without a value (seed 3)" in text
+    assert "1 s* to never converged" in text and "omits 1 trial without a value (seed 3)" in text
     assert "whether writes were lost is unknown" in text
 
 

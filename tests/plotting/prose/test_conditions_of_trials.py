@@ -5,8 +5,8 @@ import random
 import pytest
 
 from capray import Grid, Sweep, Variant
-from capray.measures.readings import read_mean
-from capray.plotting.data.plot_series import ZONES
+from capray.measures.readings import read
+from capray.plotting.data.plot_series import ZONES, read_point
 from capray.plotting.prose.conditions import (
     CONDITION_COLUMNS,
     describe_conditions,
@@ -97,9 +97,9 @@ def test_replicas_that_did_not_converge_were_observed_until_the_final_reads():
     base = {"workload": {"rate": 4, "keys": 40}}
     row, record = run("cassandra", duration="10s", base=base, hinted_handoff=False)
     observed_us = min(op.invoke for op in record.history if op.final) - record.faults[0].until
-    assert read_mean([row], "convergence_us").waited_us == observed_us
+    assert read(row, "convergence_us").waited_us == observed_us
     assert f"{observed_us / 1e6:g} s after" in describe_conditions([row]).convergence
-    assert read_mean([row, as_older(row)], "convergence_us").waited_us is None
+    assert read_point([row, as_older(row)], "convergence_us").waited_us is None
 
 
 @pytest.mark.parametrize("has_hints", [True, False])
