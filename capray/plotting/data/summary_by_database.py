@@ -16,7 +16,7 @@ from capray.common.plain_data import Row
 from capray.errors import duration_us
 from capray.measures.definition import Anomaly
 from capray.measures.findings import findings_of, is_linearizable
-from capray.measures.readings import Doubt, combine, is_unsettled, read
+from capray.measures.readings import is_unsettled
 from capray.measures.side_names import side_order
 from capray.plotting.data.applicability import (
     explain_unknown_loss,
@@ -472,20 +472,28 @@ def _severity(row: Row) -> int:
 
 
 # ---- one configuration ---------------------------------------------------------------------------
+def list_linearizability_verdicts(rows: Sequence[Row]) -> list[str]:
+    """Return the trials' verdicts, except the `valid` of a history without reads or writes."""
+    verdicts = []
+    for row in rows:
+        verdict = row.get("linearizable")
+        if verdict and (verdict != "valid" or is_linearizable(row)):
+            verdicts.append(verdict)
+    return verdicts
+
+
 def _summarize_configuration(
     rows: Sequence[Row], name: str, manifest: Manifest | None
 ) -> DatabaseSummary:
     """Summarize the trials of one configuration at one cluster size and one partition duration."""
     old = _first_estimate(rows, *STALE_COLUMNS)
-    verdicts = combine(read(row, "linearizable") for row in rows)
+    verdicts = list_linearizability_verdicts(rows)
     before = _mean(rows, "availability_before")
     old_before = _mean(rows, "stale_share_ordered_before", "stale_share_before") or 0.0
     whole = 1.0 if before is None else before
     lost_writes = _mean(rows, "lost_writes", "lost_writes_during") or 0.0
     anomalies = count_anomalies(rows)
-    is_decided = bool(anomalies) or (
-        verdicts.value == 1 and Doubt.NO_VERDICT not in verdicts.doubts
-    )
+    is_decided = bool(anomalies) or set(verdicts) == {"valid"}
     sides = tuple(_side(rows, side, machines, old) for side, machines in _count_nodes_by_side(rows))
     if len(names := name_measured_sides(rows)) == len(sides):
         sides = tuple(side._replace(name=name) for side, name in zip(sides, names))
@@ -513,8 +521,8 @@ def _summarize_configuration(
         has_remote_clients=has_remote_clients(rows[0]),
         lost_time_us=_mean(rows, "lost_write_time_us"),
         trials=len(rows),
-        checked=verdicts.counted,
-        linearizable=sum(map(is_linearizable, rows)),
+        checked=verdicts.count("valid") + verdicts.count("invalid"),
+        linearizable=verdicts.count("valid"),
         consumer_lag_us=_mean(rows, "reader_lag_us") or 0.0,
         leader_in_minority=_is_leader_in_minority(rows) if len(sides) > 1 else None,
         workload=str(rows[0].get(WORKLOAD, "")),
