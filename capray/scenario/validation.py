@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from capray.errors import UNITS_US, invalid_value, show_us
+from capray.policies.profiles import profile_of_settings
 from capray.replica import SECOND
 from capray.replica.messages import Settings
 from capray.scenario.fault_triggers import unknown_message_problems
@@ -62,6 +63,7 @@ def scenario_problems(scenario: Scenario, settings: Settings) -> Iterator[str]:
     setting_problems = settings.problems(nodes)
     # A user's policy may return a string.
     yield from [setting_problems] if isinstance(setting_problems, str) else setting_problems
+    yield from _remote_client_problems(scenario, settings)
     yield from transaction_problems(scenario)
     yield from _request_problems(scenario)
     yield from _load_problems(scenario)
@@ -70,6 +72,17 @@ def scenario_problems(scenario: Scenario, settings: Settings) -> Iterator[str]:
 
 def _problem(field: str, value: object, accepts: str) -> str:
     return str(invalid_value(field, value, accepts))
+
+
+def _remote_client_problems(scenario: Scenario, settings: Settings) -> Iterator[str]:
+    """Yield an error message for each setting that is not modelled for remote clients."""
+    if not scenario.clients:
+        return
+    rules = profile_of_settings(scenario.policy_class).part("unused_settings")
+    for name in getattr(rules, "REFUSED_WITH_REMOTE_CLIENTS", ()):
+        if getattr(settings, name):
+            accepts = "only false with `clients`, because it is modelled for the nodes' own clients"
+            yield _problem(name, True, accepts)
 
 
 def _transport_problems(scenario: Scenario) -> Iterator[str]:

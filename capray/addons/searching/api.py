@@ -244,7 +244,7 @@ def _workload_period(
         )
     if relevant:
         return 1 if named and relevant == [*named, *also] else 2
-    return ONCE_IN if promised and not named else 0
+    return ONCE_IN if able and promised and not named else 0
 
 
 def _recovery_period(base: Raw, claims: tuple[list[str], list[str]]) -> int:

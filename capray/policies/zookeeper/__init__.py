@@ -10,6 +10,7 @@ followers and observers are learners, and the code calls its own server `peer`.
     zab_learner.py              the follower's side of Zab
     zab_observer.py             servers that serve clients without voting
     client_sessions.py          client sessions and locks
+    read_only_mode.py           reads without a quorum, and local sessions
     dynamic_reconfiguration.py  servers that join and leave
     recovery.py                 the reasons why a server has not settled after a fault
     jvm_process.py              the start and the clean stop of the process

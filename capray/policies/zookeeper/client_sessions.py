@@ -114,6 +114,13 @@ class Clients:
         # (session, lock) -> the id of the request that waits for the lock
         self.lock_requests: dict[tuple[int, str], int] = {}
         self.leader = -1
+        self.is_read_only = False  # whether the server serves reads although it has no leader
+
+    def on_election_start(self) -> None:
+        """Do nothing, because only the read-only mode serves clients during an election."""
+
+    def on_election_end(self) -> None:
+        """Do nothing, because the clients stay disconnected until the server has synchronized."""
 
     # ---- operations ------------------------------------------------------------------------------
     def on_local_request(self, request: Request) -> None:
@@ -226,10 +233,11 @@ class Clients:
     def try_server(self) -> None:
         """Connect the sessions of this node's own client, and retry until all are connected."""
         needs_retry = False
+        is_open = self.peer.serving or self.is_read_only
         for slot, session in enumerate(self.sessions):
             if session.state != CONNECTED:
                 needs_retry = True
-                if session.state == DOWN and self.peer.serving and not self._is_ahead(session):
+                if session.state == DOWN and is_open and not self._is_ahead(session):
                     self._connect(slot, session)
         if needs_retry:
             self.start()

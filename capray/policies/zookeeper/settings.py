@@ -14,6 +14,7 @@ from msgspec import Meta
 from capray.errors import describe_failed_checks, show_us
 from capray.replica import Settings
 
+MIN_READ_ONLY_DELAY_US = 2_000_000  # QuorumPeer.run
 Count = Annotated[int, Meta(ge=1)]
 Time = Annotated[int, Meta(ge=1)]  # microseconds
 Pause = Annotated[int, Meta(ge=0)]  # microseconds, and 0 is allowed
@@ -70,6 +71,10 @@ class ZooKeeperSettings(Settings, frozen=True):
         3.8.0.
     read_mode: How clients read. With local, the default and the behaviour of getData, the connected
         server responds at once. With sync, the client calls sync() before each read.
+    read_only_mode: Whether a server without a quorum serves reads from its own log. On real servers,
+        this needs the JVM property readonlymode.enabled=true, localSessionsEnabled=true in zoo.cfg,
+        and clients that accept a read-only server. The default is false, as in version 3.8.
+        Scenarios with remote clients cannot use it.
     sessions: Whether a client has separate sessions for reads and writes (split) or one session for
         both (shared). On a shared session, a stalled write blocks the reads behind it. The default
         is split, as in the runs measured on real servers.
@@ -119,6 +124,15 @@ class ZooKeeperSettings(Settings, frozen=True):
     connect_to_learner_master_limit: Annotated[int, Meta(ge=0)] = 0
     min_session_timeout_us: Pause = 0
     max_session_timeout_us: Pause = 0
+    read_only_mode: bool = False
+
+    def read_only_delay_us(self) -> int:
+        """Return how long a server looks for a leader before it becomes read-only."""
+        return max(MIN_READ_ONLY_DELAY_US, self.tick_time_us)
+
+    def input_notes(self) -> Iterator[str]:
+        if self.read_only_mode and self.read_mode == "sync":
+            yield "read_only_mode serves no read with read_mode=sync, because it rejects sync()"
 
     def voting_nodes(self, nodes: int) -> range:
         """Return the nodes that are not observers.

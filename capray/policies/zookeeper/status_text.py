@@ -22,12 +22,13 @@ def describe_server(peer: ZooKeeper) -> Activity:
     needed = f"{quorum} of {peer.voter_count} machines"
     if peer.learner is None:
         agreeing = peer.election.agreeing() & ~peer.observer_mask
+        serves_reads = peer.clients.is_read_only and not peer.clients.syncs
+        service = "only answers reads" if serves_reads else "refuses its clients"
         return Activity(
-            f"has no leader, and refuses its clients: {needed} must agree on one, "
-            f"{agreeing.bit_count()} did",
+            f"has no leader, and {service}: {needed} must agree on one, {agreeing.bit_count()} did",
             nodes_not_in_mask(peer.nodes, agreeing | peer.observer_mask | 1 << peer.node),
             needs=quorum,
-            lacks="has no leader, so it refuses writes and reads",
+            lacks=f"has no leader, so it refuses writes{'' if serves_reads else ' and reads'}",
         )
     leader = peer.learner.leader
     if not peer.serving:

@@ -146,6 +146,7 @@ class Election:
         if self.vote.state != LOOKING:
             self.last_result = self.vote
         self.is_delayed = False
+        self.peer.clients.on_election_start()
         self.round += 1
         self.received.clear()
         self.counted_vote = None

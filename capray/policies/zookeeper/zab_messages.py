@@ -17,6 +17,7 @@ LOOKING, FOLLOWING, LEADING = range(3)  # QuorumPeer.ServerState
 # The operations of transactions. The leader turns a CHECK_AND_SET into a SET or an ERROR before it
 # proposes it.
 SET, CREATE_SESSION, CLOSE_SESSION, ACQUIRE, RELEASE, CHECK_AND_SET, RECONFIG, ERROR = range(8)
+LOCAL_SESSION = -1  # stands for the id of any session that only its own server knows
 COUNTER_BITS = 32
 COUNTER = (1 << COUNTER_BITS) - 1
 

@@ -19,3 +19,4 @@ RULES = (
 )
 LIBRARY_RULES = {"zookeeper": (lock_rule("trust_suspended"),)}
 NODE_CLIENT_SETTINGS = ("sessions", "client_retry_min", "client_retry_max")
+REFUSED_WITH_REMOTE_CLIENTS = ("read_only_mode",)

@@ -125,6 +125,10 @@ UNMANAGED = (
     "apiVersion: postgresql.cnpg.io/v1\nkind: Cluster\nspec: {instances: 3}\n"
     "metadata: {annotations: {cnpg.io/reconciliationLoop: disabled}}"
 )
+READ_ONLY = (
+    "services: {zk: {image: zookeeper, environment: "
+    "[JVMFLAGS=-Dreadonlymode.enabled=true, ZOO_CFG_EXTRA=localSessionsEnabled=true]}}"
+)
 # The format's own code reads these settings. Each has a file, its text and the resulting value.
 DERIVED = {
     "postgres": {
@@ -138,6 +142,7 @@ DERIVED = {
     "cassandra": {
         "hinted_handoff_throttle_bytes": ("cassandra.yaml", "hinted_handoff_throttle: 2KiB", 2048)
     },
+    "zookeeper": {"read_only_mode": ("compose.yaml", READ_ONLY, True)},
     "redis": {"save": ("redis.conf", 'save ""', False)},
     "etcd": {
         "initial_cluster_state": (

@@ -164,21 +164,6 @@ READ: dict[str, tuple[dict[str, str], dict[str, Any], list[str]]] = {
         {"num_tokens": 4},
         [],
     ),
-    "ZooKeeper's read-only mode": (
-        compose(container("zookeeper", JVMFLAGS="-Xmx1g -Dreadonlymode.enabled=true")),
-        {},
-        ["readonlymode.enabled"],
-    ),
-    "ZooKeeper's read-only mode in java.env": (
-        {"zoo.cfg": "tickTime=500", "java.env": 'SERVER_JVMFLAGS="-Dreadonlymode.enabled=true"'},
-        {},
-        ["readonlymode.enabled"],
-    ),
-    "ZooKeeper's read-only mode is off": (
-        compose(container("zookeeper", JVMFLAGS="-Dreadonlymode.enabled=false")),
-        {},
-        [],
-    ),
 }
 
 

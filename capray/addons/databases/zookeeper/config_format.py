@@ -16,7 +16,7 @@ from capray.addons.configs.contradictions import (
     report_different_lists,
     report_unlisted_servers,
 )
-from capray.addons.configs.entries import Entry, Section, defaults, last_value
+from capray.addons.configs.entries import Entry, Section, defaults, last_value, normalize
 from capray.addons.configs.format import (
     Chart,
     ConfigFormat,
@@ -30,6 +30,7 @@ from capray.addons.configs.parsing.loader import Loader
 from capray.addons.configs.parsing.stop_keys import OPERATOR_HOOK, POD_GRACE, read_nonzero_pod_stop
 from capray.addons.configs.parsing.yaml_cursor import Cursor
 from capray.addons.configs.topology import count_servers
+from capray.addons.configs.values import parse_boolean
 
 _TIMES = {
     "tickTime": "tick_time",
@@ -40,9 +41,10 @@ _TIMES = {
 _VARIABLES = "ZOO_(?:TICK_TIME|INIT_LIMIT|SYNC_LIMIT)|(?:SERVER_)?JVMFLAGS"
 _FILE_ONLY_KEYS = (
     "tickTime|initLimit|syncLimit|connectToLearnerMasterLimit|reconfigEnabled"
-    "|minSessionTimeout|maxSessionTimeout"
+    "|minSessionTimeout|maxSessionTimeout|localSessionsEnabled"
 )
 _READ_ONLY = "readonlymode.enabled"
+_LOCAL_SESSIONS = "localSessionsEnabled"
 _OBSERVER = re.compile(r":observer\b", re.IGNORECASE)
 # A semicolon precedes either the next server, which has two ports, or a server's client address.
 _SEPARATOR = re.compile(r"[,\s]+|;(?=(?:\[[\w:.%]*\]|[^\s,;:\[])+:[^\s,;:]+:[^:])")
@@ -75,6 +77,21 @@ def _drop_system_properties(draft: Draft, section: Section) -> None:
             draft.notes.append(f"{entry.key} has no effect as a JVM flag. It belongs in zoo.cfg.")
 
 
+def _drop_ineffective_read_only_keys(draft: Draft, section: Section) -> None:
+    """Drop `readonlymode.enabled` unless it is the JVM property that QuorumPeer.run reads.
+
+    That property lacks the prefix `zookeeper.`, which QuorumPeerConfig.parseProperties adds to every
+    unknown key of zoo.cfg. Boolean.getBoolean takes only the word `true` as true.
+    """
+    text = " ".join([section.role, *(entry.value for entry in section.entries)])
+    for entry in list(section.entries):
+        if normalize(_READ_ONLY) not in entry.names or not parse_boolean(entry.value):
+            continue
+        if entry.value.lower() != "true" or f"-d{_READ_ONLY}" not in text.lower():
+            section.entries.remove(entry)
+            draft.notes.append(f"Only the JVM flag -D{_READ_ONLY}=true enables the read-only mode.")
+
+
 def _prepare(draft: Draft) -> None:
     """Split the environment variable ZOO_CFG_EXTRA into entries, and drop ineffective JVM flags.
 
@@ -87,6 +104,7 @@ def _prepare(draft: Draft) -> None:
             section.entries += [
                 extra._replace(key=key, value=value, prefix=0) for key, value in pairs
             ]
+        _drop_ineffective_read_only_keys(draft, section)
 
 
 def _count_members(entries: Sequence[Entry]) -> tuple[int, int]:
@@ -115,6 +133,33 @@ def count_voters(draft: Draft, sections: Sequence[Section]) -> int:
     return listed - observers if listed > observers else started
 
 
+def _complete_read_only_mode(draft: Draft) -> None:
+    """Turn the read-only mode on if the files enable both it and local sessions."""
+    draft.consulted.add("jvmFlags")  # `_read_chart` adds this entry.
+    has_local_sessions = parse_boolean(draft.value(_LOCAL_SESSIONS))
+    entry = draft.entry(_READ_ONLY)
+    if entry is None or not parse_boolean(entry.value):
+        return
+    draft.unsafe = [key for key in draft.unsafe if key != _READ_ONLY]
+    draft.not_modelled = [key for key in draft.not_modelled if key != _READ_ONLY]
+    if "read_only_mode" in draft.overridden:
+        return
+    for key in (_READ_ONLY, _LOCAL_SESSIONS):
+        if len({bool(parse_boolean(draft.value(key, section=s))) for s in draft.servers}) > 1:
+            draft.report(key, reason=f"the servers do not all have the same {key}")
+    if draft.version[:1] == (3,) and draft.is_older_than(3, 7):  # See ZOOKEEPER-3863.
+        reason = "read-only mode is modelled as in version 3.7 and later, with local sessions"
+        draft.report(_READ_ONLY, reason=reason)
+    elif has_local_sessions:
+        draft.apply("read_only_mode", True, entry, _READ_ONLY)
+        draft.decide("the clients accept a read-only server and create no ephemeral znodes")
+    else:
+        draft.notes.append(
+            f"The read-only mode serves nobody without {_LOCAL_SESSIONS}=true, because it refuses "
+            "global sessions since version 3.7. It is simulated as off."
+        )
+
+
 def complete_zookeeper(draft: Draft) -> None:
     """Derive the simulation's cluster size and voters from a user's ZooKeeper configuration.
 
@@ -134,11 +179,7 @@ def complete_zookeeper(draft: Draft) -> None:
         if entry.value and (weighted := re.fullmatch(f"(group|weight)(?:{ending})", key)):
             draft.report(weighted[1])
             draft.nearest = "The hierarchical quorum is simulated as a plain majority"
-    if _READ_ONLY in draft.unsafe:  # See QuorumPeer.run.
-        reason = (
-            "read-only mode, in which a server without a quorum serves stale reads, is not modelled"
-        )
-        draft.report(_READ_ONLY, reason=reason)
+    _complete_read_only_mode(draft)
     has_listed_size = draft.set_nodes(listed or started)
     voters = listed - observers
     if observers and voters and has_listed_size:
@@ -191,7 +232,8 @@ def _read_pravega(resource: Cursor) -> list[Section]:
 
 def _read_chart(values: Cursor) -> list[Section]:
     file = values["configuration"]
-    entries = [*file.lines(parse_properties), *values["jvmFlags"].flags()]
+    flags = values["jvmFlags"]  # Only their whole text shows which flags have a prefix.
+    entries = [*file.lines(parse_properties), *flags.entry("jvmFlags"), *flags.flags()]
     count = values["replicaCount"].count(1)
     renders = () if file else (VARIABLES,)
     section = chart_section(values, "zookeeper 13.8", entries, count, tag="3.9.3", renders=renders)
@@ -220,7 +262,7 @@ FORMAT = ConfigFormat(
         "leaderServes": "yes",
         "commitLogCount": "500",
         "snapshotSizeFactor": "0.33",
-        _READ_ONLY: "false",
+        _READ_ONLY: "false",  # `_complete_read_only_mode` applies it where it can.
     },
     harmless="minSessionTimeout maxSessionTimeout observerMasterPort leaderServes "
     "commitLogCount snapshotSizeFactor",
@@ -264,6 +306,7 @@ FORMAT = ConfigFormat(
         ),
         Image("", is_complete=False),
     ),
+    derived_keys=(_READ_ONLY, _LOCAL_SESSIONS),
     complete=complete_zookeeper,
     fold_key=str,
     read_paths=(

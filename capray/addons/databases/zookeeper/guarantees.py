@@ -4,8 +4,16 @@ from __future__ import annotations
 
 from typing import ClassVar
 
-from capray.addons.guarantees.database_guarantees import DatabaseGuarantees
+from capray.addons.guarantees.database_guarantees import (
+    DatabaseGuarantees,
+    PromiseEntry,
+    running_replicas,
+)
 from capray.addons.guarantees.documented import Claim, LadderConfig
+from capray.policies.zookeeper.replica import ZooKeeper
+from capray.policies.zookeeper.settings import ZooKeeperSettings
+from capray.scenario.scenario import Scenario
+from capray.simulation.trial import Trial
 
 SOURCES = {
     "ZK_LOCAL": (
@@ -21,6 +29,11 @@ SOURCES = {
     "ZK_STEADY": (
         "ZooKeeper Internals 3.8, Consistency Guarantees: a read after a sync sees the latest "
         "value while there is only one leader"
+    ),
+    "ZK_READ_ONLY": (
+        "ZooKeeper Administrator's Guide 3.8, Read Only Mode Server: a partitioned server's clients "
+        "do not see other clients' changes; ZooKeeperServer.shutdown: that server has also applied "
+        "the uncommitted part of its log"
     ),
 }
 SHORT = {"tick_time": "500ms"}
@@ -53,3 +66,27 @@ class Guarantees(DatabaseGuarantees):
     replica_claims = ("one-order",)
     survives_minority_loss = True
     has_locks = True
+
+    def for_settings(
+        self, closest: PromiseEntry, settings: ZooKeeperSettings, nodes: int
+    ) -> PromiseEntry:
+        """Weaken the guarantees if a read-only server can return a write that is rolled back."""
+        if not settings.read_only_mode or settings.read_mode == "sync":
+            return closest
+        claims = {"": Claim("eventual", SOURCES["ZK_READ_ONLY"]), "healthy": closest.claims[""]}
+        return closest._replace(claims=claims, unclaimed=("no-lost-writes",))
+
+    def revise_claims(
+        self, claims: tuple[str, ...], entry: PromiseEntry, scenario: Scenario
+    ) -> tuple[str, ...]:
+        """Claim the acknowledged writes if a write that was only read may be lost."""
+        return (*claims, "keeps-acknowledged") if "no-lost-writes" in entry.unclaimed else claims
+
+    def is_known_violation(self, claim: str, trial: Trial) -> bool:
+        """Excuse a client that is refused because it saw a rolled-back write in read-only mode."""
+        return claim in ("recovers", "answers", "answers-with-a-majority") and any(
+            session.last_zxid > server.db.last_applied_zxid()
+            for server in running_replicas(trial, ZooKeeper)
+            if server.settings.read_only_mode and server.serving
+            for session in server.clients.sessions
+        )

@@ -17,6 +17,7 @@ from typing import Any
 from urllib.parse import quote
 
 from capray.addons.real_servers.database import Database, LogEntry, Rejected
+from capray.policies.zookeeper.read_only_mode import NOT_READ_ONLY
 from capray.policies.zookeeper.settings import ZooKeeperSettings
 
 CLIENT_PORT = 2181
@@ -76,7 +77,7 @@ class ZooKeeper(Database):
     libraries = ("kazoo",)
     supported_settings = (
         *("tick_time_us", "init_limit", "sync_limit", "connect_to_learner_master_limit", "voters"),
-        *("read_mode", "sessions", "session_timeout_us"),
+        *("read_mode", "sessions", "session_timeout_us", "read_only_mode"),
         *("min_session_timeout_us", "max_session_timeout_us"),
     )
 
@@ -99,6 +100,8 @@ class ZooKeeper(Database):
             options.append(f"minSessionTimeout={self.whole_units('min_session_timeout_us', 1000)}")
         if self.settings.max_session_timeout_us:
             options.append(f"maxSessionTimeout={self.whole_units('max_session_timeout_us', 1000)}")
+        if self.settings.read_only_mode:  # A read-only server refuses global sessions.
+            options.append("localSessionsEnabled=true")
         voters = self.settings.voting_nodes(self.nodes)
         for node in range(self.nodes):
             suffix = "" if node in voters else ":observer"
@@ -109,7 +112,9 @@ class ZooKeeper(Database):
         return {"zoo.cfg": "\n".join(options), "logback.xml": LOGBACK, **identity}
 
     def commands(self) -> list[list[str]]:
-        return [self._java("org.apache.zookeeper.server.quorum.QuorumPeerMain", "./zoo.cfg")]
+        flags = ["-Dreadonlymode.enabled=true"] if self.settings.read_only_mode else []
+        main_class = "org.apache.zookeeper.server.quorum.QuorumPeerMain"
+        return [self._java(*flags, main_class, "./zoo.cfg")]
 
     async def before_first_start(self, leader: int) -> None:
         # The highest ID wins the first election, but only if that server is already running.
@@ -123,7 +128,7 @@ class ZooKeeper(Database):
         return await self.role() != "looking" and all(kazoo.connected for kazoo in self._sessions)
 
     async def has_caught_up(self) -> bool:
-        return await self.role() != "looking"  # A server reports its mode once it serves clients.
+        return await self.role() != "looking"  # A server reports its role once it has synchronized.
 
     async def prepare(self, keys: Sequence[str], leader: int) -> None:
         for path in (LOG, *map(_path_of, keys)):
@@ -136,10 +141,16 @@ class ZooKeeper(Database):
         return value.decode() if value else None
 
     async def write(self, key: str, value: str) -> None:
+        from kazoo.exceptions import NotReadOnlyCallError
+
         transaction = self._session(for_writes=True).transaction()
         transaction.set_data(_path_of(key), value.encode())
         transaction.create(LOG_ENTRY, json.dumps([key, value]).encode(), sequence=True)
-        for outcome in await _await_kazoo(transaction.commit_async()):
+        try:
+            outcomes = await _await_kazoo(transaction.commit_async())
+        except NotReadOnlyCallError as error:
+            raise Rejected(NOT_READ_ONLY) from error
+        for outcome in outcomes:
             if isinstance(outcome, Exception):
                 raise Rejected(type(outcome).__name__)
 
@@ -180,7 +191,8 @@ class ZooKeeper(Database):
             status = (await reader.read()).decode()
         finally:
             writer.close()
-        return status.partition("Mode: ")[2].partition("\n")[0] or "looking"
+        mode = status.partition("Mode: ")[2].partition("\n")[0]
+        return "looking" if mode in ("", "read-only") else mode
 
     @cached_property
     def _sessions(self) -> list[Any]:
@@ -192,7 +204,12 @@ class ZooKeeper(Database):
         retry = {"max_tries": -1, "delay": 0.2, "backoff": 2, "max_delay": 0.2}
         timeout_s = self.settings.session_timeout_us / 1e6
         sessions = [
-            KazooClient(f"127.0.0.1:{CLIENT_PORT}", timeout=timeout_s, connection_retry=retry)
+            KazooClient(
+                f"127.0.0.1:{CLIENT_PORT}",
+                timeout=timeout_s,
+                connection_retry=retry,
+                read_only=self.settings.read_only_mode,
+            )
             for _ in range(2 if self.settings.sessions == "split" else 1)
         ]
         for kazoo in sessions:
