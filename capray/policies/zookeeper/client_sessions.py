@@ -3,7 +3,8 @@
 The sources are "ZooKeeper Sessions" and "Consistency Guarantees" in the Programmer's Guide,
 NIOServerCnxn, LearnerSessionTracker and CommitProcessor of version 3.8, and kazoo 2.8.
 
-Sessions are created and closed by transactions, and follow these rules:
+Sessions are created and closed by transactions, except for the local sessions of read_only_mode.py.
+They follow these rules:
 
 - A session is FIFO, so a read waits for earlier writes of the same session.
 - The leader closes a session whose client was silent for the session timeout. The client's server

@@ -16,6 +16,11 @@ RULES = (
         lambda settings, _: settings.reconfig_enabled,
         "members change without restarts (reconfig_enabled is true)",
     ),
+    Rule[ZooKeeperSettings](
+        "session_timeout min_session_timeout max_session_timeout",
+        lambda settings, _: settings.read_only_mode,
+        "the local sessions of read_only_mode never time out in the model",
+    ),
 )
 LIBRARY_RULES = {"zookeeper": (lock_rule("trust_suspended"),)}
 NODE_CLIENT_SETTINGS = ("sessions", "client_retry_min", "client_retry_max")
