@@ -20,13 +20,13 @@ from capray.common.plain_data import Row
 from capray.common.theme import bracket_qualifier, format_count, join_names
 from capray.measures.definition import Anomaly
 from capray.measures.findings import findings_of
+from capray.measures.readings import GROWTH_NOTE
 from capray.plotting.data.curves import ALL_LOST_WRITES, Curves, Metric, build_curves
 from capray.plotting.data.plot_series import normalize_rows
 from capray.plotting.figures.static.curves_svg import draw_curves_svg
 from capray.plotting.pages.plot_page import write_plot_page
 from capray.plotting.pages.stored_answer import digest_stamp
 from capray.plotting.pages.sweep_page import add_display_names
-from capray.plotting.prose.unsettled_trials import GROWTH_NOTE
 from capray.sweep.anomalous_trials import has_lost_writes
 from capray.sweep.selection import select_configurations
 

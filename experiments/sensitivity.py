@@ -17,12 +17,12 @@ from msgspec.structs import replace
 import capray
 from capray.addons.builtin_studies.partition_sweep import SET_UPS
 from capray.common.theme import format_count, percent
+from capray.measures.readings import GROWTH_NOTE
 from capray.plotting.data.applicability import has_few_requests, stale_reads_apply
 from capray.plotting.figures.interactive.style import apply_common_layout, assign_line_styles
 from capray.plotting.pages.plot_page import write_plot_page
 from capray.plotting.prose.mean_text import format_mean_count
 from capray.plotting.prose.unsettled_trials import (
-    GROWTH_NOTE,
     can_grow,
     describe_unsettled_trials,
     mark_growth,

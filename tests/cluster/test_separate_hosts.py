@@ -15,6 +15,7 @@ from support.host_lab import HEAD_ADDRESS, HostLab, require_separate_hosts
 import capray
 from capray import Results
 from capray.ray_actors.cluster.worker_code import UNSENT_FILES
+from capray.sweep.study_framework.scripts import scripts
 
 pytestmark = [
     pytest.mark.ray,
@@ -206,6 +207,22 @@ def test_a_file_that_no_string_names_reaches_the_workers_once_the_sweep_lists_it
     lab.head.write_files({"listed.toml": sweep + 'files = ["limit"]'})
     lab.head.start(*command.split()).finish()
     assert [row["most"] for row in Results(lab.head.home / "listed").ordered()] == [0, 7]
+
+
+def test_an_edited_copy_of_a_built_in_script_runs_on_actors(lab):
+    source = scripts()["mysql"].read_text(encoding="utf-8")
+    edited = source.replace('"promote_after": "15s"', '"promote_after": "3s"')
+    lab.head.write_files({"edited/mysql.py": edited})
+    options = ["--scale", "ci", "--seeds", "1", "--policy", "Asynchronous", "--durations", "5s"]
+    engines = {"local": [], "actors": ["--address", "auto"]}
+    for engine, more in engines.items():
+        run = ["--engine", engine, "--out", f"mysql-{engine}", *more]
+        lab.head.start("edited/mysql.py", *options, *run).finish()
+    local, actors = (Results(lab.head.home / f"mysql-{engine}") for engine in engines)
+    assert actors.manifest()["spec"]["study"] == "mysql:STUDY"
+    assert actors.manifest()["digest"] == local.manifest()["digest"]
+    [row] = actors.rows()
+    assert row["lost"] > 0  # The original promotes no replica in so short a partition.
 
 
 def test_a_driver_outside_the_cluster_is_told_how_to_join(lab):

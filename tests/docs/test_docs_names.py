@@ -41,7 +41,7 @@ def leads_nowhere(page: Path, name: str, heading: str) -> bool:
 
 def is_there(names: list[str]) -> bool:
     """Whether `capray.a.b.C` leads to a folder, a file, or a name in one."""
-    at = ROOT / "capray"
+    at = ROOT if names[0] == "experiments" else ROOT / "capray"  # A checkout has the scripts there.
     for name in names:
         if (at / name).is_dir():
             at /= name

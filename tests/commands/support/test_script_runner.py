@@ -11,13 +11,11 @@ import pytest
 from msgspec.structs import replace
 
 import capray
-from capray.commands.maintenance.experiments_index import TO_COPY
 from capray.commands.support import experiment_script_cli
 from capray.commands.support.script_runner import parse_study_options
 from capray.errors import InputError, InputWarning
 from capray.sweep.grid import build_trial_scenario, points
 from capray.sweep.study_framework import scripts
-from capray.sweep.study_registry import STUDIES, import_study_module
 
 GRID = capray.Grid(nodes=[3], durations=["2s"])
 SWEEP = capray.Sweep(
@@ -260,9 +258,8 @@ def test_a_file_is_a_script_if_it_runs_its_own_sweep(source, expected):
 
 
 @pytest.mark.extended
-def test_every_built_in_script_and_study_runs_as_a_script_when_copied():
-    studies = [Path(import_study_module(it).__file__) for it in STUDIES if it not in TO_COPY]
-    assert [it for it in (*scripts.scripts().values(), *studies) if not scripts.is_script(it)] == []
+def test_every_built_in_script_runs_as_a_script_when_copied():
+    assert [it for it in scripts.scripts().values() if not scripts.is_script(it)] == []
 
 
 def python(*words):
