@@ -26,22 +26,8 @@ from collections.abc import Mapping, Sequence
 from statistics import fmean
 from typing import Any, NamedTuple
 
-from capray import (
-    Answer,
-    Grid,
-    Page,
-    Study,
-    Sweep,
-    Variant,
-    answer_from,
-    run_sweep_script,
-)
-from capray.addons.builtin_studies.kafka_metrics import (
-    FATES,
-    LOST,
-    NO_ANSWER,
-    row_of,
-)
+from capray import Answer, Grid, Page, Study, Sweep, Variant, answer_from, run_sweep_script
+from capray.addons.builtin_studies.kafka_metrics import FATES, LOST, NO_ANSWER, row_of
 from capray.common.plain_data import Row
 from capray.common.theme import LIGHT, format_count, percent
 from capray.plotting.figures.static.canvas import PAGE, render_responsive

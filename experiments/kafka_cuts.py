@@ -20,15 +20,7 @@ from argparse import ArgumentParser, Namespace
 from collections.abc import Iterable, Sequence
 from typing import Any
 
-from capray import (
-    Answer,
-    Grid,
-    Page,
-    Study,
-    Sweep,
-    Variant,
-    run_sweep_script,
-)
+from capray import Answer, Grid, Page, Study, Sweep, Variant, run_sweep_script
 from capray.addons.builtin_studies.kafka_cuts.real_data import (
     AT_S,
     EVENTS,
@@ -39,27 +31,21 @@ from capray.addons.builtin_studies.kafka_cuts.real_data import (
     FaultCase,
     RealMeasurement,
 )
-from capray.addons.builtin_studies.kafka_cuts.trial_metrics import (
-    answers,
-    row_of,
-)
+from capray.addons.builtin_studies.kafka_cuts.trial_metrics import answers, row_of
 from capray.addons.builtin_studies.range_page import RangeReport
 from capray.common.plain_data import Row
 from capray.errors import invalid_value
-from capray.plotting.study_reports.trial_ranges import (
-    summarize_range,
-)
+from capray.plotting.study_reports.trial_ranges import summarize_range
 from capray.replica import SECOND
 from capray.sweep.study_framework.measured_vs_published import group_by
 
 QUICK = ("leader_10", "leader_30")  # The faults that run at the scale ci.
 FEATURED = "leader_30"  # The fault with which the table and the plot begin, if it was simulated.
-# Requests per second: of a producer that waits for each response, of one that does not, and of a consumer.
+# The requests per second of a producer that waits for each response, of a producer that does not
+# wait, and of a consumer.
 WRITE_RATE, FLOW_RATE, POLL_RATE = 5.0, 200.0, 50.0
 PLACES = ("out", "min", "maj")  # A client is outside, beside the minority or beside the majority.
 PLOTTED_FAULTS = 5  # With more faults, the first rows would be several screens above the axes.
-
-
 HEADINGS = {
     "new_leader": "new leader after (s)",
     "gap_out": "write outage (s)",

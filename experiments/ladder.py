@@ -41,11 +41,7 @@ from capray.addons.builtin_studies.ladder.report import (
     summarize_ladder,
     tabulate_levels,
 )
-from capray.addons.builtin_studies.ladder.verdict_table import (
-    LadderCell,
-    cell_of,
-    row_of,
-)
+from capray.addons.builtin_studies.ladder.verdict_table import LadderCell, cell_of, row_of
 from capray.addons.guarantees.database_guarantees import guarantees_of
 from capray.addons.guarantees.documented import FaultColumn, LadderConfig
 from capray.common.plain_data import Row

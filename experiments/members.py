@@ -26,16 +26,7 @@ from itertools import product
 from operator import itemgetter
 from typing import Any, NamedTuple
 
-from capray import (
-    Answer,
-    Grid,
-    Page,
-    Part,
-    Study,
-    Sweep,
-    Variant,
-    run_sweep_script,
-)
+from capray import Answer, Grid, Page, Part, Study, Sweep, Variant, run_sweep_script
 from capray.addons.builtin_studies.members_outcomes import (
     ADD,
     ORDERS,
@@ -56,10 +47,7 @@ from capray.addons.builtin_studies.members_report import (
 )
 from capray.common.plain_data import Row
 from capray.replica import SECOND, majority
-from capray.sweep.study_framework.measured_vs_published import (
-    group_by,
-    render_html_table,
-)
+from capray.sweep.study_framework.measured_vs_published import group_by, render_html_table
 from capray.sweep.study_framework.table_rows import select_table_rows
 
 # Each case has the number of servers, and whether one or two of them fail.

@@ -22,17 +22,7 @@ from html import escape
 from itertools import product
 from typing import NamedTuple
 
-from capray import (
-    Answer,
-    Grid,
-    Page,
-    Part,
-    Study,
-    Sweep,
-    Variant,
-    answer_from,
-    run_sweep_script,
-)
+from capray import Answer, Grid, Page, Part, Study, Sweep, Variant, answer_from, run_sweep_script
 from capray.addons.builtin_studies.mongodb.concern_report import (
     TITLES,
     count_linearizable,
@@ -42,12 +32,7 @@ from capray.addons.builtin_studies.mongodb.concern_report import (
     plot_concerns,
     size_and_duration,
 )
-from capray.addons.builtin_studies.mongodb.real_data import (
-    AT_S,
-    MEASURES,
-    REAL,
-    SOURCES,
-)
+from capray.addons.builtin_studies.mongodb.real_data import AT_S, MEASURES, REAL, SOURCES
 from capray.addons.builtin_studies.mongodb.real_runs import (
     compare_with_real,
     repeat_real_run,

@@ -18,15 +18,7 @@ from collections.abc import Sequence
 from itertools import product
 from typing import Any
 
-from capray import (
-    Answer,
-    Grid,
-    Page,
-    Study,
-    Sweep,
-    Variant,
-    run_sweep_script,
-)
+from capray import Answer, Grid, Page, Study, Sweep, Variant, run_sweep_script
 from capray.addons.builtin_studies.mysql.real_data import (
     FAULT_AT_S,
     MEASUREMENTS,
@@ -36,20 +28,13 @@ from capray.addons.builtin_studies.mysql.real_data import (
     measured_hosts,
     one_point,
 )
-from capray.addons.builtin_studies.mysql.trial_metrics import (
-    measure_trial,
-)
+from capray.addons.builtin_studies.mysql.trial_metrics import measure_trial
 from capray.addons.builtin_studies.range_page import RangeReport
-from capray.addons.builtin_studies.real_comparison import (
-    compare_measurement,
-    summarize_trials,
-)
+from capray.addons.builtin_studies.real_comparison import compare_measurement, summarize_trials
 from capray.common.plain_data import Row
 from capray.errors import invalid_value
 from capray.sweep.grid import points
-from capray.sweep.study_framework.measured_vs_published import (
-    group_by,
-)
+from capray.sweep.study_framework.measured_vs_published import group_by
 from capray.sweep.study_framework.partition_options import (
     describe_partitions,
     partition_seconds,
@@ -87,7 +72,8 @@ MODE_COLUMNS = {
 CONDITIONS = (
     "Without Group Replication, an operator promotes a replica once "
     f"the primary has been unreachable for {FAILOVER['promote_after']}. A write outage is a time "
-    "in which no server acknowledged a write."
+    f"in which no server acknowledged a write. Clients run until the heal, and for at least "
+    f"{WATCHED_S} s from the start of the partition."
 )
 MODES = "modes"
 PARTS = (MODES, "innodb", "replicas", "group")

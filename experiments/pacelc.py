@@ -55,9 +55,7 @@ from capray.addons.builtin_studies.pacelc.trials import (
 )
 from capray.common.plain_data import Row
 from capray.errors import duration_us, invalid_value
-from capray.sweep.study_framework.measured_vs_published import (
-    describe_agreement,
-)
+from capray.sweep.study_framework.measured_vs_published import describe_agreement
 from capray.sweep.study_framework.table_rows import select_table_rows
 
 # PATTERNS has each configuration's settings, beside the latencies that its protocol implies with five

@@ -22,16 +22,7 @@ from collections.abc import Iterable, Sequence
 from itertools import product
 from typing import Any, NamedTuple
 
-from capray import (
-    Answer,
-    Grid,
-    Page,
-    Part,
-    Study,
-    Sweep,
-    Variant,
-    run_sweep_script,
-)
+from capray import Answer, Grid, Page, Part, Study, Sweep, Variant, run_sweep_script
 from capray.addons.builtin_studies.partial_partition_outcomes import (
     COLUMNS,
     PUBLISHED,
@@ -62,10 +53,7 @@ from capray.addons.builtin_studies.partial_partition_rules import (
 )
 from capray.common.plain_data import Row
 from capray.errors import show_us
-from capray.sweep.study_framework.measured_vs_published import (
-    describe_agreement,
-    group_by,
-)
+from capray.sweep.study_framework.measured_vs_published import describe_agreement, group_by
 from capray.sweep.study_framework.study import select_names
 from capray.sweep.study_framework.table_rows import select_table_rows
 

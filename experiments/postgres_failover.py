@@ -6,6 +6,10 @@ trade failover time (RTO) against data loss (RPO). There are three hosts, and th
 all of them. The clients write 8 times per second on the majority side and 4 times per second beside
 the old primary. One more client, which has no timeouts, writes once per second.
 
+repmgr does not fence the old primary, so all writes on its side are lost until an operator stops it.
+A promoted synchronous standby has every acknowledged write, but writes on the old primary's side
+block. With Patroni, the old primary steps down when it has not reached etcd for retry_timeout.
+
 The study also repeats 14 measurements of real Patroni 3.0.2 hosts under faults of 60 s. Use `--real
 alone` to run only those. In the JSON output, `within` says whether the real median agrees with the
 simulated trials under the rule in docs/validation.md. If it does not, `why` gives the cause if it
@@ -22,15 +26,7 @@ from argparse import ArgumentParser, Namespace
 from collections.abc import Sequence
 from typing import Any
 
-from capray import (
-    Answer,
-    Grid,
-    Page,
-    Study,
-    Sweep,
-    Variant,
-    run_sweep_script,
-)
+from capray import Answer, Grid, Page, Study, Sweep, Variant, run_sweep_script
 from capray.addons.builtin_studies.postgres_failover.real_answers import answers
 from capray.addons.builtin_studies.postgres_failover.real_data import (
     APART,
@@ -44,6 +40,7 @@ from capray.addons.builtin_studies.postgres_failover.real_data import (
 from capray.addons.builtin_studies.postgres_failover.trial_metrics import row_of
 from capray.addons.builtin_studies.range_page import RangeReport
 from capray.common.plain_data import Row
+from capray.common.theme import join_names
 from capray.errors import duration_us, warn_input
 from capray.plotting.study_reports.trial_ranges import format_range
 from capray.replica import SECOND
@@ -58,8 +55,6 @@ def system(label: str, policy: str, **settings: Any) -> Variant:
 
 
 REPMGR = {"standby": 1, "promotion": "automatic", "rejoin": "never"}
-
-
 ALONE = {"synchronous": True, "after_promotion": "alone"}
 QUICK = {"ttl": "20s", "loop_wait": "5s", "retry_timeout": "5s"}
 SYSTEMS = (
@@ -169,11 +164,11 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
     compared = [answer for label in labels for answer in answers if answer["system"] == label]
     compared.sort(key=lambda answer: -duration_us(answer["cut"]))
     conditions = (
-        f"The {NODES} hosts are partitioned as {PARTITION}, and host 0 is the first primary. The "
-        f"metrics count until {AFTER_S} s after the heal."
+        f"The {NODES} hosts are partitioned as {PARTITION}, and host 0 is the first primary. A row's "
+        f"name ends with the partition's duration. The metrics count until {AFTER_S} s after the heal."
     )
-    if endless := [answer.place for answer in compared if _is_endless_outage(answer)]:
-        conditions += f" The outage had not ended by then with {'; '.join(endless)}."
+    if endless := [f'"{answer.place}"' for answer in compared if _is_endless_outage(answer)]:
+        conditions += f" The outage had not ended by then with {join_names(endless)}."
     report = RangeReport("postgres_failover", "PostgreSQL", HEADINGS, conditions)
     return report.page(compared, answers, format_cell=_format_result)
 

@@ -22,10 +22,7 @@ from typing import Any
 
 from capray import Grid, Study, Sweep, Variant, plot_curves, run_sweep_script
 from capray.addons.builtin_studies.policy_presets import ONE, QUORUM
-from capray.addons.builtin_studies.production_latency_answer import (
-    answer,
-    table,
-)
+from capray.addons.builtin_studies.production_latency_answer import answer, table
 from capray.scenario.links import LINKS
 
 # Each configuration has a name, a policy, its settings and the partition's topology.

@@ -50,21 +50,10 @@ from typing import Any
 
 from capray import Answer, Grid, Study, Sweep, Variant, run_sweep_script
 from capray.addons.builtin_studies.policy_presets import ONE
-from capray.addons.builtin_studies.real_servers_data import (
-    MEASUREMENTS,
-    Spread,
-    measured_servers,
-)
-from capray.addons.builtin_studies.real_servers_metrics import (
-    BESIDE,
-    COLUMNS,
-    row_of,
-)
-from capray.addons.builtin_studies.real_servers_report import (
-    AFTER_S,
-    answer_of,
-    page,
-)
+from capray.addons.builtin_studies.real_comparison import RECOVERY_TITLES
+from capray.addons.builtin_studies.real_servers_data import MEASUREMENTS, Spread, measured_servers
+from capray.addons.builtin_studies.real_servers_metrics import BESIDE, COLUMNS, row_of
+from capray.addons.builtin_studies.real_servers_report import AFTER_S, answer_of, page
 from capray.common.plain_data import Row
 from capray.errors import duration_us, invalid_value, show_us
 from capray.measures.inputs.phases import is_ok
@@ -73,9 +62,7 @@ from capray.scenario.faults import FIELD_DURATIONS
 from capray.scenario.partition_shapes import SHAPES, parse_groups
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
-from capray.sweep.study_framework.measured_vs_published import (
-    group_by,
-)
+from capray.sweep.study_framework.measured_vs_published import group_by
 from capray.sweep.study_framework.partition_options import partition_seconds
 
 NODES = 5
@@ -373,9 +360,8 @@ STUDY = Study(
     sweep=sweep_of,
     options=options,
     row_of=row_of,
-    titles={
-        column: MEASUREMENTS.titles[name] for name, column in COLUMNS.items() if column in BESIDE
-    },
+    titles=RECOVERY_TITLES
+    | {column: MEASUREMENTS.titles[name] for name, column in COLUMNS.items() if column in BESIDE},
     beside=BESIDE,
     answers=answers,
     page=page,

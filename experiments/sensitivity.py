@@ -22,11 +22,7 @@ from capray.plotting.data.applicability import has_few_requests, stale_reads_app
 from capray.plotting.figures.interactive.style import apply_common_layout, assign_line_styles
 from capray.plotting.pages.plot_page import write_plot_page
 from capray.plotting.prose.mean_text import format_mean_count
-from capray.plotting.prose.unsettled_trials import (
-    can_grow,
-    describe_unsettled_trials,
-    mark_growth,
-)
+from capray.plotting.prose.unsettled_trials import can_grow, describe_unsettled_trials, mark_growth
 from capray.plotting.results_directory import store_custom_figures
 from capray.plotting.study_reports.drawing import make_panels, make_scatter
 from capray.sweep.selection import select_configurations

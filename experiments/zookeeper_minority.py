@@ -42,6 +42,7 @@ from msgspec.structs import replace
 
 from capray import Answer, Grid, Page, Study, Sweep, Variant, run_sweep_script
 from capray.addons.builtin_studies.range_page import RangeReport
+from capray.addons.builtin_studies.real_comparison import RECOVERY_TITLES
 from capray.addons.builtin_studies.zookeeper_finding import (
     LEADER_SIDES,
     describe_detection,
@@ -221,7 +222,7 @@ STUDY = Study(
     sweep=sweep_of,
     options=options,
     row_of=row_of,
-    titles={SERVES: TITLES["serves"]},
+    titles=RECOVERY_TITLES | {SERVES: TITLES["serves"]},
     beside=(SERVES,),
     answers=answers,
     page=page,

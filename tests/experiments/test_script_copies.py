@@ -27,20 +27,33 @@ ENGINE = os.environ.get("CAPRAY_COPIES")
 SIMULATED = sorted(scripts().keys() - {"differential"})  # That script needs real servers.
 # The options with which a stored result was computed, apart from its scale.
 STORED_OPTIONS = {"raft_elections": ["--trials", "200", "--splits"]}
-# For each script, the options that select few trials, and a constant before and after its edit.
+# For each script, the options that select few trials, a constant before and after its edit, and
+# the words in which the comparison names the change.
 EDITS = {
-    "mysql": ("--policy Asynchronous", '"promote_after": "15s"', '"promote_after": "3s"'),
+    "mysql": (
+        "--policy Asynchronous",
+        '"promote_after": "15s"',
+        '"promote_after": "3s"',
+        "promote_after (15s and 3s).",
+    ),
     "postgres_failover": (
         "--policy Patroni,repmgr --durations 40s",
         'PARTITION = "0|1,2"',
         'PARTITION = "0,1|2"',
+        "shape (0|1,2 and 0,1|2).",
     ),
     "zookeeper_minority": (
         "--tick-time 1s --sync-limit 2 --variant follower_cut",
         "WORKLOAD: dict[str, Any] = {}",
         'WORKLOAD: dict[str, Any] = {"rate": 2}',
+        "workload.rate (20 and 2).",
     ),
-    "repair_ablation": ("--policy nothing --durations 20s", '"keys": 60', '"keys": 3'),
+    "repair_ablation": (
+        "--policy nothing --durations 20s",
+        '"keys": 60',
+        '"keys": 3',
+        "workload.keys (60 and 3).",
+    ),
 }
 
 
@@ -82,7 +95,7 @@ def test_a_copy_gives_the_values_of_the_original(name, tmp_path):
 
 @pytest.mark.parametrize("name", EDITS)
 def test_an_edited_constant_changes_the_values_and_their_comparison_is_true(name, tmp_path):
-    selection, old, new = EDITS[name]
+    selection, old, new, changed = EDITS[name]
     options = ["--scale=ci", "--seeds=1", "--engine=local", "--json", *selection.split()]
     original = python(tmp_path, "-m", "capray", "experiment", name, *options, "--out=a")
     copy_script(name, tmp_path, old, new)
@@ -94,7 +107,7 @@ def test_an_edited_constant_changes_the_values_and_their_comparison_is_true(name
     studies = [capray.Results(tmp_path / it).manifest()["spec"]["study"] for it in "ab"]
     assert studies == [name, "mine:STUDY"]
     compared = python(tmp_path, "-m", "capray", "compare", "a", "b", exit_codes=(0, 1))
-    print(compared)
+    assert f" {changed} " in " ".join(compared.split())
     assert "no partition" not in compared
     assert "Whether writes were lost is unknown" not in compared
 

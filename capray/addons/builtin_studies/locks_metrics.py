@@ -7,24 +7,17 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from capray.addons.builtin_studies.real_comparison import (
-    require_enough_trials,
-)
+from capray.addons.builtin_studies.real_comparison import require_enough_trials
 from capray.common.plain_data import Row
 from capray.errors import duration_us
 from capray.measures.applications.locks import find_lock_holds, overlapping_holds
-from capray.plotting.study_reports.trial_ranges import (
-    summarize_range,
-)
+from capray.plotting.study_reports.trial_ranges import summarize_range
 from capray.record.record import Record
 from capray.replica import SECOND
 from capray.scenario.scenario import Scenario
 from capray.sweep.grid import Sweep
 from capray.sweep.run import build_default_row
-from capray.sweep.study_framework.measured_vs_published import (
-    REAL_SERVERS,
-    Answer,
-)
+from capray.sweep.study_framework.measured_vs_published import REAL_SERVERS, Answer
 
 MEASURED_DURATION = "30s"
 # For each (store, event) and metric, the minimum and maximum of the real runs in seconds.

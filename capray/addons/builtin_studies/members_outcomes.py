@@ -17,9 +17,7 @@ from capray.record.record import Record
 from capray.replica import SECOND
 from capray.scenario.scenario import Scenario
 from capray.sweep.run import build_default_row
-from capray.sweep.study_framework.measured_vs_published import (
-    Answer,
-)
+from capray.sweep.study_framework.measured_vs_published import Answer
 
 RECOVERS = 10  # A write must succeed more than this many seconds after the last failure.
 ADD, REMOVE = "add first", "remove first"

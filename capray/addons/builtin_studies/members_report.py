@@ -29,11 +29,7 @@ from capray.plotting.study_reports.drawing import (
     describe_trial_count,
     plot_cell_table,
 )
-from capray.sweep.study_framework.measured_vs_published import (
-    Answer,
-    group_by,
-    tabulate_answers,
-)
+from capray.sweep.study_framework.measured_vs_published import Answer, group_by, tabulate_answers
 from capray.sweep.study_framework.text_table import TextTable
 
 # The text of a table cell, for the outcomes that show no number.

@@ -19,10 +19,7 @@ from capray.common.theme import LINES
 from capray.measures.measure import measure
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
-from capray.sweep.study_framework.measured_vs_published import (
-    PUBLICATION,
-    Answer,
-)
+from capray.sweep.study_framework.measured_vs_published import PUBLICATION, Answer
 
 # Leadership is unstable if it changes more than once per this time, on average.
 ONE_EACH_US = 15_000_000

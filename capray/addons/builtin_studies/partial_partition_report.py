@@ -16,11 +16,7 @@ from capray.addons.builtin_studies.partial_partition_outcomes import (
     OutcomeCell,
     Shape,
 )
-from capray.addons.builtin_studies.partial_partition_rules import (
-    OMNI,
-    PAPER,
-    RULES,
-)
+from capray.addons.builtin_studies.partial_partition_rules import OMNI, PAPER, RULES
 from capray.common.theme import LIGHT, bracket_qualifier, format_count, join_names
 from capray.plotting.figures.interactive.style import INK
 from capray.plotting.study_reports.drawing import (
@@ -29,10 +25,7 @@ from capray.plotting.study_reports.drawing import (
     plot_cell_table,
 )
 from capray.scenario.partition_shapes import resolve
-from capray.sweep.study_framework.measured_vs_published import (
-    group_by,
-    render_html_table,
-)
+from capray.sweep.study_framework.measured_vs_published import group_by, render_html_table
 
 QUESTION = "Which databases stay available in a partial network partition?"
 CUT_S = 60  # The default for the partition's duration in the finding and the caption.

@@ -74,7 +74,7 @@ class RangeReport(NamedTuple):
 
 
 def real_comparison_section(answers: Sequence[Answer]) -> Part:
-    """Return the section that has each real median, its simulated range and any difference."""
+    """Return the section with each real median and its simulated range. Differences come first."""
     heads = ("configuration", "metric", "real median", "simulated range", "difference")
     rows = [
         (
@@ -84,7 +84,7 @@ def real_comparison_section(answers: Sequence[Answer]) -> Part:
             format_range(it),
             explain_difference(it),
         )
-        for it in answers
+        for it in sorted(answers, key=lambda answer: answer.within is not False)
         if it.published is not None
     ]
     return Part("Comparison with real servers", render_html_table(heads, rows) if rows else "")

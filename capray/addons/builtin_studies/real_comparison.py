@@ -36,6 +36,11 @@ ENOUGH_TRIALS = 16
 TOO_FEW_TRIALS = (
     f"fewer than {ENOUGH_TRIALS} trials cannot tell a difference from chance (raise --seeds)"
 )
+# The titles of the columns of `recovery_with_idle_time`.
+RECOVERY_TITLES = {
+    f"beside_recovery_first_{kind}_us": f"first {kind} after the heal, with the wait for a request"
+    for kind in ("read", "write")
+}
 
 
 def recovery_with_idle_time(record: Record) -> Row:

@@ -5,10 +5,7 @@ experiments/real_servers.py repeats those runs.
 
 from __future__ import annotations
 
-from capray.addons.builtin_studies.real_comparison import (
-    recovery_with_idle_time,
-    value_as_measured,
-)
+from capray.addons.builtin_studies.real_comparison import recovery_with_idle_time, value_as_measured
 from capray.common.plain_data import Row
 from capray.measures.checkers.verdict import NEVER_US
 from capray.measures.inputs.phases import FaultTimeline, is_ok, kind_of

@@ -24,10 +24,7 @@ from capray.addons.builtin_studies.real_servers_data import (
 from capray.addons.builtin_studies.real_servers_figure import READING, figure, name_of
 from capray.addons.builtin_studies.real_servers_metrics import value_of
 from capray.common.plain_data import Row
-from capray.plotting.study_reports.trial_ranges import (
-    describe_trials,
-    format_rounded,
-)
+from capray.plotting.study_reports.trial_ranges import describe_trials, format_rounded
 from capray.sweep.grid import Sweep
 from capray.sweep.study_framework.measured_vs_published import (
     Answer,
@@ -35,10 +32,7 @@ from capray.sweep.study_framework.measured_vs_published import (
     tabulate_answers,
 )
 from capray.sweep.study_framework.page_content import Page
-from capray.sweep.study_framework.study import (
-    all_answers_section,
-    build_mismatch_section,
-)
+from capray.sweep.study_framework.study import all_answers_section, build_mismatch_section
 
 AFTER_S = 20  # How long the clients continue after the heal.
 

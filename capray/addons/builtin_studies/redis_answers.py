@@ -10,23 +10,15 @@ from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
-from capray.addons.builtin_studies.real_comparison import (
-    compare_measurement,
-)
+from capray.addons.builtin_studies.real_comparison import compare_measurement
 from capray.addons.builtin_studies.real_servers_data import LONGER_PARTITIONS, MEASUREMENTS
 from capray.common.plain_data import Row
 from capray.errors import duration_us
-from capray.plotting.study_reports.trial_ranges import (
-    summarize_range,
-)
+from capray.plotting.study_reports.trial_ranges import summarize_range
 from capray.replica import SECOND
 from capray.scenario.partition_shapes import parse_groups
 from capray.sweep.grid import Sweep, Variant
-from capray.sweep.study_framework.measured_vs_published import (
-    FORMULA,
-    REAL_SERVERS,
-    Answer,
-)
+from capray.sweep.study_framework.measured_vs_published import FORMULA, REAL_SERVERS, Answer
 
 # The time from the heal until the minority learns of the new primary. Each of about two dozen
 # connections retries after 1 s, 2 s, 4 s and so on.

@@ -15,17 +15,10 @@ from capray.common.plain_data import Row
 from capray.errors import duration_us
 from capray.plotting.figures.interactive.style import LineStyle, apply_common_layout
 from capray.plotting.study_reports.drawing import describe_trial_count, plot_against_setting
-from capray.plotting.study_reports.trial_ranges import (
-    describe_trials,
-    format_range,
-)
+from capray.plotting.study_reports.trial_ranges import describe_trials, format_range
 from capray.replica import SECOND
 from capray.sweep.grid import Sweep
-from capray.sweep.study_framework.measured_vs_published import (
-    Answer,
-    describe_agreement,
-    group_by,
-)
+from capray.sweep.study_framework.measured_vs_published import Answer, describe_agreement, group_by
 from capray.sweep.study_framework.page_content import Page
 from capray.sweep.study_framework.study import all_answers_section
 from capray.sweep.study_framework.text_table import TextTable

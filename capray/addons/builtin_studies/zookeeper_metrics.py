@@ -16,17 +16,13 @@ from capray.addons.builtin_studies.real_servers_data import LONGER_PARTITIONS, M
 from capray.common.plain_data import Row
 from capray.errors import duration_us
 from capray.measures.inputs.phases import is_ok, kind_of
-from capray.plotting.study_reports.trial_ranges import (
-    summarize_range,
-)
+from capray.plotting.study_reports.trial_ranges import summarize_range
 from capray.record.record import Record
 from capray.replica import SECOND
 from capray.scenario.scenario import Scenario
 from capray.sweep.grid import Sweep
 from capray.sweep.run import build_default_row
-from capray.sweep.study_framework.measured_vs_published import (
-    Answer,
-)
+from capray.sweep.study_framework.measured_vs_published import Answer
 
 TICK, LIMIT = "2s", 5  # The defaults in zoo_sample.cfg of ZooKeeper 3.8.
 SERVES = "beside_serves_s"

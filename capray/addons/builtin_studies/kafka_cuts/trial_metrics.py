@@ -14,18 +14,13 @@ from capray.addons.builtin_studies.kafka_cuts.real_data import (
     REAL,
     RealMeasurement,
 )
-from capray.addons.builtin_studies.real_comparison import (
-    compare_measurement,
-)
+from capray.addons.builtin_studies.real_comparison import compare_measurement
 from capray.common.plain_data import Row
 from capray.record.record import Operation, Record
 from capray.replica import SECOND
 from capray.scenario.scenario import Scenario
 from capray.sweep.grid import Sweep
-from capray.sweep.study_framework.measured_vs_published import (
-    Answer,
-    group_by,
-)
+from capray.sweep.study_framework.measured_vs_published import Answer, group_by
 
 NO_GAP_S = 0.5  # A shorter gap is no outage, because producers write only every 200 ms.
 

@@ -9,16 +9,10 @@ from msgspec.structs import replace
 from capray.addons.builtin_studies.mongodb.trial_metrics import SHARES
 from capray.common.plain_data import Row
 from capray.common.theme import format_count, percent
-from capray.plotting.study_reports.trial_ranges import (
-    RangePlot,
-    format_range,
-    summarize_range,
-)
+from capray.plotting.study_reports.trial_ranges import RangePlot, format_range, summarize_range
 from capray.replica import SECOND
 from capray.sweep.stats import summarize_metric
-from capray.sweep.study_framework.partition_options import (
-    partition_seconds,
-)
+from capray.sweep.study_framework.partition_options import partition_seconds
 
 TITLES = {
     "lost_writes": "lost acknowledged writes",

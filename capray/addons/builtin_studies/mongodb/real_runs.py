@@ -12,18 +12,11 @@ from capray.addons.builtin_studies.mongodb.real_data import (
     SOURCES,
     RealMeasurement,
 )
-from capray.addons.builtin_studies.real_comparison import (
-    compare_measurement,
-    explain_difference,
-)
+from capray.addons.builtin_studies.real_comparison import compare_measurement, explain_difference
 from capray.common.plain_data import Row
-from capray.plotting.study_reports.trial_ranges import (
-    format_range,
-)
+from capray.plotting.study_reports.trial_ranges import format_range
 from capray.sweep.grid import Variant
-from capray.sweep.study_framework.measured_vs_published import (
-    Answer,
-)
+from capray.sweep.study_framework.measured_vs_published import Answer
 
 
 def repeat_real_run(real: RealMeasurement) -> Variant:

@@ -4,9 +4,7 @@ from __future__ import annotations
 
 from itertools import pairwise
 
-from capray.addons.builtin_studies.mongodb.real_data import (
-    AT_S,
-)
+from capray.addons.builtin_studies.mongodb.real_data import AT_S
 from capray.common.plain_data import Row
 from capray.measures.consistency.list_anomalous_operations import wrong_answers
 from capray.record.record import Record

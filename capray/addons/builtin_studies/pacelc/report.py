@@ -37,10 +37,7 @@ from capray.plotting.figures.interactive.style import (
 from capray.plotting.study_reports.drawing import make_panels, make_scatter
 from capray.policies.display_names import spell_out_policy
 from capray.sweep.stats import Summary, summarize
-from capray.sweep.study_framework.measured_vs_published import (
-    group_by,
-    render_html_table,
-)
+from capray.sweep.study_framework.measured_vs_published import group_by, render_html_table
 
 COLOURS = {"read": LINES["blue"], "write": LINES["red"]}
 SYMBOLS = {"leader": "diamond", "other": "circle"}

@@ -12,16 +12,10 @@ from capray.addons.builtin_studies.postgres_failover.real_data import (
     REAL,
     RealMeasurement,
 )
-from capray.addons.builtin_studies.real_comparison import (
-    compare_measurement,
-    summarize_trials,
-)
+from capray.addons.builtin_studies.real_comparison import compare_measurement, summarize_trials
 from capray.common.plain_data import Row
 from capray.sweep.grid import Sweep
-from capray.sweep.study_framework.measured_vs_published import (
-    Answer,
-    group_by,
-)
+from capray.sweep.study_framework.measured_vs_published import Answer, group_by
 
 
 def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
