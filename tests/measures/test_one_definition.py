@@ -19,7 +19,7 @@ from capray.common.theme import format_duration
 from capray.common.vocabulary import metric_name
 from capray.measures.conditions import contradicting_column
 from capray.measures.measure import DEFINITIONS, find_column
-from capray.measures.readings import NEVER, Doubt, is_unsettled, read, times_an_event
+from capray.measures.readings import NEVER, Doubt, Kind, is_unsettled, read
 from capray.measures.story_expectations import MeasuredRecord, judge
 from capray.plotting.curves_file import load_curves
 from capray.plotting.prose.trial import summarize_trial
@@ -91,16 +91,22 @@ def test_conditions_summaries_and_comparisons_use_the_column_of_a_name(policy):
         required = parse_constraint(f"{name}={value!r}{unit}")
         if required.value_in(row) == NEVER:
             assert judge(f"{name} <= {value}{unit}", seen).holds is False
-            assert not times_an_event(column) or value_or_never(row, column) == NEVER
+            assert value_or_never(row, column) == NEVER
             continue
         if is_unsettled(row, column):
             assert required.why_unknown(row), name
             assert not judge(f"{name} = {value!r}{unit}", seen).holds, name
+        elif read(row, column).kind is Kind.AT_MOST:
+            assert required.why_unknown(row), name
+            assert not parse_constraint(f"{name}<={value!r}{unit}").why_unknown(row), name
         elif not (
             contradicting_column(row, column) or Doubt.NO_EVIDENCE in read(row, column).doubts
         ):
             assert required.value_in(row) == value and not required.why_unknown(row), name
             assert judge(f"{name} = {value!r}{unit}", seen).holds, name
+        if read(row, column).kind is Kind.UNKNOWN:
+            assert column not in point.values, name
+            continue
         assert value_or_never(row, column) == point.values[column][0] == value, name
         assert summarize_metric([row], column).mean == pytest.approx(value, rel=1e-5), name
 
@@ -110,9 +116,9 @@ def test_the_summary_choose_and_why_use_the_column_of_a_name(policy):
     record, row, names = trial(policy)
     printed = dict(format_whole_trial_rows(row))
     for column in {*names.values()} & {*LINES}:
-        assert format_measure_value(column, row[column]) in printed.get(
-            LINES[column], format_measure_value(column, row[column])
-        )
+        is_unknown = read(row, column).kind is Kind.UNKNOWN
+        text = "unknown" if is_unknown else format_measure_value(column, row[column])
+        assert text in printed.get(LINES[column], text)
     lines = dict(list_key_metrics(summarize_trial(record), record, row))
     if "Write outage" in lines or row["write_outage"] > 3_000_000:
         assert re.match(
@@ -137,6 +143,7 @@ def test_a_frame_has_a_column_under_each_name_and_keeps_the_stored_one(policy, t
 @each_policy
 def test_plots_and_compare_use_the_column_of_a_name(policy):
     _, row, names = trial(policy)
+    names = {name: it for name, it in names.items() if read(row, it).kind is not Kind.UNKNOWN}
     # Each column is doubled in the second trial, so that a reader of another column would show.
     first = {**row, **COORDINATES, "policy": policy}
     second = first | {column: 2 * row[column] for column in names.values()}
@@ -147,7 +154,7 @@ def test_plots_and_compare_use_the_column_of_a_name(policy):
     assert [panel.metric.column for panel in panels] == columns == list(names.values())
     for panel, (name, column) in zip(panels, names.items()):
         plotted = [point.estimate.mean for point in panel.points.get("a", ())]
-        if times_an_event(column) and value_or_never(row, column) == NEVER:
+        if value_or_never(row, column) == NEVER:
             assert not plotted and panel.censored and column not in lines, name
         else:
             expected = pytest.approx([row[name], 2 * row[name]], rel=1e-5)
