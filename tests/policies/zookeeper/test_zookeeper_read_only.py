@@ -149,6 +149,20 @@ def test_reads_show_an_uncommitted_write_until_it_is_rolled_back(restarts: bool)
     assert ask(link, LEADER) == 1
 
 
+def test_a_restarted_server_shows_its_log_at_once_so_that_a_rollback_is_recorded() -> None:
+    link = with_uncommitted_write()
+    link.crash(LEADER)
+    link.restart(LEADER)
+    assert link.values("x") == [1, 1, 2]
+
+
+def test_a_restart_for_a_new_configuration_ends_the_mode() -> None:
+    link = small_ensemble()
+    isolate(link, 0)
+    link.replica(0).look()  # This is what Members.restart does.
+    assert ask(link, 0) == NOT_SERVING
+
+
 def test_a_client_that_saw_a_rolled_back_write_waits_for_the_next_write() -> None:
     link = with_uncommitted_write()
     assert ask(link, LEADER) == 2
