@@ -302,11 +302,11 @@ def rule_of(store: StoreConfig, case: ReplacementCase, order: str) -> str:
 
 READING = f"""
 <p>One of three servers, or one or two of five servers, fail permanently. An administrator takes
-the first step at {STEP_1} s and the second step at {STEP_2} s. The new server's process starts {STARTS} s after it
-is added, as happens if its configuration is missing or wrong at first. At {LAST_LOSS} s, the current
-leader fails too. "No spare left" means that some key accepted no write from {RECOVERS} s to {END - LAST_LOSS} s after
-this last failure. A cell shows its worst trial, and (2/5) means that two of five trials had that
-outcome.</p>
+the first step at {STEP_1} s and the second step at {STEP_2} s. The new server's process starts
+{STARTS} s after it is added, as happens if its configuration is missing or wrong at first. At
+{LAST_LOSS} s, the current leader fails too. "No spare left" means that some key accepted no write
+from {RECOVERS} s to {END - LAST_LOSS} s after this last failure. A cell shows its worst trial, and
+(2/5) means that two of five trials had that outcome.</p>
 <p>etcd and ZooKeeper's reconfig reject a change that would make them unavailable. The
 administrator then repeats the addition after the second step.</p>"""
 

@@ -197,15 +197,15 @@ def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
     ]
 
 
+def name_row(answer: Answer) -> str:
+    """Return the short name of an answer's configuration in the table and the plot."""
+    side = LEADER_SIDES[answer["variant"]]
+    return f"{answer['sync_limit']} x {answer['tick_time']}, {answer['cut']}, {side}"
+
+
 def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
     """Return the finding, with the table and the plot of the metrics by syncLimit x tickTime."""
-    shown = [
-        replace(
-            it,
-            place=f"{it['sync_limit']} x {it['tick_time']}, {it['cut']}, {LEADER_SIDES[it['variant']]}",
-        )
-        for it in sorted(answers, key=timeout_point_of)
-    ]
+    shown = [replace(it, place=name_row(it)) for it in sorted(answers, key=timeout_point_of)]
     conditions = (
         "A configuration is named by syncLimit x tickTime, the partition's duration and the leader's "
         "side. The minority's reads count only until the heal."

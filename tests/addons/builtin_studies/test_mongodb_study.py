@@ -41,7 +41,7 @@ def test_the_report_shows_writes_lost_by_the_weakest_setting_but_not_the_stricte
     assert told == [(True, "invalid"), (False, "valid")]
     shown = page(sweep, rows, answers(sweep, rows))
     assert f"<td>0 of 1 trial</td><td>{rows[0]['lost_writes']}</td>" in shown.parts[0].text
-    assert "It depends on the write concern" in shown.answer
+    assert [line[1] for line in shown.table[1:]] == ["0 of 1 trial", "1 of 1 trial"]
 
 
 @pytest.mark.timeout(1800 if FULL else 300)
