@@ -16,6 +16,7 @@ import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future
 from contextlib import contextmanager, nullcontext, suppress
+from copy import deepcopy
 from pathlib import Path
 from typing import Any
 
@@ -151,7 +152,8 @@ def _join_cluster(address: str) -> None:
         call_before_driver_connects(require_first_workers),
         runtime_env_with_capray(address) as runtime_env,
     ):
-        ray.init(address=address, runtime_env=runtime_env, **QUIET_OPTIONS)
+        # Ray changes the environment that it receives, which may be needed again.
+        ray.init(address=address, runtime_env=deepcopy(runtime_env), **QUIET_OPTIONS)
         interpreter = {} if is_ray_job() or current_client() else quoted_interpreter()
         # Only a connection tells whether the whole cluster is on this machine.
         if interpreter and is_ray_on_one_machine():
