@@ -7,16 +7,11 @@ arrivals, each of these two times is exponential. In 95% of trials, their sum st
 
 from __future__ import annotations
 
-import math
-from collections.abc import Mapping
-from typing import Any
-
 import numpy as np
 
 from capray.measures.service.outages import OutageFinder
 
 INTERVALS_OF_ONE_UNIT = 5
-LEAST_MARGIN_US = 500_000
 
 
 def count_requests_to_resolve(finder: OutageFinder, kind: str) -> int | None:
@@ -47,23 +42,3 @@ def count_requests_to_resolve(finder: OutageFinder, kind: str) -> int | None:
         unit_count += names.count(names[group]) * len(by_shard)
     # Three quarters of the bit length approximate ln N, and are the same on every platform.
     return interval * (INTERVALS_OF_ONE_UNIT + 3 * unit_count.bit_length() // 4)
-
-
-def suggest_rate(row: Mapping[str, Any], column: str, limit_us: float) -> str:
-    """Return a clause on the rate that should settle a limit between an outage's bounds, or "".
-
-    At that rate, the bounds differ by half the distance from the present lower bound to the limit.
-
-    >>> row = {"outage_lower_bound_write_us": 10_000_000, "requests_to_resolve_write": 62}
-    >>> suggest_rate(row, "gap_write_us", 30_000_000)
-    'a rate of about 7 requests/s for each client should settle it'
-    """
-    kind = column.removeprefix("gap_").removesuffix("_us")
-    if not (requests := row.get(f"requests_to_resolve_{kind}")):
-        return ""
-    margin_us = max((limit_us - row[f"outage_lower_bound_{kind}_us"]) / 2, LEAST_MARGIN_US)
-    rate = math.ceil(requests * 1_000_000 / margin_us)
-    step = 10 ** max(len(str(rate)) - 2, 0)  # This rounds up to two significant digits.
-    rate = -(-rate // step) * step
-    unit = "request/s" if rate == 1 else "requests/s"
-    return f"a rate of about {rate} {unit} for each client should settle it"

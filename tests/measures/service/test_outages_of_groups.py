@@ -6,9 +6,9 @@ from support import group_outage_oracle as oracle
 
 from capray import measure, simulate
 from capray.addons.choose.constraints import parse_constraint
+from capray.measures.conditions import suggest_rate
 from capray.measures.corrections import CORRECTIONS
 from capray.measures.readings import read
-from capray.measures.service.outage_resolution import suggest_rate
 from capray.measures.story_expectations import MeasuredRecord, judge
 from capray.plotting.prose.outage import describe_outage
 from capray.record.record import ClientPlacement, FaultWindow, Operation, Record
