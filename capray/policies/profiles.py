@@ -6,6 +6,7 @@ without the model. Any other policy names its profile in `Replica.database_profi
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from functools import cache, lru_cache
 
 from capray.errors import InputError, invalid_value
@@ -117,7 +118,5 @@ def _load_profile(place: str) -> DatabaseProfile:
     return _instance_of(profile)
 
 
-@lru_cache(maxsize=64)
-def _instance_of(profile: type[DatabaseProfile]) -> DatabaseProfile:
-    """Return the one instance of a profile. The class is the key, because a reload replaces it."""
-    return profile()
+# Each profile has one instance. The key is the class and not its name, because a reload replaces it.
+_instance_of: Callable[..., DatabaseProfile] = lru_cache(maxsize=64)(lambda profile: profile())

@@ -11,9 +11,9 @@ import sys
 from collections.abc import Iterable
 from pathlib import Path
 
+from capray.common.module_loads import INSTALLED
 from capray.errors import invalid_value
 from capray.ray_actors.user_files.module_files import (
-    INSTALLED,
     PYTHON,
     find_package_files,
     import_root,

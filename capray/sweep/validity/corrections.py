@@ -63,7 +63,8 @@ class TrialCorrection(NamedTuple):
 
 def revisions_of(manifest: Manifest) -> Revisions:
     """Return the revisions in a manifest, which are 0 for the earliest releases."""
-    models, metrics = (manifest.get(name, 0) for name in (MODELS_REVISION, METRICS_REVISION))
+    models = manifest.get(MODELS_REVISION, 0)
+    metrics = manifest.get(METRICS_REVISION, 0)
     has_link_axis = manifest.get("kind") == "sweep" and has_corrected_link_axis(manifest["spec"])
     return Revisions(models, metrics, is_real(manifest), has_link_axis)
 
