@@ -201,7 +201,7 @@ RENAMED: dict[str, dict[str, str]] = {
         "tell_transactions": "narrate_isolation_violation"
     },
     "capray.plotting.prose.log_violation": {"tell_log": "narrate_log_violation"},
-    "capray.plotting.prose.outage": {"unserved": "describe_outage"},
+    "capray.plotting.prose.outage": {"unserved": "describe_gap"},
     "capray.plotting.prose.policy_explanations": {
         "Facts": "PartitionFacts",
         "reason": "explain_behaviour",

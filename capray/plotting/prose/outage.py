@@ -17,7 +17,8 @@ from capray.measures.inputs.leadership_spans import leadership_spans, records_by
 from capray.measures.inputs.phases import FaultTimeline, span_of
 from capray.measures.inputs.serving_side import ServingSide
 from capray.measures.inputs.trial_data import TrialData
-from capray.measures.readings import IN_SENTENCE, Kind, Reading, word
+from capray.measures.measure import measure
+from capray.measures.readings import IN_SENTENCE, Kind, Reading, read, word
 from capray.measures.service.outages import OutageFinder
 from capray.measures.service.request_gaps import Outage
 from capray.measures.side_names import name_nodes, name_side_by_nodes, name_side_in_words
@@ -84,6 +85,12 @@ def describe_outage(
     if cut and rest and (nodes := _find_longer_outage(finder, kind, main, others)):
         text += f"; {_describe_side(others[nodes], _name_side(cut, nodes))}"
     return text
+
+
+def describe_gap(record: Record, kind: str, gap_us: int) -> str:
+    """Describe an outage from its length instead of its reading, as released programs ask for it."""
+    column = f"gap_{kind}_us"
+    return describe_outage(record, kind, read({**measure(record), column: gap_us}, column))
 
 
 def _find_longer_outage(
