@@ -1,9 +1,9 @@
 """The folders and modules of version 0.11.0 that have moved, with their current paths.
 
-An entry also covers every module below it, unless a longer entry does. `*` stands for a database.
+An entry also covers every module below it, unless a longer entry does.
 """
 
-_PREFIXES = {
+PREFIXES = {
     "capray.atomic_write": "capray.common.atomic_write",
     "capray.display_table": "capray.common.display_table",
     "capray.import_guard": "capray.common.import_guard",
@@ -14,10 +14,7 @@ _PREFIXES = {
     "capray.this_machine": "capray.common.this_machine",
     "capray.vocabulary": "capray.common.vocabulary",
     "capray.clients": "capray.policies.clients",
-    "capray.policies.*.integration.client": "capray.policies.*.client_library",
-    "capray.policies.*.integration.config_keys": "capray.policies.*.config_keys",
     "capray.policies.redis.integration.client_redlock": "capray.policies.redis.client_redlock",
-    "capray.policies.*.integration.unused_settings": "capray.scenario.database_rules.*",
     "capray.engines.actors": "capray.ray_actors",
     "capray.engines.actors.cpu_demand": "capray.ray_actors.fleet.cpu_demand",
     "capray.engines.actors.family_queue": "capray.ray_actors.fleet.family_queue",
@@ -99,11 +96,21 @@ _PREFIXES = {
     "capray.studies.ladder.configurations": "capray.experiments.ladder",
     "capray.studies.ladder.faults_and_explanations": "capray.addons.builtin_studies.ladder.explanations",
     "capray.why": "capray.addons.why",
-    "capray.policies.*.integration": "capray.addons.databases.*",
 }
-_DATABASES = "abd cassandra cloudnativepg crdt dynamo etcd kafka mongodb mysql omnipaxos patroni postgres rdbms redis write_all zookeeper"
-PREFIXES = {
-    old.replace("*", name): new.replace("*", name)
-    for old, new in _PREFIXES.items()
-    for name in _DATABASES.split()
+
+_WITH_CLIENT = "cassandra etcd kafka mongodb redis zookeeper"
+_WITH_KEYS = f"{_WITH_CLIENT} cloudnativepg dynamo mysql patroni postgres rdbms"
+_WITH_RULES = f"{_WITH_KEYS} crdt"
+_DATABASES = f"{_WITH_RULES} abd omnipaxos write_all"
+# What each database's folder `integration` held, with the current path and the databases that had it.
+_PARTS = (
+    ("", "capray.addons.databases.{}", _DATABASES),
+    (".client", "capray.policies.{}.client_library", _WITH_CLIENT),
+    (".config_keys", "capray.policies.{}.config_keys", _WITH_KEYS),
+    (".unused_settings", "capray.scenario.database_rules.{}", _WITH_RULES),
+)
+PREFIXES |= {
+    f"capray.policies.{name}.integration{part}": current.format(name)
+    for part, current, databases in _PARTS
+    for name in databases.split()
 }
