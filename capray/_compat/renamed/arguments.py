@@ -206,9 +206,7 @@ RENAMED_ARGUMENTS: dict[str, dict[str, dict[str, str]]] = {
     },
     "capray.plotting.prose.violation": {"Explanation.__new__": {"guilty": "highlighted"}},
     "capray.plotting.data.request_tallies": {"OutcomeRow.__new__": {"asked": "requests"}},
-    "capray.plotting.data.summary_by_database": {
-        "OutcomeShares.__new__": {"asked": "has_requests"}
-    },
+    "capray.plotting.data.summary_by_side": {"OutcomeShares.__new__": {"asked": "has_requests"}},
     "capray.scenario.fault_kinds.base": {
         "FaultWording.__new__": {"said": "clause"},
         "FaultTemplate.__new__": {"said": "description"},

@@ -17,7 +17,6 @@ from capray.errors import duration_us
 from capray.measures.definition import Anomaly
 from capray.measures.findings import findings_of, is_linearizable
 from capray.measures.readings import is_unsettled
-from capray.measures.side_names import side_order
 from capray.plotting.data.applicability import (
     explain_unknown_loss,
     has_few_requests,
@@ -32,24 +31,25 @@ from capray.plotting.data.declared_facts import (
     find_cap_classes,
     is_nine_database_sweep,
 )
-from capray.plotting.data.partition_sides import (
-    SIDES,
-    measured_sides,
-    name_measured_sides,
-    nodes_of_side,
-)
 from capray.plotting.data.plot_series import (
     BROKE,
     WORKLOAD,
     ZONES,
     Estimate,
-    estimate,
-    mean_over_seeds,
     measure_value,
     names_by_label,
     pick_size_and_duration,
 )
-from capray.plotting.prose.conditions import Conditions, describe_conditions, split_of
+from capray.plotting.data.summary_by_side import (
+    OutcomeShares,
+    SideSummary,
+    common_split,
+    first_estimate,
+    first_mean,
+    first_values,
+    summarize_sides,
+)
+from capray.plotting.prose.conditions import Conditions, describe_conditions
 from capray.plotting.prose.policy_explanations import PartitionFacts, explain_behaviour
 from capray.plotting.prose.sweep_verdict import describe_sweep_verdict
 from capray.plotting.prose.unsettled_trials import (
@@ -72,7 +72,6 @@ if TYPE_CHECKING:
 
 
 ALL = 0.95  # A side counts as available if at least this fraction of its requests succeeded.
-SEEN = 0.01  # A smaller fraction of stale reads, or difference between two, is negligible.
 STALE_COLUMNS = ("stale_share_ordered_during", "stale_share_during")
 GROUPS = LOST, TWO, ONE, BOTH = (  # What a configuration gave up at one point of a sweep.
     "Lost acknowledged writes",
@@ -88,37 +87,6 @@ GROUP_OF = {kind: TWO if kind.is_of_reads else kind.value.capitalize() for kind 
 # The headings of figures and of the terminal's table, in their order.
 HEADINGS = (*dict.fromkeys(GROUP_OF.values()), ELSEWHERE, ONE, BOTH, UNCHECKED, TOO_FEW, NO_RESULT)
 NONE_DID, THEOREM = "no configuration.", "The CAP theorem predicts this."
-
-
-class OutcomeShares(NamedTuple):
-    """The outcomes of the reads or the writes, as fractions of all such requests.
-
-    `answered` is the fraction that succeeded. It includes `wrong`, the fraction that was stale or
-    lost.
-    """
-
-    answered: float
-    wrong: float = 0.0
-    has_requests: bool = True  # whether any such request was sent
-
-
-class SideSummary(NamedTuple):
-    """One side of a partition: its node count, its availability (`measured`) and its outcomes."""
-
-    machines: int
-    measured: Estimate | None
-    writes: OutcomeShares
-    reads: OutcomeShares
-    values: tuple[float, ...] = ()  # The availability in each trial.
-    # The fractions of the side's requests that were stale reads or lost writes, in each trial.
-    stale_parts: tuple[float, ...] = ()
-    lost_parts: tuple[float, ...] = ()
-    name: str = ""  # The name that holds in all trials, such as `minority` or `nodes 0,1`, if any.
-
-    @property
-    def answered(self) -> float | None:
-        """The mean availability of this side, or None if it was not measured."""
-        return None if self.measured is None else self.measured.mean
 
 
 class DatabaseSummary(NamedTuple):
@@ -486,20 +454,18 @@ def _summarize_configuration(
     rows: Sequence[Row], name: str, manifest: Manifest | None
 ) -> DatabaseSummary:
     """Summarize the trials of one configuration at one cluster size and one partition duration."""
-    old = _first_estimate(rows, *STALE_COLUMNS)
+    old = first_estimate(rows, *STALE_COLUMNS)
     verdicts = list_linearizability_verdicts(rows)
-    before = _mean(rows, "availability_before")
-    old_before = _mean(rows, "stale_share_ordered_before", "stale_share_before") or 0.0
+    before = first_mean(rows, "availability_before")
+    old_before = first_mean(rows, "stale_share_ordered_before", "stale_share_before") or 0.0
     whole = 1.0 if before is None else before
-    lost_writes = _mean(rows, "lost_writes", "lost_writes_during") or 0.0
+    lost_writes = first_mean(rows, "lost_writes", "lost_writes_during") or 0.0
     anomalies = count_anomalies(rows)
     is_decided = bool(anomalies) or set(verdicts) == {"valid"}
-    sides = tuple(_side(rows, side, machines, old) for side, machines in _count_nodes_by_side(rows))
-    if len(names := name_measured_sides(rows)) == len(sides):
-        sides = tuple(side._replace(name=name) for side, name in zip(sides, names))
-    stale_shares = _values(rows, *STALE_COLUMNS)
-    lost_counts = _values(rows, "lost_writes", "lost_writes_during")
-    lost_times_us = _values(rows, "lost_write_time_us")
+    sides = summarize_sides(rows, old)
+    stale_shares = first_values(rows, *STALE_COLUMNS)
+    lost_counts = first_values(rows, "lost_writes", "lost_writes_during")
+    lost_times_us = first_values(rows, "lost_write_time_us")
     if not stale_reads_apply(rows):
         stale_shares = ()
     if not any(map(is_loss_measurable, rows)):
@@ -511,7 +477,7 @@ def _summarize_configuration(
         name=name,
         policy=policy,
         sides=sides,
-        answered=_mean(rows, "availability_during") or 0.0,
+        answered=first_mean(rows, "availability_during") or 0.0,
         before=OutcomeShares(whole, whole * old_before),
         old=old,
         lost=_lost_of_acknowledged(rows),
@@ -519,24 +485,24 @@ def _summarize_configuration(
         broke=str(rows[0].get(BROKE, "")),
         lost_writes=lost_writes,
         has_remote_clients=has_remote_clients(rows[0]),
-        lost_time_us=_mean(rows, "lost_write_time_us"),
+        lost_time_us=first_mean(rows, "lost_write_time_us"),
         trials=len(rows),
         checked=verdicts.count("valid") + verdicts.count("invalid"),
         linearizable=verdicts.count("valid"),
-        consumer_lag_us=_mean(rows, "reader_lag_us") or 0.0,
+        consumer_lag_us=first_mean(rows, "reader_lag_us") or 0.0,
         leader_in_minority=_is_leader_in_minority(rows) if len(sides) > 1 else None,
         workload=str(rows[0].get(WORKLOAD, "")),
         stale_shares=stale_shares,
         lost_counts=lost_counts,
         lost_times_us=lost_times_us,
         overwrites=any(map(overwrites_conflicting_writes, rows)),
-        discarded_counts=_values(rows, "discarded_writes"),
-        availabilities=_values(rows, "availability_during"),
+        discarded_counts=first_values(rows, "discarded_writes"),
+        availabilities=first_values(rows, "availability_during"),
         never_worked=any(map(failed_kinds, rows)),
         has_any_stale_read=any(Anomaly.STALE_READS in findings_of(row).anomalies for row in rows),
         why_loss_is_unknown=explain_unknown_loss(rows[0], policy) if is_loss_unknown else "",
         anomalies=anomalies,
-        split=_common_split(rows),
+        split=common_split(rows),
         has_few_requests=has_few_requests(rows),
         has_violation=any(map(shows_violation, rows)),
         log_leaders=count_log_leaders(manifest, rows[0]),
@@ -552,12 +518,6 @@ def _add_caveats(configuration: DatabaseSummary, rows: Sequence[Row]) -> Databas
         may_miss_stale_reads=bool(configuration.stale_shares) and can_grow(rows, STALE_COLUMNS[0]),
         can_discard_more=configuration.overwrites and can_grow(rows, "discarded_writes"),
     )
-
-
-def _common_split(rows: Sequence[Row]) -> tuple[int, ...]:
-    """Return the sizes of the sides, or nothing if they are unknown or differ between trials."""
-    splits = set(map(split_of, rows))
-    return splits.pop() if len(splits) == 1 else ()
 
 
 def _describe_omitted_trials(configuration: DatabaseSummary) -> tuple[tuple[str, str], ...]:
@@ -583,7 +543,7 @@ def _is_leader_in_minority(rows: Sequence[Row]) -> bool | None:
     """
     if puts_leader_in_minority(str(rows[0]["shape"]), int(rows[0]["nodes"]), rows[0].get(ZONES, 0)):
         return True
-    return None if _mean(rows, "no_leader_us") is None else False
+    return None if first_mean(rows, "no_leader_us") is None else False
 
 
 def _explain(rows: Sequence[Row], configuration: DatabaseSummary) -> str:
@@ -597,103 +557,17 @@ def _explain(rows: Sequence[Row], configuration: DatabaseSummary) -> str:
     if len(sides) < 2 or configuration.never_worked or not (has_anomaly or is_partly_available):
         return ""
     # A side with a replica of every key can serve all keys at some level, or no key at any level.
-    limits = [_mean(rows, f"allowed_availability_{kind}") or 1.0 for kind in ("read", "write")]
+    limits = [first_mean(rows, f"allowed_availability_{kind}") or 1.0 for kind in ("read", "write")]
     facts = PartitionFacts(
         truth=False if configuration.stale else configuration.truth or None,
         smaller=sides[0].answered or 0.0,
         reads=sides[-1].reads.answered,
         copies_apart=max(limits) < 1 and bool(sides[0].answered),
         lost=configuration.lost,
-        no_leader_us=_mean(rows, "no_leader_us") or 0.0,
-        oldest_us=_mean(rows, "staleness_max_ordered_us") or 0.0,
+        no_leader_us=first_mean(rows, "no_leader_us") or 0.0,
+        oldest_us=first_mean(rows, "staleness_max_ordered_us") or 0.0,
     )
     return explain_behaviour(str(rows[0].get("policy", "")), facts)
-
-
-def _first_estimate(rows: Sequence[Row], *columns: str) -> Estimate | None:
-    """Return the estimate over seeds for the first of `columns` that has values, or None."""
-    estimates = (estimate(rows, column) for column in columns)
-    return next((candidate for candidate in estimates if candidate is not None), None)
-
-
-def _values(rows: Sequence[Row], *columns: str) -> tuple[float, ...]:
-    """Return the trials' values in the first of `columns` that has any."""
-    for column in columns:
-        if known := [value for row in rows if (value := measure_value(row, column)) is not None]:
-            return tuple(known)
-    return ()
-
-
-def _mean(rows: Sequence[Row], *columns: str) -> float | None:
-    means = (mean_over_seeds(rows, column) for column in columns)
-    return next((mean for mean in means if mean is not None), None)
-
-
-def _count_nodes_by_side(rows: Sequence[Row]) -> list[tuple[str, int]]:
-    """Return the column suffix and the node count of each side of the partition, smallest first.
-
-    The whole cluster is the only side if there was no partition, if the clients were remote, or if
-    at most one side has its own columns.
-    """
-    nodes = int(rows[0]["nodes"])
-    sizes = _common_split(rows)
-    if not rows[0]["duration_us"] or has_remote_clients(rows[0]):
-        return [("", nodes)]
-    if _mean(rows, "availability_during_minority") is not None:
-        few = nodes - sizes[-1] if len(sizes) > 1 else _minority_size(rows, nodes)
-        return [("minority", few), ("majority", nodes - few)]
-    if not sizes:
-        return [("", nodes)]
-    groups = {side for row in rows for side in measured_sides(row)}.difference(SIDES)
-    ordered = sorted(groups, key=lambda side: side_order(nodes_of_side(side)))
-    return [(it, len(nodes_of_side(it))) for it in ordered] if len(groups) > 1 else [("", nodes)]
-
-
-def _minority_size(rows: Sequence[Row], nodes: int) -> int:
-    """Estimate the minority's node count from its fraction of requests, which all nodes share
-    evenly.
-    """
-    few, every = (_mean(rows, f"operations_during{side}") or 0.0 for side in ("_minority", ""))
-    return min(nodes - 1, max(1, round(nodes * few / every))) if every else (nodes - 1) // 2
-
-
-def _side(rows: Sequence[Row], side: str, machines: int, of_all: Estimate | None) -> SideSummary:
-    """Summarize one side of the partition. `of_all` is the fraction of stale reads on all sides."""
-    where = f"during_{side}" if side else "during"
-    old = _mean(rows, f"stale_share_ordered_{where}")
-    if old is None and of_all is not None:  # Older results lack this column.
-        history = _mean(rows, "stale_share_during") or 0.0
-        near = abs(of_all.mean - history) < SEEN
-        old = _mean(rows, f"stale_share_{where}") if near else of_all.mean
-    shares = [_mean(rows, f"availability_{where}_{kind}") for kind in ("write", "read")]
-    write, read = (share or 0.0 for share in shares)
-    return SideSummary(
-        machines=machines,
-        measured=_first_estimate(rows, f"availability_{where}"),
-        writes=OutcomeShares(write, min(write, _lost(rows, side)), shares[0] is not None),
-        reads=OutcomeShares(read, read * (old or 0.0), shares[1] is not None),
-        values=_values(rows, f"availability_{where}"),
-        stale_parts=_parts_of_requests(rows, where, _count_stale_reads),
-        lost_parts=_parts_of_requests(rows, where, _count_lost_writes),
-    )
-
-
-def _parts_of_requests(
-    rows: Sequence[Row], where: str, count: Callable[[Row, str], float]
-) -> tuple[float, ...]:
-    """Return `count` as a fraction of one side's requests, for each trial that had requests."""
-    totals = (measure_value(row, f"operations_{where}") for row in rows)
-    return tuple(count(row, where) / total for row, total in zip(rows, totals) if total)
-
-
-def _count_stale_reads(row: Row, where: str) -> float:
-    stale = _values([row], f"stale_share_ordered_{where}", f"stale_share_{where}") or (0.0,)
-    reads = measure_value(row, f"operations_{where}_read") or 0.0
-    return stale[0] * reads * (measure_value(row, f"availability_{where}_read") or 0.0)
-
-
-def _count_lost_writes(row: Row, where: str) -> float:
-    return measure_value(row, f"lost_writes_{where}") or 0.0
 
 
 def _lost_of_acknowledged(rows: Sequence[Row]) -> float:
@@ -705,15 +579,3 @@ def _lost_of_acknowledged(rows: Sequence[Row]) -> float:
         for row in rows
     )
     return min(1.0, lost / confirmed) if confirmed else 0.0
-
-
-def _lost(rows: Sequence[Row], side: str) -> float:
-    """Return the fraction of a side's writes during the partition that were acknowledged but
-    lost.
-    """
-    where = f"during_{side}" if side else "during"
-    lost, write_count = (
-        _mean(rows, f"lost_writes_{where}"),
-        _mean(rows, f"operations_{where}_write"),
-    )
-    return lost / write_count if lost and write_count else 0.0

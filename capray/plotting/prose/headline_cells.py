@@ -6,7 +6,8 @@ from collections.abc import Iterable, Iterator
 from statistics import fmean
 
 from capray.common.theme import format_duration, percent
-from capray.plotting.data.summary_by_database import SEEN, DatabaseSummary, PartitionSummary
+from capray.plotting.data.summary_by_database import DatabaseSummary, PartitionSummary
+from capray.plotting.data.summary_by_side import SEEN
 from capray.plotting.prose.headline import describe_cluster_and_workload, format_mean_count
 from capray.plotting.prose.spread import (
     explain_growth_mark,

@@ -29,10 +29,10 @@ from capray.plotting.data.summary_by_database import (
     LOST,
     ONE,
     TWO,
-    OutcomeShares,
     durations_by_size,
     summarize_partition,
 )
+from capray.plotting.data.summary_by_side import OutcomeShares
 from capray.plotting.figures.static.by_duration import draw_duration_panels
 from capray.plotting.figures.static.headline_bars import draw_headline_bars
 from capray.plotting.figures.static.headline_dots import WIDE, DotsDrawing, assign_dot_outcomes

@@ -23,11 +23,8 @@ from capray.common.theme import (
 )
 from capray.measures.readings import GROWTH_MARK
 from capray.plotting.data.outcomes import has_distinct_outcomes
-from capray.plotting.data.summary_by_database import (
-    DatabaseSummary,
-    PartitionSummary,
-    SideSummary,
-)
+from capray.plotting.data.summary_by_database import DatabaseSummary, PartitionSummary
+from capray.plotting.data.summary_by_side import SideSummary
 from capray.plotting.figures.static.canvas import Drawing
 from capray.plotting.prose.headline import (
     format_partition_duration,

@@ -19,13 +19,11 @@ from capray.plotting.data.summary_by_database import (
     BOTH,
     HEADINGS,
     NONE_DID,
-    SEEN,
     THEOREM,
     DatabaseSummary,
-    OutcomeShares,
     PartitionSummary,
-    SideSummary,
 )
+from capray.plotting.data.summary_by_side import SEEN, OutcomeShares, SideSummary
 from capray.plotting.figures.static.canvas import Drawing
 from capray.plotting.prose.headline import (
     describe_cluster_and_workload,
