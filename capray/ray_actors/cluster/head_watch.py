@@ -25,7 +25,7 @@ def exit_if_head_node_goes_silent(
     is_connected_to: Callable[[str], bool],
     report_silence: Callable[[float], None],
     describe_stored_trials: Callable[[], str],
-    disconnect_if_unused: Callable[[], None],
+    disconnect_if_unused: Callable[[], None] = lambda: None,
 ) -> None:
     """Exit with code 2 if the control store at `gcs` (host:port) is silent for `HEAD_TIMEOUT_S`.
 

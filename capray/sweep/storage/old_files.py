@@ -59,7 +59,7 @@ def _list_old_files(directory: Path, stored: Manifest) -> list[Path]:
 
 def record_exports(directory: Path, files: Iterable[Path]) -> None:
     """Record that capray has written `files` into `figures/`, which lets `fresh` delete them."""
-    exports = _read_exports(directory) | {file.name: _digest_file(file) for file in files}
+    exports = _read_exports(directory) | {it.name: _digest_file(it) for it in files if it.is_file()}
     replace_generated_file(directory / EXPORTS_FILE, json.dumps(exports, sort_keys=True))
 
 
