@@ -8,7 +8,7 @@ imported only when a sweep names it, so the code that runs sweeps does not depen
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from contextvars import ContextVar
 from types import ModuleType
@@ -107,6 +107,10 @@ class SweepStudy(Protocol):
     @property
     def has_usual_rows(self) -> bool:
         """Whether the study's rows have all of capray's metrics."""
+
+    @property
+    def titles(self) -> Mapping[str, str]:
+        """The titles of the study's own columns."""
 
 
 def load_study(name: str) -> SweepStudy:
