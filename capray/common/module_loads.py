@@ -116,7 +116,12 @@ class NotingLoader(SourceFileLoader):
     def get_code(self, fullname: str) -> CodeType | None:
         """Return the module's code. Python would miss an edit in the second of its cached bytecode."""
         with suppress(OSError):
-            edited = os.path.getmtime(self.path)
-            if int(edited) <= os.path.getmtime(cache_from_source(self.path)) <= edited:
+            edited, cached = os.path.getmtime(self.path), cache_from_source(self.path)
+            # The browser engine has bytecode beside empty sources, which Python does not compare.
+            if int(edited) <= os.path.getmtime(cached) <= edited and self._has_timestamp(cached):
                 return self.source_to_code(self.get_data(self.path), self.path)
         return super().get_code(fullname)
+
+    def _has_timestamp(self, bytecode_file: str) -> bool:
+        """Return whether Python validates a bytecode file by the time of its source (PEP 552)."""
+        return self.get_data(bytecode_file)[4:8] == bytes(4)
