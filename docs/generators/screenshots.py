@@ -13,12 +13,12 @@ from capray.addons.play.player_page import render_player_page
 from capray.addons.play.site.story_page import story_page
 from capray.addons.play.site.story_presentation import load_presentation
 from capray.commands.experiment import parse_request
-from capray.experiments.kafka import draw_outcomes_svg
 from capray.plotting.figures.static.canvas import render_svg_versions
 from capray.plotting.figures.static.curves_svg import NARROW
 from capray.plotting.pages.curves_html import OWN_PAGE
 from capray.sweep.run import run_sweep
 from capray.sweep.study_framework.scripts import load_script
+from capray.sweep.study_registry import import_study_module
 from generators.chromium import Browser, open_browser
 from generators.doc_pages import DOCS, IMAGES, code_blocks
 
@@ -29,7 +29,7 @@ def draw_kafka_outcomes() -> None:
     with TemporaryDirectory() as folder:
         rows = list(run_sweep(sweep, folder, engine="local")[1])
     for name, svg in render_svg_versions(
-        "kafka", lambda *style: draw_outcomes_svg(rows, *style)
+        "kafka", lambda *style: import_study_module("kafka").draw_outcomes_svg(rows, *style)
     ).items():
         (IMAGES / name).write_text(svg, encoding="utf-8")
 

@@ -76,6 +76,7 @@ def digest(directory):
     return capray.Results(directory).manifest()["digest"]
 
 
+@pytest.mark.ray
 @pytest.mark.skipif(not ENGINE, reason="takes several minutes: CAPRAY_COPIES=local")
 @pytest.mark.parametrize("name", SIMULATED)
 def test_a_copy_gives_the_values_of_the_original(name, tmp_path):
