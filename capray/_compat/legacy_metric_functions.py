@@ -25,6 +25,7 @@ from capray.measures.inputs.phases import FaultTimeline
 from capray.measures.inputs.replica_version_intervals import KeyVersions
 from capray.measures.inputs.trial_data import TrialData
 from capray.measures.measure import _ALL, AliasedRow, Measurement, count_nodes
+from capray.measures.readings import _has_not_ended, flag_metric_of
 from capray.record.record import FaultWindow, Operation, Record
 
 
@@ -144,3 +145,8 @@ def stale_by_order(
 _OF_HISTORIES = [
     file for file in _ALL if {definition.of for definition in file.DEFINITIONS} == {"H"}
 ]
+
+
+def never_ended(metrics: Mapping[str, Any], column: str) -> bool:
+    """Return whether the trial ended before the event that a duration waits for."""
+    return _has_not_ended(metrics, column, flag_metric_of(column))
