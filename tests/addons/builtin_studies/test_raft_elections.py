@@ -177,7 +177,7 @@ def test_a_timeout_range_that_never_elects_a_leader_stops_after_the_pilot_trials
 ) -> None:
     """Members whose timeouts do not differ stand together for ever: no more than a pilot is run of
     them, all of the range beside them."""
-    monkeypatch.setattr(study, "PILOT", 4)
+    monkeypatch.setattr("capray.addons.builtin_studies.raft_answers.PILOT", 4)
     words = "--range 150-150 20-30 --heartbeat-ms 5 --latency-ms 2 2.5 --trials 8"
     _, sweep, given = parse_request("raft_elections", words.split())
     sweep = msgspec.structs.replace(sweep, after_us=1_000_000)
@@ -235,9 +235,7 @@ def test_the_script_prints_a_json_object_for_each_metric(
     file = str(ROOT / "experiments" / "raft_elections.py")
     words = ["--range", "150-300", "100-200", "--trials", "5", "--engine", "local", "--json"]
     monkeypatch.setattr(sys, "argv", [file, *words, "--out", str(tmp_path / "a")])
-    with pytest.raises(SystemExit) as ended:
-        runpy.run_path(file, run_name="__main__")
-    assert not ended.value.code
+    runpy.run_path(file, run_name="__main__")
     rows = [json.loads(line) for line in capsys.readouterr().out.splitlines()]
     assert [row["measure"] for row in rows] == ["mean", "p10", "median", "p90", "p99"] * 2
     assert all(row["low"] <= row["simulated"] <= row["high"] for row in rows)

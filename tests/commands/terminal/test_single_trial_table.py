@@ -139,7 +139,7 @@ LEADER_CUT = {"shape": "leader-minority", "at": "3s", "for": "6s"}
         ),
         (
             {"policy": "rdbms", "nodes": 5, "faults": [{"shape": "0|1,2|3,4", **WINDOW}]},
-            "on nodes 1,2,3,4",
+            "on nodes 1-4",
         ),
         (
             {"faults": [{"shape": "0|1|2|3|4", **WINDOW}], "policy": "abd"},

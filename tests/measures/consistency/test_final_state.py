@@ -59,7 +59,7 @@ def test_a_write_that_is_yet_to_be_discarded_leaves_the_limit_unconfirmed(durati
     limit = parse_constraint("discarded_writes=0")
     assert limit.is_violated_by(row) is is_violated
     assert ("replicas still differed" in limit.why_unknown(row)) is not is_violated
-    reads = {"availability_read": 1.0, "stale_reads_ordered": 0}
+    reads = {"operations_read": 1, "availability_read": 1.0, "stale_reads_ordered": 0}
     assert not parse_constraint("stale_reads_ordered=0").why_unknown(row | reads)
 
 

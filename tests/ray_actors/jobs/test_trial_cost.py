@@ -23,7 +23,8 @@ def scenario(policy, nodes, **fields):
 def notes_of(function, *arguments, **options):
     with warnings.catch_warnings(record=True, action="always") as caught:
         function(*arguments, **options)
-    return [str(it.message) for it in caught]
+    # The garbage collector can meanwhile warn about a file that an earlier test left open.
+    return [str(it.message) for it in caught if it.category is not ResourceWarning]
 
 
 def notes(*scenarios):

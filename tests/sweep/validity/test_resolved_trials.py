@@ -30,6 +30,7 @@ def sweep_with(**changes):
         {"variants": [ETCD | {"shape": "isolate"}], "grids": [GRID | {"shape": "majority"}]},
         {"seeds": 5, "grids": [GRID | {"max_seeds": 2}]},
         {"name": "renamed"},
+        {"grids": [GRID | {"durations": ["2s", "1s", "1000ms"]}]},
     ],
     ids=str,
 )
@@ -42,7 +43,6 @@ def test_another_spelling_changes_no_trial(changes):
     [
         ({"grids": [GRID | {"durations": ["2s"]}]}, "this run lacks the stored trials of 'a'"),
         ({"grids": [GRID | {"durations": ["2s", "1s", "3s"]}]}, "the stored results lack"),
-        ({"grids": [GRID | {"durations": ["2s", "1s", "1000ms"]}]}, "the stored results lack"),
         ({"variants": [ETCD | {"label": "b"}]}, "this run lacks"),
         ({"variants": [ETCD | {"settings": {"election_timeout": "2s"}}]}, "timeout is default"),
         ({"variants": [ETCD | {"seed_offset": 1}]}, "first_seed is 0"),
