@@ -134,7 +134,7 @@ LEADER_CUT = {"shape": "leader-minority", "at": "3s", "for": "6s"}
     [
         ({"policy": "rdbms"}, "on the majority side"),
         (
-            {"policy": "redis", "settings": {"down_after": "2s"}},
+            {"policy": "redis", "settings": {"down_after": "2s"}, "duration": "30s"},
             "on the majority side, ended by a failover",
         ),
         (
