@@ -126,6 +126,7 @@ class Database(ABC):
         is_prepared: Whether `prepare` has finished, which `is_ready` may need to know.
         known_log: The entries that `read_log` has returned so far, including those from before the
             loss of the host.
+        reads_per_second: The mean rate at which the workload will read on this node.
     """
 
     name: ClassVar[str]
@@ -148,6 +149,7 @@ class Database(ABC):
     last_write_wins: ClassVar[bool] = False
     directory: Path
     is_prepared = False
+    reads_per_second = 0.0
     known_log: Sequence[LogEntry] = ()
 
     def __init__(self, node: int, nodes: int, settings: Any, paths: Mapping[str, str]) -> None:
@@ -201,7 +203,7 @@ class Database(ABC):
         """
 
     async def before_first_start(self, leader: int) -> None:
-        """Delay this node's first start, if the order of starts decides that `leader` leads."""
+        """Delay this node's first start, for example so that `leader` wins the first election."""
         return
 
     @abstractmethod
@@ -231,6 +233,13 @@ class Database(ABC):
         """Send the requests that the settings place before time 0, which are not recorded.
 
         capray calls this method once on every node, when all clients have started.
+        """
+        return
+
+    def end_warm_up(self) -> None:
+        """Stop any requests that `warm_up` has left running in the background.
+
+        capray calls this method when the node's first request or the trial's first fault is due.
         """
         return
 

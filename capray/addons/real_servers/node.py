@@ -121,6 +121,7 @@ class Node:
     def _new_database(self) -> Database:
         database = self.plan.database_on(self.number)
         database.directory, database.known_log = self.directory, self.log.entries
+        database.reads_per_second = self.scenario.workload.rate * self.scenario.workload.read_share
         return database
 
     # ---- starting the cluster --------------------------------------------------------------------
@@ -216,8 +217,17 @@ class Node:
         self.origin_s = origin_s
         self.servers.note(f"time 0 of the trial is {started_at}")
         self._start_operator()
-        for job in (self._send_workload(), self._poll_forever(), self._measure_lag()):
-            self.spawn(job)
+        for job in (self._end_warm_up, self._send_workload, self._poll_forever, self._measure_lag):
+            self.spawn(job())
+
+    async def _end_warm_up(self) -> None:
+        """End the unrecorded requests before they can repair what a fault does to the replicas."""
+        database = self.database  # A host crash replaces this attribute.
+        first_request_us = self.workload[0][0] if self.workload else 0
+        scripted_us = [it.at_us for it in self.scenario.requests]
+        faults_us = [it.at_us for it in self.scenario.faults]
+        await self._sleep_until(min([first_request_us, *scripted_us, *faults_us]))
+        database.end_warm_up()
 
     # ---- faults ----------------------------------------------------------------------------------
     async def freeze(self) -> None:

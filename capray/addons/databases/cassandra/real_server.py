@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import random
 import time
 from collections.abc import Sequence
 from concurrent.futures import Future
@@ -21,6 +22,7 @@ from typing import Any
 
 from capray.addons.real_servers import Database, LogEntry, Rejected, before_sending
 from capray.errors import invalid_value
+from capray.policies.cassandra.hints import DISPATCH_US
 from capray.policies.cassandra.settings import SERIAL_LEVELS, CassandraSettings
 from capray.policies.common.ring import build_token_ring
 
@@ -106,6 +108,7 @@ class Cassandra(Database):
     )
     last_write_wins = True
     _connecting: asyncio.Task[Any] | None = None
+    _continued_reads: asyncio.Task[None] | None = None
     _last_timestamp = 0
 
     def version_command(self) -> list[str]:
@@ -161,6 +164,10 @@ class Cassandra(Database):
         options = JVM_OPTIONS if self.is_prepared else (*JVM_OPTIONS, SKIP_SETTLING)
         return [self._java(*agents, *options, "org.apache.cassandra.service.CassandraDaemon")]
 
+    async def before_first_start(self, leader: int) -> None:
+        """Wait for a random time, so that the nodes do not all send their hints at once."""
+        await asyncio.sleep(random.uniform(0, self.timer_period_us() / 1e6))
+
     async def is_ready(self) -> bool:
         peers = await self._execute("SELECT tokens FROM system.peers_v2", NODE_LOCAL)
         if sum(bool(peer.tokens) for peer in peers) < self.nodes - 1:
@@ -189,25 +196,49 @@ class Cassandra(Database):
             await asyncio.sleep(0.2)
 
     async def warm_up(self, keys: Sequence[str]) -> None:
-        """Let this coordinator serve `past_reads` reads, and wait until it has updated its p99."""
+        """Let this coordinator serve `past_reads` reads, and wait until it has updated its p99.
+
+        The reads ask all replicas. Otherwise, the dynamic snitch would avoid the replicas whose first
+        read was slowest on the cold JVMs, even this node's own, and never measure them again.
+        """
         if not self.settings.past_reads:
             return
+        [factor] = self.settings.factors(self.nodes)
+        level = "ALL" if factor <= self.nodes else self.settings.read_consistency
         interval_s = self.nodes * PAST_READ_INTERVAL_US / 1e6
         for key in islice(cycle(keys), self.settings.past_reads):
-            await asyncio.gather(self.read(key), asyncio.sleep(interval_s))
+            await asyncio.gather(self._read_at(level, key), asyncio.sleep(interval_s))
+        if self.reads_per_second:
+            self._continued_reads = asyncio.create_task(self._keep_reading(keys))
         # ColumnFamilyStore.updateSpeculationThreshold runs once in each read timeout.
         await asyncio.sleep(self.settings.read_request_timeout_us / 1e6)
+
+    async def _keep_reading(self, keys: Sequence[str]) -> None:
+        """Read as the workload will, which also continues after a failed read.
+
+        After a pause, the first local read is slow and the snitch's older samples have decayed, so
+        that one read could make the coordinator avoid its own replica.
+        """
+        for key in cycle(keys):
+            pause = asyncio.sleep(1 / self.reads_per_second)
+            await asyncio.gather(self.read(key), pause, return_exceptions=True)
+
+    def end_warm_up(self) -> None:
+        if self._continued_reads is not None:
+            self._continued_reads.cancel()
 
     def warm_up_time_us(self) -> int:
         reading_us = self.settings.past_reads * self.nodes * PAST_READ_INTERVAL_US
         return reading_us + self.settings.read_request_timeout_us if reading_us else 0
 
     def timer_period_us(self) -> int:
-        return int(self.settings.gossip_interval_us)
+        return DISPATCH_US if self.settings.hinted_handoff else self.settings.gossip_interval_us
 
     async def read(self, key: str) -> str | None:
-        query = "SELECT value FROM trial.cells WHERE key = %s"
-        rows = await self._execute(query, self.settings.read_consistency, key)
+        return await self._read_at(self.settings.read_consistency, key)
+
+    async def _read_at(self, level: str, key: str) -> str | None:
+        rows = await self._execute("SELECT value FROM trial.cells WHERE key = %s", level, key)
         return str(rows[0].value) if rows else None
 
     async def write(self, key: str, value: str) -> int:
