@@ -60,6 +60,12 @@ def _restarts_with(setting: str, value: object) -> Callable[[Scenario], bool]:
     )
 
 
+def _is_unscripted_with(setting: str, value: object) -> Callable[[Scenario], bool]:
+    return lambda scenario: (
+        not scenario.scripted and getattr(scenario.policy_settings, setting, None) == value
+    )
+
+
 def _fills_disk(scenario: Scenario) -> bool:
     return any(kind_named(fault.kind) is DiskFull for fault in scenario.faults)
 
@@ -299,6 +305,30 @@ CORRECTIONS = (
         tuple(POLICIES),
         "A trial now also waits for a named client whose reads still fail.",
         lambda scenario: scenario.runs_until_settled and has_readers_under_faults(scenario),
+    ),
+    ModelCorrection(
+        11,
+        ("cassandra",),
+        "The seed now selects each node's phase in the whole cycle of hints.",
+        _is_unscripted_with("hinted_handoff", True),
+    ),
+    ModelCorrection(
+        11,
+        ("cassandra",),
+        "The seed now selects the phase of the commit log's periodic sync.",
+        _is_unscripted_with("commitlog_sync", "periodic"),
+    ),
+    ModelCorrection(
+        11,
+        ("cassandra",),
+        "The seed now selects the phase of the driver's heartbeats.",
+        lambda scenario: bool(scenario.clients) and not scenario.scripted,
+    ),
+    ModelCorrection(
+        11,
+        ("mysql",),
+        "The seed now selects the phase of the redo log's periodic sync.",
+        _is_unscripted_with("syncs_each_commit", False),
     ),
 )
 # This correction changes the scenarios themselves, so only a sweep's specification shows whether it

@@ -15,7 +15,8 @@ cassandra/connection.py (ConnectionHeartbeat).
   (on_request_error). UNAVAILABLE is retried only if the request has not been retried before
   (on_unavailable). Timeouts go to the application (on_read_timeout, on_write_timeout).
 - The driver reconnects to a lost node after 1 s, with exponential backoff up to 600 s.
-- An idle connection gets a heartbeat, and is closed if the heartbeat times out.
+- An idle connection gets a heartbeat, and is closed if the heartbeat times out. The seed selects
+  the phase of the heartbeats.
 - There is no speculative execution (NoSpeculativeExecutionPolicy).
 
 Simplifications:
@@ -37,6 +38,7 @@ from capray.policies.cassandra.messages import PEERS, REFUSED, SHUTTING_DOWN
 from capray.policies.clients.base import FIRST_PAUSE_US, Time
 from capray.policies.clients.messages import Answer
 from capray.policies.clients.renewed_locks import RenewedLocks, RenewedSettings
+from capray.policies.common.timer_phases import time_to_next_run_us
 from capray.replica.messages import Request
 
 UNAVAILABLE = "UNAVAILABLE"
@@ -94,7 +96,8 @@ class CassandraDriver(RenewedLocks):
         """Ask all contact points for the list of nodes, and schedule the first heartbeat."""
         for server in self.servers:
             self._ask_for_peers(server)
-        self.later(self.settings.idle_heartbeat_interval_us, self._beat)
+        period_us = self.settings.idle_heartbeat_interval_us
+        self.later(time_to_next_run_us(self, "driver heartbeat", period_us), self._beat)
 
     def _ask_for_peers(self, server: int) -> None:
         self.ask(server, "read", partial(self._learn, server), key=PEERS)

@@ -31,6 +31,7 @@ from functools import partial
 from typing import Any
 
 from capray.policies.common.sql_driver import REFUSED
+from capray.policies.common.timer_phases import time_to_next_run_us
 from capray.policies.common.transactions.messages import MYSQL_READ_ONLY
 from capray.policies.mysql.innodb import InnoDb
 from capray.policies.mysql.locks import EXCLUSIVE, LockRequest, Resume, RowLocks
@@ -271,7 +272,8 @@ class Server:
         self.write_log(sync=False)
         if not self.is_redo_sync_due:
             self.is_redo_sync_due = True
-            self.owner.later(REDO_SYNC_US, self._sync_redo_log)
+            delay_us = time_to_next_run_us(self.owner, "redo log sync", REDO_SYNC_US)
+            self.owner.later(delay_us, self._sync_redo_log)
         self._on_disk(self.written, self.truncations)
 
     def _sync_redo_log(self) -> None:

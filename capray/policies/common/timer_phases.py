@@ -1,0 +1,27 @@
+"""The phases of periodic timers, which are arbitrary in a cluster that has run for long.
+
+If the trial's start or the first write fixed a timer's phase, a fault would meet that timer at the
+same point of its cycle in every seed. The result would then depend on when the fault begins.
+
+A scripted trial has no such phases, because its author times each step (`Replica.is_scripted`).
+"""
+
+from __future__ import annotations
+
+from capray.replica import Replica, Stream
+
+
+def draw_phase_us(owner: Replica, timer: str, period_us: int) -> int:
+    """Return how much of its period the timer with the name `timer` has passed at time 0.
+
+    Each node and timer has a random stream of its own, so the phase changes no other random choice.
+    The phase stays the same after a restart.
+    """
+    return 0 if owner.is_scripted else Stream(owner.trial_seed, timer, owner.node).below(period_us)
+
+
+def time_to_next_run_us(owner: Replica, timer: str, period_us: int) -> int:
+    """Return the time until a periodic timer next runs, or a whole period in a scripted trial."""
+    if owner.is_scripted:
+        return period_us
+    return period_us - (owner.elapsed + draw_phase_us(owner, timer, period_us)) % period_us
