@@ -21,6 +21,7 @@ from typing import Any, NamedTuple
 from capray.measures.consistency.lost_writes import (
     COUNTS_LOSSES,
     LOWER_BOUND,
+    REACHES_START,
     UNAVAILABLE,
     UNCHECKED,
 )
@@ -33,8 +34,8 @@ GROWTH_MARK = "+"
 UPPER_BOUND_MARK = "<="
 OMISSION_MARK = "*"
 GROWTH_NOTE = (
-    f"A value with {GROWTH_MARK} is a lower bound, because a trial had not settled or could not be "
-    "fully checked."
+    f"A value with {GROWTH_MARK} is a lower bound, because a trial had not settled, was too short "
+    "or could not be fully checked."
 )
 UPPER_BOUND_NOTE = (
     f"A value with {UPPER_BOUND_MARK} is an upper bound, because the requests were too sparse to "
@@ -62,6 +63,7 @@ class Doubt(Enum):
     UNSETTLED = "the value could have grown in a longer trial"
     UNAVAILABLE_WRITES = "some acknowledged writes were only on servers that were down at the end"
     UNCHECKED_WRITES = "the loss of some writes cannot be decided"
+    LOSS_SINCE_START = "the loss reaches back to the trial's start"
     NO_EVIDENCE = "no request succeeded that could have shown the anomaly"
     NO_VERDICT = "the checker reached no verdict"
 
@@ -119,6 +121,7 @@ _CONTEXT = frozenset(
     {
         *(LOWER_BOUND, UNAVAILABLE, UNCHECKED, "unsettled", "unsettled_loss", "unsettled_outage"),
         *("leader_changes", "divergence_final", "availability", *sum(_TRAFFIC.values(), ())),
+        REACHES_START,
     }
 )
 # The columns that can still grow after a trial that ends with one of these flags.
@@ -129,6 +132,8 @@ _CAN_GROW = {
 # The counts that rise when replicas without a leader reconcile their different values. With a
 # leader, the values that it does not have count as lost already.
 _RAISED_BY_CONVERGENCE = re.compile(r"discarded_writes|conflicts")
+# These would be larger if the cluster had run for longer, once a loss reaches the trial's start.
+_LIMITED_BY_START = ("lost_writes", "lost_write_time_us", "lost_writes_seen")
 _OUTAGE = re.compile(r"gap_(read|write)_us")
 # These flags show that a duration did not end, if the row has no flag for the column itself, as in
 # older results.
@@ -182,7 +187,8 @@ def read(row: Metrics, column: str, *, needs_evidence: bool = True) -> Reading:
     """Return what a trial's result row shows about the metric in `column`.
 
     A cluster that acknowledges no write loses none, so such a zero is unknown. A story chooses its
-    requests on purpose, and takes that zero as exact by passing `needs_evidence=False`.
+    requests on purpose, and takes that zero as exact by passing `needs_evidence=False`. A story
+    has no writes before its start either, so a loss that reaches back to that start is exact too.
 
     >>> read({"gap_write_us": 28, "outage_unresolved_write": True}, "gap_write_us")[1:5]
     (<Kind.AT_MOST: 'at most'>, 28, 0, 28)
@@ -191,6 +197,8 @@ def read(row: Metrics, column: str, *, needs_evidence: bool = True) -> Reading:
     """
     rules = _rules_of(column)
     doubts = _find_doubts(row, rules)
+    if needs_evidence and column in _LIMITED_BY_START and row.get(REACHES_START):
+        doubts[Doubt.LOSS_SINCE_START] = Doubt.LOSS_SINCE_START.value
     stored = row.get(column)
     if _has_not_ended(row, column, rules.flag):
         return _read_unended(row, column, doubts)

@@ -446,7 +446,7 @@ def footnotes(table: FaultTable) -> list[str]:
     if any(row.outlasts_trial for row in table.rows):
         notes.append('An outage of "over" some time still lasted when the trial ended.')
     if any(row.has("loses_all_writes") for row in table.rows):
-        notes.append('A loss of "over" some time is everything that was written before the fault.')
+        notes.append('A loss of "over" some time reaches back to the start of the trial.')
     rows = [*table.rows, *(table.fix.rows if table.fix else ())]
     if missing := [n for row in rows for n in map(row.count_unmeasured, MEASURED_BY) if n]:
         some = str(max(missing)) if min(missing) == max(missing) else f"up to {max(missing)}"

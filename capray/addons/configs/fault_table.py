@@ -159,8 +159,6 @@ class FaultTable(NamedTuple):
                 violated.append(name)
             elif reason := max(map(constraint.why_unknown, row.all_trials)):
                 unknown.setdefault(reason, []).append(name)
-            elif constraint.measure.startswith("lost_write") and row.has("loses_all_writes"):
-                unknown.setdefault("every earlier write is lost", []).append(name)
             elif not row.fault.is_short and (
                 reason := max(why_fault_is_too_short(constraint, one) for one in row.all_trials)
             ):

@@ -218,7 +218,7 @@ def measure_fault_trial(scenario: Scenario, record: Record) -> dict[str, Any]:
     """Return a trial's metrics, with more facts about acknowledged writes.
 
     - `writes_before`: a write succeeded before the fault.
-    - `loses_all_writes`: a crash lost as many writes as preceded it, so a server that has run for
+    - `loses_all_writes`: the loss reaches back to the trial's start, so a server that has run for
       longer may lose more.
     - `writes_resume`: the largest side acknowledged a write in the last quarter of the fault. Of two
       nodes, that is the one without the isolated leader. No shard or data centre stalled.
@@ -260,7 +260,7 @@ def measure_fault_trial(scenario: Scenario, record: Record) -> dict[str, Any]:
         ),
         "trial_notes": scenario.profile.trial_notes(scenario.policy_settings, record),
         "writes_before": earlier > 0,
-        "loses_all_writes": not window.groups and 0 < earlier <= (metrics["lost_writes"] or 0),
+        "loses_all_writes": Doubt.LOSS_SINCE_START in read(metrics, "lost_writes").doubts,
         "writes_resume": any(late_us <= at < end_us for at in serving)
         and "writes_stall" not in stalls,
         "both_sides_acknowledge": bool(contested),

@@ -33,8 +33,7 @@ from itertools import accumulate
 from capray.common.plain_data import Row
 from capray.measures.checkers.append_only_logs import TWICE, Partition
 from capray.measures.checkers.verdict import NEVER_US, end_of
-from capray.measures.consistency.loss_periods import lost_write_time_us
-from capray.measures.consistency.lost_writes import lost_by_side, mark_unavailable_writes
+from capray.measures.consistency.lost_writes import lost_by_side, mark_unavailable_writes, measure_loss_period
 from capray.measures.consistency.stale_by_write_order import stale_by_version_columns
 from capray.measures.definition import Anomaly, Definition, definitions_from_docstring
 from capray.measures.inputs.trial_data import TrialData
@@ -80,7 +79,7 @@ def measure(seen: TrialData) -> Row:
     row: Row = {
         "lost_writes": len(lost) if is_known else None,
         **lost_by_side(seen, lost if is_known else None),
-        "lost_write_time_us": lost_write_time_us(seen, lost) if is_known else None,
+        **measure_loss_period(seen, lost if is_known else None),
         **stale_by_version_columns(seen, stale_polls(seen), "order"),
         "lost_writes_seen": sum(log.was_read(i) for log in logs for i in log.appends if i in gone),
         "written_twice": sum(fault.how == TWICE for log in logs for fault in log.faults),

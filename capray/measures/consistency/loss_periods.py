@@ -26,6 +26,7 @@ from capray.measures.inputs.phases import Span
 from capray.measures.inputs.trial_data import TrialData
 from capray.record.operation_kinds import DELETES
 from capray.record.record import Operation
+from capray.scenario.fault_kinds import kind_named
 
 Route = tuple[Hashable, Hashable]  # a client, and the shard to which it writes
 
@@ -77,6 +78,30 @@ def lost_write_time_us(seen: TrialData, lost: Sequence[int]) -> int:
     periods = [(write.invoked_us, write.acknowledged_us) for write in writes]
     periods += [(a.invoked_us, b.invoked_us) for a, b in pairs if not paused(a, b)]
     return max(_covered_us(periods), 1)  # Even a write without latency must violate an RPO of 0.
+
+
+def does_loss_reach_start(seen: TrialData, lost: Sequence[int]) -> bool:
+    """Return whether a crash lost even the first write, so that an older cluster could lose more.
+
+    That write is the first acknowledged one of all the shards that lost writes from before a crash.
+    A single shard would not do, because a rarely written one can get its first write at any time.
+    """
+    kinds = ((fault.at, kind_named(fault.kind)) for fault in seen.calendar.faults)
+    crashes_us = [at for at, kind in kinds if kind.ends_process or kind.erases_disk]
+    if not (lost and crashes_us):
+        return False
+    history = seen.history
+    last_crash_us = max(crashes_us)
+    earlier = {position for position in lost if history[position].invoke < last_crash_us}
+    shards = {seen.shard_of(history[position].key) for position in earlier}
+    writes = (
+        position
+        for position in np.flatnonzero(history.of["write"]).tolist()
+        if history[position].type == "ok"
+        and history[position].f not in DELETES  # A dropped delete may have done no harm.
+        and seen.shard_of(history[position].key) in shards
+    )
+    return min(writes, key=lambda position: history[position].invoke, default=None) in earlier
 
 
 def _route_of(op: Operation, seen: TrialData) -> Route:

@@ -36,6 +36,9 @@ lost_write_time: The length of the period in which at least one client's acknowl
     of its writes failed or survived in between. The value can exceed the length of a partition,
     because an old leader may keep acknowledging writes after the partition heals. It is 0 only if
     no write was lost, and null if `lost_writes` is null.
+loss_reaches_start: Whether a crash lost even the first acknowledged write of the affected shards.
+    The lost writes and the RPO are then lower bounds, because a cluster that has run for longer
+    could lose more. Other trials lack this column.
 never_visible_writes: The number of acknowledged writes that were stored but could never be read,
     because they were ordered before an existing value, for example by a slow clock. It is null if
     replica versions are unknown.
@@ -59,7 +62,7 @@ import numpy as np
 
 from capray.common.plain_data import Row
 from capray.measures.checkers.verdict import NEVER_US
-from capray.measures.consistency.loss_periods import lost_write_time_us
+from capray.measures.consistency.loss_periods import does_loss_reach_start, lost_write_time_us
 from capray.measures.definition import Anomaly, Definition, definitions_from_docstring
 from capray.measures.inputs.history_columns import Flags, Times
 from capray.measures.inputs.phases import FaultTimeline, metric_column_name
@@ -108,6 +111,7 @@ DEFINITIONS = definitions_from_docstring(
         since="2026-12-26",
         line="RPO (seconds of lost writes)",
     ),
+    Definition("loss_reaches_start", "V", worse="neither", since="2027-01-03"),
     Definition(
         "never_visible_writes",
         "V",
@@ -142,6 +146,7 @@ UNAVAILABLE = "unavailable_writes"  # These writes may be lost too.
 UNCHECKED = "unchecked_writes"  # This text says why the loss of some writes cannot be decided.
 # The columns that each of those three makes a lower bound.
 COUNTS_LOSSES = re.compile(r"lost_write(?!s_provable|s_is_lower)|never_visible")
+REACHES_START = "loss_reaches_start"
 BLOCK = 512  # writes are compared in blocks of this size to limit memory use
 
 
@@ -149,14 +154,21 @@ def measure(seen: TrialData) -> Row:
     """Return the columns of lost, invisible and conflicting writes of a trial."""
     row = _acknowledged(seen)
     lost = None if row["lost_writes"] is None else lost_operations(seen)
-    time_us = None if lost is None else lost_write_time_us(seen, lost)
-    row = {**row, **lost_by_side(seen, lost), "lost_write_time_us": time_us}
+    row = {**row, **lost_by_side(seen, lost), **measure_loss_period(seen, lost)}
     row |= mark_unavailable_writes(seen, row)
     if reason := _why_unchecked(seen):
         row[UNCHECKED] = reason
         row |= {it: None for it in row if COUNTS_LOSSES.match(it) and row[it] == 0}
     if lost is not None and can_hide_losses(seen):
         return {column: count or None for column, count in row.items()} | {LOWER_BOUND: True}
+    return row
+
+
+def measure_loss_period(seen: TrialData, lost: Sequence[int] | None) -> Row:
+    """Return the RPO of the `lost` writes, with a flag if the trial's start limits it."""
+    row: Row = {"lost_write_time_us": None if lost is None else lost_write_time_us(seen, lost)}
+    if lost and does_loss_reach_start(seen, lost):
+        row[REACHES_START] = True
     return row
 
 

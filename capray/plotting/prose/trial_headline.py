@@ -181,9 +181,13 @@ def list_verdicts(trial: TrialSummary, record: Record, measurement: Measurement)
     lost = measurement.get("lost_writes")
     if lost:
         text = f"{lost:,} {'write was' if lost == 1 else 'writes were'} lost in all"
+        reading = read(measurement, "lost_writes")
         if time_us := measurement.get("lost_write_time_us"):
-            text += f", which is an RPO of {format_duration(time_us)}"
-        yield "Data loss", mark_bound(text, read(measurement, "lost_writes").kind, IN_SENTENCE)
+            rpo = mark_bound(format_duration(time_us), reading.kind, IN_SENTENCE)
+            text += f", which is an RPO of {rpo}"
+        if reason := reading.doubts.get(Doubt.LOSS_SINCE_START):
+            text += f", because {reason}"
+        yield "Data loss", mark_bound(text, reading.kind, IN_SENTENCE)
     elif lost == 0 and is_unsettled(measurement, "lost_writes"):
         yield "Data loss", "unknown: none so far, but the cluster had not settled"
     elif lost is None and measurement.get("transfers_lost") is None and _has_written(trial):

@@ -32,6 +32,8 @@ Simplifications:
   not count towards `max_connections`.
 - GTIDs are always on. The binary log and the redo log are one journal, so both lose the same commits
   in a crash. A real binary log with `sync_binlog = 0` can lose more commits than the tables do.
+- The source's heartbeats count from its start, and not from its last transaction. This matters only
+  if it has been idle before a fault, because otherwise a replica's timeout counts from a transaction.
 - A replica applies a transaction after one disk sync, and its applier waits for no row lock.
 - The simulated operator shares a node with a server, and rebuilding a server takes no time.
 - The group orders messages with one Paxos leader, whereas XCom, MySQL's Paxos implementation, gives

@@ -127,8 +127,8 @@ def test_losing_all_writes_violates_any_limit_on_lost_write_time():
     lost = {"lost_writes": 9, "lost_write_time_us": 9 * SECOND_US}
     limit = [parse_constraint("lost_write_time<=20s")]
     assert table_of(row(lost)).violations(limit) == []
-    [violation] = table_of(row(lost | {"loses_all_writes": True})).violations(limit)
-    assert "every earlier write is lost when the leader crashes" in violation
+    [violation] = table_of(row(lost | {"loss_reaches_start": True})).violations(limit)
+    assert "the loss reaches back to the trial's start when the leader crashes" in violation
 
 
 def test_summary_without_failures_mentions_only_measured_metrics():

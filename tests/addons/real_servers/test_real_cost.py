@@ -3,7 +3,7 @@
 import asyncio
 import re
 from types import SimpleNamespace
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 from support.mock_sandbox import replace_sandbox
@@ -93,12 +93,47 @@ def test_real_trials_that_were_not_extended_still_resume(tmp_path, monkeypatch):
 def test_a_coordinator_serves_its_past_reads_in_the_announced_time(monkeypatch, reads):
     scenario = from_dict({"policy": "cassandra", "nodes": 3, "settings": {"past_reads": reads}})
     database = require_supported(scenario)(1, 3, scenario.policy_settings, {})
-    database.read = AsyncMock()
+    database._execute = AsyncMock(return_value=[])
     monkeypatch.setattr(asyncio, "sleep", AsyncMock())
     asyncio.run(database.warm_up(["a", "b", "c"]))
-    assert "".join(call.args[0] for call in database.read.await_args_list) == "abcabca"[:reads]
+    sent = [call.args[1:] for call in database._execute.await_args_list]
+    assert sent == [("ALL", key) for key in "abcabca"[:reads]]
     slept_s = sum(call.args[0] for call in asyncio.sleep.await_args_list)
     assert slept_s == pytest.approx(database.warm_up_time_us() / 1e6)
+
+
+def test_a_coordinator_keeps_reading_like_the_workload_until_the_warm_up_ends(monkeypatch):
+    settings = {"past_reads": 1, "read_consistency": "QUORUM"}
+    scenario = from_dict({"policy": "cassandra", "nodes": 3, "settings": settings})
+    database = Cassandra(1, 3, scenario.policy_settings, {})
+    database.reads_per_second = 4
+    database._execute = AsyncMock(side_effect=[[], TimeoutError, *[[]] * 100])
+    sleep, pauses_s = asyncio.sleep, []
+    monkeypatch.setattr(asyncio, "sleep", lambda seconds: sleep(0, pauses_s.append(seconds)))
+
+    async def count_reads():
+        for _ in range(30):
+            await sleep(0)
+        return database._execute.await_count
+
+    async def warm_up():
+        await database.warm_up(["a"])
+        assert await count_reads() > 3
+        database.end_warm_up()
+        assert await count_reads() == await count_reads()
+
+    asyncio.run(warm_up())
+    assert {call.args[1] for call in database._execute.await_args_list[1:]} == {"QUORUM"}
+    assert pauses_s[-1] == 0.25
+
+
+@pytest.mark.parametrize(("fault_us", "end_us"), [(100, 100), (900, 500)])
+def test_the_warm_up_ends_with_the_first_request_or_fault(fault_us, end_us):
+    scenario = SimpleNamespace(requests=[], faults=[SimpleNamespace(at_us=fault_us)])
+    node = Mock(scenario=scenario, workload=[(500,), (700,)], _sleep_until=AsyncMock())
+    asyncio.run(Node._end_warm_up(node))
+    node._sleep_until.assert_awaited_once_with(end_us)
+    node.database.end_warm_up.assert_called_once()
 
 
 def test_a_zookeeper_client_keeps_its_pace_of_reconnecting_in_a_long_outage(monkeypatch):
