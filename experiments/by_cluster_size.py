@@ -576,7 +576,9 @@ def compare_real_trials(results: capray.Results) -> None:
     print_table(tabulate_real_trials(lines))
     agreeing = sum(map(agrees, lines))
     if agreeing < len(lines):
-        sys.exit(f"Only {agreeing} of {len(lines)} real trials agree with the simulation.")
+        sys.exit(
+            f"Only {agreeing} of {format_count(len(lines), 'real trial')} agree with the simulation."
+        )
 
 
 def write_plots(results: capray.Results) -> None:

@@ -37,6 +37,7 @@ from capray.addons.builtin_studies.repair_report import (
     windows_figure,
 )
 from capray.common.plain_data import Row
+from capray.common.theme import format_count
 from capray.errors import duration_us, invalid_value
 from capray.sweep.study_framework.measured_vs_published import FIRST, group_by
 from capray.sweep.study_framework.study import all_answers_section, only_value
@@ -175,7 +176,9 @@ def _answer(measure: str, scale: float, trials: list[Row], of: Variant, cut: str
         trials=len(trials),
     )
     if measure == "convergence_s" and (never := values.count(None)):
-        note = f"{never} of {len(trials)} trials did not converge within {WATCHED_S} s"
+        note = (
+            f"{never} of {format_count(len(trials), 'trial')} did not converge within {WATCHED_S} s"
+        )
         return replace(answer, left_out=note)
     return answer
 

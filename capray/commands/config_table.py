@@ -26,6 +26,7 @@ from capray.common.atomic_write import (
     replace_generated_file,
 )
 from capray.common.display_table import DisplayTable
+from capray.common.theme import format_count
 from capray.common.this_machine import has_escape_codes
 from capray.errors import TrialsFailed, invalid_value
 from capray.ray_actors.engines.engine import REAL, Engine
@@ -151,7 +152,7 @@ def _real_table(real: RealFaultTable) -> list[str]:
 
 def _show_progress(stage: str, done: int, total: int) -> None:
     """Update the progress line in a terminal, and otherwise print one line for each stage."""
-    if not show_progress_line(f"{stage}: {done} of {total} trials") and not done:
+    if not show_progress_line(f"{stage}: {done} of {format_count(total, 'trial')}") and not done:
         print(f"{stage} ({total} {'trial' if total == 1 else 'trials'})", file=sys.stderr)
 
 

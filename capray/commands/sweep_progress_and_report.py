@@ -18,6 +18,7 @@ from typing import Any, NamedTuple
 from capray.commands.support.live_page import LivePage, show_page
 from capray.commands.terminal.wrap_and_progress import print_wrapped, show_progress_line
 from capray.common.plain_data import Row
+from capray.common.theme import format_count
 from capray.common.this_machine import can_poll_pipes
 from capray.errors import InputError, warn_input
 from capray.ray_actors.engines.engine import EngineConfig
@@ -254,7 +255,7 @@ def sweep_and_report(
         show_page(page)
     if where.engine == "real" and (busy := sum(bool(row["machine_busy"]) for row in rows)):
         print(
-            f"The machine was too busy in {busy} of {len(rows)} trials. Run the same command on an "
+            f"The machine was too busy in {busy} of {format_count(len(rows), 'trial')}. Run the same command on an "
             "idle machine, or with a smaller --fleets, to repeat those trials.",
             file=sys.stderr,
         )
@@ -272,7 +273,7 @@ def sweep_and_report(
         if sentence := say_where(Results(directory).manifest()):
             print(f"Over all runs, {sentence}" if reused else sentence)
         if every or not _has_usual_rows(sweep):
-            print(f"{len(rows)} trials, digest {digest}")
+            print(f"{format_count(len(rows), 'trial')}, digest {digest}")
         print(f"Report: {page}")
     print_plot_path(plot)
 

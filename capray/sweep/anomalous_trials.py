@@ -111,14 +111,16 @@ def find_hidden_trials(
     if others := labels[len(named) :]:
         subject = f"{len(others):,} other configurations"
         own = [row for label in others for row in trials[label]]
-        findings.append(f"Of the {len(own):,} trials of {subject}, {_describe_trials(own)}.")
+        findings.append(
+            f"Of the {format_count(len(own), 'trial')} of {subject}, {_describe_trials(own)}."
+        )
     replays = (
         _list_replays(manifest, trials, names, {it: hidden[it][0] for it in named})
         if manifest
         else ()
     )
     if len(partly_shown) > MOST_NAMED:
-        counts = f"Of the sweep's {len(rows):,} trials, {_describe_trials(rows)}."
+        counts = f"Of the sweep's {format_count(len(rows), 'trial')}, {_describe_trials(rows)}."
     else:
         counts = " ".join(describe(label, own) for label, own in partly_shown.items())
     return HiddenTrials(tuple(findings), tuple(replays), counts, hidden)
@@ -168,7 +170,7 @@ def _format_trial_count(rows: Sequence[Row], anomaly: Anomaly) -> str:
 def describe_configuration(name: str, anomalies: Sequence[Anomaly], rows: Sequence[Row]) -> str:
     """Return a sentence such as `CP was not linearizable in 4 of its 18 trials.`"""
     worst, *others = anomalies
-    trials = f"{_format_trial_count(rows, worst)} of its {len(rows):,} trials"
+    trials = f"{_format_trial_count(rows, worst)} of its {format_count(len(rows), 'trial')}"
     sentence = f"{name} {worst.value} in {trials if len(rows) > 1 else 'its only trial'}"
     if others:
         sentence += f", and {describe_other_anomalies(others)}"

@@ -24,6 +24,7 @@ import msgspec
 
 from capray.common.addon_hooks import AddonHook
 from capray.common.plain_data import Row
+from capray.common.theme import format_count
 from capray.errors import (
     InputError,
     TrialFailure,
@@ -618,9 +619,9 @@ class _RunningSweep:
         """Raise TrialsFailed with the first error, if any trial raised an exception."""
         if self.failed:
             raise TrialsFailed(
-                f"{self.failed} of {self.total} trials failed, the first with {self.first_error!r} "
+                f"{self.failed} of {format_count(self.total, 'trial')} failed, the first with {self.first_error!r} "
                 f"({self.results.failures_path} has a command that replays each failure); "
-                f"the other {len(self.index)} trials are kept"
+                f"the other {len(self.index)} {'trial is' if len(self.index) == 1 else 'trials are'} kept"
                 + (f". {MISSING_FILE_REMEDY}" if self.has_worker_lacked_file else "")
             )
 

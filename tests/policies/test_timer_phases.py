@@ -37,7 +37,10 @@ def measure_seeds(timer, periods, **fields):
     """Return a case's metric in seconds for each seed, if its fault begins after `periods`."""
     scenario, fault, metric, period_s, observed_s = CASES[timer]
     at_ms = round(periods * period_s * 1000)
-    timing = {"faults": [fault | {"at": f"{at_ms}ms"}], "duration": f"{at_ms + observed_s * 1000}ms"}
+    timing = {
+        "faults": [fault | {"at": f"{at_ms}ms"}],
+        "duration": f"{at_ms + observed_s * 1000}ms",
+    }
     scenario = {"nodes": 3, "workload": {"rate": 4}, "final_reads": False} | scenario | timing
     records = (capray.simulate(scenario | fields, seed) for seed in range(8))
     return [capray.measure(record)[metric] / 1e6 for record in records]

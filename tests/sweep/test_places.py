@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 import capray
 from capray.errors import InputWarning
-from capray.plotting.data.point_table import group_by_point
+from capray.plotting.data.point_table import group_trials_by_point
 from capray.plotting.pages.sweep_page import prepare_summary_rows
 from capray.sweep import grid, run
 from capray.sweep.hidden_points import warn_about_hidden_points
@@ -22,7 +22,10 @@ TWICE = capray.Sweep(name="twice", variants=[ABD], grids=GRIDS, seeds=1, at="1s"
 
 def shown_points(results):
     rows = prepare_summary_rows(results.ordered(), results.manifest())
-    return [[(row["label"], row["duration"]) for row in trials] for trials in group_by_point(rows)]
+    return [
+        [(row["label"], row["duration"]) for row in trials]
+        for trials in group_trials_by_point(rows)
+    ]
 
 
 def test_a_point_that_is_spelled_twice_runs_once(tmp_path):

@@ -33,7 +33,7 @@ from capray.addons.configs.requirements import (
 )
 from capray.addons.configs.usual_faults import leader_word
 from capray.addons.configs.voter_zones import VoterZones, describe_voter_zones
-from capray.common.theme import format_duration, join_names
+from capray.common.theme import format_count, format_duration, join_names
 from capray.errors import duration_us
 from capray.measures.readings import IN_SENTENCE, Kind, mark_bound, why_loss_is_unknown
 from capray.policies import load
@@ -451,7 +451,7 @@ def footnotes(table: FaultTable) -> list[str]:
     if missing := [n for row in rows for n in map(row.count_unmeasured, MEASURED_BY) if n]:
         some = str(max(missing)) if min(missing) == max(missing) else f"up to {max(missing)}"
         notes.append(
-            f"A star marks a cell for which {some} of {max(len(row.all_trials) for row in rows)} trials gave no value."
+            f"A star marks a cell for which {some} of {format_count(max(len(row.all_trials) for row in rows), 'trial')} gave no value."
         )
     advice = advice_of(table.scenario.policy)
     return [*notes, *filter(None, [advice.describe_disabled_syncs(table.scenario.policy_settings)])]

@@ -30,6 +30,7 @@ from capray.commands.terminal.seeds_summary import (
 from capray.commands.terminal.story_summary import incident_of, raise_if_unexpected
 from capray.commands.terminal.trial_text import list_setup
 from capray.commands.terminal.wrap_and_progress import print_wrapped, show_progress_line
+from capray.common.theme import format_count
 from capray.errors import InputError, TrialFailure, TrialsFailed, invalid_value, refused_because
 from capray.measures.measure import measure
 from capray.plotting.fault_caveats import describe_lasting_effects, fault_notes
@@ -119,7 +120,7 @@ def _run_trials(
                 if outcome.refuses:
                     raise InputError(str(outcome))
                 raise TrialsFailed(f"the trial with seed {seed} failed: {outcome.reason}")
-            show_progress_line(f"Finished {done} of {len(jobs)} trials")
+            show_progress_line(f"Finished {done} of {format_count(len(jobs), 'trial')}")
             yield measure_trial(scenario, outcome) if isinstance(outcome, Record) else outcome
 
 
@@ -156,7 +157,7 @@ def _find_problems(
     """Yield a clause for each condition or story that some trials violate or cannot confirm."""
 
     def count(some: Sequence[SeededTrial]) -> str:
-        return f"{len(some)} of {len(trials)} trials ({list_seeds([it.seed for it in some])})"
+        return f"{len(some)} of {format_count(len(trials), 'trial')} ({list_seeds([it.seed for it in some])})"
 
     is_story = request.story is not None
     for constraint in constraints:

@@ -37,6 +37,7 @@ from capray.commands.support.script_axes import (
 from capray.commands.sweep_progress_and_report import ExtraOutput, print_plot_path
 from capray.commands.terminal.script_answer import print_study_answer
 from capray.commands.terminal.uncaught_errors import shorten_uncaught_errors
+from capray.common.theme import format_count
 from capray.errors import InputError
 from capray.plotting.results_directory import draw_study, store_custom_figures
 from capray.plotting.study_reports.page import write_main_figure
@@ -233,7 +234,10 @@ def run_parsed_study(study: Study, sweep: Sweep, given: Namespace, plots: bool =
     plot = write_main_figure(directory, study.question, results.page)
     print_study_answer(results, given.json, getattr(given, "all_details", False))
     call(study.after)
-    lines = [summarize_where_trials_ran(results.manifest), f"{len(rows)} trials, digest {digest}"]
+    lines = [
+        summarize_where_trials_ran(results.manifest),
+        f"{format_count(len(rows), 'trial')}, digest {digest}",
+    ]
     footer = "\n".join([*filter(None, lines), f"Report: {report}"])
     print(footer, file=sys.stderr if given.json else sys.stdout)
     print_plot_path(plot)

@@ -332,7 +332,7 @@ def _footnotes(
             yield f"* {configuration.name}: last-write-wins also discarded {writes}."
     for configuration in _listed(summary):
         if 0 < configuration.checked < configuration.trials:
-            yield f"{configuration.name}: {configuration.trials - configuration.checked} of {configuration.trials} trials have no verdict."
+            yield f"{configuration.name}: {configuration.trials - configuration.checked} of {format_count(configuration.trials, 'trial')} have no verdict."
     # Results of earlier releases have no lost_time_us, and count empty polls as stale reads.
     lagging = [s for s in summary.stores if s.consumer_lag_us and s.lost_time_us is not None]
     if lagging:

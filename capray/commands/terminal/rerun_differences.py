@@ -8,6 +8,7 @@ from typing import Any
 
 from capray.commands.terminal.wrap_and_progress import print_wrapped
 from capray.common.plain_data import Row
+from capray.common.theme import format_count
 
 Difference = Mapping[str, Any]
 # The columns that an example shows first, in this order.
@@ -31,13 +32,15 @@ def print_differences(differences: Sequence[Difference], rows: Iterable[Row]) ->
         by_label.setdefault(labels[difference["key"]], []).append(difference)
     for label, own in list(by_label.items())[:MOST_CONFIGURATIONS]:
         key = min(own, key=_rank)["key"]
-        print_wrapped(f"{label}: {_count_trials(own)} of {totals[label]} trials differ.")
+        print_wrapped(
+            f"{label}: {_count_trials(own)} of {format_count(totals[label], 'trial')} differ."
+        )
         print(f"  In the trial {key}:")
         for value in sorted((it for it in own if it["key"] == key), key=_rank)[:MOST_COLUMNS]:
             print_wrapped(f"    {value['column']} was {value['there']}, and is now {value['now']}")
     if len(by_label) > MOST_CONFIGURATIONS:
         print(f"In all, {len(by_label)} configurations differ.")
-    trials = f"{_count_trials(differences)} of {len(labels)} trials"
+    trials = f"{_count_trials(differences)} of {format_count(len(labels), 'trial')}"
     print(f"{len(differences)} values differ, in {trials}")
 
 

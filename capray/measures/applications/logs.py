@@ -33,7 +33,11 @@ from itertools import accumulate
 from capray.common.plain_data import Row
 from capray.measures.checkers.append_only_logs import TWICE, Partition
 from capray.measures.checkers.verdict import NEVER_US, end_of
-from capray.measures.consistency.lost_writes import lost_by_side, mark_unavailable_writes, measure_loss_period
+from capray.measures.consistency.lost_writes import (
+    lost_by_side,
+    mark_unavailable_writes,
+    measure_loss_period,
+)
 from capray.measures.consistency.stale_by_write_order import stale_by_version_columns
 from capray.measures.definition import Anomaly, Definition, definitions_from_docstring
 from capray.measures.inputs.trial_data import TrialData

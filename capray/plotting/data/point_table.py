@@ -72,7 +72,7 @@ class PointTable(NamedTuple):
             yield self.headings[label], list(own)
 
 
-def group_by_point(rows: Sequence[Row]) -> list[Trials]:
+def group_trials_by_point(rows: Sequence[Row]) -> list[Trials]:
     """Group sorted and normalized rows by point, and keep each configuration's points together."""
     by_label: dict[str, dict[tuple[int, str], list[Row]]] = {}
     for row in rows:

@@ -27,7 +27,7 @@ from capray.plotting.data.point_table import (
     PointTable,
     Trials,
     build_point_table,
-    group_by_point,
+    group_trials_by_point,
     lost_writes_cell,
     shown_sides,
     stale_reads_cell,
@@ -89,7 +89,7 @@ def summarize_sweep(
 
     With `show_all`, no point is omitted, and the summary also counts all unsettled trials.
     """
-    names, points = names_by_label(rows), group_by_point(rows)
+    names, points = names_by_label(rows), group_trials_by_point(rows)
     shown = range(len(points)) if show_all else choose_shown_points([it[0] for it in points])
     conditions = describe_conditions(rows, MAIN_COLUMNS, has_headings=True)
     table = build_point_table([points[index] for index in sorted(shown)], conditions.splits)

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from capray.common.atomic_write import replace_generated_file
+from capray.common.theme import format_count
 from capray.plotting.pages.html import Status, read_status_message, replace_status
 from capray.sweep.storage.manifest import Manifest
 
@@ -17,7 +18,9 @@ RUNNING = "the sweep is running"
 def status_words(where: dict[str, Any], running: bool, manifest: Manifest) -> str:
     """Return the status line of the live report as HTML."""
     done, total, failed = (f"{where[name]:,}" for name in ("done", "total", "failed"))
-    counts = f"<b>{done} of {total} trials</b>" + (f", {failed} failed" if where["failed"] else "")
+    counts = f"<b>{done} of {format_count(total, 'trial')}</b>" + (
+        f", {failed} failed" if where["failed"] else ""
+    )
     if running and where.get("missing"):
         return f"{counts}: {RUNNING}, and this page updates as trials finish."
     if running:

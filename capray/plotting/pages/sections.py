@@ -13,6 +13,7 @@ from typing import Any
 
 from capray.common.display_table import DisplayTable, TableCell, TableRow
 from capray.common.plain_data import Row
+from capray.common.theme import format_count
 from capray.plotting.data.plot_series import normalize_rows
 from capray.plotting.figures.interactive.sweep_figures import length_axis
 from capray.plotting.pages.figure_html import adapt_for_phone, figure_as_html
@@ -110,7 +111,7 @@ def run_section(rows: Sequence[Row], manifest: Manifest) -> str:
     untouched = sum(row.get("fault_touched_nothing") is True for row in rows)
     if untouched:
         details["warning"] = (
-            f"In {untouched} trials, a fault had no effect because it hit no message."
+            f"In {format_count(untouched, 'trial')}, a fault had no effect because it hit no message."
         )
     plain_text = (
         (html.escape(str(name)), html.escape(str(detail))) for name, detail in details.items()

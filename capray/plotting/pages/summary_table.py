@@ -12,6 +12,7 @@ from html import escape
 
 from capray.common.display_table import DisplayTable, TableCell
 from capray.common.plain_data import Row
+from capray.common.theme import format_count
 from capray.measures.readings import explain_bounds, mark_bound
 from capray.plotting.data.applicability import is_loss_measurable, stale_reads_apply
 from capray.plotting.data.plot_series import best_estimate, count_missing, read_point
@@ -104,7 +105,7 @@ def _truth(configuration: DatabaseSummary, summary: PartitionSummary, trials: Se
     """
     verdicts = list_linearizability_verdicts(trials)
     valid, checked = verdicts.count("valid"), verdicts.count("valid") + verdicts.count("invalid")
-    text = f"{valid} of {checked} trials" if checked else "not checked"
+    text = f"{valid} of {format_count(checked, 'trial')}" if checked else "not checked"
     if 0 < checked < len(trials):
         text += f", {len(trials) - checked} unknown"
     length = str(trials[0]["duration"])

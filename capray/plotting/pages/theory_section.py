@@ -21,7 +21,7 @@ NOT_TESTED = """
 clients' timeout.</p>"""
 HOLDS = """
 <p class=check>No configuration was both 100% available and linearizable. This covers {groups}
-combinations of configuration and cluster size, in {trials} trials whose partition lasted longer
+combinations of configuration and cluster size, in {trials} whose partition lasted longer
 than the clients' timeout.</p>"""
 UNCONFIRMED = """
 <p class=check>These trials do not confirm the CAP theorem, because these configurations failed no
@@ -51,7 +51,7 @@ def render_theorem_verdict(tidied: Sequence[Row], deadline_us: int) -> str:
     if unrefuted := find_available_without_violation(tidied, deadline_us):
         return UNCONFIRMED.format(names=escape(", ".join(unrefuted)))
     groups = len({(row["label"], row["nodes"]) for row in cut})
-    return HOLDS.format(groups=groups, trials=f"{len(cut):,}")
+    return HOLDS.format(groups=groups, trials=format_count(len(cut), "trial"))
 
 
 def render_expectations(rows: Sequence[Row], manifest: Manifest) -> str:

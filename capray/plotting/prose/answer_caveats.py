@@ -9,7 +9,7 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 
 from capray.common.plain_data import Row
-from capray.common.theme import join_names
+from capray.common.theme import format_count, join_names
 from capray.measures.definition import Anomaly
 from capray.measures.findings import findings_of
 from capray.sweep.grid import points, sweep_from_manifest
@@ -41,7 +41,7 @@ def _describe_anomalies(rows: Sequence[Row], names: Mapping[str, str]) -> Iterat
     configurations = len({row["label"] for row in rows})
     for kind in (kind for kind in Anomaly if kind in labels):
         bound = "at least " if kind in undercounted else ""
-        trials = f"{bound}{len(labels[kind]):,} of {len(rows):,} trials"
+        trials = f"{bound}{len(labels[kind]):,} of {format_count(len(rows), 'trial')}"
         scope = trials if len(rows) > 1 else "the only trial"
         place = _list_configurations(
             [names[it] for it in dict.fromkeys(labels[kind])], configurations

@@ -313,7 +313,7 @@ def warn_of_other_scenarios(simulated: Iterable[Row], real: Sequence[Row]) -> st
 
 def _warn_of_busy_machine(rows: Sequence[Row]) -> str:
     if busy := sum(bool(row.get("machine_busy")) for row in rows):
-        return f"The machine was too busy in {busy} of {len(rows)} trials, which are unreliable."
+        return f"The machine was too busy in {busy} of {format_count(len(rows), 'trial')}, which are unreliable."
     return ""
 
 

@@ -30,7 +30,7 @@ def describe_sweep_verdict(rows: Sequence[Row], names: Mapping[str, str]) -> str
     anomalous = {row["label"] for row in rows if findings_of(row).anomalies}
     unchecked = {row["label"] for row in rows if not is_fully_checked(row)} - anomalous
     count = f"{len(anomalous):,} of {len(names):,} configurations"
-    sentence = f"Across {len(rows):,} trials, {count} had anomalies"
+    sentence = f"Across {format_count(len(rows), 'trial')}, {count} had anomalies"
     if len(anomalous) == 1:
         sentence += f": {bracket_qualifier(names[anomalous.pop()])} {worst.value}"
     else:

@@ -14,6 +14,7 @@ from pathlib import Path
 
 from capray.common.atomic_write import clear_links
 from capray.common.plain_data import Row
+from capray.common.theme import format_count
 from capray.errors import unknown_name
 from capray.plotting.data.correction_notes import correction_paragraph
 from capray.plotting.data.plot_series import deadline_of
@@ -112,7 +113,9 @@ def write_study(
     write_page(
         path,
         f"capray: {manifest.get('name', 'study')}",
-        html.escape(f"{manifest.get('name', '')}; {manifest.get('trials') or 'no'} trials"),
+        html.escape(
+            f"{manifest.get('name', '')}; {format_count(manifest.get('trials') or 0, 'trial')}"
+        ),
         [(anchor, heading) for anchor, heading, _ in sections],
         [correction_paragraph(rows, manifest), answer, *(text for _, _, text in sections)],
         question,

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Iterator
 
+from capray.common.theme import format_count
 from capray.errors import TrialsFailed
 from capray.ray_actors.jobs.trial_jobs import JobResult, JobTuple
 
@@ -40,7 +41,7 @@ class JobLedger:
         missing = sum(left for key, left in self.unfinished.items() if key not in self.preliminary)
         if missing:
             raise TrialsFailed(
-                f"{missing} of {self.planned} trials ended with neither a result nor a failure. "
+                f"{missing} of {format_count(self.planned, 'trial')} ended with neither a result nor a failure. "
                 f"{ADVICE}"
             )
 

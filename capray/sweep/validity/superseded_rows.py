@@ -6,6 +6,7 @@ import json
 from collections.abc import Sequence
 
 from capray.common.atomic_write import clear_links, replace_generated_file
+from capray.common.theme import format_count
 from capray.errors import print_note
 from capray.sweep.results import ResultsWriter
 from capray.sweep.storage.manifest import Manifest
@@ -43,7 +44,7 @@ def note_superseded_rows(
     stored = results.manifest()
     digest = f" The digest so far was {stored['digest']}." if stored.get("digest") else ""
     opening = (
-        f"Replacing {count:,} of {total:,} stored trials, whose earlier rows are kept in "
+        f"Replacing {count:,} of {format_count(total, 'stored trial')}, whose earlier rows are kept in "
         f"{results.path / SUPERSEDED_FILE}.{digest} The trials differ because of these corrections "
         f"since version {stored.get('version')}:"
     )

@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from capray.common.plain_data import Row
+from capray.common.theme import format_count
 from capray.errors import InputError, print_note
 from capray.ray_actors.jobs.trial_jobs import Site
 from capray.ray_actors.user_files.module_files import list_file_names
@@ -159,7 +160,9 @@ class Verification:
             if row["key"] not in doubts:
                 require_same(row, trials.rerun_here(dict(row)))
         for reason, count in Counter(it.reason for it in doubts.values()).items():
-            print_note(f"Verifying {count:,} of {len(rows):,} stored trials, because {reason}.")
+            print_note(
+                f"Verifying {count:,} of {format_count(len(rows), 'stored trial')}, because {reason}."
+            )
         doubtful = LazyRows(rows.path, {key: index[key] for key in doubts})
         try:
             for old, new in _rerun_with_progress(doubtful, trials) if doubts else ():

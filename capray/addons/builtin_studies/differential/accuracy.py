@@ -225,7 +225,7 @@ def remarks(schedules: Sequence[Row]) -> Iterator[str]:
             count = format_count(len(missing), "schedule")
             yield f"In {count} of {databases}, `{metric.column}` could not be measured."
     if busy := sum(it["machine_busy"] for it in last):
-        yield f"The machine was too busy in {busy} of the {len(last)} real trials, which count too."
+        yield f"The machine was too busy in {busy} of the {format_count(len(last), 'real trial')}, which count too."
     if earlier := [it for it in schedules if it["is_repeated"]]:
         yield (
             f"The figures leave out {format_count(len(earlier), 'earlier attempt')} on a busy "

@@ -170,7 +170,8 @@ def legend(table: Sequence[LadderCell]) -> str:
     """Return the caption that explains the abbreviations and marks in the cells."""
     trials = sorted({len(cell.rows) for cell in table})
     return (
-        f"{' to '.join(map(str, dict.fromkeys((trials[0], trials[-1]))))} trials per cell. "
+        f"{' to '.join(map(str, dict.fromkeys((trials[0], trials[-1]))))} "
+        f"{'trial' if trials[-1] == 1 else 'trials'} per cell. "
         "LIN linearizable, SEQ sequential, CM causal memory, CC causal consistency,<br>"
         "REG no stale reads, EC eventual, PRAM pipelined RAM, RYW read your writes, "
         "MR monotonic reads,<br>MW monotonic writes, WFR writes follow reads. "
@@ -216,14 +217,16 @@ def format_hover_text(cell: LadderCell | None) -> str:
         return "not run"
     lines = [
         f"<b>{cell.rung.name}</b>, {cell.fault.words}",
-        f"held in all {len(cell.rows)} trials: {cell.level}",
+        f"held in {len(cell.rows)} of {format_count(len(cell.rows), 'trial')}: {cell.level}",
         f"documented guarantee: {cell.claim.words} ({cell.verdict})",
     ]
     lines += (
         [] if cell.answered is None else [f"availability during the fault: {cell.answered:.2f}"]
     )
     lines += [
-        f"{name} violated in {count} trials" for name in LEVELS if (count := cell.broken(name))
+        f"{name} violated in {format_count(count, 'trial')}"
+        for name in LEVELS
+        if (count := cell.broken(name))
     ]
     return "<br>".join(lines)
 
@@ -237,7 +240,7 @@ n trials without a violation, the probability of a violation per trial is below 
 with 95% confidence, which is about 3/n (the rule of three). Here that bound is {below:.2g}.</p>
 <p>A check that exhausts its budget of {budget} search configurations is unknown, and never
 counts as valid. {unknown} of {verdicts} checks are unknown, and their cells say <i>at least</i>
-(&ge;). In {untouched} of {trials} trials, a fault affected no message. The tables of results by
+(&ge;). A fault affected no message in {untouched} of the trials ({trials} in all). The tables of results by
 configuration give each documented guarantee with its source.</p>
 <p>A trial counts as losing writes if either of the metrics <code>lost_writes</code> and
 <code>lost_writes_provable</code> is above 0. The second metric also counts a write that an earlier

@@ -20,6 +20,7 @@ from capray.addons.guarantees.trial_levels import (
     store_write_order,
 )
 from capray.common.plain_data import Row
+from capray.common.theme import format_count
 from capray.measures.checkers.verdict import AT_LEAST, Evidence
 from capray.measures.inputs.replica_version_intervals import build_key_versions
 from capray.measures.measure import measure
@@ -211,7 +212,7 @@ class LadderCell(NamedTuple):
         else:
             phrase = "as documented; no violation of linearizability observed"
         return phrase + (
-            f"; acknowledged writes lost in {self.loses} of {len(self.rows)} trials"
+            f"; acknowledged writes lost in {self.loses} of {format_count(len(self.rows), 'trial')}"
             if self.loses
             else ""
         )

@@ -12,7 +12,7 @@ from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from capray.common.plain_data import Row
-from capray.common.theme import LIGHT, LINES
+from capray.common.theme import LIGHT, LINES, format_count
 from capray.common.vocabulary import metric_column
 from capray.plotting.data.curve_axes import CONFIGURATION, CurveAxis, Tick
 from capray.plotting.data.curves import CurveLine, build_panel, metric_for
@@ -109,7 +109,7 @@ def plot_outage_vs_timeout(
     display_names = names_by_label(partitioned)
     names = list(display_names)
     data = [_marks(partitioned, display_names, series) for series in SERIES]
-    subtitle = f"{nodes} nodes, partition of {longest}, {len(partitioned)} trials"
+    subtitle = f"{nodes} nodes, partition of {longest}, {format_count(len(partitioned), 'trial')}"
     layout = page_layout(format_figure_title(title, subtitle), TOP + ROW * len(names) + BELOW)
     layout["margin"] = {"l": LEFT, "r": 34, "t": TOP, "b": BELOW}
     layout["xaxis"] |= {"title": {"text": "seconds"}, "rangemode": "tozero"}

@@ -55,7 +55,7 @@ def draw_predicted_vs_real(panels: Sequence[ScatterPanel], trials: int) -> str:
         left = MARGIN + SCALE + number * (SIDE + SCALE)
         figure.text(left, panel.title, 12.5, weight=700)
         if len(panel.points) < trials:
-            known = f"known in {len(panel.points)} of {trials} trials"
+            known = f"known in {len(panel.points)} of {format_count(trials, 'trial')}"
             figure.text(left + SIDE - 4, known, 11, "faint", anchor="end", down=SIDE)
         if panel.points:
             _draw_panel(figure, left, panel.points, pens)
