@@ -2,12 +2,10 @@ from typing import Any
 
 from capray.replica import MS, Message, Replica, Request, majority
 
-
 class Version(Message, frozen=True):
     key: str
     value: Any = None
     timestamp: tuple[int, ...] = ()  # The version with the highest timestamp wins.
-
 
 class Store(Replica):
     """A node that keeps the newest version of each key."""
@@ -33,10 +31,8 @@ class Store(Replica):
     def peek(self, key: str) -> Any:
         return self.newest(key).value
 
-
 class Gossip(Message, frozen=True):
     versions: tuple[Version, ...]
-
 
 class AP(Store):
     """Answers every request at once, and reconciles the replicas by last-write-wins."""
@@ -64,16 +60,13 @@ class AP(Store):
         self.send(self.stream.below(self.nodes), Gossip(tuple(self.data.values())))
         self.later(400 * MS, self.gossip)
 
-
 class Ask(Message, frozen=True):
     round: tuple[int, int]  # The request's id and its phase.
     version: Version
 
-
 class Answer(Message, frozen=True):
     round: tuple[int, int]
     version: Version
-
 
 class CP(Store):
     """Answers a request after two round trips to a majority (Attiya, Bar-Noy and Dolev 1995).
