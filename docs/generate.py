@@ -90,9 +90,9 @@ def write_files(texts: dict[str, str], folder: Path = IMAGES) -> None:
 TARGETS = {
     "sweeps": rerun_sweeps,
     "mitigations": store_mitigations,
-    "indexes": write_indexes,
     "readme": write_readme,
     "pages": write_pages,
+    "indexes": write_indexes,
     "reference": write_reference,
     "pictures": write_pictures,
     "screenshots": write_screenshots,

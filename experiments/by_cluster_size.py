@@ -12,7 +12,8 @@ Cassandra and Kafka. The first seed of every point with up to 99 nodes runs with
 each node, which then needs 8 GB of memory. `--engine local` gives the same results without Ray.
 
 `--engine real` runs clusters of up to 9 nodes on real servers, which takes half an hour. The figure
-shows these trials as markers if they are in `cluster-size-real` beside the simulated results.
+shows these trials as markers if they are in `cluster-size-real` or `real/cluster-size` beside the
+simulated results.
 """
 
 import json
@@ -54,6 +55,7 @@ from capray.plotting.figures.interactive.style import LineStyle
 from capray.plotting.figures.static.curves_svg import draw_curves_svg
 from capray.plotting.pages.plot_page import write_plot_page
 from capray.plotting.prose.curves_caption import name_real_servers
+from capray.record.stored_records import find_real_results
 from capray.sweep.partition_side_sizes import side_sizes
 from capray.sweep.stats import paired_difference
 
@@ -430,8 +432,8 @@ def build_side_panel(writes: pl.DataFrame, name: str, side: str) -> Panel:
 
 def read_real_trials(results: capray.Results) -> list[dict]:
     """Return the real trials that are stored beside the simulated results, if there are any."""
-    path = results.path.with_name(REAL)
-    return list(capray.Results(path).ordered()) if path.is_dir() else []
+    path = find_real_results(results.path, REAL.removesuffix("-real"))
+    return list(capray.Results(path).ordered()) if path else []
 
 
 def has_simulation(real: dict, writes: pl.DataFrame) -> bool:

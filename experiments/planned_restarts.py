@@ -7,7 +7,8 @@ The first figure compares five procedures on three nodes of each database. The s
 what a network partition costs if it begins while a rolling restart has a follower down.
 
 `--engine real` runs the first figure's trials on real servers, which takes about an hour. The
-figure shows them as markers if they are in `planned-restarts-real` beside the simulated results.
+figure shows them as markers if they are in `planned-restarts-real` or `real/planned-restarts` beside
+the simulated results.
 """
 
 import sys
@@ -26,6 +27,7 @@ from capray.plotting.figures.static.cost_bars import CostRow, draw_cost_bars
 from capray.plotting.pages.plot_page import write_plot_page
 from capray.plotting.pages.stored_answer import digest_stamp
 from capray.plotting.prose.unsettled_trials import can_grow
+from capray.record.stored_records import find_real_results
 from capray.sweep.anomalous_trials import has_lost_writes
 from capray.sweep.selection import select_configurations
 
@@ -140,8 +142,8 @@ def build_sweep(options: Namespace, *, policy=()) -> capray.Sweep:
 
 def cost_rows(results: capray.Results, rows: dict[str, Any]) -> list[CostRow]:
     """Group the simulated trials, and the real trials beside them, into the rows of a figure."""
-    real_path = results.path.with_name("planned-restarts-real")
-    real = list(capray.Results(real_path).ordered()) if real_path.is_dir() else []
+    real_path = find_real_results(results.path, "planned-restarts")
+    real = list(capray.Results(real_path).ordered()) if real_path else []
     simulated = list(results.ordered())
     return [
         CostRow(

@@ -108,7 +108,9 @@ class RealProgress(Progress):
         """Show how many trials have finished or failed."""
         if self.first < 0:
             self.first = done
-        self.counts = f"{done}/{total} trials" + (f", {failed} FAILED" if failed else "")
+        self.counts = f"{done}/{total} {'trial' if total == 1 else 'trials'}" + (
+            f", {failed} FAILED" if failed else ""
+        )
         if not show_progress_line(self.counts):
             print(self.counts, file=sys.stderr, flush=True)
 

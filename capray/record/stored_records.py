@@ -35,6 +35,16 @@ def is_simulated(manifest: Mapping[str, object]) -> bool:
     return not is_real(manifest) and manifest.get("kind") != "recorded"
 
 
+def find_real_results(simulated: Path, name: str) -> Path | None:
+    """Return the directory with the real trials of the experiment `name`, if there is one.
+
+    A script writes `NAME-real` beside its simulated results. Without such a run of the user's own,
+    the trials that capray's repository stores in `real/NAME` are used.
+    """
+    paths = (simulated.parent / f"{name}-real", simulated.parent / "real" / name)
+    return next(filter(Path.is_dir, paths), None)
+
+
 def store_record(directory: Path, record: Record) -> None:
     """Write the record of a real trial into a results directory."""
     import lzma  # Simulated sweeps import this module too, and a browser's Python has no lzma.

@@ -14,6 +14,7 @@ from capray.plotting.data.plot_series import normalize_rows
 from capray.plotting.figures.static.curves_svg import draw_curves_svg
 from capray.sweep.study_framework.scripts import load_script
 from generators.stored_real_trials import (
+    CASSANDRA_REAL,
     HINTS,
     HINTS_REAL,
     LARGE_REAL,
@@ -28,6 +29,7 @@ METRICS = (
     "availability_during_majority",
     "stale_read_fraction_during",
 )
+THREE_NODES = (SMALL_REAL, CASSANDRA_REAL)
 WINDOW = "5s"  # In a shorter window, one real trial has too few requests for a steady fraction.
 DrawFigure = Callable[[int, Mapping[str, str]], str]  # The arguments are a width and the colours.
 
@@ -46,14 +48,14 @@ def load_curves_with_markers(simulated: Path, metrics: Sequence[str], *real: Pat
 
 def tradeoff_curves() -> Curves:
     """Return the script's whole plot at the full scale."""
-    curves = load_curves_with_markers(TRADEOFF, load_script("cap_tradeoff").METRICS, SMALL_REAL)
+    curves = load_curves_with_markers(TRADEOFF, load_script("cap_tradeoff").METRICS, *THREE_NODES)
     best_case = "Cassandra ONE's availability is its best case."
     return curves._replace(caption=f"{curves.caption} {best_case}")
 
 
 def quick_start_curves() -> Curves:
     """Return the first three metrics of the quick start's plot."""
-    return load_curves_with_markers(QUICK_START, METRICS, SMALL_REAL, LARGE_REAL, OBSERVERS_REAL)
+    return load_curves_with_markers(QUICK_START, METRICS, *THREE_NODES, LARGE_REAL, OBSERVERS_REAL)
 
 
 def tradeoff_figures() -> dict[str, DrawFigure]:
@@ -64,7 +66,7 @@ def tradeoff_figures() -> dict[str, DrawFigure]:
 
     large = list(dict.fromkeys(row["label"] for row in Results(LARGE_REAL).ordered()))
     return {
-        "over-time": over_time(QUICK_START, SMALL_REAL),
+        "over-time": over_time(QUICK_START, *THREE_NODES),
         "many-nodes": over_time(QUICK_START, LARGE_REAL, OBSERVERS_REAL, labels=large),
         "hinted-handoff": over_time(HINTS, HINTS_REAL),
         "three-examples": partial(draw_curves_svg, quick_start_curves()),
@@ -80,8 +82,8 @@ def describe_examples() -> str:
     assert (ca["linearizable"] == "valid").all() and (ca[majority] < 0.01).all()
     assert (cp["lost_writes"] == 0).all() and (cp["leader_changes"] > 0).all()
     assert ap.select(polars.min_horizontal(minority, majority).min()).item() > 0.95
-    real = Results(SMALL_REAL).frame().filter(policy="cassandra", duration="60s")
-    assert real[minority].item() < ap[minority].min()
+    real = Results(CASSANDRA_REAL).frame().filter(duration="60s")
+    assert real.select(polars.min_horizontal(minority, majority).min()).item() > 0.95
     items = (
         (
             "**CA:** MySQL stays consistent, but serves only its primary's side, where writes stall "
@@ -93,7 +95,7 @@ def describe_examples() -> str:
         ),
         (
             f"**AP:** Cassandra ONE serves both sides, but {format_mean(ap, stale)} of its reads are "
-            "stale. The real minority also failed its first reads, which the model misses."
+            f"stale ({format_mean(real, stale)} on real servers). Hints repair the replicas after the heal."
         ),
     )
     return "".join(fill(f"- {item}", 100, subsequent_indent="  ") + "\n" for item in items)

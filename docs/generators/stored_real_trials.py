@@ -15,15 +15,23 @@ from capray.sweep.results import Results
 from capray.sweep.trial_replay import scenario_of_row
 from generators.doc_pages import ROOT, markdown_table
 
-SIMULATED, REAL = ROOT / "results/main-experiment", ROOT / "results/main-experiment-real"
-TRADEOFF, TRADEOFF_REAL = ROOT / "results/cap-tradeoff-full", ROOT / "results/cap-tradeoff-real"
-WARM, WARM_REAL = ROOT / "results/cap-tradeoff-warm", ROOT / "results/cap-tradeoff-warm-real"
-QUICK_START, HINTS = ROOT / "results/quick-start", ROOT / "results/hinted-handoff"
-SMALL_REAL, LARGE_REAL = ROOT / "results/quick-start-3-real", ROOT / "results/quick-start-21-real"
-HINTS_REAL, OBSERVERS_REAL = ROOT / "results/hinted-handoff-real", ROOT / "results/observers-real"
+SIMULATED = ROOT / "results/main-experiment"
+TRADEOFF = ROOT / "results/cap-tradeoff-full"
+WARM = ROOT / "results/cap-tradeoff-warm"
+QUICK_START = ROOT / "results/quick-start"
+HINTS = ROOT / "results/hinted-handoff"
+REAL = ROOT / "results/real/main-experiment"
+TRADEOFF_REAL = ROOT / "results/real/cap-tradeoff"
+WARM_REAL = ROOT / "results/real/cap-tradeoff-warm"
+SMALL_REAL = ROOT / "results/real/quick-start-3"
+CASSANDRA_REAL = ROOT / "results/real/quick-start-cassandra"
+LARGE_REAL = ROOT / "results/real/quick-start-21"
+HINTS_REAL = ROOT / "results/real/hinted-handoff"
+OBSERVERS_REAL = ROOT / "results/real/observers"
 # Each result of `cap_tradeoff.py --engine real` has a simulated result with the same scenarios.
 SCRIPT_RESULTS = {
     SMALL_REAL: QUICK_START,
+    CASSANDRA_REAL: QUICK_START,
     LARGE_REAL: QUICK_START,
     OBSERVERS_REAL: QUICK_START,
     HINTS_REAL: HINTS,
@@ -81,9 +89,23 @@ def compare_tradeoff_trials(real_path: Path, simulated_path: Path) -> list[RealR
     return compared
 
 
+def _compare_script_trials() -> list[RealRow]:
+    return [row for pair in SCRIPT_RESULTS.items() for row in compare_tradeoff_trials(*pair)]
+
+
+def describe_tradeoff_agreement() -> str:
+    """Count the real trials of cap_tradeoff.py that disagree with the models."""
+    rows = _compare_script_trials()
+    differing = sum(any(it.is_outside for it in row.metrics.values()) for row in rows)
+    return (
+        f"In the README's examples of CA, CP and AP, {differing} of {len(rows)} real trials disagree "
+        "with the models in some value."
+    )
+
+
 def tabulate_real_tradeoff() -> str:
     """Return each real trial of cap_tradeoff.py beside the range of its point's simulated trials."""
-    rows = [row for pair in SCRIPT_RESULTS.items() for row in compare_tradeoff_trials(*pair)]
+    rows = _compare_script_trials()
     rows.sort(key=lambda it: (it.trial["label"], it.trial["nodes"], it.trial["duration_us"]))
     body = [
         (

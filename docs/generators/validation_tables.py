@@ -13,10 +13,14 @@ from capray.sweep.results import Results
 from capray.sweep.study_framework.measured_vs_published import group_by
 from capray.sweep.study_framework.scripts import load_script
 from generators.doc_pages import ROOT, markdown_table
-from generators.stored_real_trials import tabulate_further_disagreements, tabulate_real_tradeoff
+from generators.stored_real_trials import (
+    describe_tradeoff_agreement,
+    tabulate_further_disagreements,
+    tabulate_real_tradeoff,
+)
 
 # These are the draws of random schedules, with the oldest first.
-DRAWS = (ROOT / "results/accuracy", ROOT / "results/accuracy-2")
+DRAWS = tuple(ROOT / "results/real" / it for it in ("accuracy", "accuracy-2", "accuracy-3"))
 
 
 def newest_draws() -> dict[str, Path]:
@@ -84,6 +88,12 @@ def count_missed_goals() -> str:
     return f"{met.count(False)} of our {len(met)}"
 
 
+def describe_verdict() -> str:
+    """Return the validation's opening paragraph, which the index of the results copies."""
+    goals = f"Under random faults, the models missed {count_missed_goals()} accuracy goals."
+    return _paragraph(f"{describe_tradeoff_agreement()} {goals}")
+
+
 def list_known_differences() -> str:
     """List the differences that `capray run` and `--config` name in their answers."""
     items = (
@@ -118,7 +128,7 @@ def tabulate_planned_restarts() -> str:
     """Tabulate the procedures that lost writes or whose real outage the simulation missed."""
     simulated, real = (
         group_by(Results(ROOT / "results" / name).ordered(), lambda row: row["label"])
-        for name in ("planned-restarts", "planned-restarts-real")
+        for name in ("planned-restarts", "real/planned-restarts")
     )
     cells = {label: _compare_procedure(simulated[label], real[label]) for label in real}
     missed = [label for label in real if cells[label][2].startswith("**")]
@@ -137,7 +147,7 @@ def tabulate_planned_restarts() -> str:
 
 def tabulate_real_cluster_sizes() -> str:
     """Compare each real trial of the experiment on cluster sizes with its simulations."""
-    lines = read_judged_schedules(ROOT / "results/cluster-size-real")
+    lines = read_judged_schedules(ROOT / "results/real/cluster-size")
     heads, *body = load_script("by_cluster_size").tabulate_real_trials(lines)
     return markdown_table(heads, body)
 
@@ -147,7 +157,7 @@ TABLES = {
     "further disagreements": tabulate_further_disagreements,
     "cluster sizes on real servers": tabulate_real_cluster_sizes,
     "planned restarts on real servers": tabulate_planned_restarts,
-    "accuracy": lambda: _paragraph(accuracy.headline(newest_schedules())),
+    "verdict": describe_verdict,
     "errors by database": tabulate_errors,
     "errors relative to chance": tabulate_goals,
     "known differences": list_known_differences,

@@ -107,6 +107,6 @@ def test_the_notebook_shows_a_table_a_picture_and_a_plotly_figure(cells):
 
 def test_a_sweep_shows_its_progress_in_the_cell_and_then_erases_it(cells):
     first, *_, finished, last = cells["first sweep"].metadata["updates"]
-    assert "0/1 trials" in first
-    assert "1/1 trials" in finished
+    assert "0/1 trial" in first
+    assert "1/1 trial" in finished
     assert last == ""

@@ -70,7 +70,9 @@ def test_docs_use_no_deprecated_option_or_fault_names():
 
 
 def test_local_reads_explain_the_stale_reads_of_the_schedule_that_differs():
-    raw = tomllib.loads((ROOT / "results/differential/disagreements/cassandra-5.toml").read_text())
+    raw = tomllib.loads(
+        (ROOT / "results/real/differential/disagreements/cassandra-5.toml").read_text()
+    )
     raw["settings"] |= {"endpoint_snitch": "gossiping_property_file", "dynamic_snitch": False}
     stale = measure(simulate(from_dict(raw), 0))["stale_share_ordered"]
     assert f"the model gives {stale:.0%} stale reads" in " ".join(MANUAL["validation.md"].split())

@@ -9,8 +9,6 @@ from generators.doc_pages import ROOT, code_blocks
 from generators.stored_real_trials import QUICK_START
 
 from capray import Results
-from capray.measures.measure import WINDOW_COUNTS
-from capray.sweep.window_counts import has_older_form
 
 pytestmark = [pytest.mark.ray, pytest.mark.extended, pytest.mark.timeout(900)]
 ADVICE = "run: python docs/generate.py sweeps readme"
@@ -37,7 +35,4 @@ def test_the_trials_are_the_first_seeds_of_those_in_the_figures(results):
     seeds = results.manifest()["spec"]["seeds"]
     stored = {row["key"]: row for row in Results(QUICK_START).rows() if row["seed"] < seeds}
     rows = {row["key"]: row for row in results.rows()}
-    for key, row in stored.items():
-        if has_older_form(row[WINDOW_COUNTS]):  # The newer form only adds these two fields.
-            del rows[key][WINDOW_COUNTS]["splits_us"], rows[key][WINDOW_COUNTS]["lowest_nodes"]
     assert rows == stored, ADVICE

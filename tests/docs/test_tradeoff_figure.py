@@ -43,4 +43,20 @@ def test_the_table_has_every_real_trial_and_marks_those_on_a_busy_machine():
 
 
 def test_the_index_admits_the_goals_that_the_validation_missed():
-    assert f"missed {count_missed_goals()} " in (ROOT / "results/README.md").read_text()
+    index = " ".join((ROOT / "results/README.md").read_text().split())
+    assert f"missed {count_missed_goals()} " in index
+
+
+def test_the_index_counts_the_bold_rows_of_the_validation():
+    _, *lines = (it for it in tabulate_real_tradeoff().splitlines() if it.startswith("| "))
+    index = " ".join((ROOT / "results/README.md").read_text().split())
+    assert f"{sum('**' in line for line in lines)} of {len(lines)} real trials" in index
+
+
+def test_the_readme_says_when_the_larger_zookeeper_cluster_is_less_available():
+    trials = Results(QUICK_START).frame().filter(policy="zookeeper")
+    for duration in trials["duration"].unique():
+        own = trials.filter(duration=duration)
+        small, large = (own.filter(nodes=it)["availability_during_majority"] for it in (3, 21))
+        has_election = (own["leader_changes"] > 0).all()
+        assert (large.max() < small.min()) == has_election

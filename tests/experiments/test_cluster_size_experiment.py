@@ -86,7 +86,7 @@ def test_the_script_runs_its_small_sweep_and_plots_every_database(monkeypatch, t
     assert "too small to tell" in capsys.readouterr().out
 
 
-REAL = Results(Path(PATH).parents[1] / "results/cluster-size-real")
+REAL = Results(Path(PATH).parents[1] / "results/real/cluster-size")
 
 
 def test_the_stored_real_trials_are_those_of_the_script_and_each_has_its_markers():

@@ -41,7 +41,7 @@ TO_COPY = {
     "two_nodes": "ci-two-nodes",
 }
 UNCHECKED = {"differential", "transactions"}  # One needs real servers, and the other has a table.
-MANIFESTS = sorted(_tracked_manifests(RESULTS) or RESULTS.glob("*/manifest.json"))
+MANIFESTS = sorted(_tracked_manifests(RESULTS) or RESULTS.glob("**/manifest.json"))
 
 
 @pytest.fixture(scope="module")
@@ -153,7 +153,7 @@ def test_a_comparison_of_two_sweeps_is_legible(browser, tmp_path, monkeypatch, c
 def test_plots_of_several_results_are_legible(browser, tmp_path):
     sweeps = run_compared_sweeps(tmp_path)
     groups = [[sweeps[name] for name in names.split()] for names in COMPARISONS]
-    groups.append([RESULTS / "cap-tradeoff-warm", RESULTS / "cap-tradeoff-warm-real"])
+    groups.append([RESULTS / "cap-tradeoff-warm", RESULTS / "real/cap-tradeoff-warm"])
     groups.append([RESULTS / "ci-cap-tradeoff", RESULTS / "ci-cap-tradeoff"])
     parts = []
     for number, group in enumerate(groups):
@@ -189,7 +189,7 @@ def test_long_labels_and_templates_stay_text_within_the_window(
 
 @pytest.mark.skipif(not IS_FULL, reason="the long form needs CAPRAY_FULL=1")
 @pytest.mark.timeout(900)
-@pytest.mark.parametrize("name", [manifest.parent.name for manifest in MANIFESTS])
+@pytest.mark.parametrize("name", [str(it.parent.relative_to(RESULTS)) for it in MANIFESTS])
 def test_the_report_of_a_stored_result_is_legible(name, browser, tmp_path, monkeypatch):
     monkeypatch.setattr(chromium, "PATIENCE_S", 600)  # One call draws all figures of a report.
     page = capray.write_report(shutil.copytree(RESULTS / name, tmp_path / name))

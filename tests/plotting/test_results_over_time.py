@@ -479,13 +479,15 @@ def test_uncertain_stale_reads_are_marked(small, tmp_path, staleness):
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize(("name", "source"), [("real", "real"), ("warm-real", "real (too busy)")])
+@pytest.mark.parametrize(
+    ("name", "source"), [("cap-tradeoff", "real"), ("cap-tradeoff-warm", "real (too busy)")]
+)
 def test_real_trials_become_markers_with_the_counts_of_their_records(tmp_path, name, source):
     variant = capray.Variant(label=CASSANDRA, policy="cassandra")
     grid = capray.Grid(nodes=[3], durations=["10s", "12s"])
     spec = capray.Sweep(name="it", variants=[variant], grids=[grid], seeds=1, after="1s")
     simulated = capray.run_sweep(spec, tmp_path / "simulated", "local")
-    real = capray.Results(RESULTS / f"cap-tradeoff-{name}")
+    real = capray.Results(RESULTS / "real" / name)
     svg, lines = plot([simulated, real], tmp_path / "it.svg", window="4s")
     [row] = [it for it in real.rows() if (it["label"], it["duration"]) == (CASSANDRA, "10s")]
     record = load_record(real.path, row["record"])
@@ -518,14 +520,14 @@ def test_the_axis_follows_a_longer_real_trial_until_it_has_recovered(small, fail
 
 
 def test_the_caption_claims_nothing_about_the_part_that_is_cut_off():
-    figure = capray.plot_over_time([RESULTS / "hinted-handoff", RESULTS / "hinted-handoff-real"])
+    figure = capray.plot_over_time([RESULTS / "hinted-handoff", RESULTS / "real/hinted-handoff"])
     assert f"The real trials of {CASSANDRA} (hinted handoff true) ran longer than" in figure.caption
     assert "without further" not in figure.caption
 
 
 @pytest.mark.extended
 def test_a_finer_window_counts_real_trials_again_from_their_records(tmp_path):
-    real = capray.Results(RESULTS / "hinted-handoff-real")
+    real = capray.Results(RESULTS / "real/hinted-handoff")
     row = real.rows()[0]
     _, lines = plot(real, tmp_path / "it.svg", window="1s", labels=[row["label"]])
     record = load_record(real.path, row["record"])
@@ -533,7 +535,7 @@ def test_a_finer_window_counts_real_trials_again_from_their_records(tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("real", "differs"), [("hinted-handoff-real", False), ("cap-tradeoff-real", True)]
+    ("real", "differs"), [("real/hinted-handoff", False), ("real/cap-tradeoff", True)]
 )
 def test_both_plots_warn_if_the_real_trials_ran_another_scenario(tmp_path, real, differs):
     simulated = RESULTS / "hinted-handoff"
@@ -577,7 +579,7 @@ def test_bad_input_is_refused_before_anything_is_written(small, tmp_path):
         (small, {"window": "100us"}, "window: '100us' .*at most 10,000 windows"),
         (small, {"window": "0s"}, "above 0"),
         ([small, damaged], {}, "one simulated result"),
-        ([small, RESULTS / "cap-tradeoff-real"], {}, "real trials with a label"),
+        ([small, RESULTS / "real/cap-tradeoff"], {}, "real trials with a label"),
         ({"mine": small}, {}, "only in a list"),
         (damaged, {}, "window_counts is damaged"),
     ]:

@@ -90,11 +90,11 @@ def test_the_stored_headline_matches_an_independent_computation():
 
 def test_each_database_counts_with_all_schedules_of_its_newest_draw_and_no_others():
     names = [it["schedule"] for it in newest_schedules() if not it["is_repeated"]]
-    first_numbers = {"accuracy": 102, "accuracy-2": 114}
+    first_numbers = {"etcd": 102, "mysql": 102, "cassandra": 126}
     expected = []
     for policy in SETTINGS:
-        draw = "accuracy" if policy in ("cassandra", "etcd", "mysql") else "accuracy-2"
-        numbers = range(first_numbers[draw], first_numbers[draw] + 12)
+        first = first_numbers.get(policy, 114)
+        numbers = range(first, first + 12)
         expected += [it.label for it in build_sweep([policy], numbers).variants]
     assert sorted(names) == sorted(expected)
 
@@ -112,7 +112,7 @@ def test_a_third_of_the_stored_schedules_lose_writes_in_the_simulation(policy):
 @pytest.mark.parametrize("policy", SETTINGS)
 def test_the_stored_figures_come_from_the_present_model_in_every_scenario(policy):
     draw = newest_draws()[policy]
-    anew = f"run: capray experiment differential --stored --power --out results/{draw.name}"
+    anew = f"run: capray experiment differential --stored --power --out results/real/{draw.name}"
     results = Results(draw)
     lines = {line["record"]: line for line in read_judged_schedules(draw)}
     rows = [*results.rows(), *read_disturbed_attempts(draw)]

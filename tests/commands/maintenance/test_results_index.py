@@ -9,7 +9,7 @@ import pytest
 from generators.doc_pages import ROOT
 from support.tiny_sweep import TINY_SWEEP
 
-from capray import run_sweep
+from capray import Results, run_sweep
 from capray.commands.maintenance.results_index import (
     COMMAND,
     compute_answer,
@@ -18,6 +18,8 @@ from capray.commands.maintenance.results_index import (
     render_index,
     write_index,
 )
+from capray.plotting.data.correction_notes import describe_pending_corrections
+from capray.plotting.pages.stored_answer import first_sentence
 
 
 @pytest.mark.extended
@@ -32,12 +34,31 @@ def test_the_index_and_its_plots_are_up_to_date() -> None:
     assert results and [one.path.name for one in results if not one.has_current_plot] == [], advice
 
 
+@pytest.mark.extended
+def test_the_index_opens_with_the_tradeoff_and_states_each_answer_once() -> None:
+    index = (ROOT / "results/README.md").read_text()
+    assert index.split("\n## ")[1].startswith("What do CA, CP and AP databases give up")
+    small_runs = index.partition("## Answers from small runs")[2]
+    for result in find_stored_results(ROOT / "results"):
+        answer = first_sentence((result.path / "answer.txt").read_text())
+        assert index.count(answer) == 1
+        assert (answer in small_runs) == result.is_small
+
+
+@pytest.mark.extended
+def test_no_report_of_a_small_run_names_a_correction() -> None:
+    for path in (ROOT / "results").glob("ci-*"):
+        results = Results(path)
+        assert not describe_pending_corrections([(results.rows(), results.manifest())]), path.name
+
+
 @pytest.mark.skipif(not (ROOT / ".git").exists(), reason="needs git to list the stored files")
 def test_the_stored_results_are_small_and_each_has_its_trials_and_its_manifest() -> None:
     names = subprocess.check_output(["git", "ls-files", "results"], cwd=ROOT, text=True)
     files = [ROOT / name for name in names.splitlines()]
     assert sum(file.stat().st_size for file in files if file.exists()) < 32_000_000
-    for folder in {file.parent for file in files if file.parents[1].name == "results"}:
+    folders = {file.parent for file in files if file.parents[1].name in ("results", "real")}
+    for folder in folders - {ROOT / "results/real"}:
         stored = {file.name.removesuffix(".gz") for file in files if file.parent == folder}
         assert {"manifest.json", "trials.jsonl"} <= stored, folder
 
@@ -54,10 +75,7 @@ def answer(results): return f"It did in {len(results.frame())} trials."
     run_sweep(TINY_SWEEP, folder / "ci-tiny", engine="local", command="tiny.py --scale ci")
     write_index(folder)
     index = (folder / "README.md").read_text()
-    assert (
-        "## Does ABD survive?\n\nIt did in 8 trials.\n" in index
-        and "python experiments/tiny.py --scale ci" in index
-    )
+    assert "| [Does ABD survive?](ci-tiny) | It did in 8 trials. (8 trials, " in index
     assert "(ci-tiny/plot.svg)" in index
     [result] = find_stored_results(folder)
     assert result.has_current_plot and "messages" in (result.path / "plot.svg").read_text().lower()

@@ -138,7 +138,7 @@ def test_results_in_panels_of_their_own_keep_the_names_of_their_configurations(o
 
 
 def test_real_trials_are_markers_beside_simulated_lines():
-    directories = [ROOT / "results" / f"cap-tradeoff-warm{end}" for end in ("-real", "")]
+    directories = [ROOT / folder / "cap-tradeoff-warm" for folder in ("results/real", "results")]
     curves = load_curves(directories, METRICS[:1])
     real, simulated = curves.series
     assert (real.name, simulated.name) == ("real", "simulated")

@@ -15,14 +15,14 @@ pytestmark = pytest.mark.extended
 RESULTS = ROOT / "results"
 STORED = [
     StoredResult(file.parent, capray.Results(file.parent).manifest())
-    for file in sorted(_tracked_manifests(RESULTS) or RESULTS.glob("*/manifest.json"))
+    for file in sorted(_tracked_manifests(RESULTS) or RESULTS.glob("**/manifest.json"))
 ]
 BY_SIZE = {"x": "duration", "by": "nodes"}
 IS_FULL = bool(os.environ.get("CAPRAY_FULL"))
 
 
 def name_of(result):
-    return result.path.name
+    return result.path.relative_to(RESULTS).as_posix()
 
 
 @pytest.mark.parametrize("result", [it for it in STORED if not it.has_own_figure], ids=name_of)
@@ -50,6 +50,6 @@ def test_the_exported_figures_of_a_stored_result_are_valid(result):
 
 
 def test_real_trials_keep_their_name_on_lines_with_hollow_markers():
-    real = RESULTS / "cap-tradeoff-real"
+    real = RESULTS / "real/cap-tradeoff"
     plot = capray.plot_curves(RESULTS / "cap-tradeoff-full", real=real, **BY_SIZE).to_plotly()
     assert any(REAL_TRIAL in str(trace.hovertext) for trace in plot.data)

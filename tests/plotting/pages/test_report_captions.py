@@ -42,7 +42,7 @@ def text_in(tag, markup):
         ("cap-tradeoff-full", ["was not linearizable in 1 of"], ["overwrote"]),
         # Without a panel for lost writes, only the caption can mention the overwritten writes.
         ("ci-two-nodes", ["No plotted trial lost", "overwrote"], ["simulated"]),
-        ("cluster-size-real", ["too busy", "had no value"], ["MySQL 8.4.2"]),
+        ("real/cluster-size", ["too busy", "had no value"], ["MySQL 8.4.2"]),
     ],
 )
 def test_the_curves_fold_their_details_and_lose_no_sentence(name, shown, folded):
