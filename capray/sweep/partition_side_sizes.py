@@ -32,7 +32,8 @@ def _possible_partitions(
 ) -> Iterator[tuple[int, ResolvedPartition]]:
     """Yield each leader that can give a topology other sides, together with that partition.
 
-    `leaders` are further leaders to try. Nothing is yielded for an unknown topology, or for one that names sites which `zones` lacks.
+    `leaders` are further leaders to try. Nothing is yielded for an unknown topology, or for one that
+    names sites which `zones` lacks.
     """
     regions = tuple(ZONE_NAMES[zone] for zone in site_order(zones))
     is_named = named_shape(shape) is not None

@@ -47,7 +47,8 @@ class ProgressLine:
         self.awaiting_actors = (newest or {}).get("wall_awaiting_actors", self.awaiting_actors)
         # The first few trials are too few for an estimate of the remaining time.
         enough = min(100.0, max(total / 20, min(10.0, total / 2)))
-        parts = [f"{done}/{total} trials"]  # A narrow terminal cuts off the end of the line.
+        # A narrow terminal cuts off the end of the line.
+        parts = [f"{done}/{total} {'trial' if total == 1 else 'trials'}"]
         if failed:
             parts.append(f"{failed} FAILED")
         if self.awaiting_actors:  # These trials take longest, so no estimate would hold.

@@ -117,20 +117,20 @@ def combinations_figure(answers: Sequence[Answer], across: int = 2) -> go.Figure
                 line=1.6,
                 customdata=[[answer["cut"], answer["trials"]] for answer in series],
                 hover=f"<b>{name}</b><br>partition: %{{customdata[0]}}<br>{axis}: %{{y:.4g}}"
-                "<br>%{customdata[1]} trials",
+                "<br>trials: %{customdata[1]}",
             )
             figure.add_trace(line, **at)
         figure.update_yaxes(title_text=axis, rangemode="tozero", **at)
         title = "partition duration (roughly logarithmic)"
         figure.update_xaxes(**ticks, title_text=title, title_standoff=8, **at)
     below = legend_room(names, 500 * across)
-    caption = "trials per point, mean and 95% confidence interval; points are offset horizontally"
+    caption = "per point, mean and 95% confidence interval; points are offset horizontally"
     trials = max(answer["trials"] for answer in answers)
     height = (790 if across == 2 else 1400) + below
     apply_common_layout(
         figure,
         "Convergence with each combination of repair mechanisms",
-        f"{trials} {caption}",
+        f"{format_count(trials, 'trial')} {caption}",
         height,
     )
     return figure.update_layout(margin_b=66 + below)

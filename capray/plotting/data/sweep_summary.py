@@ -211,14 +211,14 @@ def _describe_limits(points: Sequence[Trials], names: Names, deadline_us: int) -
 
 
 def _explain_unknown_loss(row: Row) -> str:
-    """Return why the replicas do not show all of a trial's lost writes, or "" if they do."""
+    """Return why a trial may not show the whole loss of its faults, or "" if it does."""
     doubts = read(row, "lost_writes").doubts
     if Doubt.UNAVAILABLE_WRITES in doubts:  # Its usual clause has a count, which varies by trial.
         return Doubt.UNAVAILABLE_WRITES.value
     is_uncounted = row.get("lost_writes") is None and row.get("transfers_lost") is None
     if is_uncounted or Doubt.UNCHECKED_WRITES in doubts:
         return explain_unknown_loss(row, str(row.get("policy", "")))
-    return ""
+    return doubts.get(Doubt.LOSS_SINCE_START, "")
 
 
 def _explain_cells(table: PointTable) -> Iterator[str]:

@@ -17,10 +17,8 @@ RUNNING = "the sweep is running"
 
 def status_words(where: dict[str, Any], running: bool, manifest: Manifest) -> str:
     """Return the status line of the live report as HTML."""
-    done, total, failed = (f"{where[name]:,}" for name in ("done", "total", "failed"))
-    counts = f"<b>{done} of {format_count(total, 'trial')}</b>" + (
-        f", {failed} failed" if where["failed"] else ""
-    )
+    counts = f"<b>{where['done']:,} of {format_count(where['total'], 'trial')}</b>"
+    counts += f", {where['failed']:,} failed" if where["failed"] else ""
     if running and where.get("missing"):
         return f"{counts}: {RUNNING}, and this page updates as trials finish."
     if running:
