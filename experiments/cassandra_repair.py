@@ -17,7 +17,6 @@ results, and `--engine local` needs no Ray.
 import sys
 
 import capray
-from capray.common.theme import format_count
 
 NODES = 5
 KEYS = 40
@@ -91,7 +90,8 @@ def answer(results: capray.Results) -> str:
     """Say how many trials converged with each mechanism, how fast, and for how long they ran."""
     trials = results.frame("convergence_us")  # The time is null if a trial did not converge.
     counts = [
-        f"in {own['convergence_us'].count()} of {format_count(len(own), 'trial')} with {label.lower()}"
+        f"in {own['convergence_us'].count()} of {len(own)} trial{'s' * (len(own) != 1)} "
+        f"with {label.lower()}"
         for label in MECHANISMS
         if len(own := trials.filter(label=label))
     ]

@@ -18,7 +18,6 @@ import plotly.express as px
 import polars as pl
 
 import capray
-from capray.common.theme import format_count
 
 # Each database's policy, and the name of its failure-detection timeout.
 DATABASES = {
@@ -68,7 +67,7 @@ def answer(results: capray.Results) -> str:
     """Compare each database's failover times with its timeouts."""
     trials = read_trials(results)
     failovers = trials.drop_nulls("failover_write_us")
-    count = f"{len(failovers)} of {format_count(len(trials), 'trial')}"
+    count = f"{len(failovers)} of {len(trials)} trial{'s' * (len(trials) != 1)}"
     outcome = f"The majority acknowledged a write before the heal in {count}."
     if failovers.is_empty():
         return outcome
@@ -100,9 +99,8 @@ def plot_failover_time(results: capray.Results, path: Path) -> None:
     seconds = pl.col("failover_write_us") / 1e6
     subtitle = f"Mean and range, n = {trials['seed'].n_unique()}."
     if omitted := trials["failover_write_us"].null_count():  # A mean skips these trials.
-        subtitle += (
-            f" {omitted} of {format_count(len(trials), 'trial')} had no failover before the heal."
-        )
+        subtitle += f" {omitted} of {len(trials)} trial{'s' * (len(trials) != 1)}"
+        subtitle += " had no failover before the heal."
     means = trials.group_by(POINT, maintain_order=True).agg(
         failover_s=seconds.mean(),
         above=seconds.max() - seconds.mean(),

@@ -93,7 +93,7 @@ def test_the_stored_real_trials_are_those_of_the_script_and_each_has_its_markers
     planned = {(it.variant.label, it.nodes) for it in points(SCRIPT["build_real_sweep"]())}
     rows = list(REAL.ordered())
     assert {(row["label"], row["nodes"]) for row in rows} == planned
-    curves = SCRIPT["size_curves"](Results(REAL.path.with_name("cluster-size")))
+    curves = SCRIPT["size_curves"](Results(REAL.path.parents[1] / "cluster-size"))
     drawn = [
         (marker.trials[0]["record"], panel.metric.column, marker.estimate.mean)
         for panels in curves.panels
@@ -166,12 +166,12 @@ def test_the_script_fails_if_nothing_of_a_real_trial_could_be_compared(
 
 
 def test_the_closed_form_is_a_dotted_line_in_each_of_cassandras_panels():
-    svg = SCRIPT["draw_plot"](Results(REAL.path.with_name("cluster-size")))
+    svg = SCRIPT["draw_plot"](Results(REAL.path.parents[1] / "cluster-size"))
     assert svg.count('stroke-dasharray="2 3"') == 1 + 4  # The legend has the first.
 
 
 def test_the_main_lines_of_the_sql_databases_are_flat_without_a_zone():
-    curves = SCRIPT["size_curves"](Results(REAL.path.with_name("cluster-size")))
+    curves = SCRIPT["size_curves"](Results(REAL.path.parents[1] / "cluster-size"))
     for majority, _ in curves.panels[:2]:
         main, every_host = (
             [point.estimate.mean for point in majority.points[SCRIPT["ZONE"] + suffix]]

@@ -301,6 +301,8 @@ def warn_of_other_scenarios(simulated: Iterable[Row], real: Sequence[Row]) -> st
     Markers are placed by label, size and duration, which say nothing about settings or faults.
     Rows that were not stored by a sweep may lack their scenario, and then give no warning.
     """
+    if not real:  # A large report then never loads the column of scenarios.
+        return ""
     known = {(row["label"], row["scenario"]) for row in simulated if "scenario" in row}
     others = sum((row["label"], row["scenario"]) not in known for row in real if "scenario" in row)
     if known and others:

@@ -16,6 +16,7 @@ import pytest
 from generators.chromium import CHROMIUM, Browser, open_browser
 
 from capray.errors import show_us
+from capray.measures.measure import WINDOW_COUNTS
 from capray.plotting.pages import sweep_page, trial_section
 from capray.plotting.pages import trial_table as report_table
 from capray.plotting.pages.comparison_page import write_comparison
@@ -396,6 +397,8 @@ def test_dropping_unplotted_columns_does_not_change_the_figures() -> None:
     whole, there = results.rows(), results.manifest()
     kept = project_columns(whole, sweep_page.DRAWN_FROM)
     assert len(json.dumps(kept)) < len(json.dumps(whole)) / 3
+    # A report reads the window counts separately, and only for the trials that it plots.
+    kept = [{**row, WINDOW_COUNTS: it[WINDOW_COUNTS]} for row, it in zip(kept, whole, strict=True)]
     figures, others = plots.plot_sweep_figures(whole), plots.plot_sweep_figures(kept)
     assert list(figures) == list(others) and len(figures) == 3
     assert all(figures[name].to_json() == others[name].to_json() for name in figures)
