@@ -21,7 +21,7 @@ pytestmark = [
     pytest.mark.slow,
     pytest.mark.skipif(not os.environ.get("CAPRAY_FULL"), reason="takes minutes: CAPRAY_FULL=1"),
 ]
-STORED_STUDIES = {"pbs_staleness": "ci-pbs-staleness", "differential": "differential"} | {
+STORED_STUDIES = {"pbs_staleness": "ci-pbs-staleness", "differential": "real/differential"} | {
     name: f"ci-{name.replace('_', '-')}"
     for name in STUDIES
     if (ROOT / f"results/ci-{name.replace('_', '-')}").exists()
@@ -49,8 +49,8 @@ def draw(run_in_folder, tmp_path):
 
 
 def copy_results(name, folder):
-    shutil.copytree(ROOT / "results" / name, folder / name, ignore=shutil.ignore_patterns("*.html"))
-    return folder / name
+    stored = ROOT / "results" / name
+    return shutil.copytree(stored, folder / stored.name, ignore=shutil.ignore_patterns("*.html"))
 
 
 @pytest.mark.parametrize(
