@@ -152,7 +152,7 @@ def _real_table(real: RealFaultTable) -> list[str]:
 
 def _show_progress(stage: str, done: int, total: int) -> None:
     """Update the progress line in a terminal, and otherwise print one line for each stage."""
-    if not show_progress_line(f"{stage}: {done} of {format_count(total, 'trial')}") and not done:
+    if not show_progress_line(f"{stage}: {done:,} of {format_count(total, 'trial')}") and not done:
         print(f"{stage} ({total} {'trial' if total == 1 else 'trials'})", file=sys.stderr)
 
 

@@ -275,7 +275,7 @@ def sweep_and_report(
         if sentence := say_where(Results(directory).manifest()):
             print(f"Over all runs, {sentence}" if reused else sentence)
         if every or not _has_usual_rows(sweep):
-            print(f"{format_count(len(rows), 'trial')}, digest {digest}")
+            print(format_digest_line(len(rows), digest))
         print(f"Report: {page}")
     print_plot_path(plot)
 
@@ -384,3 +384,12 @@ def point_of(group: list[Row]) -> dict[str, Any]:
         if name not in not_metrics and not name.startswith("wall_"):
             point[name] = summarize_metric(group, name).as_json()
     return point
+
+
+def format_digest_line(trials: int, digest: str) -> str:
+    """Return the line with a sweep's digest. Programs parse it, so the count has only digits.
+
+    >>> format_digest_line(1200, "6b4f")
+    '1200 trials, digest 6b4f'
+    """
+    return f"{format_count(trials, 'trial').replace(',', '')}, digest {digest}"

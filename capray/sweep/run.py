@@ -619,7 +619,7 @@ class _RunningSweep:
         """Raise TrialsFailed with the first error, if any trial raised an exception."""
         if self.failed:
             raise TrialsFailed(
-                f"{self.failed} of {format_count(self.total, 'trial')} failed, the first with {self.first_error!r} "
+                f"{self.failed:,} of {format_count(self.total, 'trial')} failed, the first with {self.first_error!r} "
                 f"({self.results.failures_path} has a command that replays each failure); "
                 f"the other {len(self.index)} {'trial is' if len(self.index) == 1 else 'trials are'} kept"
                 + (f". {MISSING_FILE_REMEDY}" if self.has_worker_lacked_file else "")

@@ -120,7 +120,7 @@ def _run_trials(
                 if outcome.refuses:
                     raise InputError(str(outcome))
                 raise TrialsFailed(f"the trial with seed {seed} failed: {outcome.reason}")
-            show_progress_line(f"Finished {done} of {format_count(len(jobs), 'trial')}")
+            show_progress_line(f"Finished {done:,} of {format_count(len(jobs), 'trial')}")
             yield measure_trial(scenario, outcome) if isinstance(outcome, Record) else outcome
 
 
@@ -157,7 +157,7 @@ def _find_problems(
     """Yield a clause for each condition or story that some trials violate or cannot confirm."""
 
     def count(some: Sequence[SeededTrial]) -> str:
-        return f"{len(some)} of {format_count(len(trials), 'trial')} ({list_seeds([it.seed for it in some])})"
+        return f"{len(some):,} of {format_count(len(trials), 'trial')} ({list_seeds([it.seed for it in some])})"
 
     is_story = request.story is not None
     for constraint in constraints:

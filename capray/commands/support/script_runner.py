@@ -34,10 +34,13 @@ from capray.commands.support.script_axes import (
     received_by,
     refuse_changes,
 )
-from capray.commands.sweep_progress_and_report import ExtraOutput, print_plot_path
+from capray.commands.sweep_progress_and_report import (
+    ExtraOutput,
+    format_digest_line,
+    print_plot_path,
+)
 from capray.commands.terminal.script_answer import print_study_answer
 from capray.commands.terminal.uncaught_errors import shorten_uncaught_errors
-from capray.common.theme import format_count
 from capray.errors import InputError
 from capray.plotting.results_directory import draw_study, store_custom_figures
 from capray.plotting.study_reports.page import write_main_figure
@@ -236,7 +239,7 @@ def run_parsed_study(study: Study, sweep: Sweep, given: Namespace, plots: bool =
     call(study.after)
     lines = [
         summarize_where_trials_ran(results.manifest),
-        f"{format_count(len(rows), 'trial')}, digest {digest}",
+        format_digest_line(len(rows), digest),
     ]
     footer = "\n".join([*filter(None, lines), f"Report: {report}"])
     print(footer, file=sys.stderr if given.json else sys.stdout)

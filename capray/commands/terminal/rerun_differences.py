@@ -33,14 +33,14 @@ def print_differences(differences: Sequence[Difference], rows: Iterable[Row]) ->
     for label, own in list(by_label.items())[:MOST_CONFIGURATIONS]:
         key = min(own, key=_rank)["key"]
         print_wrapped(
-            f"{label}: {_count_trials(own)} of {format_count(totals[label], 'trial')} differ."
+            f"{label}: {_count_trials(own):,} of {format_count(totals[label], 'trial')} differ."
         )
         print(f"  In the trial {key}:")
         for value in sorted((it for it in own if it["key"] == key), key=_rank)[:MOST_COLUMNS]:
             print_wrapped(f"    {value['column']} was {value['there']}, and is now {value['now']}")
     if len(by_label) > MOST_CONFIGURATIONS:
         print(f"In all, {len(by_label)} configurations differ.")
-    trials = f"{_count_trials(differences)} of {format_count(len(labels), 'trial')}"
+    trials = f"{_count_trials(differences):,} of {format_count(len(labels), 'trial')}"
     print(f"{len(differences)} values differ, in {trials}")
 
 

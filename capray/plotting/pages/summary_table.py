@@ -105,7 +105,7 @@ def _truth(configuration: DatabaseSummary, summary: PartitionSummary, trials: Se
     """
     verdicts = list_linearizability_verdicts(trials)
     valid, checked = verdicts.count("valid"), verdicts.count("valid") + verdicts.count("invalid")
-    text = f"{valid} of {format_count(checked, 'trial')}" if checked else "not checked"
+    text = f"{valid:,} of {format_count(checked, 'trial')}" if checked else "not checked"
     if 0 < checked < len(trials):
         text += f", {len(trials) - checked} unknown"
     length = str(trials[0]["duration"])

@@ -41,7 +41,7 @@ class JobLedger:
         missing = sum(left for key, left in self.unfinished.items() if key not in self.preliminary)
         if missing:
             raise TrialsFailed(
-                f"{missing} of {format_count(self.planned, 'trial')} ended with neither a result nor a failure. "
+                f"{missing:,} of {format_count(self.planned, 'trial')} ended with neither a result nor a failure. "
                 f"{ADVICE}"
             )
 

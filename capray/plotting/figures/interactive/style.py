@@ -255,7 +255,7 @@ def format_trial_coverage(estimate: Estimate, rows: Sequence[Mapping[str, Any]])
     value.
     """
     if estimate.trials < len(rows):
-        return f"{estimate.trials} of {format_count(len(rows), 'trial')}"
+        return f"{estimate.trials:,} of {format_count(len(rows), 'trial')}"
     return format_count(estimate.trials, "trial")
 
 
