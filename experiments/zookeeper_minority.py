@@ -78,6 +78,7 @@ NODES = 5
 SHAPES = {"follower_cut": "majority", "leader_cut": "leader-minority"}
 # By default, a client sends 20 requests per second to 5 keys, and half of them are reads. The links,
 # the disks and that workload are those of the real servers with which the report compares the trials.
+# Trials with another workload are not compared with those servers.
 WORKLOAD: dict[str, Any] = {}
 BASE: dict[str, Any] = {
     "link": {"floor_us": 60, "latency": {"shape": "exponential", "mean_us": 40}, "rto_us": 200_200},

@@ -95,7 +95,7 @@ def answers_for_point(
         LIMIT,
         (MEASURED_NODES,),
     )
-    as_measured &= variant.shape == MEASURED_SHAPES[where]
+    as_measured &= variant.shape == MEASURED_SHAPES[where] and "workload" not in sweep.base
     stored = MEASUREMENTS if short else LONGER_PARTITIONS
     real = stored.named(f"zookeeper {where}")
     medians = real.medians if as_measured and (short or outlasts) else {}

@@ -96,6 +96,12 @@ def test_the_stored_trials_agree_with_the_real_zookeeper_measurements() -> None:
         assert row["within"] is True, row
 
 
+def test_trials_with_another_workload_are_not_compared_with_the_real_servers() -> None:
+    found = answers("--tick-time", TICK, "--variant", "follower_cut")
+    assert found
+    assert all(row["published"] is None for row in found.values())
+
+
 def test_the_studys_reference_values_match_the_index_of_real_runs() -> None:
     index = json.loads((REAL_SERVERS / "index.json").read_text())
     for variant in script.SHAPES:
