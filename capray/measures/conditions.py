@@ -27,7 +27,7 @@ def contradicting_column(metrics: Metrics, column: str, is_story: bool = False) 
     >>> contradicting_column({"stale_reads": 0, "stale_reads_ordered": 3}, "stale_reads")
     'stale_reads_ordered'
     """
-    if read(metrics, column, needs_evidence=False).value != 0:
+    if read(metrics, column, needs_evidence=False).position != 0:
         return ""
     if is_story and column == "lost_writes":
         return next((it for it in _DISCARDED if metrics.get(it)), "")

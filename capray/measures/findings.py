@@ -97,7 +97,7 @@ def _shared_findings(
 
 def is_linearizable(row: Metrics) -> bool:
     """Return whether a trial was linearizable, and had requests that could have shown otherwise."""
-    return read(row, "linearizable").value is True
+    return read(row, "linearizable").exact is True
 
 
 def anomaly_kind_of(column: str) -> Anomaly | None:
@@ -150,4 +150,4 @@ def _is_finding(row: Metrics, column: str, kind: Anomaly) -> bool:
 
 def _is_loss_known(row: Metrics) -> bool:
     lost = read(row, "lost_writes", needs_evidence=False)
-    return not lost.doubts and (lost.value is not None or row.get("transfers_lost") is not None)
+    return not lost.doubts and (lost.exact is not None or row.get("transfers_lost") is not None)

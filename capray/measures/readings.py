@@ -71,9 +71,12 @@ class Doubt(Enum):
 class Reading(NamedTuple):
     """What one trial, or the trials of several seeds together, show about a metric.
 
+    Use `exact` to state a fact, `low` and `high` to test a limit, and `word` to write a text.
+
     Attributes:
-        value: The exact value or the bound that `kind` names, and None for the other kinds. A
-            checker's verdict is True if it is valid.
+        position: Where a table or a plot puts the reading, beside the mark of its `kind`. This is
+            the exact value or the bound, and None for the other kinds. A checker's verdict is True
+            if it is valid.
         low: The least that the true value can be, which is `NEVER` if the metric never ended.
         high: The most that the true value can be. Conditions test `low` and `high`, which can
             differ by up to the resolution of an outage even in an exact reading.
@@ -85,7 +88,7 @@ class Reading(NamedTuple):
 
     column: str
     kind: Kind
-    value: float | None = None
+    position: float | None = None
     low: float = -math.inf
     high: float = math.inf
     doubts: Mapping[Doubt, str] = {}
@@ -94,14 +97,24 @@ class Reading(NamedTuple):
     trials: int = 1
 
     @property
+    def exact(self) -> float | None:
+        """The value, or None if it is only a bound, is unknown or leaves out some trials."""
+        return self.position if self.kind is Kind.EXACT and not self.omitted else None
+
+    @property
+    def value(self) -> float | None:
+        """The former name of `position`."""
+        return self.position
+
+    @property
     def never_ended(self) -> bool:
         """Whether a trial ended before the event that the metric times."""
         return self.kind is Kind.NEVER_ENDED
 
     @property
-    def number(self) -> float | None:
-        """The value for ranking, in which something that never ended exceeds every duration."""
-        return NEVER if self.never_ended else self.value
+    def rank(self) -> float | None:
+        """The key for sorting: `position`, or `NEVER` for something that never ended."""
+        return NEVER if self.never_ended else self.position
 
     @property
     def reason(self) -> str:
@@ -110,8 +123,8 @@ class Reading(NamedTuple):
 
     @property
     def omitted(self) -> int:
-        """The number of trials that `value` leaves out, because they have none."""
-        return 0 if self.value is None else self.trials - self.counted
+        """The number of trials that `position` leaves out, because they have none."""
+        return 0 if self.position is None else self.trials - self.counted
 
 
 # ---- One trial -----------------------------------------------------------------------------------
@@ -259,7 +272,7 @@ def _resolve_outage(row: Metrics, gap: Reading, kind: str) -> Reading:
     if not is_unresolved:
         return outage._replace(doubts={**gap.doubts, **outage.doubts})
     if gap.kind is Kind.AT_LEAST:  # The outage may be shorter or longer than the gap.
-        return outage._replace(kind=Kind.UNKNOWN, value=None)
+        return outage._replace(kind=Kind.UNKNOWN, position=None)
     return outage._replace(kind=Kind.AT_MOST)
 
 
@@ -320,7 +333,7 @@ def read_or_provable(row: Metrics, column: str) -> Reading:
     if reading.kind is not Kind.NOT_APPLICABLE or history_only_column(column) == column:
         return reading
     provable = read(row, history_only_column(column))
-    if provable.value is None or row.get("linearizable") == "valid":
+    if provable.position is None or row.get("linearizable") == "valid":
         return provable
     return provable._replace(kind=Kind.AT_LEAST, high=math.inf)
 
@@ -382,7 +395,7 @@ def combine(
     '2+*'
     """
     every = list(readings)
-    known = [(it, it.number) for it in every if it.number is not None]
+    known = [(it, it.rank) for it in every if it.rank is not None]
     doubts = {doubt: text for it in reversed(every) for doubt, text in it.doubts.items()}
     kind = Kind.UNKNOWN if doubts else Kind.NOT_APPLICABLE
     column = every[0].column if every else ""
@@ -399,8 +412,8 @@ def combine(
     least = statistic([it.low if it.kind is Kind.AT_MOST else number for it, number in known])
     most = statistic([it.high if it.kind is Kind.AT_LEAST else number for it, number in known])
     if most != statistic([number for _, number in known]):
-        return result._replace(kind=Kind.AT_LEAST, value=least)
-    return result._replace(kind=Kind.EXACT if least == most else Kind.AT_MOST, value=most)
+        return result._replace(kind=Kind.AT_LEAST, position=least)
+    return result._replace(kind=Kind.EXACT if least == most else Kind.AT_MOST, position=most)
 
 
 # ---- The words -----------------------------------------------------------------------------------
@@ -453,10 +466,10 @@ def word(reading: Reading, show: Callable[[float], str], wording: Wording = IN_T
         template = wording.never_after_wait if reading.waited_us else wording.never
         waited = show(reading.waited_us or 0)
         text = template.format(outcome=describe_never_ended(reading.column), waited=waited)
-    elif reading.value is None:
+    elif reading.position is None:
         return wording.unknown if reading.kind is Kind.UNKNOWN else NO_VALUE
     else:
-        text = mark_bound(show(reading.value), reading.kind, wording)
+        text = mark_bound(show(reading.position), reading.kind, wording)
     if reading.counted == reading.trials:
         return text
     template = wording.never_in_some if reading.never_ended else wording.value_in_some

@@ -338,8 +338,10 @@ def _why_undecided(reading: Reading, compared: str, text: str) -> str:
         return ""
     if reading.low == -NEVER:
         return reading.reason
-    if reading.value is not None and not compared.startswith("<"):
-        reading = reading._replace(low=reading.value)  # A story shows an outage by its whole gap.
+    if reading.position is not None and not compared.startswith("<"):
+        reading = reading._replace(
+            low=reading.position
+        )  # A story shows an outage by its whole gap.
     wanted = _wanted(text, reading.low, reading.column)
     is_inside = reading.low <= wanted <= reading.high
     possible = (reading.low, reading.high, *([wanted] if is_inside else []))
@@ -354,7 +356,7 @@ def _compare(column: str, compared: str, text: str, measurement: Mapping[str, An
     reading = read(measurement, column, needs_evidence=False)
     if reading.never_ended:
         return compared in (">", ">=", "!="), "did not happen before the trial ended"
-    value = measurement[column] if isinstance(measurement.get(column), str) else reading.value
+    value = measurement[column] if isinstance(measurement.get(column), str) else reading.position
     if value is None and reading.low > -NEVER:  # The proven part of an outage decides.
         value = reading.low
     if value is None:

@@ -164,7 +164,7 @@ def default_metrics_to_compare(a: Sequence[Row], b: Sequence[Row]) -> list[str]:
     anomalies = [
         name
         for name in sorted(filter(is_anomaly_total, first_names | second_names))
-        if all(any(read(row, name).value is not None for row in it) for it in (a, b))
+        if all(any(read(row, name).position is not None for row in it) for it in (a, b))
     ]
     usual = [name for name in DEFAULT_MEASURES if name in common]
     others = filter(is_user_measure_column, common) if usual else common

@@ -24,7 +24,7 @@ from typing import Any, NamedTuple
 import numpy as np
 import numpy.typing as npt
 
-from capray.measures.readings import describe_never_ended, read
+from capray.measures.readings import Kind, Reading, combine, describe_never_ended, read
 
 CONFIDENCE = 0.95
 Z = 1.959963984540054  # the standard normal's 97.5 % point
@@ -76,6 +76,8 @@ class MetricSummary(NamedTuple):
             replicas converged. These are the worst trials, so the mean is too low if there are any.
         omitted: The number of trials that have no value for another reason, for example because
             the metric does not apply or a verdict is unknown.
+        reading: What the trials show together. `mean` and its interval take a bound for a value, so
+            an output writes `word(reading, ...)`, or marks `mean` with `reading.kind`.
     """
 
     mean: float | None
@@ -84,6 +86,7 @@ class MetricSummary(NamedTuple):
     trials: int
     censored: int
     omitted: int
+    reading: Reading = Reading("", Kind.NOT_APPLICABLE)
 
     @property
     def total(self) -> int:
@@ -93,9 +96,13 @@ class MetricSummary(NamedTuple):
     def as_json(self) -> dict[str, Any]:
         """Return the summary as a dictionary for JSON output.
 
-        The counts `censored` and `omitted` are included only if some trial has no value.
+        The counts `censored` and `omitted` are included only if some trial has no value. The
+        field `reading`, such as "at least", is included only if the mean is not a plain value.
         """
         fields = self._asdict()
+        kind = fields.pop("reading").kind
+        if kind not in (Kind.EXACT, Kind.NOT_APPLICABLE):
+            fields["reading"] = kind.value
         if self.trials == self.total:
             del fields["censored"], fields["omitted"]
         return fields
@@ -306,13 +313,14 @@ def summarize_metric(rows: Iterable[Mapping[str, Any]], column: str) -> MetricSu
     """Return a metric's mean and confidence interval, and count the trials that have no value.
 
     >>> rows = [{"convergence_us": 8}, {"convergence_us": None, "convergence_censored": True}]
-    >>> summarize_metric(rows, "convergence_us")
-    MetricSummary(mean=8.0, low=None, high=None, trials=1, censored=1, omitted=0)
+    >>> summary = summarize_metric(rows, "convergence_us")
+    >>> summary.mean, summary.censored, summary.reading.kind.value
+    (8.0, 1, 'never ended')
     """
     readings = [read(row, column) for row in rows]
     censored = sum(reading.never_ended for reading in readings)
-    mean, low, high, trials, nulls = summarize([reading.value for reading in readings])
-    return MetricSummary(mean, low, high, trials, censored, nulls - censored)
+    mean, low, high, trials, nulls = summarize([reading.position for reading in readings])
+    return MetricSummary(mean, low, high, trials, censored, nulls - censored, combine(readings))
 
 
 def summary(values: Sequence[Any]) -> dict[str, Any]:

@@ -32,7 +32,7 @@ def test_a_power_failure_that_loses_everything_gives_lower_bounds(policy):
 def test_a_later_power_failure_shows_kafkas_whole_loss():
     rpo = read(measure("kafka", POWER_FAILURE, 50), "lost_write_time_us")
     assert rpo.kind is Kind.EXACT
-    assert 0 < rpo.value < 40e6
+    assert 0 < rpo.low < 40e6
 
 
 def test_the_first_write_of_a_rarely_written_shard_is_not_the_start():

@@ -62,8 +62,8 @@ def test_a_combined_reading_is_true_of_the_real_values(statistic):
         reading = combine((read(row, OUTAGE) for row in rows), statistic)
         kinds.add(reading.kind)
         assert reading.low <= truth <= reading.high
-        assert reading.kind is Kind.AT_LEAST or reading.number >= truth
-        assert reading.kind is Kind.AT_MOST or reading.number <= truth
+        assert reading.kind is Kind.AT_LEAST or reading.rank >= truth
+        assert reading.kind is Kind.AT_MOST or reading.rank <= truth
     assert kinds == {Kind.EXACT, Kind.AT_LEAST, Kind.AT_MOST, Kind.NEVER_ENDED}
 
 

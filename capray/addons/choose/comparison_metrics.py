@@ -53,7 +53,7 @@ class Criterion(NamedTuple):
 
         The time until an event that never happened is infinite.
         """
-        value = read(row, self.column).number
+        value = read(row, self.column).rank
         return None if value is None else float(value)
 
     def apart(self, one: float | None, other: float | None) -> int:

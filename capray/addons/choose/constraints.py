@@ -62,7 +62,7 @@ class Constraint(NamedTuple):
 
         The number is infinite for an event that never happened.
         """
-        return None if self._contradicted_by(trial) else read(trial, self.measure).number
+        return None if self._contradicted_by(trial) else read(trial, self.measure).rank
 
     def mean_over(self, trials: Iterable[Metrics]) -> float | None:
         """Return the mean of the required metric, or None if any trial's value is unknown.
@@ -76,10 +76,10 @@ class Constraint(NamedTuple):
             return NEVER
         if not trials or any(self._contradicted_by(it) or _is_cut_short(it) for it in trials):
             return None
-        if mean.value is None or mean.omitted:  # An unknown outage can still exceed the limit.
+        if mean.position is None or mean.omitted:  # An unknown outage can still exceed the limit.
             least = fmean(it.low for it in readings)
-            mean = mean._replace(value=least, low=least, high=NEVER)
-        return None if self._verdict(mean) is None else round_significant(mean.value or 0)
+            mean = mean._replace(position=least, low=least, high=NEVER)
+        return None if self._verdict(mean) is None else round_significant(mean.position or 0)
 
     def _verdict(self, reading: Reading) -> bool | None:
         """Return whether all values that a reading allows meet the limit, or None if only some do."""

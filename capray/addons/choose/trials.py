@@ -133,7 +133,7 @@ class CandidateTrials:
 
     def summary(self, setting: int, column: str) -> Summary:
         """Return the mean and confidence interval of a metric over a candidate's trials."""
-        return summarize([read(row, column).value for row in self.rows[setting].values()])
+        return summarize([read(row, column).position for row in self.rows[setting].values()])
 
     def typical_seed(self, shown: Sequence[int]) -> int:
         """Return the seed whose results best represent the means of the `shown` candidates.

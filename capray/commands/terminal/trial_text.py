@@ -243,7 +243,7 @@ def _list_outages(trial: TrialSummary, record: Record, measurement: Measurement)
         outage = read(measurement, f"gap_{kind}_us")
         gap_us = measurement.get(outage.column)
         is_long = (gap_us or 0) >= LONG_US and trial.was_delayed(kind)
-        if gap_us is None or (outage.value is not None and not is_long):
+        if gap_us is None or (outage.position is not None and not is_long):
             continue
         length_us = NEVER if outage.never_ended else gap_us
         if length_us > shown_us + LONG_US:

@@ -108,7 +108,8 @@ def average_both(metric: str, trials: Sequence[Sequence[Row]], line: Line | None
     if line and is_paired and not any(mean.never_ended for mean in means):
         # The test left out both trials of a pair if one of them has no value.
         return [
-            it._replace(value=line[side], counted=line["trials"]) for it, side in zip(means, SIDES)
+            it._replace(position=line[side], counted=line["trials"])
+            for it, side in zip(means, SIDES)
         ]
     return means
 
@@ -132,7 +133,7 @@ def format_both(means: Sequence[Reading], line: Line | None) -> tuple[str, str]:
 def rounds_away(means: Sequence[Reading], line: Line | None) -> bool:
     """Return whether two means have the same text, so that a table cannot show their difference."""
     first, second = format_both(means, line)
-    return first == second and all(mean.value is not None for mean in means)
+    return first == second and all(mean.position is not None for mean in means)
 
 
 def judge_difference(
@@ -147,7 +148,7 @@ def judge_difference(
     if line and is_decided(line):
         return _judge_decided(means, line)
     if line is None:
-        return ("untested",) if (first.number is None) != (second.number is None) else ()
+        return ("untested",) if (first.rank is None) != (second.rank is None) else ()
     if line["undecided"]:
         if min(it.trials for it in means) > 1:
             return ("undecided",)
@@ -156,14 +157,14 @@ def judge_difference(
             if all(it.counted == it.trials and not it.never_ended for it in means)
             else ("untested",)
         )
-    return ("untested",) if line["told_apart"] is None and first.value != second.value else ()
+    return ("untested",) if line["told_apart"] is None and first.position != second.position else ()
 
 
 def _judge_decided(means: Sequence[Reading], line: Line) -> tuple[str, ...]:
     if line.get("new_anomaly"):
         return "worse", "new"
     direction = {True: "worse", False: "better", None: "changed"}[line["worse"]]
-    lower, higher = sorted(means, key=lambda it: it.number or 0)
+    lower, higher = sorted(means, key=lambda it: it.rank or 0)
     if lower.kind is Kind.AT_LEAST or (higher.kind is Kind.AT_MOST and higher.low <= lower.high):
         return (f"may be {direction}",)
     if not is_significant(line):

@@ -146,7 +146,7 @@ def _list_configuration(
     for metric in metrics:
         values = [compare(point, metric) for point in points if is_main(point, metric)]
         if any(value.verdict for value in values):
-            yield from (it for it in values if any(mean.number is not None for mean in it.means))
+            yield from (it for it in values if any(mean.rank is not None for mean in it.means))
     for metric in metrics:
         for point in points:
             line = point.lines.get(metric)
@@ -187,7 +187,7 @@ def thin_out(values: Sequence[ComparedValue], failing: Sequence[Line]) -> list[C
     candidates = []
     for value in (value for value in ranked if id(value) not in shown):
         position = listed[value.group, value.is_main]
-        has_both = all(mean.number is not None for mean in value.means)
+        has_both = all(mean.rank is not None for mean in value.means)
         if (value.is_main and has_both) or not (position or _repeats_exact_metric(value)):
             listed[value.group, value.is_main] += 1
             is_notable = value.line and (is_decided(value.line) or value.line["undecided"])

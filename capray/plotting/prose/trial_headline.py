@@ -133,17 +133,17 @@ def _describe_write_outage(trial: TrialSummary, record: Record) -> str:
         return ""
     if outage.never_ended:
         return f" The write outage lasted {format_outage(outage)} and never ended."
-    if outage.value is None:
+    if outage.position is None:
         is_sparse = Doubt.SPARSE_REQUESTS in outage.doubts
         return (
             " The writes were too sparse to tell whether their outage ended." if is_sparse else ""
         )
     is_idle = outage.kind is Kind.AT_MOST and not outage.low
-    if trial.was_delayed("write") and not is_idle and outage.value >= SECOND:
+    if trial.was_delayed("write") and not is_idle and outage.position >= SECOND:
         return f" The write outage lasted {format_outage(outage)}."
     kinds = [kind_named(fault.kind) for fault in record.faults]
     if any(kind.can_stop_node or kind.is_command for kind in kinds):
-        return f" Writes never paused for more than {format_duration(outage.value)}."
+        return f" Writes never paused for more than {format_duration(outage.position)}."
     return ""
 
 
@@ -221,7 +221,7 @@ def _judge_consistency(trial: TrialSummary, record: Record, row: Measurement) ->
     Logs and transactions have no such verdict, because they are judged by their anomalies.
     """
     status, reading = row.get("linearizable"), read(row, "linearizable")
-    if status == "valid" and reading.value is None:
+    if status == "valid" and reading.exact is None:
         yield "Linearizable", f"unknown, because {reading.reason}"
     elif status == "valid":
         is_lossy = any(wrong.how == LOST for wrong in trial.wrong.values())

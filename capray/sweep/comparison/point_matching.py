@@ -84,8 +84,8 @@ def group_by_point(rows: Iterable[Row], measures: Sequence[str]) -> dict[Place, 
         for measure in measures:
             reading = read(row, measure)
             censored_flags.setdefault(measure, {})[row["seed"]] = reading.never_ended
-            if reading.value is not None:
-                known.setdefault(measure, {})[row["seed"]] = reading.value
+            if reading.position is not None:
+                known.setdefault(measure, {})[row["seed"]] = reading.position
     return {
         place: PointValues(sum(us) / len(us), values[place], censored[place], examples[place])
         for place, us in durations_us.items()
