@@ -1,6 +1,7 @@
 """An explicit address is used or refused, and a lost link ends in one line, on a mock of Ray."""
 
 import os
+import sys
 import threading
 from contextlib import nullcontext
 from types import SimpleNamespace
@@ -47,9 +48,11 @@ class FakeClient:
 @pytest.fixture
 def fake(monkeypatch):
     it = SimpleNamespace(address=None, client=None, history=[], machines_cluster=None)
+    it.machines = 2
 
-    def init(address, **_):
+    def init(address, runtime_env=None, **_):
         assert it.address is None
+        it.runtime_env = runtime_env
         it.address = address
         it.history.append(address)
         it.client = FakeClient(address) if address.startswith("ray://") else None
@@ -67,6 +70,7 @@ def fake(monkeypatch):
         "shutdown": shutdown,
         "is_initialized": lambda: bool(it.address) and not (it.client and it.client.has_ended),
         "get_runtime_context": context,
+        "nodes": lambda: [{"Resources": {"CPU": 2}}] * it.machines,
         "current_client": lambda: it.client,
         "has_started_head": lambda: it.address == "local",
         "read_machines_cluster": lambda: it.machines_cluster,
@@ -131,6 +135,25 @@ def test_an_address_of_the_same_cluster_keeps_the_users_connection(fake, first, 
     ray.init(first)
     start_ray(second)
     assert fake.history == [first]
+
+
+@pytest.mark.parametrize(
+    ("interpreter", "address", "machines", "runtime_env"),
+    [
+        ("/My Projects/python", HEAD, 1, {"py_executable": "'/My Projects/python'"}),
+        ("/My Projects/python", HEAD, 2, {}),
+        ("/My Projects/python", CLIENT, 1, {}),
+        ("/projects/python", HEAD, 1, {}),
+    ],
+)
+def test_only_a_cluster_on_this_machine_gets_an_interpreter_that_needs_quotes(
+    fake, monkeypatch, interpreter, address, machines, runtime_env
+):
+    monkeypatch.setattr(sys, "executable", interpreter)
+    fake.machines = machines
+    start_ray(address)
+    assert fake.runtime_env == runtime_env
+    assert fake.history == [address] * (2 if runtime_env else 1)
 
 
 def test_auto_leaves_a_local_ray_for_the_cluster_of_this_machine(fake):

@@ -109,6 +109,7 @@ def mock(monkeypatch):
     monkeypatch.setattr(ray_internals.signal, "getsignal", lambda _: Mock())
     monkeypatch.setattr(ray_cluster, "CONNECTION", ray_connection.RayConnection())
     monkeypatch.setattr(ray_cluster, "check_reachable", lambda _: None)
+    monkeypatch.setattr(ray, "nodes", list)  # It is called if the path of Python needs quotes.
     monkeypatch.setattr(ray_cluster, "runtime_env_with_capray", lambda _: nullcontext({}))
     monkeypatch.setattr(ray_connection, "exit_if_head_node_goes_silent", lambda *_: None)
     monkeypatch.setattr(client_link, "PING_EVERY_S", 0.001)

@@ -26,6 +26,7 @@ def start(monkeypatch):
     monkeypatch.setattr(ray, "is_initialized", lambda: False)
     monkeypatch.setattr(ray_cluster.CONNECTION, "adopt", lambda _: None)
     monkeypatch.setattr(ray_cluster, "check_reachable", lambda _: None)
+    monkeypatch.setattr(ray, "nodes", list)  # It is called if the path of Python needs quotes.
     monkeypatch.setattr(ray_cluster, "runtime_env_with_capray", lambda _: nullcontext({}))
 
     def start(address, during_init=lambda: None, **variables):
