@@ -54,7 +54,7 @@ from capray.plotting.figures.interactive.paths_plot import plot_metric_paths
 from capray.plotting.figures.interactive.plotly_sheet import plot_curves_as_drawn
 from capray.plotting.figures.interactive.restylable import build_restylable_figure
 from capray.plotting.figures.paper_fit import draw_curves_for_paper
-from capray.plotting.figures.result_files import refuse_file_of_results
+from capray.plotting.figures.result_files import refuse_file_of_results, write_numbers_beside
 from capray.plotting.figures.static.curves_svg import (
     LEAST_WIDTH,
     WIDE,
@@ -109,6 +109,8 @@ class CurvesFigure:
     def save(self, path: str | Path) -> Path:
         """Write the figure, and write its numbers beside it into a file that ends in `.csv`.
 
+        If that CSV file exists and no such figure wrote it, it is kept, and a note says so.
+
         An `.html` file shows the figure of `to_plotly(as_drawn=True)`. If that file is `plot.html`
         in the results directory, `save_figures` exports the figure too.
 
@@ -126,8 +128,7 @@ class CurvesFigure:
             self._save_page(path)
         elif problem := write_pictures({path: self._draw()}, PictureFormat(self.width, self.font)):
             raise InputError(f"path: {problem}")
-        table = clear_links(path.parent, f"{path.stem}.csv")
-        write_file("path", table, curves_as_csv(self._changed()))
+        write_numbers_beside(path, curves_as_csv(self._changed()))
         return path
 
     def to_plotly(self, *, as_drawn: bool = False) -> go.Figure:

@@ -36,6 +36,7 @@ from capray.plotting.figures.files import (
 from capray.plotting.figures.interactive import over_time as of_records
 from capray.plotting.figures.interactive.restylable import build_restylable_figure
 from capray.plotting.figures.interactive.time_plot import plot_time_curves
+from capray.plotting.figures.result_files import write_numbers_beside
 from capray.plotting.figures.static.curves_svg import LEAST_WIDTH, WIDE
 from capray.plotting.figures.static.time_svg import draw_time_svg
 from capray.plotting.pages.html import figure_page_text
@@ -79,6 +80,8 @@ class TimeFigure:
     def save(self, path: str | Path) -> Path:
         """Write the figure, and write its numbers beside it into a file that ends in `.csv`.
 
+        If that CSV file exists and no such figure wrote it, it is kept, and a note says so.
+
         An `.html` file shows the figure of `to_plotly`, with a menu of the cluster sizes.
 
         Args:
@@ -99,7 +102,7 @@ class TimeFigure:
         elif problem := write_pictures({path: self._draw()}, PictureFormat(self.width, self.font)):
             raise InputError(f"path: {problem}")
         numbers = time_curves_as_csv(self._sizes if is_page else self._sizes[:1])
-        write_file("path", clear_links(path.parent, f"{path.stem}.csv"), numbers)
+        write_numbers_beside(path, numbers)
         return path
 
     def to_plotly(self) -> go.Figure:

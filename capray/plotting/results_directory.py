@@ -245,12 +245,12 @@ def _write_exports(
     Raises InputError if some figures cannot be converted, after it has written the other files.
     """
     from capray.plotting.figures.files import write_pictures
+    from capray.plotting.figures.result_files import write_numbers
 
     make_generated_folder(folder.parent, folder.name)
     for path in figures:
         clear_links(folder, path.name)
-    for path, text in tables.items():
-        replace_generated_file(path, text)
+    tables = {path: text for path, text in tables.items() if write_numbers(path, text)}
     if problem := write_pictures(figures, look):
         svgs = [it for it in figures if isinstance(figures[it], str) and it.suffix == ".svg"]
         record_exports(folder.parent, [*svgs, *tables])

@@ -34,6 +34,7 @@ from capray.plotting.data.plot_series import (
     deadline_of,
     names_by_label,
     normalize_rows,
+    read_point,
     sizes,
     sort_rows,
 )
@@ -88,6 +89,7 @@ HEAD = (
     "censored",
     "omitted",
     "median",
+    "reading",
 )
 DOTS = tuple(  # the result columns behind the bar figure
     f"{measure}_during{side}{kind}"
@@ -201,7 +203,7 @@ def as_csv(rows: Sequence[Row], columns: Sequence[str]) -> str:
 
     Each line has the mean over seeds, its 95% confidence interval and the number of trials in the
     mean. It also counts the trials whose timed event never happened, and the others without a
-    value. The last column is the median.
+    value. The median follows, and `reading` says whether the mean is exact or a bound.
     """
     table: list[Sequence[object]] = [HEAD]
     for nodes in sizes(rows):
@@ -215,5 +217,7 @@ def as_csv(rows: Sequence[Row], columns: Sequence[str]) -> str:
                         place = (name, label, nodes, point.duration, column)
                         summary = summarize_point(point.rows, column)
                         median = summary.spread.mean if summary.mean else None
-                        table.append((*place, *estimate, counts.censored, counts.omitted, median))
+                        kind = read_point(point.rows, column).kind.value
+                        missing = counts.censored, counts.omitted
+                        table.append((*place, *estimate, *missing, median, kind))
     return format_csv(table)

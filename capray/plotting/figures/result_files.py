@@ -1,12 +1,76 @@
-"""Keep a figure and its numbers from replacing a file that capray stores with results."""
+"""Write the numbers of a figure, and keep a figure from replacing a file that the user did not name.
+
+A user names only the figure. The name of its CSV file follows from that name, so the file may be the
+user's own data, or the numbers of a sweep's page.
+"""
 
 from __future__ import annotations
 
 import os
 from pathlib import Path
 
-from capray.errors import invalid_value
-from capray.sweep.storage.old_files import GENERATED_FILES
+from capray.common.atomic_write import make_write_error, replace_generated_file
+from capray.errors import invalid_value, quote, warn_input
+from capray.sweep.storage.old_files import GENERATED_FILES, PLOT_PAGES
+
+# A release may append columns to a table, so only the first columns identify the kind of figure.
+IDENTIFYING_COLUMNS = 6
+
+
+def write_numbers_beside(figure: Path, text: str) -> None:
+    """Write the CSV `text` beside a figure that the user named, as far as `write_numbers` allows.
+
+    The numbers of a sweep's page, such as plot.csv, change only together with that page.
+    """
+    if not figure.is_file() or os.path.abspath(figure).startswith("/dev/"):
+        return  # The figure went to a pipe or a device.
+    table = figure.with_name(f"{figure.stem}.csv")
+    page = figure.with_name(f"{figure.stem.lower()}.html")
+    is_in_results = _is_in_results(figure)
+    has_page = is_in_results and page.name in PLOT_PAGES and page.exists()
+    try:
+        if not (has_page and table.is_file()) or page.samefile(figure):
+            write_numbers(table, text, replaces_link=is_in_results)
+        elif table.read_bytes() != text.encode():
+            _note_kept_file(table, f"it has the numbers of {page.name}")
+    except OSError as error:
+        raise make_write_error("path", error) from None
+
+
+def write_numbers(table: Path, text: str, replaces_link: bool = True) -> bool:
+    """Write a figure's CSV `text`, unless `table` exists and another kind of figure or a user wrote it.
+
+    Return whether the file was written. A symbolic link is never followed. With `replaces_link`, the
+    link itself is replaced, because it may have come with another person's results.
+    """
+    if table.is_symlink():
+        if not replaces_link:
+            _note_kept_file(table, "it is a link")
+            return False
+    elif table.exists() and not _has_same_header(table, text):
+        _note_kept_file(table, "this kind of figure did not write it")
+        return False
+    replace_generated_file(table, text)
+    return True
+
+
+def _has_same_header(table: Path, text: str) -> bool:
+    if not table.is_file():
+        return False
+    header = text.partition("\n")[0].encode().split(b",")
+    with table.open("rb") as file:
+        stored = file.readline(1000).rstrip().split(b",")
+    return stored[:IDENTIFYING_COLUMNS] == header[:IDENTIFYING_COLUMNS]
+
+
+def _note_kept_file(table: Path, reason: str) -> None:
+    warn_input(
+        f"the figure's numbers were not saved, and {quote(str(table))} is unchanged, because {reason}"
+    )
+
+
+def _is_in_results(file: Path) -> bool:
+    return file.with_name("manifest.json").exists()
 
 
 def refuse_file_of_results(field: str, path: Path, written: Path) -> None:
@@ -15,6 +79,6 @@ def refuse_file_of_results(field: str, path: Path, written: Path) -> None:
     The case of a name is ignored, as it is by the usual file systems of Windows and macOS.
     """
     for file in (written, Path(os.path.realpath(written))):
-        if file.name.lower() in GENERATED_FILES and (file.parent / "manifest.json").exists():
+        if file.name.lower() in GENERATED_FILES and _is_in_results(file):
             accepts = f"another name, because this one would replace {file.name} of the results"
             raise invalid_value(field, str(path), accepts)
