@@ -64,7 +64,7 @@ def build_comparison_curves(
     def draw(excluded: Sequence[str] = (), x: str = "") -> Curves:
         rows = combine_results(results, pairs)
         for row in rows:
-            row[LINEARIZABLE.column] = read(row, "linearizable").value
+            row[LINEARIZABLE.column] = read(row, "linearizable").exact
         named = dict.fromkeys(map(timed_metric_of, measures))
         metrics = with_all_clients([_metric_for(column, examples) for column in named], rows)
         return build_curves(

@@ -227,7 +227,7 @@ def build_series(rows: Iterable[Row], label: str, nodes: int) -> list[Point]:
 
 def measure_value(row: Row, column: str) -> float | None:
     """Return the number that a figure draws for a metric in one trial, or None if there is none."""
-    value = read(row, _column_in(row, column)).value
+    value = read(row, _column_in(row, column)).position
     return None if value is None else float(value)
 
 
@@ -345,7 +345,7 @@ def share_linearizable(rows: Sequence[Row]) -> Estimate | None:
 
     A single checked trial has no interval. Return None if no trial has a verdict.
     """
-    verdicts = [it for row in rows if (it := read(row, "linearizable").value) is not None]
+    verdicts = [it for row in rows if (it := read(row, "linearizable").exact) is not None]
     if not verdicts:
         return None
     good = verdicts.count(True)
