@@ -13,6 +13,7 @@ from typing import Any
 
 from capray.common.plain_data import Row
 from capray.measures.measure import WINDOW_COUNTS
+from capray.measures.stored_doubts import STORED_DOUBTS
 from capray.plotting.pages.html import collapsible_section, embed_json
 from capray.plotting.pages.labels_and_captions import CAPTIONS, DEFINITIONS, SUMMARY, definition_of
 from capray.sweep.storage.compact_rows import column_names
@@ -144,7 +145,7 @@ def packed_columns(rows: Sequence[Row], **replaced: list[Any]) -> tuple[dict[str
     first = dict.fromkeys(
         (*COORDINATES, "policy", "duration_us", "replay", "trials", OMITTED, *FIRST)
     )
-    unlisted = ("key", "wall_rounds", WINDOW_COUNTS)
+    unlisted = ("key", "wall_rounds", WINDOW_COUNTS, STORED_DOUBTS)
     packed: dict[str, Any] = {}
     seen: dict[str, str] = {}
     spent = left = 0

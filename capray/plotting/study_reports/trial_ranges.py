@@ -6,7 +6,7 @@ loss. The answers here have the fields `least` and `most`, which `summarize_rang
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from decimal import Decimal
 from textwrap import wrap
 from typing import Any, NamedTuple
@@ -14,6 +14,7 @@ from typing import Any, NamedTuple
 import plotly.graph_objects as go
 
 from capray.common.theme import format_count
+from capray.measures.readings import Kind, Reading, combine, mark_bound, word
 from capray.plotting.figures.interactive.style import (
     COLOURS,
     INK,
@@ -24,27 +25,39 @@ from capray.plotting.figures.interactive.style import (
 from capray.plotting.study_reports.drawing import make_panels, make_scatter
 from capray.sweep.stats import summarize
 from capray.sweep.study_framework.measured_vs_published import (
+    IN_ANSWER,
     Answer,
     answer_from_summary,
     clamp_summary_interval,
+    group_by,
+    with_readings,
 )
+from capray.sweep.study_framework.trial_readings import number_of
 
-Values = Sequence[float | None]  # One value for each simulated trial.
+Values = Sequence[Reading | float | None]  # One value for each simulated trial.
 MEAN_STYLE = LineStyle(COLOURS[0], "circle", "solid")
 RANGE_STYLE = LineStyle(with_opacity(COLOURS[0], 0.25), "", "solid")
+# A mean that is only a bound points to the side on which the true value lies.
+BOUND_STYLES = {
+    Kind.AT_LEAST: ("lower bound of the mean", "triangle-right-open"),
+    Kind.NEVER_ENDED: ("lower bound of the mean", "triangle-right-open"),
+    Kind.AT_MOST: ("upper bound of the mean", "triangle-left-open"),
+}
 REAL_STYLE = LineStyle(INK, "line-ns-open", "")
 
 
 def summarize_range(metric: str, simulated: Values, place: str = "", **about: Any) -> Answer:
     """Return the mean, the minimum and the maximum of a metric over several trials."""
-    known = [float(value) for value in simulated if value is not None]
+    numbers = [number_of(value) for value in simulated]
+    known = [float(value) for value in numbers if value is not None]
     least = min(known, default=None)
-    summary = summarize(simulated)
+    summary = summarize(numbers)
     if least is None or least >= 0:  # Only a few metrics, such as a balance, can be negative.
         summary = clamp_summary_interval(summary)
-    return answer_from_summary(
+    answer = answer_from_summary(
         metric, summary, place, **about, least=least, most=max(known, default=None)
     )
+    return with_readings(answer, simulated)
 
 
 def format_rounded(value: float) -> str:
@@ -62,10 +75,38 @@ def format_range(answer: Answer, unit: str = "") -> str:
     >>> format_range(summarize_range("outage", [3, 7.25, None]), "s")
     '3 to 7.2 s (1 of 3 trials had no value)'
     """
-    if answer["least"] is None:
+    if answer["least"] is None and not answer.bound:
         return "not observed"
-    ends = dict.fromkeys(format_rounded(answer[end]) for end in ("least", "most"))
-    return answer.with_left_out(f"{' to '.join(ends)} {unit}".rstrip())
+    return answer.with_left_out(word_range(answer, unit))
+
+
+def word_range(answer: Answer, unit: str = "", show: Callable[[Any], str] = format_rounded) -> str:
+    """Return an answer's range over the trials that have a value, with the words for a bound.
+
+    >>> from capray.measures.readings import read
+    >>> rows = [{"lost_writes": 3}, {"lost_writes": 7, "unsettled_loss": True}]
+    >>> word_range(summarize_range("lost", [read(row, "lost_writes") for row in rows]))
+    '3 to at least 7'
+    """
+
+    def with_unit(value: float) -> str:
+        return f"{show(value)} {unit}".rstrip()
+
+    if not answer.bound:
+        ends = dict.fromkeys(show(answer[end]) for end in ("least", "most"))
+        return f"{' to '.join(ends)} {unit}".rstrip()
+    least, most = (combine(answer.readings, statistic) for statistic in (min, max))
+    if least.never_ended or least.position is None:
+        return word(least, with_unit, IN_ANSWER)
+    if most.position is None:
+        return (
+            f"{word(least, with_unit, IN_ANSWER)} or more, and {word(most, with_unit, IN_ANSWER)}"
+        )
+    ends = dict.fromkeys([show(least.position), show(most.position)])
+    if len(ends) == 1 or most.kind is Kind.EXACT or least.kind is most.kind:
+        # The mean's bound holds for the range too, if the range's own ends do not show it.
+        return mark_bound(f"{' to '.join(ends)} {unit}".rstrip(), answer.reading.kind, IN_ANSWER)
+    return f"{word(least, show, IN_ANSWER)} to {word(most, with_unit, IN_ANSWER)}"
 
 
 def describe_trials(answers: Iterable[Answer]) -> str:
@@ -127,20 +168,24 @@ def _draw_marks(by_row: Mapping[int, Answer]) -> list[go.Scatter]:
     """Return one panel's traces: the trials' ranges, their means, and any real medians."""
     ends = [x for answer in by_row.values() for x in (answer["least"], answer["most"], None)]
     rows = [y for row in by_row for y in (row, row, None)]
-    means = [(answer.simulated, answer.low, answer.high) for answer in by_row.values()]
-    texts = [f"{answer.place}<br>range: {format_range(answer)}" for answer in by_row.values()]
     traces = [
         make_scatter("range of the trials", ends, rows, RANGE_STYLE, 0, line=14, hoverinfo="skip"),
-        make_scatter(
-            "mean, 95% confidence interval",
-            means,
-            by_row,
-            MEAN_STYLE,
-            text=texts,
-            hover="%{text}<br>mean: %{x:.4g}",
-            cliponaxis=False,
-        ),
     ]
+    exact = ("mean, 95% confidence interval", MEAN_STYLE.marker)
+    marks = group_by(by_row, lambda row: BOUND_STYLES.get(by_row[row].reading.kind, exact))
+    for (name, marker), marked in marks.items():
+        answers = [by_row[row] for row in marked]
+        traces.append(
+            make_scatter(
+                name,
+                [(answer.simulated, answer.low, answer.high) for answer in answers],
+                marked,
+                MEAN_STYLE._replace(marker=marker),
+                text=[f"{answer.place}<br>range: {format_range(answer)}" for answer in answers],
+                hover=f"%{{text}}<br>{name.partition(',')[0]}: %{{x:.4g}}",
+                cliponaxis=False,
+            )
+        )
     if real := {
         row: answer.published
         for row, answer in by_row.items()

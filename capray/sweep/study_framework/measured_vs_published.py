@@ -16,6 +16,7 @@ import msgspec
 from capray.common.display_table import DisplayTable
 from capray.common.text_files import format_csv
 from capray.errors import invalid_value
+from capray.measures.readings import IN_SENTENCE, Kind, Reading, Wording, combine, word
 from capray.sweep.stats import MetricSummary, Summary, summarize
 from capray.sweep.study_framework.text_table import (
     SCREEN_COLUMNS,
@@ -23,12 +24,15 @@ from capray.sweep.study_framework.text_table import (
     count_rows_on_screen,
     wrap_table,
 )
+from capray.sweep.study_framework.trial_readings import as_reading, number_of, scale_reading
 
 T = TypeVar("T")
 Key = TypeVar("Key", bound=Hashable)
 FIRST = ("measure", "published", "simulated", "low", "high", "within")
 UNKNOWN_CAUSE = "The cause is not known."
 OPTIONAL_FIELDS = ("left_out", "expected_from", "undecided_because")  # Exported only if not empty.
+# An answer counts the trials without a value in `left_out`, so its reading does not repeat that.
+IN_ANSWER = IN_SENTENCE._replace(value_in_some="{text}")
 PUBLICATION = "publication"
 FORMULA = "formula"
 REAL_SERVERS = "real servers"
@@ -74,6 +78,8 @@ class Answer(msgspec.Struct, frozen=True, kw_only=True):
             only calls the value "expected".
         undecided_because: A clause that says why the comparison is undecided, such as "no
             simulated trial has a value". An undecided comparison does not count as agreement.
+        readings: What each trial shows about the metric, if the study passed readings instead of
+            plain numbers. `simulated` is then only a bound if `bound` says so.
 
     >>> found = Answer(measure="failover_s", simulated=6.9, published=6.7, about={"cut": "10s"})
     >>> found["cut"], list(found.as_json())[:3]
@@ -92,12 +98,31 @@ class Answer(msgspec.Struct, frozen=True, kw_only=True):
     title: str = ""
     expected_from: str = ""
     undecided_because: str = ""
+    readings: tuple[Reading, ...] = ()
 
     def __post_init__(self) -> None:
         """Reject an unknown origin of the expected value."""
         if self.expected_from not in ORIGINS:
             accepted = "one of " + ", ".join(filter(None, ORIGINS))
             raise invalid_value("expected_from", self.expected_from, accepted)
+
+    @property
+    def reading(self) -> Reading:
+        """What the trials show about the mean. Without `readings`, `simulated` counts as exact."""
+        return combine(self.readings) if self.readings else as_reading(self.simulated)
+
+    @property
+    def bound(self) -> str:
+        """The kind of the reading, such as "at least" or "unknown", or "" if nothing is in doubt."""
+        kind = self.reading.kind
+        return "" if kind in (Kind.EXACT, Kind.NOT_APPLICABLE) else kind.value
+
+    @property
+    def doubt(self) -> str:
+        """A clause that says why `simulated` is not exact, or "" if it is."""
+        if self.reading.never_ended:
+            return "a simulated trial ended before the event that it times"
+        return self.reading.reason if self.bound else ""
 
     def __getitem__(self, name: str) -> Any:
         """Return the field called `name`, or else the entry of `about` with that name."""
@@ -108,7 +133,8 @@ class Answer(msgspec.Struct, frozen=True, kw_only=True):
         wanted = [name for name in columns if name in FIRST or name in self.about]
         place = ["place"] if self.place else []
         fields = {name: self[name] for name in wanted or (*FIRST, *place, *self.about)}
-        return fields | {name: self[name] for name in OPTIONAL_FIELDS if self[name]}
+        fields |= {name: self[name] for name in OPTIONAL_FIELDS if self[name]}
+        return fields | {"reading": self.bound} if self.bound else fields
 
     def with_left_out(self, text: str) -> str:
         """Append a note such as "(2 of 8 trials had no value)" to `text`, if trials were left out."""
@@ -147,6 +173,34 @@ def answer_from_summary(
     )
 
 
+def with_readings(answer: Answer, values: Sequence[Any], scale: float = 1) -> Answer:
+    """Return the answer with a reading for each trial, if any of the trials' `values` is one.
+
+    A mean that is only a bound has no confidence interval.
+    """
+    if not any(isinstance(value, Reading) for value in values):
+        return answer
+    readings = tuple(scale_reading(as_reading(value), scale) for value in values)
+    answer = msgspec.structs.replace(answer, readings=readings)
+    return msgspec.structs.replace(answer, low=None, high=None) if answer.bound else answer
+
+
+def with_verdict(answer: Answer, accepted: tuple[float, float]) -> Answer:
+    """Return the answer with `within` set, which says whether its mean is in the accepted range.
+
+    A bound can prove a difference, but no agreement, so the comparison is otherwise undecided.
+    """
+    if not answer.bound:
+        mean = answer.simulated
+        within = mean is not None and intervals_overlap(mean, mean, *accepted)
+        return msgspec.structs.replace(answer, within=within)
+    reading = answer.reading
+    least = (answer.simulated or 0) if reading.never_ended else reading.low
+    if intervals_overlap(least, reading.high, *accepted):
+        return msgspec.structs.replace(answer, within=None, undecided_because=answer.doubt)
+    return msgspec.structs.replace(answer, within=False)
+
+
 def answer_from(
     measure: str,
     values: Sequence[Any],
@@ -162,7 +216,8 @@ def answer_from(
     """Build a study's result for one metric (an `Answer`) from one value per trial.
 
     A value of None means that the trial measured nothing. Such trials are not part of the mean, and
-    the answer's field `left_out` counts them.
+    the answer's field `left_out` counts them. A value can also be a reading from `read_trial`, and
+    every output then shows a bound as a bound.
 
     Args:
         measure: The name of the metric.
@@ -181,22 +236,20 @@ def answer_from(
     >>> answer_from("lost", [3, 4, 5], published=4, accepted=(3.5, 4.5), cut="10s").within
     True
     """
-    summary = summarize(values)
+    summary = summarize([number_of(value) for value in values])
     mean, low, high = (None if x is None else x * scale for x in summary[:3])
     summary = clamp_summary_interval(summary._replace(mean=mean, low=low, high=high))
-    within = None
-    if accepted is not None:
-        within = mean is not None and intervals_overlap(mean, mean, *accepted)
-    return answer_from_summary(
+    answer = answer_from_summary(
         measure,
         summary,
         place,
         published,
-        within,
         expected_from=expected_from,
         metric_title=metric_title,
         **about,
     )
+    answer = with_readings(answer, values, scale)
+    return answer if accepted is None else with_verdict(answer, accepted)
 
 
 def group_by(rows: Iterable[T], key: Callable[[T], Key]) -> dict[Key, list[T]]:
@@ -263,9 +316,16 @@ def format_answer_interval(answer: Answer) -> str:
     return f"{format_answer_value(answer.low)} to {format_answer_value(answer.high)}"
 
 
+def word_answer(
+    answer: Answer, show: Callable[[Any], str] = format_answer_value, wording: Wording = IN_ANSWER
+) -> str:
+    """Return an answer's simulated value as `show` formats it, with the words for a bound."""
+    return word(answer.reading, show, wording) if answer.bound else show(answer.simulated)
+
+
 def format_simulated(answer: Answer) -> str:
     """Format an answer's simulated value, followed by the trials that the value leaves out."""
-    return answer.with_left_out(format_answer_value(answer.simulated))
+    return answer.with_left_out(word_answer(answer))
 
 
 def format_comparison(answer: Answer) -> str:
@@ -315,7 +375,7 @@ def _list_answers(answers: Sequence[Answer]) -> list[list[str]]:
     is_compared = any(map(format_comparison, answers))
     table = [("configuration", "metric", "simulated [interval]", "comparison" * is_compared)]
     for answer in answers:
-        value = f"{format_answer_value(answer.simulated)} [{format_answer_interval(answer)}]"
+        value = f"{word_answer(answer)} [{format_answer_interval(answer)}]"
         simulated = answer.with_left_out(value.removesuffix(" []"))
         table.append(
             (answer.place, answer.title or answer.measure, simulated, format_comparison(answer))
@@ -384,6 +444,9 @@ def as_csv(answers: Sequence[Answer]) -> str:
         *(name for name in OPTIONAL_FIELDS if any(answer[name] for answer in answers)),
     )
     rows = [(answer.place, *(answer[name] for name in columns)) for answer in answers]
+    if any(answer.bound for answer in answers):
+        columns = (*columns, "reading")
+        rows = [(*row, answer.reading.kind.value) for row, answer in zip(rows, answers)]
     return format_csv([("where", *columns), *rows])
 
 

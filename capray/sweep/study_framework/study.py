@@ -249,9 +249,10 @@ def build_mismatch_section(
     for answer in (answer for answer in found if answer.within is False):
         both = answer["least"], answer["most"]
         ends = (round(x, decimals) if isinstance(x, float) else x for x in both)
+        simulated = " to ".join(dict.fromkeys(map(format_answer_value, ends)))
         values = (
             format_answer_value(answer.published),
-            answer.with_left_out(" to ".join(dict.fromkeys(map(format_answer_value, ends)))),
+            answer.with_left_out(f"{simulated} ({answer.bound})" if answer.bound else simulated),
         )
         rows.append(
             (place(answer), measures[answer.measure], *values, answer["why"] or UNKNOWN_CAUSE)
