@@ -30,7 +30,7 @@ MAY_IMPORT = {
     "sweep": "record replica policies scenario simulation ray_actors/user_files ray_actors measures",
     "sweep/study_framework": "record replica policies scenario measures sweep",
     "plotting/data": "record replica policies measures/checkers measures sweep",
-    "plotting/study_reports": "policies sweep sweep/study_framework plotting/data",
+    "plotting/study_reports": "policies measures sweep sweep/study_framework plotting/data",
     "plotting": "record replica policies scenario measures sweep sweep/study_framework plotting/data plotting/study_reports",
     "addons": "",
     "addons/html_page": "",

@@ -1,4 +1,4 @@
-"""Store and read what a study's trial shows about a metric: an exact value, a bound or nothing.
+"""Read what a study's trial shows about a metric: an exact value, a bound or nothing.
 
 `RowBuilder` adds `doubt_columns` to every row. A study then gets each value with `read_trial`, and
 passes the readings to `answer_from` or `summarize_range`.
@@ -8,37 +8,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from capray.common.plain_data import Row
-from capray.measures.measure import CONDITION_COLUMNS, measure
-from capray.measures.readings import Kind, Metrics, Reading, is_needed_for_readings, read
-from capray.measures.stored_doubts import STORED_DOUBTS, with_stored_doubts
-from capray.record.record import Record
-
-# These standard metrics are stored with the flags, so that no study needs to compute them itself.
-STORED_METRICS = (
-    "lost_writes",
-    "lost_write_time_us",
-    "gap_read_us",
-    "gap_write_us",
-    "gap_write_node_us",
-)
-
-
-def has_doubts(row: Metrics) -> bool:
-    """Return whether a row has the flags of its readings, as a row with all standard metrics does."""
-    return STORED_DOUBTS in row or CONDITION_COLUMNS[0] in row
-
-
-def doubt_columns(record: Record, row: Row) -> Row:
-    """Return the column `STORED_DOUBTS` for a study's `row`, unless the row does not need it."""
-    if has_doubts(row):
-        return {}
-    stored = {
-        column: value
-        for column, value in measure(record).items()
-        if column in STORED_METRICS or is_needed_for_readings(column)
-    }
-    return {STORED_DOUBTS: stored}
+from capray.measures.readings import Kind, Metrics, Reading, read
+from capray.measures.stored_doubts import with_stored_doubts
 
 
 def read_trial(row: Metrics, column: str, *, like: str = "", scale: float = 1) -> Reading:
@@ -46,7 +17,7 @@ def read_trial(row: Metrics, column: str, *, like: str = "", scale: float = 1) -
 
     Args:
         row: The trial's row.
-        column: A column of the row, or one of `STORED_METRICS`.
+        column: A column of the row, or one of `doubt_columns.STORED_METRICS`.
         like: The standard metric whose doubts apply to a column that the study computes itself.
         scale: A factor that converts the reading to another unit.
 
