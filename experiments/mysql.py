@@ -30,7 +30,7 @@ from capray.addons.builtin_studies.mysql.real_data import (
 )
 from capray.addons.builtin_studies.mysql.trial_metrics import measure_trial
 from capray.addons.builtin_studies.range_page import RangeReport
-from capray.addons.builtin_studies.real_comparison import compare_measurement, summarize_trials
+from capray.addons.builtin_studies.real_comparison import compare_if_measured, summarize_trials
 from capray.common.plain_data import Row
 from capray.errors import invalid_value
 from capray.sweep.grid import points
@@ -145,7 +145,9 @@ def collect_answers(sweep: Sweep | None, rows: Sequence[Row]) -> list[Answer]:
         for metric in MODE_COLUMNS
     ]
     return modes + [
-        compare_measurement(MEASUREMENTS, real, metric, values(real.name, metric))
+        compare_if_measured(
+            MEASUREMENTS, real, metric, trials[real.name], values(real.name, metric)
+        )
         for real in MEASUREMENTS.measurements
         if real.name in trials
         for metric in real.values
@@ -154,7 +156,8 @@ def collect_answers(sweep: Sweep | None, rows: Sequence[Row]) -> list[Answer]:
 
 def build_page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
     """Return the table and the plot of the modes, followed by the comparison with real servers."""
-    modes = [answer for answer in answers if answer.published is None]
+    measured = {run.name for run in REAL}
+    modes = [answer for answer in answers if answer.place not in measured]
     shown = {answer.place for answer in modes}
     partitions = [
         (point.nodes, partition_seconds(point.variant.base["faults"][0]["for"]))

@@ -70,7 +70,7 @@ SYSTEMS = (
 CUTS = {"ci": ("120s",), "default": ("60s", "120s"), "full": ("30s", "60s", "120s", "5min")}
 AFTER_S = 60  # How long the clients keep writing after the heal.
 # The metrics know the clients by these names. The repeated real measurements also use these clients
-# and BASE, so pass `--real not` after you change either.
+# and BASE, and are not compared with the real hosts after you change either.
 CLIENTS: list[dict[str, Any]] = [
     {"name": "majority", "beside": "majority", "count": 8},
     {"name": "old side", "beside": "minority", "count": 4},

@@ -32,7 +32,7 @@ first 30 elections finishes, no more are run, and only `unfinished` is reported.
 With `--splits`, the study also measures the fraction of split votes with equal logs and a constant
 latency, and compares it with the closed form in section 9.2 of Ongaro's thesis.
 
-To adapt a copy, edit the constants at its top.
+To adapt a copy, edit the constants at its top. Only the scenario above is compared with the paper.
 
     python experiments/raft_elections.py --range 150-300 --trials 2000 --engine local --json
     python experiments/raft_elections.py --range 150-300 --splits 0.05 0.3 --nodes 7
@@ -51,10 +51,8 @@ from capray.addons.builtin_studies.raft_answers import (
     COLUMNS,
     LATENCY_MS,
     LIMIT_US,
-    PUBLISHED_SERVERS,
     ROUNDS,
     SPLIT_LATENCY_US,
-    UNPUBLISHED,
     add_pilot_stage,
     answers,
     row_of,
@@ -119,13 +117,6 @@ def requested_latency_ratios(given: Namespace) -> list[float]:
     return list(dict.fromkeys(SPLITS if given.splits == [] else given.splits or ()))
 
 
-def is_published_setup(given: Namespace) -> bool:
-    """Return whether the options match figure 16, ignoring the ranges and `--persist-ms`."""
-    published = (PUBLISHED_SERVERS, LATENCY_MS, BROADCAST_MS, None)
-    broadcast = given.broadcast_ms or BROADCAST_MS
-    return (given.servers, given.latency_ms, broadcast, given.heartbeat_ms) == published
-
-
 def parse_milliseconds(text: str) -> float:
     """Parse a number of milliseconds. Raise ValueError unless it is shorter than an hour."""
     value = float(text)
@@ -184,8 +175,7 @@ def make_election_variant(name: str, given: Namespace) -> Variant:
         "by_class": {"ack": vote_reply_latency(given, near, far)},
     }
     settings = {"heartbeat_interval_us": heartbeat, "heard_after_us": (far - near) // 2}
-    variant = make_staged_variant(name, "Staged", (low, high), link, given.servers, settings)
-    return variant if is_published_setup(given) else replace(variant, note=UNPUBLISHED)
+    return make_staged_variant(name, "Staged", (low, high), link, given.servers, settings)
 
 
 def vote_reply_latency(given: Namespace, near: int, far: int) -> dict[str, Any]:

@@ -16,8 +16,8 @@ measured systems, --system accepts `zookeeper_1s` (one session for reads and wri
 
 The JSON output has these fields:
 
-- `published` is the median of 1 to 3 real runs with a partition of 10 s. It is null for other
-  durations, topologies and settings.
+- `published` is the median of 1 to 3 real runs with a partition of 10 s. It is null for any
+  other scenario.
 - `simulated` is the median over seeds. `low` and `high` bound its 95% confidence interval from
   order statistics, or the range if there are fewer than 6 seeds.
 - `least` and `most` are the range of the simulated trials.
@@ -48,10 +48,17 @@ from decimal import Decimal
 from functools import lru_cache
 from typing import Any
 
+from msgspec.structs import replace
+
 from capray import Answer, Grid, Study, Sweep, Variant, run_sweep_script
 from capray.addons.builtin_studies.policy_presets import ONE
-from capray.addons.builtin_studies.real_comparison import RECOVERY_TITLES
-from capray.addons.builtin_studies.real_servers_data import MEASUREMENTS, Spread, measured_servers
+from capray.addons.builtin_studies.real_comparison import RECOVERY_TITLES, is_measured_scenario
+from capray.addons.builtin_studies.real_servers_data import (
+    MEASUREMENTS,
+    Spread,
+    index_measurements,
+    measured_servers,
+)
 from capray.addons.builtin_studies.real_servers_metrics import BESIDE, COLUMNS, row_of
 from capray.addons.builtin_studies.real_servers_report import AFTER_S, answer_of, page
 from capray.common.plain_data import Row
@@ -62,6 +69,7 @@ from capray.scenario.faults import FIELD_DURATIONS
 from capray.scenario.partition_shapes import SHAPES, parse_groups
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
+from capray.sweep.grid import build_trial_scenario, points
 from capray.sweep.study_framework.measured_vs_published import group_by
 from capray.sweep.study_framework.partition_options import partition_seconds
 
@@ -102,6 +110,7 @@ BASE: dict[str, Any] = {"link": LINK, "disk": "fsync-2ms", "quiet_us": SECOND}
 SHAPE_OF = {"leader_cut": "leader-minority", "follower_cut": "majority", "minority2": "0,1|2,3,4"}
 # The seeds that simulate the partition before the measured one. All trials share them.
 EARLIER_SEEDS = range(1_000_000, 1_000_003)
+WARM_UP = "past_read_timeouts"  # The setting that those simulations determine.
 
 # The real ZooKeeper leaders were not partitioned at a random point of their tick, because the
 # clients always started at the same time after the leader. Partitioned leaders kept serving for
@@ -213,9 +222,7 @@ def warm_up_read_timeouts(one: str, variant: str) -> dict[str, Any]:
         op for seed in EARLIER_SEEDS for op in simulate(scenario, seed).history if op.f == "read"
     ]
     silent = [op.node for op in reads if not is_ok(op) and op.error != "UNAVAILABLE"]
-    return {
-        "past_read_timeouts": [silent.count(node) // len(EARLIER_SEEDS) for node in range(NODES)]
-    }
+    return {WARM_UP: [silent.count(node) // len(EARLIER_SEEDS) for node in range(NODES)]}
 
 
 def shape_of(variant: str) -> str:
@@ -283,7 +290,8 @@ def sweep_of(
         variants.append(
             Variant(
                 label=f"{system} {variant}",
-                about={"system": system, "variant": variant},
+                about={"system": system, "variant": variant}
+                | ({"given": [*extra]} if extra else {}),
                 policy=model,
                 settings={**settings, **warm_up_read_timeouts(system, variant), **extra},
                 shape=shape_of(variant),
@@ -319,18 +327,23 @@ def pad_partition_duration(duration: str) -> str:
 
 
 def comparable_measurements(sweep: Sweep) -> dict[tuple[str, str], dict[str, Spread]]:
-    """Return the real measurements by (label, duration) and metric.
+    """Return the real measurements that the sweep repeats, by (label, duration) and metric.
 
-    Variants with changed settings, another size or simulated CPU time are left out, because no real
-    run matches them.
+    The setting from `warm_up_read_timeouts` is a result of the model, and changes when the model is
+    corrected. The scenario is therefore identified without that setting, unless `--set` gave it.
     """
     spreads = {}
-    is_as_measured = "service_us" not in sweep.base and tuple(sweep.grids[0].nodes) == (5,)
-    for variant in sweep.variants if is_as_measured else ():
-        system, cut = variant.about["system"], variant.about["variant"]
-        settings = {name: x for name, x in variant.settings.items() if name != "past_read_timeouts"}
-        if (system, cut) in MEASURED and settings == recorded_configuration(system, cut)[1]:
-            spreads[variant.label, MEASURED_CUT] = MEASURED[system, cut]
+    for point in points(sweep):
+        variant = point.variant
+        pair = variant.about["system"], variant.about["variant"]
+        if pair not in MEASURED:
+            continue
+        derived = {WARM_UP} - set(variant.about.get("given", ()))
+        settings = {name: x for name, x in variant.settings.items() if name not in derived}
+        chosen = replace(point, variant=replace(variant, settings=settings))
+        trial = {"scenario": build_trial_scenario(sweep, chosen, 0).digest()}
+        if is_measured_scenario(index_measurements()[pair].digests, [trial]):
+            spreads[variant.label, unpad_partition_duration(point.duration)] = MEASURED[pair]
     return spreads
 
 

@@ -20,7 +20,7 @@ lower or 5% higher. It may include the writes of those 4 s only if the partition
 repl-timeout, because a replica then reconnects to the old primary first and counts as healthy again
 (one of two such real runs lost 301 writes). T is simulated too.
 
-`measured` is the median of real runs with the same settings, if there are any, and `measured_agrees`
+`measured` is the median of real runs if the scenario is one that was measured, and `measured_agrees`
 compares it with the trials under the rule of docs/validation.md. The real clients sent their
 requests as a Poisson process, whereas the simulation spaces its writes evenly, so that the loss
 does not depend on random arrivals. A real loss can therefore differ by chance. To model Redis 2.6,

@@ -9,7 +9,7 @@ rule in docs/validation.md. If it does not, `why` gives the cause if it is known
 
 Each trial repeats a real measurement. The scenarios are therefore beside the real values, in
 capray/addons/builtin_studies/transactions/configurations.py. To see how a setting changes them, put
-it into `SETTINGS` in a copy of this script.
+it into `SETTINGS` in a copy of this script. Changed trials are not compared with the real server.
 
     python experiments/transactions.py --part silence COMMIT --engine local
     python experiments/transactions.py --seeds 16 --json
@@ -23,7 +23,7 @@ from typing import Any
 
 from capray import Answer, Grid, Page, Study, Sweep, Variant, run_sweep_script
 from capray.addons.builtin_studies.real_comparison import (
-    compare_measurement,
+    compare_if_measured,
     describe_real_agreement,
     tabulate_verdicts,
 )
@@ -98,7 +98,9 @@ def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
         for measure in real.values if label in groups else ():
             simulated = [row[measure] for row in groups[label]]
             about = {"setting": label, "trials": len(simulated)}
-            results.append(compare_measurement(MEASUREMENTS, real, measure, simulated, **about))
+            results.append(
+                compare_if_measured(MEASUREMENTS, real, measure, groups[label], simulated, **about)
+            )
     return results
 
 

@@ -23,8 +23,8 @@ All metrics are in seconds:
   It is reported only for `leader_cut`.
 - returns is the time from the heal until every node has served a read.
 
-In the JSON output, `published` is the median of 3 real runs with a partition of 10 s. For longer
-partitions it comes from longer_partitions.toml, and it is null for other settings. `within`
+In the JSON output, `published` is the median of 3 real runs with a partition of 10 s. For the
+partition of 26 s it comes from longer_partitions.toml, and it is null for any other scenario. `within`
 follows the rule of docs/validation.md, which needs `--seeds 16` to show a difference.
 `limit` is syncLimit x tickTime. To adapt a copy, edit the constants at its top.
 
@@ -78,7 +78,7 @@ NODES = 5
 SHAPES = {"follower_cut": "majority", "leader_cut": "leader-minority"}
 # By default, a client sends 20 requests per second to 5 keys, and half of them are reads. The links,
 # the disks and that workload are those of the real servers with which the report compares the trials.
-# Trials with another workload are not compared with those servers.
+# After any change, the trials are not compared with those servers.
 WORKLOAD: dict[str, Any] = {}
 BASE: dict[str, Any] = {
     "link": {"floor_us": 60, "latency": {"shape": "exponential", "mean_us": 40}, "rto_us": 200_200},

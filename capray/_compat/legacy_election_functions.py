@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from argparse import Namespace
 from collections.abc import Collection, Sequence
 from pathlib import Path
 from typing import Any
@@ -11,15 +12,28 @@ from msgspec.structs import replace
 from capray._compat.variant_labels import with_coordinates
 from capray.addons.builtin_studies import raft_answers
 from capray.addons.builtin_studies.raft_answers import (
+    BROADCAST_MS,
     COLUMNS,
+    LATENCY_MS,
+    PUBLISHED,
+    PUBLISHED_SCENARIOS,
+    PUBLISHED_SERVERS,
     UNPUBLISHED,
     add_pilot_stage,
     answer_for_split_vote,
     answers_for_range,
+    repeats_paper,
 )
 from capray.common.plain_data import Row
 from capray.ray_actors.engines.engine import EngineConfig
-from capray.sweep.grid import Grid, Sweep, Variant, sweep_from_manifest
+from capray.sweep.grid import (
+    Grid,
+    Sweep,
+    Variant,
+    build_trial_scenario,
+    points,
+    sweep_from_manifest,
+)
 from capray.sweep.run import run_sweep
 from capray.sweep.storage.manifest import Manifest
 from capray.sweep.study_framework.measured_vs_published import answers_table
@@ -56,11 +70,23 @@ def unpublished(manifest: Manifest) -> set[str]:
 
     Their setup differs from that of figure 16 in the Raft paper.
     """
+    sweep = sweep_from_manifest(manifest)
     return {
-        variant.label
-        for variant in sweep_from_manifest(manifest).variants
-        if variant.note == UNPUBLISHED
+        point.variant.label
+        for point in points(sweep)
+        if point.variant.note == UNPUBLISHED
+        or point.variant.label in PUBLISHED
+        and not repeats_paper(
+            point.variant.label, [{"scenario": build_trial_scenario(sweep, point, 0).digest()}]
+        )
     }
+
+
+def is_published_setup(given: Namespace) -> bool:
+    """Return whether the options match figure 16, ignoring the ranges and `--persist-ms`."""
+    published = (PUBLISHED_SERVERS, LATENCY_MS, BROADCAST_MS, None)
+    broadcast = given.broadcast_ms or BROADCAST_MS
+    return (given.servers, given.latency_ms, broadcast, given.heartbeat_ms) == published
 
 
 def answers(
@@ -70,8 +96,10 @@ def answers(
 
     `unknown` lists the ranges that have no published result to compare with.
     """
-    notes = {label: UNPUBLISHED if label in unknown else "" for label in labels}
-    variants = tuple(Variant(label=label, policy="etcd", note=notes[label]) for label in labels)
+    variants = tuple(Variant(label=label, policy="etcd") for label in labels)
+    # The caller has decided which ranges ran the paper's scenario.
+    digests = {label: it for label, it in PUBLISHED_SCENARIOS.items() if label not in unknown}
+    rows = [{**row, "scenario": digests.get(row["label"])} for row in rows]
     grids = (Grid(nodes=(5,), durations=("0s",)),)
     sweep = Sweep(name="", study="raft_elections", variants=variants, grids=grids)
     return [answer.as_json() for answer in raft_answers.answers(with_coordinates(sweep), rows)]

@@ -7,12 +7,13 @@ from math import comb, inf, sqrt
 
 from msgspec.structs import replace
 
+from capray.addons.builtin_studies.real_comparison import is_measured_scenario
 from capray.common.plain_data import Row
 from capray.errors import InputError
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
 from capray.sweep.adaptive_seeds import SeedStoppingRule
-from capray.sweep.grid import Sweep, Variant
+from capray.sweep.grid import Sweep
 from capray.sweep.study_framework.measured_vs_published import (
     FORMULA,
     PUBLICATION,
@@ -36,13 +37,20 @@ PUBLISHED: dict[str, dict[str, float]] = {
     "150-300": {"mean": 180.6, "p10": 124.7, "median": 171.3, "p90": 244.3, "p99": 414.6},
     "12-24": {"mean": 34.7, "p10": 19.7, "median": 30.0, "p90": 53.0, "p99": 86.9},
 }
+# The digest of the scenario that repeats each range of the figure.
+PUBLISHED_SCENARIOS = {
+    "150-155": "e52e28ab4f3b562cf54e3f3586949265",
+    "150-200": "2eb8aa0f2f05e9d720d671a0fdb9c11b",
+    "150-300": "9a967fa46a982311054641f4fc6b40d8",
+    "12-24": "cdc917aaa3ff5bbcd42abbf03a84d03a",
+}
 TOLERANCE = {"mean": 0.07, "p10": 0.15, "median": 0.07, "p90": 0.20, "p99": 0.15}
 QUANTILES = {"p10": (10, 100), "median": (50, 100), "p90": (90, 100), "p99": (99, 100)}
 Z, SURE_Z = 1.959964, 3.290527  # Percentiles 97.5 and 99.95 of the standard normal distribution.
 SURE = (-SURE_Z, -Z, 0, Z, SURE_Z)  # The ends of both confidence intervals, and their centre.
 LEAST_ELECTIONS = 100  # Fewer elections have no p99, and their intervals overlap almost anything.
 SPLIT_LATENCY_US = 10_000
-# A variant's note, which is stored in results.
+# The note with which earlier releases marked a variant that differs from figure 16.
 UNPUBLISHED = "nothing is published for this set-up"
 
 
@@ -99,14 +107,15 @@ def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
         if trials and "split" in variant.about:
             answers.append(answer_for_split_vote(float(variant.about["split"]), trials))
         elif trials:
-            answers += answers_for_range(variant.label, trials, has_published_setup(variant))
+            answers += answers_for_range(
+                variant.label, trials, repeats_paper(variant.label, trials)
+            )
     return [_require_enough_elections(answer) for answer in answers]
 
 
-def has_published_setup(variant: Variant) -> bool:
-    """Return whether figure 16 applies to a variant, which `--persist-ms` also rules out."""
-    reply = variant.base.get("link", {}).get("by_class", {}).get("ack", {})
-    return variant.note != UNPUBLISHED and reply.get("shape") != "uniform"
+def repeats_paper(name: str, rows: Sequence[Row]) -> bool:
+    """Return whether the trials of the timeout range `name` ran the scenario of figure 16."""
+    return name in PUBLISHED and is_measured_scenario([PUBLISHED_SCENARIOS[name]], rows)
 
 
 def _require_enough_elections(answer: Answer) -> Answer:

@@ -16,7 +16,6 @@ from capray.addons.builtin_studies.raft_answers import (
     ROUNDS,
     TOLERANCE,
     answer_for_split_vote,
-    has_published_setup,
     leaderless_ms,
     rows_with_label,
 )
@@ -30,6 +29,7 @@ from capray.plotting.figures.interactive.style import (
 from capray.plotting.study_reports.drawing import make_scatter, plot_against_setting
 from capray.sweep.grid import Sweep
 from capray.sweep.study_framework.measured_vs_published import (
+    PUBLICATION,
     Answer,
     describe_agreement,
     tabulate_answers,
@@ -117,9 +117,7 @@ the fraction of elections that needed a second round with the closed form.</p>""
 
 def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
     """Build the report of the study of Raft elections."""
-    known = frozenset(PUBLISHED) - {
-        entry.label for entry in sweep.variants if not has_published_setup(entry)
-    }
+    known = frozenset(it["range"] for it in answers if it.expected_from == PUBLICATION)
     labels = sorted({str(row["label"]) for row in rows})
     shares = {
         entry.label: float(entry.about["split"])

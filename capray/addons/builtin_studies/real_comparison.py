@@ -1,5 +1,6 @@
 """Compare stored measurements of real servers with simulated trials, as the answers of a study.
 
+`is_measured_scenario` decides whether trials may be compared with a measurement or a paper at all.
 Every verdict comes from `judge_agreement`, which also judges the trials of `--engine real`.
 That rule asks whether a real value lies in the range of the trials. More trials can only widen the
 range, so an agreement holds with any number of trials, but a difference needs `ENOUGH_TRIALS`.
@@ -8,7 +9,7 @@ range, so an agreement holds with any number of trials, but a difference needs `
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from typing import Any
 
 from msgspec.structs import replace
@@ -17,7 +18,12 @@ from capray.addons.builtin_studies.real_measurements import Measurement, Measure
 from capray.addons.real_servers.agreement import NEVER, judge_agreement
 from capray.common.plain_data import Row
 from capray.measures.inputs.phases import is_ok, kind_of
-from capray.plotting.study_reports.trial_ranges import RangePlot, Values, summarize_range
+from capray.plotting.study_reports.trial_ranges import (
+    RangePlot,
+    Values,
+    format_range,
+    summarize_range,
+)
 from capray.record.record import Record
 from capray.sweep.study_framework.measured_vs_published import (
     PUBLICATION,
@@ -36,6 +42,9 @@ ENOUGH_TRIALS = 16
 TOO_FEW_TRIALS = (
     f"fewer than {ENOUGH_TRIALS} trials cannot tell a difference from chance (raise --seeds)"
 )
+# The field that marks an answer whose trials were meant to repeat a measurement, but do not.
+OTHER_SCENARIO = "differs_from_measured_scenario"
+NOT_COMPARED = "Trials whose scenario differs from the measured one are not compared with anything."
 # The titles of the columns of `recovery_with_idle_time`.
 RECOVERY_TITLES = {
     f"beside_recovery_first_{kind}_us": f"first {kind} after the heal, with the wait for a request"
@@ -68,6 +77,19 @@ def value_as_measured(row: Row, column: str) -> Any:
     Rows of version 0.6.0 or earlier have no variant, because their metric had that definition.
     """
     return row.get(f"beside_{column}", row[column])
+
+
+def is_measured_scenario(digests: Collection[str], rows: Sequence[Row]) -> bool:
+    """Return whether there are trials, and all of them ran a scenario that has one of the `digests`.
+
+    A row's column `scenario` is `Scenario.digest`. It covers the links, the disks, the workload, the
+    faults and the settings, but not the seed. A field with its default value is left out, so a new
+    setting in capray changes no digest.
+
+    >>> [is_measured_scenario(["a1"], rows) for rows in ([{"scenario": "a1"}], [{}], [])]
+    [True, False, False]
+    """
+    return bool(rows) and all(row.get("scenario") in digests for row in rows)
 
 
 def is_in_simulated_range(
@@ -116,7 +138,8 @@ def compare_measurement(
     """Return the summary of the trials together with the real median and the verdict.
 
     The answer's `why` is the cause of a difference. It is None if the values agree or no cause is
-    known. `place` defaults to the measurement's name, and `about` adds fields to the answer.
+    known. `place` defaults to the measurement's name, and `about` adds fields to the answer. The
+    caller must have asked `is_measured_scenario`, as `compare_if_measured` does.
     """
     answer = summarize_trials(stored, metric, simulated, place or measurement.name, **about)
     real, source = measurement.values[metric], stored.sources[measurement.source]
@@ -142,19 +165,44 @@ def compare_measurement(
     return require_enough_trials(answer, len(simulated))
 
 
+def compare_if_measured(
+    stored: MeasurementFile,
+    measurement: Measurement,
+    metric: str,
+    rows: Sequence[Row],
+    simulated: Values,
+    place: str = "",
+    **about: Any,
+) -> Answer:
+    """Compare the `simulated` values of the trials `rows`, or only summarize them after an edit."""
+    if is_measured_scenario(measurement.digests, rows):
+        return compare_measurement(stored, measurement, metric, simulated, place, **about)
+    about[OTHER_SCENARIO] = True
+    return summarize_trials(stored, metric, simulated, place or measurement.name, **about)
+
+
 def select_judged(answers: Iterable[Answer]) -> list[Answer]:
     """Return the answers that compare a real value with the simulation under the rule."""
     return [answer for answer in answers if answer.about.get("is_judged")]
 
 
-def describe_real_agreement(answers: Iterable[Answer]) -> str:
+def describe_real_agreement(answers: Sequence[Answer]) -> str:
     """Return the sentences that count the verdicts on real values, or "" if there are none."""
     judged = select_judged(answers)
-    return describe_agreement(judged) if judged else ""
+    sentences = [describe_agreement(judged)] if judged else []
+    if any(OTHER_SCENARIO in answer.about for answer in answers):
+        sentences.append(NOT_COMPARED)
+    return " ".join(sentences)
 
 
-def tabulate_verdicts(answers: Iterable[Answer]) -> TextTable:
-    """Build a table that counts the real values of each metric by their verdict."""
+def tabulate_verdicts(answers: Sequence[Answer]) -> TextTable:
+    """Build a table that counts the real values of each metric by their verdict.
+
+    If nothing was compared, the table lists the simulated ranges instead.
+    """
+    if not select_judged(answers):
+        ranges = [[answer.place, answer.title, format_range(answer)] for answer in answers]
+        return [["configuration", "metric", "simulated range"], *ranges]
     rows = [
         [
             name,
@@ -180,4 +228,5 @@ def plot_real_comparison(answers: Sequence[Answer], database: str) -> RangePlot:
     counts = Counter((answer.measure, answer.title) for answer in answers)
     headings = dict(metric for metric, _ in counts.most_common(3))
     caption = f"The figure shows {len(headings)} of the {len(counts)} metrics in the report."
-    return RangePlot(answers, headings, f"Simulated and real {database} servers", caption)
+    servers = "Simulated and real" if select_judged(answers) else "Simulated"
+    return RangePlot(answers, headings, f"{servers} {database} servers", caption)

@@ -15,11 +15,15 @@ here define the fields, and `real_comparison.py` compares the values with simula
     [[measurements]]
     name = "leader cut off, 10 s"
     source = "ours"
+    digests = ["8c1f0d6a52e94b7fa3d0c47e19b26f58"]
     scenario = { event = "leader_10", setting = "acks1" }
     values.lost = { median = 109, least = 102, most = 124 }
 
 A precision follows from the method, and a comment in the file derives it. Never raise a precision
 to make a value agree. Give the value a `cause` instead, if the cause is known.
+
+A digest is the column `scenario` of a trial that repeats the measurement. Replace it only if the new
+scenario still describes the real runs.
 """
 
 from __future__ import annotations
@@ -97,6 +101,8 @@ class Measurement(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         values: The values by their key in `metrics`.
         title: A description for readers, if the name is not one.
         runs: The number of real runs, if the source's method does not give it.
+        digests: The digests of the simulated scenarios that repeat the measurement. Trials of any
+            other scenario are not compared with it.
     """
 
     name: str
@@ -105,6 +111,7 @@ class Measurement(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     values: dict[str, RealValue]
     title: str = ""
     runs: int | None = None
+    digests: tuple[str, ...] = ()
 
     @property
     def medians(self) -> dict[str, float]:

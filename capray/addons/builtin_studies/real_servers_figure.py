@@ -70,12 +70,13 @@ class MarkerKind(NamedTuple):
 
 FITS, APART = assign_line_styles(["within", "not within"]).values()
 BAR = "line-ns-open"
+SIMULATED = MarkerKind(
+    "simulated: median and 95% confidence interval", "simulated", FITS, -0.17, False, False
+)
 KINDS = (
     MarkerKind("real: median and range of the runs", "published", LineStyle(INK, BAR, ""), 0.17),
     MarkerKind("real: additional runs of the same version", "again", LineStyle(FAINT, BAR, ""), 0),
-    MarkerKind(
-        "simulated: median and 95% confidence interval", "simulated", FITS, -0.17, False, False
-    ),
+    SIMULATED,
     MarkerKind(
         "simulated: too few trials to decide",
         "simulated",
@@ -102,8 +103,10 @@ def figure(answers: Sequence[Answer], across: int) -> go.Figure:
     room = {"horizontal_spacing": 0.05, "vertical_spacing": 90 / height}
     drawn, places = make_panels(titles, across, shared_yaxes=True, **room)
     lines = {"tickvals": list(range(len(names))), "ticktext": names}
+    is_compared = any(answer.published is not None for answer in answers)
+    kinds = KINDS if is_compared else [SIMULATED]
     for measure, at in zip(PANELS, places):
-        for kind in KINDS:
+        for kind in kinds:
             plotted = [
                 answer
                 for answer in answers
@@ -117,12 +120,13 @@ def figure(answers: Sequence[Answer], across: int) -> go.Figure:
         share = [-0.04, 1.06] if measure.startswith("av_") else None
         drawn.update_xaxes(range=share, rangemode="tozero", **at)
         drawn.update_yaxes(**lines, range=[-0.6, len(names) - 0.4], **at)
-    for kind in KINDS:
+    for kind in kinds:
         marker = _marks(kind, [], []).marker
         drawn.add_scatter(x=[None], y=[None], mode="markers", name=kind.name, marker=marker)
     cuts = join_names(list(dict.fromkeys(answer["cut"] for answer in answers)), "or")
     caption = f"A cluster of 5 nodes is partitioned for {cuts}. {describe_trials(answers)}"
-    apply_common_layout(drawn, "Real and simulated servers in a network partition", caption, height)
+    servers = "Real and simulated" if is_compared else "Simulated"
+    apply_common_layout(drawn, f"{servers} servers in a network partition", caption, height)
     drawn.update_layout(margin_t=140)  # The legend needs five lines above the titles of the panels.
     return drawn.update_xaxes(linecolor=FAINT)
 

@@ -148,17 +148,18 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]) -> Page:
         "real servers", answers, MEASUREMENTS.titles, lambda answer: answer["measurement"], 3
     )
     several = len({answer["cut"] for answer in answers}) > 1
+    is_compared = any(answer.published is not None for answer in answers)
     return Page(
         answer=describe_comparison(answers),
         table=tabulate_answers(
             answers,
             HEADINGS,
             lambda answer: name_of(answer, several),
-            "simulated median [real median]",
+            "simulated median" + " [real median]" * is_compared,
             _format_medians,
         ),
         figures={"real_servers": figure(answers, 3)},
         narrow={"real_servers": figure(answers, 1)},
         parts=[differences, all_answers_section(answers)],
-        reading=READING,
+        reading=READING if is_compared else "",
     )

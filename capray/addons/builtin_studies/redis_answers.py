@@ -10,11 +10,11 @@ from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
-from capray.addons.builtin_studies.real_comparison import compare_measurement
+from capray.addons.builtin_studies.real_comparison import compare_measurement, is_measured_scenario
 from capray.addons.builtin_studies.real_servers_data import LONGER_PARTITIONS, MEASUREMENTS
 from capray.common.plain_data import Row
 from capray.errors import duration_us
-from capray.plotting.study_reports.trial_ranges import summarize_range
+from capray.plotting.study_reports.trial_ranges import Values, summarize_range
 from capray.replica import SECOND
 from capray.scenario.partition_shapes import parse_groups
 from capray.sweep.grid import Sweep, Variant
@@ -24,13 +24,6 @@ from capray.sweep.study_framework.measured_vs_published import FORMULA, REAL_SER
 # connections retries after 1 s, 2 s, 4 s and so on.
 HEARD_WITHIN_S = 4
 REPL_TIMEOUT_S = 60  # The default in redis.conf of version 7.0.
-MEASURED_CUT_S = 10  # The partition in which the real failover time was measured.
-AS_MEASURED = {
-    "down_after_us": 5 * SECOND,
-    "quorum": 3,
-    "failover_delay_us": 0,
-    "failover_delay_jitter_us": 0,
-}
 WHERE = {
     "beside": "clients partitioned with their nodes",
     "outside": "clients that reach every node",
@@ -101,13 +94,10 @@ def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
     ]
 
 
-def compare_real_loss(
-    split: SplitBrainModel, cut_s: float, lost: Sequence[float | None]
-) -> Answer | None:
+def compare_real_loss(trials: Sequence[Row], lost: Values) -> Answer | None:
     """Compare the trials' losses with the real loss, or return None if this was not measured."""
-    wanted = {"placement": split.placement, "min_replicas": split.min_replicas, "duration_s": cut_s}
     for real in LONGER_PARTITIONS.measurements:
-        if real.scenario == wanted and (split.rate, split.max_lag_s) == (10, 10):
+        if "lost_acked" in real.values and is_measured_scenario(real.digests, trials):
             return compare_measurement(LONGER_PARTITIONS, real, "lost_acked", lost)
     return None
 
@@ -150,19 +140,12 @@ def answers_for_duration(sweep: Sweep, rows: Sequence[Row], cut: str) -> Iterato
     cut_s = duration_us(cut) / SECOND
     trials = [row for row in rows if row["duration"] == cut]
     first = sweep.variants[0]
-    split = build_split_brain_model(sweep, first)
-    as_measured = (split.minority, split.nodes) == (
-        2,
-        5,
-    ) and AS_MEASURED.items() <= first.settings.items()
     times = _failover_times_s(sweep, trials, cut_s)
     fails_over = bool(times) and None not in times
     real = None
-    # The failover ends with a client's next write, so the rate matters. A later heal does not.
-    if as_measured and split.rate == 10 and times and cut_s >= MEASURED_CUT_S:
-        real = compare_measurement(
-            MEASUREMENTS, MEASUREMENTS.named("redis leader_cut"), "failover_w", times
-        )
+    measured = MEASUREMENTS.named("redis leader_cut")
+    if is_measured_scenario(measured.digests, [row for row in trials if row["label"] == BASELINE]):
+        real = compare_measurement(MEASUREMENTS, measured, "failover_w", times)
     failover = summarize_range(
         "failover_s",
         times,
@@ -177,8 +160,9 @@ def answers_for_duration(sweep: Sweep, rows: Sequence[Row], cut: str) -> Iterato
         yield as_real_comparison(failover)
     for candidate in [other for other in sweep.variants if other.label != BASELINE] or [first]:
         split = build_split_brain_model(sweep, candidate)
-        lost = [row["lost_writes"] for row in trials if row["label"] == candidate.label]
-        real = compare_real_loss(split, cut_s, lost) if as_measured else None
+        own = [row for row in trials if row["label"] == candidate.label]
+        lost = [row["lost_writes"] for row in own]
+        real = compare_real_loss(own, lost)
         answer = summarize_range(
             "lost",
             lost,

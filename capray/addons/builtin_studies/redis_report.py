@@ -32,8 +32,7 @@ With m nodes on the primary's side and n on the other, capray's formula predicts
 writes if clients are partitioned with their nodes, and r x (m D + n T) if all clients can still
 reach the old primary. The scenario is that of Jepsen's test of 2013. If min-replicas-to-write
 exceeds the number of replicas on the primary's side, the primary rejects writes after
-min-replicas-max-lag plus 1 s. Squares mark our measurements of real Redis 7.0 servers with
-Sentinel.</p>"""
+min-replicas-max-lag plus 1 s.</p>"""
 
 
 def describe_losses(answers: Sequence[Answer]) -> str:
@@ -99,7 +98,8 @@ def tabulate_losses(losses: Sequence[Answer]) -> TextTable:
         )
         for answer in sorted(losses, key=lambda answer: -duration_us(answer["cut"]))
     ]
-    return [headings, *rows]
+    has_real = any(answer["measured"] is not None for answer in losses)
+    return [line if has_real else line[:-1] for line in (headings, *rows)]
 
 
 def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
@@ -112,17 +112,9 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
     real_losses = [
         as_real_comparison(answer) for answer in losses if answer["measured"] is not None
     ]
-    details = [_describe_conditions(sweep), describe_trials(answers), describe_agreement(answers)]
-    if real_losses:
-        details.insert(
-            -1, "The failover times are compared with real servers, and the losses with a formula."
-        )
-        verdicts = [answer.within for answer in real_losses]
-        details.append(
-            "Of the real losses in the table, the simulation matches "
-            f"{verdicts.count(True)} and differs from "
-            f"{verdicts.count(False)}, with {verdicts.count(None)} undecided."
-        )
+    details = [_describe_conditions(sweep), describe_trials(answers)]
+    if any(answer.published is not None for answer in (*answers, *real_losses)):
+        details.append(describe_agreement([*answers, *real_losses]))
     return Page(
         answer=f"{describe_losses(answers)}<br>{' '.join(details)}",
         table=tabulate_losses(losses),
@@ -134,18 +126,22 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
 
 def figure(by_line: dict[str, list[Answer]]) -> go.Figure:
     """Plot the simulated, predicted and measured lost writes against the partition's duration."""
-    beside = {
+    references = {
         "published": ("capray's formula", LineStyle("", "x-thin-open", "")),
         "measured": ("real Redis 7.0", LineStyle("", "square-open", "")),
+    }
+    losses = [answer for series in by_line.values() for answer in series]
+    beside = {
+        field: style
+        for field, style in references.items()
+        if any(answer[field] is not None for answer in losses)
     }
     drawn = plot_against_setting(
         by_line, lambda answer: duration_us(answer["cut"], "cut") / SECOND, beside, size=6, line=2
     )
     drawn.update_xaxes(title="partition duration (s)", rangemode="tozero")
     drawn.update_yaxes(title="lost acknowledged writes", rangemode="tozero")
-    summary = describe_trial_count(
-        answer["trials"] for series in by_line.values() for answer in series
-    )
+    summary = describe_trial_count(answer["trials"] for answer in losses)
     return apply_common_layout(
         drawn, "Acknowledged writes that Redis loses in a split brain", summary, 520
     )

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from capray.addons.builtin_studies.real_comparison import (
     compare_measurement,
+    is_measured_scenario,
     recovery_with_idle_time,
     value_as_measured,
 )
@@ -39,7 +40,6 @@ TITLES = {
     "leaderless": "majority's first write after (s)",
     "returns": "all nodes serve reads after the heal (s)",
 }
-MEASURED_NODES = 5
 MEASURED_SHAPES = {"follower_cut": "majority", "leader_cut": "leader-minority"}
 MEASURED_CUT = "10s"
 # The real partitions began 1.5 to 2 s after a tick (see experiments/real_servers.py).
@@ -85,20 +85,9 @@ def answers_for_point(
     variant = next(candidate for candidate in sweep.variants if candidate.label == label)
     where = next(where for where, shape in shapes.items() if shape == variant.shape)
     tick, limit = variant.settings["tick_time"], variant.settings["sync_limit"]
-    tick_us, cut_us = duration_us(tick), duration_us(cut)
-    short = (
-        cut_us == duration_us(MEASURED_CUT) and MEASURED_PHASE.items() <= variant.settings.items()
-    )
-    outlasts = cut_us > tick_us * (limit + 2)
-    as_measured = (tick_us, limit, sweep.grids[0].nodes) == (
-        duration_us(TICK),
-        LIMIT,
-        (MEASURED_NODES,),
-    )
-    as_measured &= variant.shape == MEASURED_SHAPES[where] and "workload" not in sweep.base
-    stored = MEASUREMENTS if short else LONGER_PARTITIONS
-    real = stored.named(f"zookeeper {where}")
-    medians = real.medians if as_measured and (short or outlasts) else {}
+    tick_us = duration_us(tick)
+    measured = [(it, it.named(f"zookeeper {where}")) for it in (MEASUREMENTS, LONGER_PARTITIONS)]
+    repeated = [(it, real) for it, real in measured if is_measured_scenario(real.digests, rows)]
     place = f"{where.replace('_', ' ')}, tickTime {tick}, syncLimit {limit}, cut {cut}"
     about: dict[str, Any] = {
         "variant": where,
@@ -111,10 +100,10 @@ def answers_for_point(
         if measure == "leaderless" and where != "leader_cut":
             continue
         values = [value_of(row, measure) for row in rows]
-        if metric in medians:
-            answer = compare_measurement(stored, real, metric, values, place, **about)
-        else:
-            answer = summarize_range(metric, values, place, **about)
+        answer = summarize_range(metric, values, place, **about)
+        for stored, real in repeated:
+            if metric in real.values:
+                answer = compare_measurement(stored, real, metric, values, place, **about)
         yield replace(answer, measure=measure, title=TITLES[measure])
 
 

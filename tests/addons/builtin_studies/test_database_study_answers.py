@@ -19,7 +19,7 @@ from capray.commands.experiment import parse_request
 from capray.errors import InputError
 from capray.experiments.mysql import MODE_COLUMNS
 from capray.replica import SECOND
-from capray.sweep.grid import points
+from capray.sweep.grid import build_trial_scenario, coordinates, points
 
 pytestmark = pytest.mark.extended
 
@@ -28,7 +28,7 @@ def report(name, words, measure, seeds=2):
     """Return a study's page and its results, for rows from `measure(label, seed)`."""
     study, sweep, _ = parse_request(name, ["--scale", "ci", *words])
     rows = [
-        {"label": point.variant.label, "nodes": point.nodes, "duration": point.duration}
+        coordinates(sweep, point, build_trial_scenario(sweep, point, seed), seed)
         | measure(point.variant.label, seed)
         for point in points(sweep)
         for seed in range(seeds)

@@ -53,7 +53,7 @@ def answers(*arguments: str, seeds: int) -> dict[str, Answer]:
             scenario = build_trial_scenario(sweep, point, seed)
             place = {"label": point.variant.label, "duration": point.duration}
             rows.append({**place, **row_of(scenario, simulate(scenario, seed))})
-    return {answer.measure: answer for answer in script.answers(sweep, rows)}
+    return {answer.measure: answer for answer in script.answers(whole, rows)}
 
 
 def published(*arguments: str) -> dict[Any, Any]:

@@ -12,6 +12,7 @@ from support.recordings import KAFKA
 
 from capray.addons.builtin_studies.kafka_cuts.real_data import (
     EVENTS,
+    MEASUREMENTS,
     REAL,
     SETTINGS,
     RealMeasurement,
@@ -47,7 +48,11 @@ def test_an_isolated_leader_with_acks_1_loses_as_many_writes_as_real_kafka() -> 
     _, sweep, _ = parse_request("kafka_cuts", ["--only", "leader_10", "--seeds", "1"])
     point = next(one for one in points(sweep) if one.variant.about["setting"] == "acks1")
     scenario = build_trial_scenario(sweep, point, 0)
-    row = {"label": point.variant.label, **row_of(scenario, simulate(scenario, 0))}
+    row = {
+        "label": point.variant.label,
+        "scenario": scenario.digest(),
+        **row_of(scenario, simulate(scenario, 0)),
+    }
     assert 7 < row["new_leader"] < 10 and 80 < row["lost"] < 140
     found = {one.measure: one for one in answers(sweep, [row])}
     real = next(one for one in REAL if one.name == point.variant.label)
@@ -62,6 +67,7 @@ def test_a_real_median_agrees_if_within_the_range_of_the_simulated_trials() -> N
     for trials, within in (((-1, 1), True), ((0.05, 1), True), ((0.5, 1), False), ((), False)):
         rows = [{"label": real.name, "new_leader": typical + more} for more in trials]
         rows = rows or [{"label": real.name, "new_leader": None}]
+        rows = [row | {"scenario": MEASUREMENTS.named(real.name).digests[0]} for row in rows]
         assert answers(None, rows * ENOUGH_TRIALS)[0].within is within
 
 

@@ -28,6 +28,7 @@ def rows_of(only, seeds, labels=None):
             "label": point.variant.label,
             "nodes": point.nodes,
             "duration": point.duration,
+            "scenario": scenario.digest(),
             **row_of(scenario, simulate(scenario, seed)),
         }
         for point, scenario, seed in trials

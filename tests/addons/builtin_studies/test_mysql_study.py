@@ -20,7 +20,11 @@ SWEEP = build_sweep(Namespace(only=None, scale="default"))
 def run_trial(label: str) -> Row:
     [point] = [point for point in points(SWEEP) if point.variant.label == label]
     scenario = build_trial_scenario(SWEEP, point, 0)
-    return {"label": label, **STUDY.row_of(scenario, simulate(scenario, 0))}
+    return {
+        "label": label,
+        "scenario": scenario.digest(),
+        **STUDY.row_of(scenario, simulate(scenario, 0)),
+    }
 
 
 def test_every_real_run_has_a_unique_name_and_known_metrics() -> None:

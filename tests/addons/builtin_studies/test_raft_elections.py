@@ -24,6 +24,7 @@ from capray.addons.builtin_studies.raft_answers import (
     answers,
     answers_for_range,
     measure_election,
+    repeats_paper,
     rows_with_label,
     split_vote_probability,
 )
@@ -205,8 +206,10 @@ def test_published_values_apply_only_to_the_papers_configuration() -> None:
     """Figure 16 is of 5 servers, U(2, 3) ms, a broadcast time of 15 ms and heartbeats every half of
     the smallest timeout."""
     others = ("--servers 7", "--latency-ms 2 4", "--broadcast-ms 20", "--heartbeat-ms 20")
-    assert study.is_published_setup(given())
-    assert not any(study.is_published_setup(given(*words.split())) for words in others)
+    for words in ("", "--broadcast-ms 15", *others, "--persist-ms 8"):
+        _, sweep, _ = parse_request("raft_elections", ["--range", "150-300", *words.split()])
+        rows = [{"scenario": build_trial_scenario(sweep, points(sweep)[0], 0).digest()}]
+        assert repeats_paper("150-300", rows) is (words in ("", "--broadcast-ms 15")), words
 
 
 def test_changing_the_link_latency_does_not_change_the_vote_reply_time() -> None:

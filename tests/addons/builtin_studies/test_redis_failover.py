@@ -10,7 +10,8 @@ import msgspec
 import pytest
 
 from capray.addons.builtin_studies.real_comparison import ENOUGH_TRIALS
-from capray.addons.builtin_studies.redis_answers import SplitBrainModel, compare_real_loss
+from capray.addons.builtin_studies.real_servers_data import LONGER_PARTITIONS
+from capray.addons.builtin_studies.redis_answers import compare_real_loss
 from capray.commands.experiment import parse_request, run_study
 from capray.errors import InputError
 from capray.sweep.run import run_sweep
@@ -23,12 +24,12 @@ ROOT = Path(__file__).parents[3]
 SCRIPT = ROOT / "experiments" / "redis_failover.py"
 
 
-def studied(directory: Path, *options: str) -> StudyResults:
-    """What the study finds with these options. Its trials begin and end sooner: what is lost is
-    decided within seconds after heal."""
+def studied(directory: Path, *options: str, is_short: bool = True) -> StudyResults:
+    """Run the study with these options. Short trials begin and end sooner, because the loss is
+    decided within seconds after the heal."""
     _, whole, _ = parse_request("redis_failover", list(options))
     sweep = msgspec.structs.replace(whole, at_us=3_000_000, after_us=10_000_000)
-    run_sweep(sweep, directory, "local")
+    run_sweep(sweep if is_short else whole, directory, "local")
     return read_study_results(directory)
 
 
@@ -97,7 +98,7 @@ def test_an_invalid_option_gives_a_single_line_error_and_exit_code_2(tmp_path: P
 def test_simulated_lost_writes_match_real_redis_within_8_percent(tmp_path: Path) -> None:
     """Redis 7.0.15, cut for 20 s: 368 to 432 with clients beside their nodes (5 runs), 607 with
     clients outside of the cut."""
-    found = studied(tmp_path, "--cut", "20s", "--min-replicas", "0", "--seeds", "2")
+    found = studied(tmp_path, "--cut", "20s", "--min-replicas", "0", "--seeds", "2", is_short=False)
     lost = {one["placement"]: one for one in found.answers if one.measure == "lost"}
     for placement, real in (("beside", 398), ("outside", 607)):
         assert lost[placement]["measured"] == real
@@ -105,12 +106,11 @@ def test_simulated_lost_writes_match_real_redis_within_8_percent(tmp_path: Path)
 
 
 def test_a_real_loss_agrees_only_near_the_range_of_the_trials() -> None:
-    model = SplitBrainModel("beside", min_replicas=0, max_lag_s=10, rate=10, minority=2, nodes=5)
-    assert compare_real_loss(model, 20, [400, 410]).published == 398
-    assert compare_real_loss(model, 20, [400, 410]).within is True
-    assert compare_real_loss(model, 20, [404, 410] * ENOUGH_TRIALS).within is False
-    assert compare_real_loss(model, 21, [400, 410]) is None
-    assert compare_real_loss(model._replace(rate=2), 20, [80]) is None
+    measured = [{"scenario": LONGER_PARTITIONS.named("redis beside, 20 s").digests[0]}]
+    assert compare_real_loss(measured, [400, 410]).published == 398
+    assert compare_real_loss(measured, [400, 410]).within is True
+    assert compare_real_loss(measured, [404, 410] * ENOUGH_TRIALS).within is False
+    assert compare_real_loss([*measured, {"scenario": "another"}], [400, 410]) is None
 
 
 def test_the_failover_times_agree_with_real_redis(tmp_path: Path) -> None:

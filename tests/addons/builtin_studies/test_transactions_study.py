@@ -30,7 +30,11 @@ FULL = bool(os.environ.get("CAPRAY_FULL"))
 @cache
 def trial(label: str, seed: int = 0) -> Row:
     scenario = build_trial_scenario(SWEEP, POINTS[label], seed)
-    return {"label": label, **STUDY.row_of(scenario, simulate(scenario, seed))}
+    return {
+        "label": label,
+        "scenario": scenario.digest(),
+        **STUDY.row_of(scenario, simulate(scenario, seed)),
+    }
 
 
 def test_every_configuration_and_metric_has_real_measurements() -> None:

@@ -84,7 +84,8 @@ def format_mismatch_table(found: Iterable[Answer]) -> str:
 
 def main(places: Sequence[str]) -> None:
     """Print both tables for the combined trials of the results directories in `places`."""
-    results = answers(None, [row for place in places for row in Results(place).rows()])
+    rows = [row for place in places for row in Results(place).rows()]
+    results = [answer for answer in answers(None, rows) if answer.published is not None]
     print(format_comparison_table(results), format_mismatch_table(results), sep="\n\n")
     print(f"\n{describe_agreement(results)}")
 

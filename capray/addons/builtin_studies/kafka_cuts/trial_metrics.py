@@ -14,7 +14,7 @@ from capray.addons.builtin_studies.kafka_cuts.real_data import (
     REAL,
     RealMeasurement,
 )
-from capray.addons.builtin_studies.real_comparison import compare_measurement
+from capray.addons.builtin_studies.real_comparison import compare_if_measured
 from capray.common.plain_data import Row
 from capray.record.record import Operation, Record
 from capray.replica import SECOND
@@ -101,4 +101,4 @@ def _answer(measure: str, real: RealMeasurement, rows: list[Row]) -> Answer:
         measurement = replace(measurement, values={measure: replace(value, median=0.0)})
     simulated = [row.get(measure) for row in rows]
     about: dict[str, Any] = {"event": real.event, "setting": real.setting, "trials": len(rows)}
-    return compare_measurement(MEASUREMENTS, measurement, measure, simulated, **about)
+    return compare_if_measured(MEASUREMENTS, measurement, measure, rows, simulated, **about)

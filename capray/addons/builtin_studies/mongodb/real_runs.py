@@ -12,7 +12,7 @@ from capray.addons.builtin_studies.mongodb.real_data import (
     SOURCES,
     RealMeasurement,
 )
-from capray.addons.builtin_studies.real_comparison import compare_measurement, explain_difference
+from capray.addons.builtin_studies.real_comparison import compare_if_measured, explain_difference
 from capray.common.plain_data import Row
 from capray.plotting.study_reports.trial_ranges import format_range
 from capray.sweep.grid import Variant
@@ -42,7 +42,9 @@ def repeat_real_run(real: RealMeasurement) -> Variant:
 def compare_with_real(real: RealMeasurement, measure: str, rows: list[Row]) -> Answer:
     """Compare one real value with the trials that repeat its measurement."""
     measurement, simulated = MEASUREMENTS.named(real.name), [row[measure] for row in rows]
-    return compare_measurement(MEASUREMENTS, measurement, measure, simulated, source=real.source)
+    return compare_if_measured(
+        MEASUREMENTS, measurement, measure, rows, simulated, source=real.source
+    )
 
 
 def tabulate_real_vs_simulated(
@@ -51,7 +53,7 @@ def tabulate_real_vs_simulated(
     """Return the headings and rows that compare one source's measurements with the simulation."""
     lines: list[Sequence[str]] = []
     for answer in found:
-        if answer.about.get("source") == source:
+        if answer.published is not None and answer.about.get("source") == source:
             fault = answer.place.partition(": ")[2]
             lines.append(
                 (

@@ -12,7 +12,7 @@ from capray.addons.builtin_studies.postgres_failover.real_data import (
     REAL,
     RealMeasurement,
 )
-from capray.addons.builtin_studies.real_comparison import compare_measurement, summarize_trials
+from capray.addons.builtin_studies.real_comparison import compare_if_measured, summarize_trials
 from capray.common.plain_data import Row
 from capray.sweep.grid import Sweep
 from capray.sweep.study_framework.measured_vs_published import Answer, group_by
@@ -45,8 +45,10 @@ def _answer(measure: str, rows: list[Row], real: RealMeasurement | None) -> Answ
     if real is None:
         return summarize_trials(MEASUREMENTS, measure, simulated, f"{label}, {cut}", **about)
     measurement = MEASUREMENTS.named(real.name)
-    answer = compare_measurement(MEASUREMENTS, measurement, measure, simulated, label, **about)
-    if rows[0]["returned"] != real.returns:
+    answer = compare_if_measured(
+        MEASUREMENTS, measurement, measure, rows, simulated, label, **about
+    )
+    if answer.published is not None and rows[0]["returned"] != real.returns:
         reason = "no trial ended with the same primary as the real runs"
         return replace(answer, within=None, undecided_because=reason)
     return answer
