@@ -1,7 +1,8 @@
-"""Recognise reads that failed while the coordinators had hardly measured their peers' latencies.
+"""Recognise reads that failed only because the coordinators had hardly measured their peers.
 
-In a new cluster, an unmeasured peer looks fastest to the dynamic snitch, and speculative retry has
-no p99 latency yet. A coordinator can then wait for an unreachable replica although it needs none.
+In a new cluster, an unmeasured peer looks fastest to the dynamic snitch, so a coordinator can wait
+for an unreachable peer although its own replica would do. With `past_reads`, it ranks itself first.
+A read that needs a peer can choose an unreachable one in any cluster, so it does not count here.
 """
 
 from __future__ import annotations
@@ -19,8 +20,8 @@ NEW_FOR_US = 60 * SECOND
 
 
 def has_failed_reads_in_new_cluster(settings: CassandraSettings, record: Record) -> bool:
-    """Return whether an early partition made a read fail on a side that had enough replicas."""
-    if settings.past_reads or record.real:
+    """Return whether an early partition made a read fail that needed no other node."""
+    if settings.past_reads or not settings.dynamic_snitch or record.real:
         return False
     for partition in record.faults:
         if not partition.groups or partition.at >= NEW_FOR_US:
@@ -35,11 +36,9 @@ def has_failed_reads_in_new_cluster(settings: CassandraSettings, record: Record)
             if partition.at <= op.invoke < until
             if not any(at <= (op.complete or until) and op.invoke < end for at, end in others)
         }
-        blocked = {frozenset(link) for link in partition.blocked}
         for node, key in failed:
-            replicas = record.placement.get(key, ())
-            reachable = {it for it in replicas if frozenset((node, it)) not in blocked}
-            if _can_serve_read(settings, record.nodes, node, reachable):
+            own_replica = {node}.intersection(record.placement.get(key, ()))
+            if _can_serve_read(settings, record.nodes, node, own_replica):
                 return True
     return False
 

@@ -116,6 +116,8 @@ def test_missed_writes_are_named_although_later_writes_covered_them(has_hints):
         ({}, True),
         ({"past_reads": 1000}, False),
         ({"read_consistency": "ALL"}, False),  # These reads fail in any cluster.
+        ({"read_consistency": "QUORUM"}, False),  # As many of these fail with past_reads.
+        ({"dynamic_snitch": False}, False),
         ({"at": "61s"}, False),
         ({"over": {"read_share": [0]}}, False),
     ],
