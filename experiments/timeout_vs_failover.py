@@ -25,7 +25,17 @@ DATABASES = {
     "Redis Sentinel": ("redis", "down_after"),
     "MongoDB": ("mongodb", "election_timeout"),
 }
+TIMEOUTS_S = (3, 5, 10, 15)
 POINT = ["database", "timeout_s", "nodes", "duration"]
+
+
+def timeout_in_effect_s(policy: str, setting: str, seconds: float) -> float:
+    """Return the timeout that the database really uses. For example, Patroni raises a short ttl."""
+    scenario = capray.Scenario(policy=policy, settings={setting: f"{seconds}s"})
+    for reaction in scenario.profile.reactions(scenario.policy_settings):
+        if reaction.settings[0] in (setting, f"{setting}_us"):
+            return reaction.configured_us / 1e6
+    return seconds
 
 
 def build_sweep(small: bool, *, nodes=(3,), durations=()) -> capray.Sweep:
@@ -36,10 +46,13 @@ def build_sweep(small: bool, *, nodes=(3,), durations=()) -> capray.Sweep:
             policy=policy,
             settings={setting: f"{seconds}s"},
             shape="isolate-leader",
-            about={"database": database, "timeout_s": seconds},
+            about={
+                "database": database,
+                "timeout_s": timeout_in_effect_s(policy, setting, seconds),
+            },
         )
         for database, (policy, setting) in DATABASES.items()
-        for seconds in ((3, 4) if small else (3, 5, 10, 15))
+        for seconds in ((3, 4) if small else TIMEOUTS_S)
     )
     return capray.Sweep(
         name="timeout-vs-failover-ci" if small else "timeout-vs-failover",
@@ -56,7 +69,8 @@ def build_sweep(small: bool, *, nodes=(3,), durations=()) -> capray.Sweep:
 def read_trials(results: capray.Results) -> pl.DataFrame:
     """Return each trial's database, timeout and failover time, which is null without a failover."""
     variants = results.manifest()["spec"]["variants"]
-    timeouts = pl.DataFrame([{"label": it["label"], **it["about"]} for it in variants])
+    about = [{"label": it["label"], **it["about"]} for it in variants]
+    timeouts = pl.DataFrame(about, schema_overrides={"timeout_s": pl.Float64})
     trials = results.frame("failover_write").join(timeouts, on="label").sort(POINT)
     # A write that succeeds only after the heal may have reached the old leader.
     time_us = pl.col("failover_write_us")
@@ -89,7 +103,9 @@ def table(results: capray.Results) -> list[list[str]]:
     """Return the mean failover time at each point."""
     rows = [["Database", "Timeout (s)", "Nodes", "Partition", "Mean failover time"]]
     for point, own in read_trials(results).group_by(POINT, maintain_order=True):
-        rows.append([*map(str, point), capray.format_mean(own, "failover_write_us")])
+        database, timeout_s, nodes, duration = point
+        mean = capray.format_mean(own, "failover_write_us")
+        rows.append([database, f"{timeout_s:g}", str(nodes), duration, mean])
     return rows
 
 

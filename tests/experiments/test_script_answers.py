@@ -121,6 +121,16 @@ def test_only_a_write_before_the_heal_counts_as_a_failover(duration_us, start):
     assert script.answer(as_results(trials, manifest)).startswith(start)
 
 
+@pytest.mark.filterwarnings("ignore:.*ttl")
+def test_a_failover_is_divided_by_the_timeout_that_patroni_has_raised():
+    script = load_script("timeout_vs_failover")
+    script.DATABASES = {"Patroni": ("patroni", "ttl")}
+    point = {"nodes": 3, "duration": "", "duration_us": 45e6}
+    trials = pl.DataFrame({"label": ["Patroni, timeout 3 s"], "failover_write_us": [24e6], **point})
+    manifest = {"spec": sweep_to_dict(script.build_sweep(True))}
+    assert "1.2 to 1.2 times the timeout" in script.answer(as_results(trials, manifest))
+
+
 def test_more_nodes_do_not_help():
     text = answer("by_cluster_size")
     assert text.startswith("No, ")

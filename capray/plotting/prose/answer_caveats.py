@@ -30,29 +30,29 @@ def describe_answer_caveats(rows: Sequence[Row], manifest: Manifest) -> str:
 def _describe_anomalies(rows: Sequence[Row], names: Mapping[str, str]) -> Iterator[str]:
     """Yield a sentence for each kind of anomaly that occurred, with the worst kind first."""
     labels: dict[Anomaly, list[str]] = {}
-    undercounted: set[Anomaly] = set()
+    undercounted: set[tuple[Anomaly, str]] = set()
     for row in rows:
         findings = findings_of(row)
         # A trial's further anomalies of reads are other views of its first one.
         repeated = [kind for kind in findings.anomalies if kind.is_of_reads][1:]
         for kind in findings.anomalies.keys() - repeated:
             labels.setdefault(kind, []).append(row["label"])
-        undercounted.update(findings.unchecked, repeated)
-    configurations = len({row["label"] for row in rows})
+        undercounted.update((kind, row["label"]) for kind in (*findings.unchecked, *repeated))
+    trials = Counter(row["label"] for row in rows)
     for kind in (kind for kind in Anomaly if kind in labels):
-        bound = "at least " if kind in undercounted else ""
-        trials = f"{bound}{len(labels[kind]):,} of {format_count(len(rows), 'trial')}"
-        scope = trials if len(rows) > 1 else "the only trial"
-        place = _list_configurations(
-            [names[it] for it in dict.fromkeys(labels[kind])], configurations
-        )
-        yield f"In {scope}, the database {kind.value} ({place})."
+        affected = dict.fromkeys(labels[kind])
+        # Another configuration may hide this anomaly, but the count is about the named ones.
+        bound = "at least " if any((kind, label) in undercounted for label in affected) else ""
+        total = sum(trials[label] for label in affected)
+        count = f"{bound}{len(labels[kind]):,} of {format_count(total, 'trial')}"
+        place = _list_configurations([names[it] for it in affected], len(trials))
+        yield f"In {count if total > 1 else 'the only trial'} of {place}, the database {kind.value}."
 
 
 def _list_configurations(names: Sequence[str], total: int) -> str:
     """Name some of `total` configurations. The quotes are needed because a name can be a phrase."""
     if len(names) == total > 1:
-        return "every configuration"
+        return "all configurations"
     if len(names) > MOST_NAMED:
         return f'"{names[0]}" and {len(names) - 1:,} other configurations'
     return join_names([f'"{name}"' for name in names])
