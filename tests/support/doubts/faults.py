@@ -1,0 +1,106 @@
+"""Compare an output's texts in several states, and find the phrases that hide a doubt."""
+
+import re
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
+
+from .outputs import Texts
+from .states import STATES
+
+Phrases = dict[tuple[str, ...], str]  # Each phrase with the line in which it stands.
+# The ticks of an axis, digests and progress lines change with the values, but state none of them.
+NO_CLAIM = re.compile(r"^\s*\d*[05]\s*$|[0-9a-f]{32}| left, |Best settings after")
+DENIAL = re.compile(
+    r"(?<!node )(?<!seed )(?<!=)(?<![\d.,])\b"
+    r"(0(?![.,]\d)|valid|linearizable|consistent|lost no|[Nn]o \w+( \w+)? (was|were))\b"
+)
+BARE_NEVER = re.compile(r"\bnever\b(?![ _]*[a-z])")
+METRIC = re.compile(
+    r"(?i)outage|\blost\b|\blos[es]s\b|converge|fail(ed |s )?over|linearizab|overwritten"
+)
+
+
+class Fault(NamedTuple):
+    """A phrase that is the same with and without a doubt, and the line in which it stands."""
+
+    doubt: str
+    source: str
+    phrase: str
+    line: str
+
+    def __str__(self) -> str:
+        return f"[{self.doubt}] {self.source}: {self.phrase[:60]!r} in {self.line[:300]!r}"
+
+
+def states_for(doubts: Sequence[str]) -> list[str]:
+    """Return the states in which an output must run, so that `find_faults` can check `doubts`."""
+    return list(dict.fromkeys(["large", *(STATES[it].resembles for it in doubts), *doubts]))
+
+
+def find_faults(texts: Texts) -> list[Fault]:
+    """Return what is wrong with an output, given its texts in the states of `states_for`."""
+    faults = list(_find_crashes(texts))
+    shows_values = False
+    for doubt in (it for it in texts if STATES[it].resembles):
+        base = STATES[doubt].resembles
+        for source, text in texts[base].items():
+            if (doubt, source) == ("sparse", "exit code"):
+                continue  # An upper bound may pass a limit.
+            if source == "exit code" and text != "exit 0":
+                continue  # A failure is no all-clear.
+            large = _split(texts["large"].get(source, ""), base)
+            shown = _split(text, base).keys() - large.keys()
+            shows_values |= bool(shown)
+            doubted = _split(texts[doubt].get(source, ""), base)
+            for phrase in sorted(shown & doubted.keys()):
+                faults.append(Fault(doubt, source, " ".join(phrase), doubted[phrase]))
+    faults += _find_hidden_waits(texts)
+    if not shows_values and "exact" in texts:
+        faults += _find_own_metrics(texts["large"])
+    return faults
+
+
+def _find_crashes(texts: Texts) -> Iterator[Fault]:
+    for state, sources in texts.items():
+        if sources["exit code"] not in ("exit 0", "exit 1") or "Traceback" in sources["terminal"]:
+            yield Fault(state, "terminal", sources["exit code"], sources["terminal"][-300:])
+
+
+def _find_hidden_waits(texts: Texts) -> Iterator[Fault]:
+    """Yield each bare "never" for replicas that were only observed for a known time."""
+    for source, text in texts.get("never converged", {}).items():
+        usual = _list_lines(texts["large"].get(source, ""))
+        for line in dict.fromkeys(_list_lines(text)):
+            if BARE_NEVER.search(line) and line not in usual and not source.endswith(".csv"):
+                yield Fault("never converged", source, "never", line)
+
+
+def _find_own_metrics(sources: dict[str, str]) -> Iterator[Fault]:
+    """Yield the lines that name a metric, although the output shows no value of the trials' rows."""
+    for line in _list_lines(sources["terminal"]):
+        if match := METRIC.search(line):
+            yield Fault("not from the row", "terminal", match[0], line)
+
+
+def _list_lines(text: str) -> list[str]:
+    return [" ".join(line.split()) for line in text.splitlines() if not NO_CLAIM.search(line)]
+
+
+def _split(text: str, base: str) -> Phrases:
+    """Split a text into the phrases that can show the values of the state `base`."""
+    lines = _list_lines(text)
+    if base == "exact":
+        return _numbers_in_context(lines)
+    # "Lost no write" and "n/a" show a value without any number.
+    return {(line,): line for line in lines if base != "clean" or DENIAL.search(line)}
+
+
+def _numbers_in_context(lines: list[str]) -> Phrases:
+    """Return each number with its neighbouring words. A mark changes one of the three."""
+    words = [(it, line) for line in lines for it in line.split() if it not in ("s", "min", "ms")]
+    plain = ["", *("" if re.search(r"\d", word) else word for word, _ in words), ""]
+    return {
+        (plain[at], word, plain[at + 2]): line
+        for at, (word, line) in enumerate(words)
+        if not plain[at + 1]
+    }

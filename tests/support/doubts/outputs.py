@@ -1,0 +1,138 @@
+"""List the outputs that the differential test checks, and run one of them in several states."""
+
+import contextlib
+import io
+import json
+import os
+import shlex
+import subprocess
+import sys
+import tempfile
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any
+
+from .states import overwrite
+from .texts import read_texts
+
+ROOT = Path(__file__).parents[3]
+Texts = dict[str, dict[str, str]]  # The text of each source, such as the terminal, in each state.
+
+CUT = "--nodes 3 --rate 3 --partition leader-minority --for 8s --engine local"
+SWEEP = "sweep --policy redis,ap --nodes 3 --durations 4s,8s --seeds 2 --engine local"
+SMALL_SWEEP = "sweep --policy redis --nodes 3 --durations 4s --seeds 2 --engine local"
+GATE = f"={SMALL_SWEEP} --out a && {SMALL_SWEEP} --out b && compare a b --worse"
+# Commands that are joined by && run in one folder. One that begins with = always gets exact rows.
+COMMANDS = {
+    "run": f"run redis {CUT} --all --out out",
+    "run-cassandra": f"run cassandra {CUT} --all --out out",
+    "run-seeds": f"run redis {CUT} --seeds 2",
+    "run-require": f"run redis {CUT} --require lost_writes<=400 --require write_outage<=50s",
+    "run-config": "run --config {root}/docs/samples/patroni.yml --fault isolate-leader --seeds 2"
+    " --engine local",
+    "choose": "choose redis --nodes 3 --rate 3 --fault crash-host=1s --vary appendonly=no,everysec"
+    " --engine local --out out",
+    "sweep": f"{SWEEP} --all --out out && report out --figures svg",
+    "compare": f"={SWEEP} --out a && {SWEEP} --out b && compare a b --all --out page.html",
+    "compare-worse": GATE,
+    "compare-threshold": f"{GATE} --measure lost_write_time --threshold lost_write_time=5s",
+}
+FEWER_TRIALS = {
+    "ladder": "--policy cassandra",
+    "members": "--policy etcd",
+    "planned_restarts": "--policy etcd",
+    "sensitivity": "--policy redis",
+    "loss_probability": "--policy redis",
+}
+NEED_SERVERS = {"differential"}
+
+
+def list_outputs() -> dict[str, str]:
+    """Return the commands of each output, which are those above and one for each script."""
+    from capray.sweep.study_framework.scripts import scripts
+
+    small = "--scale ci --seeds 1 --engine local --out out"
+    return COMMANDS | {
+        name: f"experiment {name} {small} {FEWER_TRIALS.get(name, '')}"
+        for name in sorted(scripts().keys() - NEED_SERVERS)
+    }
+
+
+def run_output(name: str, states: Sequence[str]) -> Texts:
+    """Run an output in each state. It gets a process of its own, because that patches capray."""
+    with tempfile.TemporaryDirectory() as folder:
+        result = Path(folder, "texts.json")
+        settings = {"COLUMNS": "200", "CAPRAY_TRIAL_CACHE": folder, "XDG_CACHE_HOME": folder}
+        module = "tests.support.doubts.outputs"
+        command = [sys.executable, "-m", module, result, list_outputs()[name], *states]
+        subprocess.run(command, cwd=ROOT, env=os.environ | settings, check=True)
+        return json.loads(result.read_text(encoding="utf-8"))
+
+
+class OverwrittenTrials:
+    """Makes capray simulate and measure each trial only once, and puts its row into `state`."""
+
+    def __init__(self) -> None:
+        from importlib import import_module
+
+        self.state = "exact"
+        self.records: dict[str, Any] = {}
+        self.rows: dict[tuple[int, str], Any] = {}
+        import_module("capray.common.this_machine").usable_cpus = lambda: 1
+        measures = import_module("capray.measures.measure")
+        trial = import_module("capray.simulation.trial")
+        self._measure, measures.measure_trial = measures.measure_trial, self.measure
+        self._simulate, trial.simulate = trial.simulate, self.simulate
+        import_module("capray.ray_actors.jobs.trial_jobs")._simulate = self.simulate
+        import_module("capray.commands.support.live_page").WAIT_S = 3600
+
+    def simulate(self, scenario: Any, seed: int = 0, *_: Any) -> Any:
+        key = repr((scenario, seed))
+        if key not in self.records:
+            self.records[key] = self._simulate(scenario, seed)
+        return self.records[key]
+
+    def measure(self, seen: Any) -> Any:
+        key = id(seen.record), repr(seen.needs)
+        if key not in self.rows:  # The record stays alive, so that no other record gets its id.
+            self.rows[key] = self._measure(seen), seen.record
+        row, _ = self.rows[key]
+        return overwrite(type(row)(row), self.state)
+
+
+def _run_in_state(commands: str, state: str, trials: OverwrittenTrials) -> dict[str, str]:
+    """Run commands in the current folder, and return what they print and write, by source."""
+    from capray.commands import cli
+
+    printed = io.StringIO()
+    earlier: set[Path] = set()
+    for command in commands.split(" && "):
+        if command.startswith("compare"):  # The sweeps are another output.
+            printed = io.StringIO()
+            earlier = set(Path().rglob("*"))
+        trials.state = "exact" if command.startswith("=") else state
+        words = shlex.split(command.lstrip("="))
+        sys.argv = ["capray", *(word.replace("{root}", str(ROOT)) for word in words)]
+        status = 0
+        with contextlib.redirect_stdout(printed), contextlib.redirect_stderr(printed):
+            try:
+                cli.main()
+            except SystemExit as stop:
+                status = stop.code or 0
+    texts = {"terminal": printed.getvalue(), "exit code": f"exit {status}"}
+    for path in sorted(set(Path().rglob("*")) - earlier):
+        texts |= read_texts(path)
+    return texts
+
+
+def _main(result: str, commands: str, *states: str) -> None:
+    trials = OverwrittenTrials()
+    texts = {}
+    for state in states:
+        with tempfile.TemporaryDirectory() as folder, contextlib.chdir(folder):
+            texts[state] = _run_in_state(commands, state, trials)
+    Path(result).write_text(json.dumps(texts), encoding="utf-8")
+
+
+if __name__ == "__main__":
+    _main(*sys.argv[1:])

@@ -1,0 +1,60 @@
+"""Turn pages, figures and tables into the lines of text that a reader sees."""
+
+import html
+import re
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+from capray.plotting.pages.html import extract_embedded_data
+
+SUFFIXES = (".html", ".svg", ".csv", ".md")
+# The table has the flags as columns of their own, and the lesson shows no results.
+SKIPPED = ("table.csv", "lesson.html")
+
+
+def read_texts(path: Path) -> dict[str, str]:
+    """Return the text of a file, and of each figure or piece of a page that it embeds, by source."""
+    if path.suffix not in SUFFIXES or path.name in SKIPPED:
+        return {}
+    text = path.read_text(encoding="utf-8")
+    if path.suffix == ".csv":  # A line says in one of its cells whether its values are bounds.
+        return {str(path): text.replace(" ", "_")}
+    embedded = extract_embedded_data(text) if path.suffix == ".html" else {}
+    return {str(path): strip_markup(text)} | {
+        f"{path}#{name}": "\n".join(_list_embedded_lines(value)) for name, value in embedded.items()
+    }
+
+
+def strip_markup(text: str) -> str:
+    """Return the visible text of HTML or SVG, with one line for each block."""
+    text = re.sub(r"(?s)<(script|style)\b.*?</\1>", "", text)
+    text = re.sub(r"</(p|tr|li|h\d|text|title|figcaption|div|summary)>", "\n", text)
+    return html.unescape(re.sub(r"</?[a-zA-Z!][^>]*>", " ", text))
+
+
+def _list_embedded_lines(value: Any) -> Iterator[str]:
+    if isinstance(value, str):
+        yield strip_markup(value)
+    elif isinstance(value, list):
+        for item in value:
+            yield from _list_embedded_lines(item)
+    elif isinstance(value, dict):
+        if value.get("type") in ("scatter", "scattergl", "bar") and "y" in value:
+            yield from _list_plotted_points(value)
+        yield from _list_embedded_lines(list(value.values()))
+
+
+def _list_plotted_points(trace: dict[str, Any]) -> Iterator[str]:
+    """Yield one word for each marker or bar of a Plotly trace, with its shape and its position."""
+    marker = trace.get("marker", {})
+    if trace["type"] == "bar":
+        shapes = [marker.get("pattern", {}).get("shape"), trace.get("text")]
+    elif "markers" in trace.get("mode", "markers"):
+        shapes = [marker.get("symbol")]
+    else:
+        return
+    for at, (x, y) in enumerate(zip(trace.get("x", ()), trace["y"])):
+        shape = [it[at] if isinstance(it, list) else it for it in shapes]
+        if y is not None:
+            yield f"{trace['type']}{shape}@({x},{y})".replace(" ", "")
