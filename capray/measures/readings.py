@@ -26,6 +26,7 @@ from capray.measures.consistency.lost_writes import (
     UNCHECKED,
 )
 from capray.measures.measure import NEVER_HAPPENED, definition_of
+from capray.measures.stored_doubts import STORED_DOUBTS, with_stored_doubts
 
 Metrics = Mapping[str, Any]
 NEVER = math.inf
@@ -135,6 +136,7 @@ _CONTEXT = frozenset(
         *(LOWER_BOUND, UNAVAILABLE, UNCHECKED, "unsettled", "unsettled_loss", "unsettled_outage"),
         *("leader_changes", "divergence_final", "availability", *sum(_TRAFFIC.values(), ())),
         REACHES_START,
+        STORED_DOUBTS,
     }
 )
 # The columns that can still grow after a trial that ends with one of these flags.
@@ -208,6 +210,8 @@ def read(row: Metrics, column: str, *, needs_evidence: bool = True) -> Reading:
     >>> read({"linearizable": "valid", "availability_write": 0.0}, "linearizable").reason
     'no write succeeded'
     """
+    if column in row:  # A study does not gain the metrics that it only stores for their doubts.
+        row = with_stored_doubts(row)
     rules = _rules_of(column)
     doubts = _find_doubts(row, rules)
     if needs_evidence and column in _LIMITED_BY_START and row.get(REACHES_START):
