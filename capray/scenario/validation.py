@@ -81,7 +81,10 @@ def _remote_client_problems(scenario: Scenario, settings: Settings) -> Iterator[
     rules = profile_of_settings(scenario.policy_class).part("unused_settings")
     for name in getattr(rules, "REFUSED_WITH_REMOTE_CLIENTS", ()):
         if getattr(settings, name):
-            accepts = "only false with `clients`, because it is modelled for the nodes' own clients"
+            accepts = (
+                "only false with remote clients, because it is modelled for the nodes' own clients. "
+                "To use those, write `clients = []` and name no client in a step"
+            )
             yield _problem(name, True, accepts)
 
 

@@ -236,10 +236,12 @@ class Draft:
         overrides: The values of those settings, as the user has written them.
         unread: The names of files that configure the servers but were not read.
         unread_settings: The settings whose keys the files mention at a place that was not read.
-        disputed_settings: The settings in which the servers differ.
+        disputed_settings: The settings for which the files give several values.
         applied: The entries that were converted to settings.
         only_after_failover: The unsafe keys in which only the replicas differ from the primary.
         placed_elsewhere: The settings whose `peers` the format has given, and not the servers.
+        has_member_list: Whether a list of members has room for every server that the files start.
+        stated: The value that a key of the files gives to each setting, even if it has no effect.
 
     The other attributes become those of `ClusterConfig`.
     """
@@ -280,6 +282,8 @@ class Draft:
     overrides: Mapping[str, str] = field(default_factory=dict)
     safe_fault_gaps_us: dict[str, int] = field(default_factory=dict)
     unsafe_with_new_nodes: dict[str, str] = field(default_factory=dict)
+    has_member_list: bool = False
+    stated: dict[str, Any] = field(default_factory=dict)
 
     @property
     def entries(self) -> list[Entry]:
@@ -310,6 +314,7 @@ class Draft:
         self.settings[setting], self.used[setting] = value, f"{entry.file}: {name}"
         if entry.place:
             self.places[setting] = entry.place
+            self.stated[setting] = value
 
     def unset(self, setting: str) -> None:
         """Remove a setting that the files give but that has no effect."""

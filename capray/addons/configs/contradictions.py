@@ -10,8 +10,12 @@ import re
 from collections.abc import Collection, Hashable, Iterable, Mapping
 
 from capray.addons.configs.cluster import Draft
+from capray.addons.configs.entries import printable
+from capray.addons.configs.topology import is_referred_to
+from capray.common.theme import join_names
 
 MEMBER_LIST = "member-list"  # The name with which the user accepts a doubtful list of members.
+SERVER_COUNT = "server-count"  # The same for a number of servers that rests on a guess.
 COORDINATION = "coordination-service"  # The same for a doubtful place of etcd, Consul or ZooKeeper.
 
 
@@ -52,9 +56,31 @@ def report_unlisted_servers(draft: Draft, started: int, listed: int, source: str
     A longer list is no contradiction, because other hosts may run the remaining members. Call this
     function before `Draft.set_nodes`, because a number of nodes from the user settles the question.
     """
+    draft.has_member_list |= listed >= len(draft.servers)
     if 0 < listed < started and not draft.nodes:
         reason = f"the files start {started} servers, but {source} has only {listed}"
         draft.report(MEMBER_LIST, reason=reason)
+
+
+def report_guessed_count(draft: Draft) -> None:
+    """Report a number of servers that rests on a guess and that no list of members confirms."""
+    if draft.has_member_list or MEMBER_LIST in draft.unsafe:
+        return
+    services = [section for section in draft.sections if section.nodes]
+    certain = [service for service in services if not service.may_be_idle]
+    names = [
+        printable(service.container.name)
+        for service in services
+        if service.may_be_idle and not is_referred_to(service, certain)
+    ]
+    if names and len(services) > 1:  # Without its only service, there would be no cluster to test.
+        who = "containers {} run" if len(names) > 1 else "container {} runs"
+        doubt = f"capray cannot tell whether the {who.format(join_names(names))} a server"
+    elif any(server.has_assumed_count for server in draft.servers):
+        doubt = "the number of replicas is a placeholder"
+    else:
+        return
+    draft.report(SERVER_COUNT, reason=f"{doubt} (give the number of nodes with --nodes)")
 
 
 def report_unplaced_service(draft: Draft, service: str, members: int, setting: str) -> None:

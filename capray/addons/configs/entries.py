@@ -155,6 +155,8 @@ class Section:
         used_keys: The paths `ConfigMap/NAME/KEY` of the keys that a container's pod uses.
         unopened: The sections of the given files that a server mounts but does not read.
         lifetime: For statements in a script, whether they are known to outlast a restart.
+        may_be_idle: Whether the container's image or command leaves open if it runs a server.
+        has_assumed_count: Whether `nodes` stands for a placeholder.
     """
 
     entries: list[Entry] = field(default_factory=list)
@@ -188,6 +190,8 @@ class Section:
     used_keys: set[Path] = field(default_factory=set)
     unopened: list[Section] = field(default_factory=list)
     lifetime: Literal["unknown", "transient", "persistent"] = "unknown"
+    may_be_idle: bool = False
+    has_assumed_count: bool = False
 
 
 @lru_cache(maxsize=4096)

@@ -207,7 +207,7 @@ def outcome_of(metrics: Mapping[str, Any]) -> Outcome:
     A null metric becomes 0, so a caller that reports a 0 must ask `FaultRow.count_unmeasured`.
     """
     outage_us = metrics.get(OUTAGE) or 0
-    has_no_end = metrics.get(OUTAGE) is not None and read(metrics, OUTAGE).value is None
+    has_no_end = metrics.get(OUTAGE) is not None and read(metrics, OUTAGE).position is None
     is_outage = outage_us >= LEAST_OUTAGE_US or has_no_end
     lost_us = max(metrics.get("lost_write_time_us") or 0, 1) if metrics.get("lost_writes") else 0
     stale = metrics.get("stale_share_ordered") or 0.0

@@ -161,6 +161,10 @@ class ConfigFormat:
         affects_outages: The harmless keys that can still change an outage or a lock. If such a key
             is not modelled or differs between servers, conditions on those are unconfirmed.
         file_spellings: For the name of a flag, another spelling that only a file accepts.
+        launchers: A pattern for the programs that start the server, but whose names are also common
+            as arguments, so that they count only at the start of a command.
+        parse_schema: For a database with tables, a function that returns the entries of a script
+            which only creates ordinary tables. Without this function, such a script is refused.
     """
 
     names: str
@@ -207,6 +211,8 @@ class ConfigFormat:
     unread_file_risk: str = ""
     affects_outages: tuple[str, ...] = ()
     file_spellings: Mapping[str, str] = field(default_factory=dict)
+    launchers: str = NEVER
+    parse_schema: Callable[[str], list[Entry]] | None = None
 
     @cached_property
     def _prefix(self) -> re.Pattern[str]:

@@ -9,12 +9,14 @@ the raw text for keys that no parser has read.
 
 from __future__ import annotations
 
+import warnings
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from pathlib import Path, PurePosixPath
 from typing import Any
 
 from capray.addons.configs.cluster import ClusterConfig, Draft
+from capray.addons.configs.contradictions import report_guessed_count
 from capray.addons.configs.entries import Entry, Place, Section
 from capray.addons.configs.parsing.containers import UNSEEN_SETTINGS
 from capray.addons.configs.parsing.loader import Loader
@@ -37,8 +39,10 @@ from capray.addons.configs.set_options import scenario_settings_as_pairs, transl
 from capray.addons.configs.source import Source, source_of, with_source
 from capray.addons.configs.topology import image_version, keep_largest_cluster
 from capray.common.theme import join_names
-from capray.errors import InputError, invalid_value, spell_options_as
+from capray.errors import InputError, InputWarning, invalid_value, spell_options_as
+from capray.policies import load
 from capray.policies.common.render_config_files import format_value
+from capray.scenario.parse_settings import settings_of
 from capray.scenario.validation import MAX_NODES
 
 
@@ -110,23 +114,55 @@ def _read(
     set_options: Sequence[str],
     scenario_settings: Mapping[str, Any],
     overlay: Mapping[Path, str],
+    repeated: Collection[str] = (),
 ) -> ClusterConfig:
+    """Read the files, as if the user had not given the overrides whose names are `repeated`."""
     loaders = [Loader(path, overlay) for path in paths]
     found = parse_files(loaders, policy or "")
     if loaders and not found:
         raise loaders[0].refusal("capray models no proxy", "Pass the database's own files")
-    sections = [section for own in found.values() for section in own]
-    if sum(section.nodes for section in sections) > MAX_NODES:
+    if sum(section.nodes for own in found.values() for section in own) > MAX_NODES:
         raise loaders[-1].refusal(f"it starts more than {MAX_NODES} servers")
-    is_detected, (policy, notes) = policy is None, select_product(found, policy)
+    requested = policy
+    policy, notes = select_product(found, requested)
+    sections = [section for own in found.values() for section in own]
     names = [*scenario_settings, *(pair.partition("=")[0] for pair in set_options)]
-    if is_detected and (former := policy_for_settings(policy, names)) != policy:
+    if not requested and (former := policy_for_settings(policy, names)) != policy:
         return _read(paths, former, nodes, set_options, scenario_settings, overlay)
-    overrides = _parse_overrides(policy, set_options, scenario_settings)
+    given = _parse_overrides(policy, set_options, scenario_settings)
+    overrides = {name: value for name, value in given.items() if name not in repeated}
     draft = _start_draft(policy, sections, nodes or 0, overrides)
     others = _complete_draft(policy, draft, loaders)
     config = _build_config(policy, draft, overrides, others, notes, loaders)
-    return with_source(config, _source(loaders, nodes, draft))
+    source = _source(loaders, nodes, draft, repeated)
+    if repeated or not (names := _find_repeated_overrides(policy, source)):
+        return with_source(config, source)
+    with warnings.catch_warnings():  # This reading has already printed the notes on the options.
+        warnings.simplefilter("ignore", InputWarning)
+        return _read(paths, requested, nodes, set_options, scenario_settings, source.texts, names)
+
+
+def _find_repeated_overrides(policy: str, source: Source) -> list[str]:
+    """Return the overrides that have the one value which the files give to their setting.
+
+    An override switches off the checks of its setting, because the user then describes other
+    servers than the files do. That is not true of an override that repeats the files.
+    """
+    if not source.overrides:
+        return []
+    try:
+        plain = source_of(_read(source.paths, policy, source.nodes, (), {}, source.texts))
+        assert plain is not None, "`_read` always attaches the source"
+        certain = plain.stated.keys() - plain.disputed_settings - plain.unread_settings
+        return [
+            name
+            for name, value in source.overrides.items()
+            if (own := name.removesuffix("_us")) in certain
+            and settings_of(load(policy), {name: value})
+            == settings_of(load(policy), {own: plain.stated[own]})
+        ]
+    except InputError:  # The files need their overrides, or the scenario's validation will object.
+        return []
 
 
 def _build_config(
@@ -184,7 +220,9 @@ def _build_config(
     )
 
 
-def _source(loaders: Sequence[Loader], nodes: int | None, draft: Draft) -> Source:
+def _source(
+    loaders: Sequence[Loader], nodes: int | None, draft: Draft, repeated: Collection[str]
+) -> Source:
     """Return what is needed to read the same files again, with the user's number of `nodes`."""
     return Source(
         paths=[loader.path for loader in loaders],
@@ -194,6 +232,8 @@ def _source(loaders: Sequence[Loader], nodes: int | None, draft: Draft) -> Sourc
         unread_settings=frozenset(draft.unread_settings),
         disputed_settings=frozenset(draft.disputed_settings),
         read_for_settings=read_for_settings,
+        stated=draft.stated,
+        repeated=frozenset(repeated),
     )
 
 
@@ -251,7 +291,10 @@ def _complete_draft(policy: str, draft: Draft, loaders: Sequence[Loader]) -> lis
     inactive += [text for loader in loaders for text in loader.inactive]
     report_unread_mentions(policy, draft, loaders, explained, inactive)
     draft.version = image_version(draft)
+    has_given_size = bool(draft.nodes)
     product.complete(draft)
+    if not has_given_size:
+        report_guessed_count(draft)
     return others
 
 

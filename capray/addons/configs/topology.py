@@ -112,8 +112,12 @@ def drop_container(draft: Draft, server: Section, reason: str) -> None:
     """Leave out a container that is no member of the cluster, and give the `reason` in a note."""
     draft.sections = [section for section in draft.sections if section is not server]
     draft.others.append(replace(server, nodes=0))
-    name = printable(server.container.name)
-    draft.notes.append(f"The container {name} is not counted as a node, because {reason}.")
+    draft.notes.append(describe_uncounted_container(server.container.name, reason))
+
+
+def describe_uncounted_container(name: str, reason: str) -> str:
+    """Return the note on a container that looks like a server but is no member of the cluster."""
+    return f"The container {printable(name)} is not counted as a node, because {reason}."
 
 
 def unconfigured_servers(draft: Draft, link: str) -> list[Section]:

@@ -18,6 +18,7 @@ import msgspec
 
 from capray.addons.configs.cluster import ClusterConfig
 from capray.addons.configs.set_options import translate_set_options
+from capray.addons.configs.source import source_of
 from capray.addons.play.site.incidents import incidents, story_file
 from capray.commands.support.options import AT, FOR, drop_unset_options
 from capray.commands.support.policy_file import is_policy_file, resolve_policy_file
@@ -150,6 +151,8 @@ def trial_from_options(
     overrides = parse_settings(
         translate_set_options(raw.get("policy", Scenario().policy), settings)
     )
+    if config is not None and (source := source_of(config)):
+        overrides = {name: overrides[name] for name in overrides if name not in source.repeated}
     raw = apply_setting_overrides(raw, overrides)
     raw = _with_fault_options(raw, cut, seed, "--toml" if file is None else str(file))
     if config is not None:

@@ -165,7 +165,7 @@ CASES = {
             )
         },
         ("redis", 3, {"min_replicas_to_write": 1, "quorum": 3, "sentinel_only": [2]}),
-        [],
+        ["server-count"],  # The command writes Sentinel's file, but is not seen to start Sentinel.
     ),
     "redis replicas without a Sentinel never fail over": (
         {"compose.yml": services(a="{image: redis}", replica="{image: redis}", app="{build: .}")},

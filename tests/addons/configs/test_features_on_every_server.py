@@ -180,7 +180,7 @@ def test_a_source_needs_the_replicas_switch_if_it_can_be_demoted(tmp_path: Path)
     assert config.unsafe == [REPLICA]
 
 
-def test_the_user_can_state_the_kind_of_replication(tmp_path: Path) -> None:
-    config = read(tmp_path, mysql("0", "0", ""), settings=SEMISYNC)
+def test_the_user_can_change_the_kind_of_replication(tmp_path: Path) -> None:
+    config = read(tmp_path, mysql("0", "0", "0"), settings=SEMISYNC)
     assert config.settings["replication"] == "semisync"
     assert not config.unsafe

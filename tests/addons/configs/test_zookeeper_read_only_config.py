@@ -79,3 +79,36 @@ def test_mixed_or_old_servers_leave_the_answer_unconfirmed(
 def test_the_users_own_setting_implies_local_sessions(tmp_path: Path) -> None:
     files = compose(container("zookeeper", JVMFLAGS=FLAG))
     assert read(tmp_path, files, settings={"read_only_mode": True}).settings["read_only_mode"]
+
+
+def script_and_container(**variables: str) -> list[dict[str, str]]:
+    script = "\n".join(f'export {name}="{flags}"' for name, flags in variables.items())
+    return [
+        {"zoo.cfg": ZOO_CFG, "java.env": script},
+        compose(container("zookeeper", **variables, ZOO_CFG_EXTRA=LOCAL)),
+        compose(container("acme/zookeeper", **variables, ZOO_CFG_EXTRA=LOCAL)),
+    ]
+
+
+@pytest.mark.parametrize(
+    ("variables", "is_on"),
+    [
+        ({"JAVA_TOOL_OPTIONS": FLAG}, True),
+        ({"JDK_JAVA_OPTIONS": FLAG}, True),
+        ({"SERVER_JVMFLAGS": FLAG}, True),
+        ({"CLIENT_JVMFLAGS": f"-Xmx1g {FLAG}"}, False),
+        ({"JVMFLAGS": f"-D{KEY}=false", "JAVA_TOOL_OPTIONS": FLAG}, False),
+        ({"_JAVA_OPTIONS": FLAG, "JVMFLAGS": f"-D{KEY}=false"}, True),
+    ],
+)
+def test_scripts_and_containers_agree_on_the_variables_of_the_jvm(tmp_path, variables, is_on):
+    for files in script_and_container(**variables):
+        config = read(tmp_path, files)
+        assert (config.settings.get("read_only_mode", False), config.unsafe) == (is_on, []), files
+
+
+def test_an_unknown_variable_of_a_script_counts_only_if_the_script_passes_it_on(tmp_path):
+    unused = read(tmp_path, script_and_container(MY_OPTS=FLAG)[0])
+    assert ("read_only_mode" in unused.settings, unused.unsafe) == (False, [KEY])
+    used = read(tmp_path, script_and_container(MY_OPTS=f"-ea {FLAG}", JVMFLAGS="$MY_OPTS")[0])
+    assert (used.settings["read_only_mode"], used.unsafe) == (True, [])

@@ -226,7 +226,9 @@ def test_a_search_adds_no_remote_clients_and_finds_no_violation() -> None:
 
 
 def test_remote_clients_are_refused() -> None:
-    with pytest.raises(capray.InputError, match=r"read_only_mode.*only false with `clients`"):
+    with pytest.raises(
+        capray.InputError, match=r"read_only_mode.*only false with remote.*`clients = \[\]`"
+    ):
         from_dict({"policy": "zookeeper", "settings": ON, "clients": [{"count": 1}]})
 
 

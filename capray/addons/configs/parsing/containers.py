@@ -32,6 +32,7 @@ from capray.addons.configs.products import (
     product_by_name,
     refused_by_name,
 )
+from capray.addons.configs.topology import describe_uncounted_container
 
 # A service or an image with one of these words in its name is a tool or a client, not a server.
 _TOOL = (
@@ -50,6 +51,12 @@ _WRITER = re.compile(
     r"""|\bprintf +(?P<quote>["'])(?P<format>[^"'%\n]{1,2000})(?P=quote)) *>(?!&|>? */dev/)"""
 )
 _STARTS_SERVER = re.compile(r"entrypoint|docker/run|server-start")
+# These commands only keep a container alive, so that somebody can run a shell in it.
+_WAIT = r"(?:exec )?(?:[\w/]*/)?(?:sleep [\w.]+|tail -[fF] /dev/null)"
+_IDLE = re.compile(
+    rf"(?:(?:[\w/]*/)?(?:ba|da|a)?sh -\w*c (?:-- )?)?"
+    rf"(?:{_WAIT}|while (?:true|:) ?;? do {_WAIT} ?;? done);?"
+)
 _CONFIG_FILE = re.compile(r"[\w.-]{1,60}\.(?:conf|cfg|cnf|properties|ya?ml|env|js|cql)")
 _CONFIG_DIRECTORY = re.compile(r"conf(?:ig)?(?:\.d)?|\w+\.co?nf(?:ig)?\.d")
 # Only these places count, because a password in a command can look like the name of a file.
@@ -87,8 +94,15 @@ def container_sections(
     hints = f"{name} {image} {build} {command} {keys} {targets}".lower()
     product, refused = _server_product(name, image, build, command, environment)
     mounts = _mount_paths(container)
-    if not product or (isinstance(count, Cursor) and count.text == "0") or count == 0:
+    is_custom = bool(product) and (bool(container["build"]) or not _is_known_image(image, product))
+    sleeps = bool(product) and _only_sleeps(command)
+    # The entry point of an unknown image may start a server before it runs the command.
+    has_own_entry_point = container["command" if container.resource else "entrypoint"]
+    is_idle = sleeps and bool(has_own_entry_point or not is_custom)
+    if not product or is_idle or (isinstance(count, Cursor) and count.text == "0") or count == 0:
         other = Section(kind="container", hints=hints)
+        if is_idle:
+            other.notes.append(describe_uncounted_container(name, "its command only sleeps"))
         other.container = Container(name, image, command, environment, mounts, _replicas(count))
         return [*code, *client_sections(environment), other]
     flags = [entry for part in parts for entry in part.flags()]
@@ -99,11 +113,11 @@ def container_sections(
     server.unread = _unread_files(container, command)
     if any(map(is_data_directory, _memory_mounts(container))):
         server.unsafe.append("tmpfs")
-    is_custom = bool(container["build"]) or not _is_known_image(image, product)
     server.has_own_image = is_custom
     server.mounts = mounts
     is_proven = _runs_server(product, command) or product_by_keys(environment)
     server.is_guessed = not is_proven and (is_custom or _has_other_command(command))
+    server.may_be_idle = _may_run_no_server(server, command, has_keys=bool(is_proven))
     if is_custom or _SCRIPT.search(hints):
         server.deciding.append(UNSEEN_SETTINGS)
     server.is_only_named = server.is_guessed and not product_by_name(f"{image} {build}")
@@ -202,6 +216,7 @@ def _set_count(server: Section, count: Cursor | int) -> None:
         server.nodes = count
     elif "$" in count.text:
         server.nodes = ASSUMED_NODES
+        server.has_assumed_count = True
         server.deciding.append(f"the placeholder for a number of replicas is {ASSUMED_NODES}")
     else:
         server.nodes = count.count(1)
@@ -223,6 +238,36 @@ def _runs_server(product: str, command: str) -> bool:
 def _has_other_command(command: str) -> bool:
     """Return whether a command replaces the image's own program, and is not only its flags."""
     return command.strip()[:1] not in "-" and not _STARTS_SERVER.search(command)
+
+
+def _only_sleeps(command: str) -> bool:
+    """Return whether a command does nothing but wait.
+
+    >>> _only_sleeps("sh -c 'sleep infinity'"), _only_sleeps("sh -c 'sleep 9 && run.sh'")
+    (True, False)
+    """
+    return bool(_IDLE.fullmatch(" ".join(re.sub("[\"']", "", command).split())))
+
+
+def _may_run_no_server(server: Section, command: str, has_keys: bool) -> bool:
+    """Return whether the files leave open if a container runs its product's server.
+
+    A server's keys prove nothing beside another program, because tools often share the servers'
+    variables. They do show that a script or an unknown image is meant to start the server. An image
+    that has exactly the product's name runs the server by default, whoever publishes it.
+    """
+    if _runs_server(server.product, command):
+        return False
+    if not _has_other_command(command):
+        image_name = server.image.rpartition("/")[2].partition(":")[0]
+        is_plain = re.fullmatch(formats()[server.product].names, image_name)
+        return server.has_own_image and not (has_keys or is_plain)
+    launcher = (
+        rf"(?:^|-\w*c |&& |; |\n|exec )[\s\"']*(?:\S*/)?(?:{formats()[server.product].launchers})"
+    )
+    if re.search(rf"{launcher}(?=[\s\"']|$)", command):
+        return False
+    return not (has_keys and ".sh" in command)
 
 
 def _server_product(

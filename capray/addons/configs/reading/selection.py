@@ -14,6 +14,7 @@ from capray.addons.configs.parsing.comments import without_comments
 from capray.addons.configs.parsing.containers import is_tool
 from capray.addons.configs.parsing.loader import Loader
 from capray.addons.configs.products import formats, product_by_keys, product_by_name
+from capray.addons.configs.reading.harmless_files import recognize_harmless_file
 from capray.addons.configs.reading.mentions import find_mentions
 from capray.addons.configs.values import find_keys, keys_by_name
 from capray.errors import InputError
@@ -24,8 +25,10 @@ def select_product(
 ) -> tuple[str, list[str]]:
     """Return the requested product or else the one with the most servers, and notes on the rest.
 
+    The sections of a harmless extra file are replaced in `found`.
+
     Raises InputError if the files describe something that capray does not know or does not model
-    in place of that product, or if capray understood no key of one of the files.
+    in place of that product, or if capray understood no key of any other file.
     """
     sections = [section for own in found.values() for section in own]
     servers: Counter[str] = Counter()
@@ -38,7 +41,8 @@ def select_product(
         _refuse_weak_guess(policy, sections, servers)
     related = (policy, *formats()[policy].manages[:1]) if policy else ()
     has_cluster = any(s.product in related and not s.refused for s in sections)
-    if any(s.product in related and _is_understood(s, policy) for s in sections):
+    has_understood_file = any(s.product in related and _is_understood(s, policy) for s in sections)
+    if has_understood_file:
         for section in sections:  # A unit adds a grace period, but describes no cluster by itself.
             if not _is_understood(section, policy) and (product := _product_of_unit(section)):
                 section.product, section.kind = product, "unit"
@@ -55,7 +59,11 @@ def select_product(
                 raise loader.refusal(f"capray does not {verb} {section.refused}", step)
             notes.append(f"The files also hold {section.refused}, which is not simulated.")
         if policy and not is_understood:
-            raise _refuse_unknown_file(loader, own, policy)
+            harmless = recognize_harmless_file(loader, policy) if has_understood_file else None
+            if harmless is None or _find_mentioned_key(loader, policy):
+                raise _refuse_unknown_file(loader, own, policy)
+            own[:] = harmless.sections
+            notes.append(f"{loader.name} sets nothing, because it holds {harmless.content}.")
     if not policy:
         files = ", ".join(repr(str(loader.path)) for loader in found) or "no file"
         raise InputError(
@@ -77,11 +85,16 @@ def _product_of_unit(section: Section) -> str:
     return product_by_name(program) or section.product
 
 
-def _refuse_unknown_file(loader: Loader, sections: list[Section], policy: str) -> InputError:
-    """Return the error for a file that was not understood, with what the file may still decide."""
+def _find_mentioned_key(loader: Loader, policy: str) -> str:
+    """Return the first modelled key that occurs anywhere in a file's text, or ""."""
     texts = (without_comments(text, name) for name, text in loader.texts.values())
     mentioned = (mention.key for text in texts for mention in find_mentions(policy, text))
-    if key := next((key for key in mentioned if find_keys(policy, key)), ""):
+    return next((key for key in mentioned if find_keys(policy, key)), "")
+
+
+def _refuse_unknown_file(loader: Loader, sections: list[Section], policy: str) -> InputError:
+    """Return the error for a file that was not understood, with what the file may still decide."""
+    if key := _find_mentioned_key(loader, policy):
         return loader.refusal(
             f"capray cannot tell whether its {key} reaches the cluster",
             f"If it does, pass --set {key}=VALUE in place of this file",

@@ -40,7 +40,7 @@ from capray.addons.databases.cassandra.config_rack_files import (
     mark_rack_files,
     parse_rack_file,
 )
-from capray.addons.databases.cassandra.config_tables import keep_one_table
+from capray.addons.databases.cassandra.config_tables import keep_one_table, parse_tables
 from capray.policies.cassandra.settings import ReadLevel, WriteLevel
 
 # The system's tables have columns that are named after the options of a table.
@@ -278,6 +278,7 @@ FORMAT = ConfigFormat(
     prefixes=r"cassandra(?:_cfg(?:_yaml|_rackdc)?)?",
     client_keys=r"(?:cassandra|java\.driver\.(?:basic|profiles))\."
     r"((?:(?:read|write)s\.basic\.)?request\.consistency)$",
+    launchers="cassandra",
     clients="cqlsh",
     tools="reaper|stargate|medusa",
     is_yaml=True,
@@ -306,6 +307,7 @@ FORMAT = ConfigFormat(
         prefer_local""",
     refused={"scylla": "ScyllaDB"},
     parse=parse_rack_file,
+    parse_schema=parse_tables,
     find_in_code=_find_statements,
     resources={
         "k8ssandra.io/K8ssandraCluster": _read_k8ssandra,

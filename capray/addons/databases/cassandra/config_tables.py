@@ -70,6 +70,7 @@ def _choose_value(draft: Draft, key: str, entries: list[Entry | None]) -> Entry 
             values[meaning_of("cassandra", keys, entry.value if entry else None)] = entry
     if len(values) > 1 and key not in draft.overridden:
         draft.report(key, reason=f"the tables do not all have the same {key}")
+        draft.disputed_settings.add(key)
     elif any(values):  # The conversion reports a value that it does not know.
         draft.reasons.setdefault(key, f"the model lacks a table's value of {key}")
     return values.get(max(values, default=""))

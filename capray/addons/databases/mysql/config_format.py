@@ -33,6 +33,7 @@ from capray.addons.databases.mysql import config_deployments as deployments
 from capray.addons.databases.mysql import config_orchestrator as orchestrator
 from capray.addons.databases.mysql.config_replication import (
     REPLICA_SWITCH,
+    check_binary_logs,
     check_replication,
 )
 from capray.addons.databases.mysql.config_semisync import (
@@ -149,6 +150,7 @@ def complete_mysql(draft: Draft) -> None:
     ids = {draft.value("server_id", section=section) for section in draft.sections} - {""}
     count = max(len(draft.servers), seeds) or (len(ids) if len(ids) > 1 else 0)
     report_tools_beside_one_server(draft, count, _FAILOVER_TOOLS)
+    draft.has_member_list = seeds >= len(draft.servers)
     draft.set_nodes(count)
     if "replication" not in draft.overridden:
         _decide_replication(draft, name)
@@ -157,6 +159,8 @@ def complete_mysql(draft: Draft) -> None:
         elif draft.settings.get("replication") == "semisync":
             report_unacknowledged_source(draft)
     is_group = draft.overrides.get("replication", draft.settings.get("replication")) == "group"
+    if draft.nodes > 1:
+        check_binary_logs(draft, is_group)
     _apply_version(draft, is_group)
     if draft.value("innodb_flush_method").lower() in ("nosync", "littlesync"):
         draft.report("innodb_flush_method")
@@ -180,6 +184,7 @@ def _decide_replication(draft: Draft, name: Entry | None) -> None:
     if signs:
         reason = f"the files mention both a replication group and {signs[0]}"
         draft.report("group_replication_group_name", reason=reason)
+        draft.disputed_settings.add("replication")
     is_idle = parse_boolean(draft.value("group_replication_start_on_boot")) is False
     if switch and is_semisync:
         if draft.settings.get("replication") != "semisync":
@@ -323,6 +328,7 @@ FORMAT = ConfigFormat(
     refusal=refusal,
     parse=parse_options,
     parse_output=parse_variables,
+    parse_schema=lambda text: [],
     find_in_code=lambda text: orchestrator.parse_orchestrator(text) or find_statements(text),
     resources={
         "mysql.oracle.com/InnoDBCluster": deployments.read_innodb_cluster,

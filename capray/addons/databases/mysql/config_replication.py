@@ -33,10 +33,15 @@ def check_replication(draft: Draft) -> None:
     elif mode == "semisync":
         _check_replica_switch(draft, servers)
         _check_plugins(draft, servers)
+
+
+def check_binary_logs(draft: Draft, is_group: bool) -> None:
+    """Report the servers without a binary log, which every kind of replication needs."""
+    servers = list_servers("mysql", draft)
     unlogged = [one for one in servers if one.value("log_bin").upper() == "OFF"]
     if unlogged:
         draft.report("log_bin", reason="a server without a binary log cannot be a source")
-        if mode != "group" and all(server.is_replica for server in unlogged):
+        if not is_group and all(server.is_replica for server in unlogged):
             draft.only_after_failover.append("log_bin")
 
 

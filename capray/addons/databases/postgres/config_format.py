@@ -357,6 +357,8 @@ FORMAT = ConfigFormat(
     servers=r"pg_ctl|pg_basebackup(?=.{0,300}\s-R)|postgres(?= +-D| +-c +\w+=)",
     clients=r"psql|pg_dump",
     tools=r"pgpool|bouncer|postgrest|pgbackrest",
+    launchers="postgres",
+    parse_schema=lambda text: [],
     other_files=r"pg_(?:hba|ident)",
     not_modelled={
         **SERVER_NOT_MODELLED,

@@ -31,6 +31,7 @@ from capray.addons.configs.parsing.stop_keys import OPERATOR_HOOK, POD_GRACE, re
 from capray.addons.configs.parsing.yaml_cursor import Cursor
 from capray.addons.configs.topology import count_servers
 from capray.addons.configs.values import parse_boolean
+from capray.addons.databases.zookeeper.config_jvm import keep_flags_of_server, variables_of
 
 _TIMES = {
     "tickTime": "tick_time",
@@ -38,7 +39,7 @@ _TIMES = {
     "syncLimit": "sync_limit",
     "maxSessionTimeout": "max_session_timeout",
 }
-_VARIABLES = "ZOO_(?:TICK_TIME|INIT_LIMIT|SYNC_LIMIT)|(?:SERVER_)?JVMFLAGS"
+_VARIABLES = f"ZOO_(?:TICK_TIME|INIT_LIMIT|SYNC_LIMIT)|{variables_of('zkServer.sh')}"
 _FILE_ONLY_KEYS = (
     "tickTime|initLimit|syncLimit|connectToLearnerMasterLimit|reconfigEnabled"
     "|minSessionTimeout|maxSessionTimeout|localSessionsEnabled"
@@ -98,6 +99,7 @@ def _prepare(draft: Draft) -> None:
     ZooKeeper's official Docker image accepts any number of `key=value` pairs in that variable.
     """
     for section in draft.sections:
+        keep_flags_of_server(draft, section, _READ_ONLY)
         _drop_system_properties(draft, section)
         if extra := draft.entry("ZOO_CFG_EXTRA", section=section):
             pairs = re.findall(r"([\w.]+)=(\S*)", extra.value)
@@ -142,14 +144,17 @@ def _complete_read_only_mode(draft: Draft) -> None:
         return
     draft.unsafe = [key for key in draft.unsafe if key != _READ_ONLY]
     draft.not_modelled = [key for key in draft.not_modelled if key != _READ_ONLY]
-    if "read_only_mode" in draft.overridden:
+    override = draft.overrides.get("read_only_mode")
+    if override is not None and not parse_boolean(override):
         return
-    for key in (_READ_ONLY, _LOCAL_SESSIONS):
+    for key in () if override else (_READ_ONLY, _LOCAL_SESSIONS):
         if len({bool(parse_boolean(draft.value(key, section=s))) for s in draft.servers}) > 1:
             draft.report(key, reason=f"the servers do not all have the same {key}")
     if draft.version[:1] == (3,) and draft.is_older_than(3, 7):  # See ZOOKEEPER-3863.
         reason = "read-only mode is modelled as in version 3.7 and later, with local sessions"
         draft.report(_READ_ONLY, reason=reason)
+    elif override:
+        return
     elif has_local_sessions:
         draft.apply("read_only_mode", True, entry, _READ_ONLY)
         draft.decide("the clients accept a read-only server and create no ephemeral znodes")
@@ -254,6 +259,7 @@ FORMAT = ConfigFormat(
     server_keys=r"^ticktime$|^zoo_(?:my_id|server_id|servers)$|^zookeeper_server_id$",
     prefixes=r"(?:zookeeper|zoo)(?:_cfg)?",
     publishers="confluentinc|wurstmeister",
+    launchers=r"zkServer\.sh|java",
     tools="navigator",
     not_modelled={
         "forceSync": "yes",
@@ -302,9 +308,11 @@ FORMAT = ConfigFormat(
         # zookeeper.properties.template (confluentinc/kafka-images 1066d956) lacks reconfigEnabled
         # and connectToLearnerMasterLimit.
         Image(
-            "cp-zookeeper", r"ZOOKEEPER_(?!RECONFIG|CONNECT_TO)\w+|KAFKA_OPTS", is_complete=False
+            "cp-zookeeper",
+            rf"ZOOKEEPER_(?!RECONFIG|CONNECT_TO)\w+|{variables_of('kafka-run-class.sh')}",
+            is_complete=False,
         ),
-        Image("", is_complete=False),
+        Image("", variables_of("java"), is_complete=False),
     ),
     derived_keys=(_READ_ONLY, _LOCAL_SESSIONS),
     complete=complete_zookeeper,

@@ -1,0 +1,77 @@
+"""Recognize the files that often lie beside a cluster's configuration, but set nothing relevant.
+
+A file counts only if every statement in it is of a known, harmless kind. The absence of known keys
+is not enough, because an unknown file may configure a tool that changes the result.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import NamedTuple
+
+from capray.addons.configs.entries import Place, Section, placed
+from capray.addons.configs.parsing.comments import without_comments
+from capray.addons.configs.parsing.loader import Loader
+from capray.addons.configs.products import formats
+
+_STRING = re.compile(r"'[^']*'")
+_SCHEMA_STATEMENT = re.compile(
+    r"(?i)(?:(?:CREATE|DROP)\s+(?:TABLE|TYPE|(?:UNIQUE\s+)?INDEX)|INSERT\s+INTO|USE)\s"
+)
+# MySQL's other engines can lose the rows that InnoDB keeps.
+_OTHER_ENGINE = re.compile(r"(?i)\bENGINE\b(?!\s*=?\s*InnoDB\b)")
+_JVM_FLAG = re.compile(
+    r"-X(?:m[snx]|ss|log)\S+|-XX:(?!Flags|VMOptionsFile)\S+|-server|-ea|-verbose:gc"
+    r"|-D(?:java|com\.sun\.management|log4j2?|logback|file)\.\S+"
+)
+_ASSIGNMENT = re.compile(r"(?:export )?([A-Z_][A-Z0-9_]*)=(.*)")
+_PLAIN_VARIABLE = re.compile(r"JAVA_HOME|\w*HEAP(?:_?SIZE|_NEWSIZE)?|\w*LOG_DIR")
+
+
+class HarmlessFile(NamedTuple):
+    """What a harmless file holds, in words for a note, and the sections that replace its own."""
+
+    content: str
+    sections: list[Section]
+
+
+def recognize_harmless_file(loader: Loader, policy: str) -> HarmlessFile | None:
+    """Return what a file holds if that cannot change the result for `policy`, or else None."""
+    text = without_comments(loader.texts[loader.path][1], loader.name)
+    lines = list(filter(None, map(str.strip, text.replace("\\\n", " ").split("\n"))))
+    if not lines:
+        return None
+    if all(map(_tunes_jvm, lines)):
+        return HarmlessFile("only options for the JVM's memory and diagnostics", [])
+    if all(line.startswith("log4j.") for line in lines):
+        return HarmlessFile("only settings for logging", [])
+    product = formats()[policy]
+    parse = product.parse_schema or next(
+        (formats()[it].parse_schema for it in product.manages[:1]), None
+    )
+    if parse and _is_plain_schema(text):
+        # A table with the default options can still differ from a table in another file.
+        entries = placed(parse(text), Place(loader.name, "lines"))
+        schema = Section(entries, policy, kind="code", path=loader.path)
+        return HarmlessFile("only tables without relevant options", [schema] if entries else [])
+    return None
+
+
+def _tunes_jvm(line: str) -> bool:
+    """Return whether a line of a script or of a file of JVM options has only harmless flags."""
+    own_value: tuple[str, ...] = ()
+    if assignment := _ASSIGNMENT.fullmatch(line):
+        name, line = assignment.groups()
+        if _PLAIN_VARIABLE.fullmatch(name):
+            return bool(re.fullmatch(r"""["']?[\w./-]*["']?""", line))
+        own_value = (f"${name}", f"${{{name}}}")
+    words = re.sub("[\"']", "", line).split()
+    return bool(words) and all(word in own_value or _JVM_FLAG.fullmatch(word) for word in words)
+
+
+def _is_plain_schema(text: str) -> bool:
+    """Return whether SQL or CQL only defines ordinary tables and fills them."""
+    text = _STRING.sub("''", text)
+    statements = list(filter(None, map(str.strip, text.split(";"))))
+    is_plain = all(map(_SCHEMA_STATEMENT.match, statements))
+    return bool(statements) and is_plain and not _OTHER_ENGINE.search(text)
