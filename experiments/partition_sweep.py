@@ -6,7 +6,7 @@ This script defines the nine-database sweep, which `capray sweep` also runs. A p
 minority of the nodes, including the leader if there is one. Kafka has a leader for each key, so it loses
 only some of its leaders. The sweep varies the duration of that partition on 5 nodes, and the size of a
 cluster that loses one of its three zones. `--nodes` and `--durations` replace these curves with one
-grid, whose defaults are 5 nodes and 60 s.
+grid, whose defaults are 5 nodes and 60 s. To compare CA, CP and AP, run cap_tradeoff.py instead.
 
 To adapt a copy, edit `CONFIGURATIONS` and `default_grids`, and delete the scales that you do not need.
 

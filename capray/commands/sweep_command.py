@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import os
 import shlex
+import sys
 import warnings
 from functools import partial
 from pathlib import Path
@@ -19,7 +20,7 @@ import typer
 
 from capray.commands.support import options
 from capray.commands.support.options import command_line
-from capray.errors import ClusterSizeWarning, refused_because, warn_input
+from capray.errors import ClusterSizeWarning, print_note, refused_because, warn_input
 
 if TYPE_CHECKING:
     from capray.commands.support.sweep_axes import SweepAxes
@@ -29,7 +30,11 @@ if TYPE_CHECKING:
 
 CHECK_HELP = (
     "Write nothing, and check the stored results instead. The command fails if they are missing, "
-    "if the sweep no longer describes them, or if a rerun of any trial differs."
+    "if the sweep no longer describes them, or if a rerun of any trial or a script's answer differs."
+)
+OTHER_EXAMPLES = (
+    "ca, cp and ap select other configurations in `capray experiment cap_tradeoff`, which is the "
+    "recommended way to compare them."
 )
 
 
@@ -71,11 +76,12 @@ def sweep(
     """Run a sweep, and write its results and an HTML report with plots.
 
     Without a file, this command runs the nine-database sweep. To choose the axes yourself, run
-    for example `capray sweep --policy ca,cp,ap --durations 5s,10s --nodes 3,5`. An interrupted
-    sweep resumes when you run the same command again.
+    for example `capray sweep --policy etcd,redis --durations 5s,10s --nodes 3,5`. To compare CA, CP
+    and AP, run `capray experiment cap_tradeoff --policy ca,cp,ap`. An interrupted sweep resumes
+    when you run the same command again.
     """
     from capray.commands.support import sweep_options
-    from capray.commands.support.sweep_axes import parse_sweep_axes
+    from capray.commands.support.sweep_axes import is_cap_class, parse_sweep_axes
     from capray.commands.support.sweep_changes import SweepChanges
     from capray.commands.sweep_progress_and_report import ExtraOutput, sweep_and_report
 
@@ -93,6 +99,9 @@ def sweep(
         _check_and_exit(wanted, directory, where, json_, fresh, open_)
     output = open_, fresh, all_, all_, ExtraOutput(plots=True)
     sweep_and_report(wanted, directory, where, json_, command_line(), *output)
+    if spec is None and not config and any(map(is_cap_class, axes.policies)):
+        sys.stdout.flush()
+        print_note(OTHER_EXAMPLES)
 
 
 class ChosenTrials(NamedTuple):
