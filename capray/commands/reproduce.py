@@ -10,12 +10,14 @@ the sweep describes the stored trials.
 from __future__ import annotations
 
 import json
+import os
 import shlex
 import sys
 import tempfile
 import textwrap
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import closing, contextmanager
+from functools import partial
 from heapq import merge
 from itertools import chain, groupby
 from pathlib import Path
@@ -25,7 +27,7 @@ import msgspec
 
 from capray.commands.terminal.rerun_differences import print_differences
 from capray.common.plain_data import Row
-from capray.errors import InputError, invalid_value
+from capray.errors import InputError, invalid_value, quote
 from capray.ray_actors.engines.engine import EngineConfig
 from capray.ray_actors.user_files.changed_files import find_changed_files
 from capray.ray_actors.user_files.source_notes import temporary_results
@@ -57,6 +59,8 @@ from capray.sweep.validity.row_comparison import (
 
 if TYPE_CHECKING:
     from capray.addons.builtin_studies.pbs.study import Study as PbsStudy
+    from capray.commands.support.answer_check import AnswerChange
+    from capray.plotting.pages.stored_answer import ScriptAnswer
 
 MOST_SHOWN = 100  # the most differences that --json lists
 SETTLING_CORRECTION = (
@@ -78,12 +82,18 @@ def reproduce_directory(directory: Path, engine: str, address: str | None, as_js
 
 
 def check_stored_sweep(
-    sweep: Sweep, directory: Path, where: EngineConfig, as_json: bool, fresh: bool
+    sweep: Sweep,
+    directory: Path,
+    where: EngineConfig,
+    as_json: bool,
+    fresh: bool,
+    compute_answer: Callable[[Results], ScriptAnswer] | None = None,
 ) -> int:
     """Check that `directory` holds exactly the results of `sweep`, and return the exit code.
 
-    The code is 1 if the sweep has other trials, or if a result differs. Raises InputError if the
-    results are missing or incomplete.
+    The code is 1 if the sweep has other trials, or if a result differs. A script passes
+    `compute_answer`, so that its stored answer is checked too. Raises InputError if the results are
+    missing or incomplete.
     """
     manifest, stored = _read_results_to_check(directory, where.engine, fresh)
     sweep = inline_sweep_sample_files(keep_stored_fixed_seed_count(sweep, directory))
@@ -97,8 +107,25 @@ def check_stored_sweep(
         sweep = stored_sweep
     _warn_if_custom_code_changed(manifest, directory)
     may_be_longer = sweep.until_settled and not manifest["spec"].get("until_settled")
+    check_answer = partial(_check_answer, directory, compute_answer)
     with _run_in_temporary_directory(sweep, where) as rows:
-        return _report_rerun(directory, manifest, stored, rows, as_json, may_be_longer)
+        return _report_rerun(
+            directory, manifest, stored, rows, as_json, may_be_longer, check_answer
+        )
+
+
+def _check_answer(
+    directory: Path, compute_answer: Callable[[Results], ScriptAnswer] | None
+) -> AnswerChange | None:
+    """Return how a script's answer for the stored trials differs from the stored answer."""
+    if compute_answer is None:
+        return None
+    from capray.commands.support.answer_check import find_answer_change
+    from capray.plotting.pages.stored_answer import load_script_answer
+
+    results = Results(directory)
+    stored = load_script_answer(directory, results.manifest())
+    return find_answer_change(stored, compute_answer(results))
 
 
 def _read_stored_sweep(manifest: Manifest, wanted: Sweep) -> Sweep:
@@ -126,6 +153,11 @@ def _read_results_to_check(directory: Path, engine: str, fresh: bool) -> tuple[M
     """Return the manifest and the rows for `--check`. Raises InputError if they are incomplete."""
     if fresh:
         raise InputError("fresh: --check writes nothing, so it cannot be combined with --fresh")
+    if not os.path.lexists(directory / "manifest.json"):
+        raise InputError(
+            f"check: {quote(str(directory))} has no stored results, because it has no manifest.json. "
+            "To create them, run the same command once without --check"
+        )
     manifest = _read_reproducible_manifest(directory, engine)
     stored = Results(directory).ordered()
     if not stored:
@@ -168,10 +200,12 @@ def _report_rerun(
     rows: Sequence[Row],
     as_json: bool,
     may_be_longer: bool = False,
+    check_answer: Callable[[], AnswerChange | None] = lambda: None,
 ) -> int:
     """Print how the recomputed `rows` compare with the stored rows, and return the exit code.
 
     `may_be_longer` says that the new trials ran until they had settled, unlike the stored trials.
+    `check_answer` is called only if the trials are equal.
     """
     differences = list(row_differences(stored, rows, manifest.get(METRICS_REVISION, 0)))
     new_digest = digest(rows)
@@ -180,6 +214,9 @@ def _report_rerun(
         note_last_digits(difference["column"] for difference in differences)
         is_equal = True
     corrections = _find_corrections(manifest, stored, differences, may_be_longer)
+    answer_change = check_answer() if is_equal else None
+    has_other_answer = bool(answer_change and answer_change.fails)
+    is_equal = is_equal and not has_other_answer
     if as_json:
         report = {
             "directory": str(directory),
@@ -192,7 +229,11 @@ def _report_rerun(
             "differences": differences[:MOST_SHOWN],
             "corrections": corrections,
         }
+        if answer_change:
+            report["answer_change"] = answer_change.text
         print(json.dumps(report))
+    elif has_other_answer:
+        print(f"{directory}: DIFFERS: the trials were reproduced, but the answer was not")
     elif is_equal:
         subject = "the trial was" if len(rows) == 1 else f"all {len(rows)} trials were"
         how = "apart from last digits, stored" if differences else "exactly,"
@@ -202,6 +243,8 @@ def _report_rerun(
         print(f"{directory}: DIFFERS: {reason}")
         print_differences(differences, chain(stored, rows))
         _print_corrections(corrections, manifest)
+    if answer_change and not as_json:
+        print(answer_change.text)
     return 0 if is_equal else 1
 
 

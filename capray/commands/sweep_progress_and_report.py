@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import redirect_stdout
 from itertools import groupby
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from capray.commands.support.live_page import LivePage, show_page
 from capray.commands.terminal.wrap_and_progress import print_wrapped, show_progress_line
@@ -29,6 +29,10 @@ from capray.sweep.results import LazyRows, Results
 from capray.sweep.run import build_sweep_manifest, run_sweep
 from capray.sweep.study_registry import load_study
 from capray.sweep.trial_locations import describe_where_trials_ran, summarize_where_trials_ran
+from capray.version import VERSION
+
+if TYPE_CHECKING:
+    from capray.plotting.pages.stored_answer import ScriptAnswer
 
 PLAIN_EVERY_S = 10.0
 PLACE = ("label", "policy", "shape", "nodes", "duration")  # the columns that identify a point
@@ -246,8 +250,10 @@ def sweep_and_report(
     plot = None
 
     def finished() -> None:
+        from capray.plotting.pages.stored_answer import store_script_answer
+
         nonlocal plot
-        _store_answer(Results(directory), extra)
+        store_script_answer(directory, compute_script_answer(Results(directory), extra))
         if extra.plots and _has_usual_rows(sweep):
             plot = _write_plot(directory)
 
@@ -280,9 +286,9 @@ def sweep_and_report(
     print_plot_path(plot)
 
 
-def _store_answer(results: Results, extra: ExtraOutput) -> None:
-    """Compute a script's answer and table, and store them for the report and the terminal."""
-    from capray.plotting.pages.stored_answer import ScriptAnswer, store_script_answer
+def compute_script_answer(results: Results, extra: ExtraOutput) -> ScriptAnswer:
+    """Call a script's `answer` and `table`. Raises InputError if one returns the wrong type."""
+    from capray.plotting.pages.stored_answer import ScriptAnswer
 
     text = extra.answer(results) if extra.answer else ""
     if not isinstance(text, str):
@@ -291,8 +297,7 @@ def _store_answer(results: Results, extra: ExtraOutput) -> None:
     if not (isinstance(rows, Sequence) and all(isinstance(row, list | tuple) for row in rows)):
         raise InputError("`table` must return a list of rows, each of which is a list of texts")
     table = [list(map(str, row)) for row in rows]
-    digest = results.manifest()["digest"]
-    store_script_answer(results.path, ScriptAnswer(digest, text.strip(), table))
+    return ScriptAnswer(results.manifest()["digest"], text.strip(), table, VERSION)
 
 
 def _write_plot(directory: Path) -> Path | None:

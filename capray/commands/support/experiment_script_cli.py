@@ -12,7 +12,7 @@ import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
-from functools import cache
+from functools import cache, partial
 from inspect import signature
 from pathlib import Path
 from typing import Any, NoReturn, get_args, get_origin, get_type_hints
@@ -31,6 +31,7 @@ from capray.commands.sweep_command import sweep as sweep_command
 from capray.commands.sweep_progress_and_report import (
     NO_EXTRA_OUTPUT,
     ExtraOutput,
+    compute_script_answer,
     run_sweep_with_progress,
     sweep_and_report,
 )
@@ -316,18 +317,20 @@ def add_result_options(options: argparse.ArgumentParser) -> None:
 
 @contextmanager
 def _prepare_run(
-    sweep: Sweep, given: argparse.Namespace
+    sweep: Sweep, given: argparse.Namespace, extra: ExtraOutput | None = None
 ) -> Iterator[tuple[Sweep, Path, EngineConfig]]:
     """Yield the sweep to run, its directory and its engine.
 
-    `--check` ends the process here, because the rest of a script would write its plots.
+    `--check` ends the process here, because the rest of a script would write its plots. With
+    `extra`, it also checks the script's stored answer.
     """
     wanted, directory = apply_script_options(sweep, given)
     where = engine_config_from_args(given)
     with declare_options(given):
         if getattr(given, "check_stored", False):
             as_json = getattr(given, "json", False)
-            sys.exit(check_stored_sweep(wanted, directory, where, as_json, given.fresh))
+            answer = partial(compute_script_answer, extra=extra) if extra else None
+            sys.exit(check_stored_sweep(wanted, directory, where, as_json, given.fresh, answer))
         yield wanted, directory, where
 
 
@@ -352,7 +355,7 @@ def run(sweep: Sweep, given: argparse.Namespace, extra: ExtraOutput = NO_EXTRA_O
         )
         extra = extra._replace(answer=None, table=None)
     in_detail = getattr(given, "all_details", False)
-    with _prepare_run(sweep, given) as (wanted, directory, where):
+    with _prepare_run(sweep, given, extra) as (wanted, directory, where):
         sweep_and_report(
             wanted,
             directory,
