@@ -138,7 +138,7 @@ def _mean_cell(readings: Sequence[Reading], show: Callable[[float], str]) -> Poi
     if mean.never_ended:  # The number of such trials gets a line of its own.
         text, bracket, scope = text.partition(" (")
         return PointCell(text, True, scope=bracket.strip() + scope, reading=mean)
-    known = [it.value for it in readings if it.value is not None]
+    known = [it.position for it in readings if it.position is not None]
     spread = format_share_range(known) if show is percent else format_range(known, show)
     return PointCell(text, spread=spread, reading=mean)
 
@@ -184,7 +184,7 @@ def _availability_cells(trials: Trials, sides: Sequence[tuple[str, ...]]) -> lis
 def stale_reads_cell(trials: Trials) -> PointCell:
     """Return the fraction of the successful reads during the faults that were stale."""
     cell = _mean_cell([read_point([row], STALE_COLUMNS[0]) for row in trials], percent)
-    is_stale = bool(cell.reading.value)
+    is_stale = bool(cell.reading.position)
     return (
         cell._replace(is_bad=is_stale)
         if is_stale or stale_reads_apply(trials)
@@ -199,7 +199,7 @@ def lost_writes_cell(trials: Trials) -> PointCell:
 
 def _loss_cell(trials: Trials, column: str, show: Callable[[float], str]) -> PointCell:
     cell = _mean_cell([read_loss(row, column) for row in trials], show)
-    return cell._replace(is_bad=bool(cell.reading.value))
+    return cell._replace(is_bad=bool(cell.reading.position))
 
 
 def _overwritten_cell(trials: Trials) -> PointCell:
@@ -211,7 +211,7 @@ def _overwritten_cell(trials: Trials) -> PointCell:
 
 def _linearizable_cell(trials: Trials) -> PointCell:
     mean = combine(read(row, "linearizable") for row in trials)
-    return PointCell(count_linearizable(mean), mean.value not in (None, 1), reading=mean)
+    return PointCell(count_linearizable(mean), mean.position not in (None, 1), reading=mean)
 
 
 def count_linearizable(mean: Reading) -> str:

@@ -64,11 +64,11 @@ def format_mean_of_rows(rows: Sequence[Row], column: str) -> str:
     """Format the mean of a result column, as `format_mean` describes."""
     mean = read_point(rows, column)
     finished = read_point((row for row in rows if not read(row, column).never_ended), column)
-    if mean.never_ended and finished.value is not None:
+    if mean.never_ended and finished.position is not None:
         kind = Kind.AT_LEAST if can_grow(rows, column) else finished.kind
         mean = finished._replace(kind=kind, trials=len(rows))
     is_about_staleness = anomaly_kind_of(column) is Anomaly.STALE_READS
-    if is_about_staleness and not (mean.value or stale_reads_apply(rows)):
+    if is_about_staleness and not (mean.position or stale_reads_apply(rows)):
         return NO_VALUE
     formats = {"us": format_mean_time, "share": percent, "count": format_mean_count}
     return word(mean, formats.get(unit_of(column), percent), IN_SCRIPT)
