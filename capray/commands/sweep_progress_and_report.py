@@ -379,11 +379,12 @@ def point_of(group: list[Row]) -> dict[str, Any]:
     `omitted`.
     """
     from capray.measures.measure import CONDITION_COLUMNS, WINDOW_COUNTS
+    from capray.measures.stored_doubts import STORED_DOUBTS
     from capray.sweep.stats import summarize_metric
 
     first = group[0]
     point: dict[str, Any] = {name: first[name] for name in PLACE}
-    not_metrics = (*COORDINATES, *CONDITION_COLUMNS, WINDOW_COUNTS)
+    not_metrics = (*COORDINATES, *CONDITION_COLUMNS, WINDOW_COUNTS, STORED_DOUBTS)
     # Some columns, such as those of an unsettled trial, are missing from the other rows.
     for name in dict.fromkeys(name for row in group for name in row):
         if name not in not_metrics and not name.startswith("wall_"):

@@ -348,7 +348,8 @@ def run_script(sweep: Sweep, given: argparse.Namespace) -> tuple[str, LazyRows, 
 
 def run(sweep: Sweep, given: argparse.Namespace, extra: ExtraOutput = NO_EXTRA_OUTPUT) -> Path:
     """Run a script's sweep, render the report, print the summary, and return the directory."""
-    if (extra.answer or extra.table) and (flags := changes_of(given).flags):
+    # A setting that the script chooses itself was refused, so its answer holds after `--set`.
+    if (extra.answer or extra.table) and (flags := changes_of(given)._replace(set=()).flags):
         warn_input(
             f"{join_names(flags)} changed the trials that the script's own answer assumes, so the "
             "general summary replaces that answer"

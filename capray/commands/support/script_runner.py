@@ -78,8 +78,9 @@ def run_sweep_script(
 
     `--set`, `--grid`, `--partition`, `--total-rate`, `--keys` and `--zones` then change the sweep as
     in `capray sweep`. A script with `answer` or `table` refuses `--grid`, `--partition` and a new
-    value for a setting that it chooses itself. After another change, it prints the general summary
-    instead of its answer. A study with a report of its own refuses all six options.
+    value for a setting that it chooses itself. It keeps its answer after any other `--set`. After
+    `--total-rate`, `--keys` or `--zones`, it prints the general summary instead. A study with a
+    report of its own refuses all six options.
 
     Args:
         build_sweep: A function that returns the sweep. Its argument is true for `--scale ci`, which

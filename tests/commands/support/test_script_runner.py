@@ -186,7 +186,8 @@ def test_a_change_replaces_the_answer_with_the_general_summary(monkeypatch):
     )
     run_script(monkeypatch, "--durations=3s", answer=str)
     run_script(monkeypatch, "--keys=3", answer=str)
-    assert [extra.answer for extra in extras] == [str, None]
+    run_script(monkeypatch, "--policy=ap", "--set=fanout=1", answer=str)
+    assert [extra.answer for extra in extras] == [str, None, str]
 
 
 def run_script(monkeypatch, *words, **functions):
