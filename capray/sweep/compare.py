@@ -34,6 +34,7 @@ from capray.sweep.comparison.code_differences import (
     describe_code_differences,
     has_same_code,
 )
+from capray.sweep.comparison.compared_bounds import find_newly_unbounded_harms
 from capray.sweep.comparison.corrected_values import mark_corrected_values
 from capray.sweep.comparison.paired_trials import compare_paired_trials
 from capray.sweep.comparison.point_differences import (
@@ -50,7 +51,6 @@ from capray.sweep.comparison.point_differences import (
     rests_on_one_pair,
 )
 from capray.sweep.comparison.point_matching import (
-    Place,
     find_inexact_matches,
     find_metrics_missing_from_second_table,
     find_missing_seeds,
@@ -402,7 +402,7 @@ def compare_results(
     caveats += _describe_undeclared_changes(table)
     if not only_seeds_differ:  # Otherwise there is no change that could have caused a regression.
         caveats += _describe_possible_regressions(table)
-        caveats += _describe_newly_unsettled_points(a, b, wanted, pairs)[:1]
+        caveats += _describe_newly_unbounded_harms(a, b, wanted, pairs)
     if table and is_untestable(table):
         caveats.append("a result has too few trials at each point for a test, so run more seeds")
     return Comparison(
@@ -591,30 +591,17 @@ def _describe_possible_regressions(table: Sequence[Line]) -> list[str]:
     return reasons
 
 
-def _describe_newly_unsettled_points(
+def _describe_newly_unbounded_harms(
     a: Sequence[Row], b: Sequence[Row], measures: Sequence[str], pairs: Mapping[str, str]
 ) -> list[str]:
-    """Return a warning for each grid point at which the sweep `b` may understate a fault's harm.
-
-    A metric is not final if its trial ended while the cluster was still recovering. Grid points at
-    which the baseline `a` has such a trial too are left out.
-    """
-
-    def reasons_by_point(rows: Sequence[Row]) -> dict[Place, str]:
-        return {
-            place_of(row): f"{name_point(row)}, because {reason}"
-            for row in rows
-            for measure in measures
-            if (reason := read(row, measure).doubts.get(Doubt.UNSETTLED))
-        }
-
-    old = reasons_by_point(a)
-    new = reasons_by_point(b)
-    return [
-        f"the second result may understate the harm for {new[second]}"
-        for first, second in match_points(group_by_point(a, ()), group_by_point(b, ()), pairs)
-        if second in new and first not in old
-    ]
+    """Return a caveat if `b` newly has only a lower bound or no value of a compared metric."""
+    found = list(find_newly_unbounded_harms(a, b, measures, pairs))
+    if not found:
+        return []
+    (label, nodes, duration), measure, reason = found[0]
+    more = f" (and {format_count(len(found) - 1, 'more value')})" if found[1:] else ""
+    what = f"{metric_name(measure)} for {label}, {nodes} nodes, {duration}{more}"
+    return [f"the second result may understate {what}, because {reason}"]
 
 
 def mention_correction(line: Line) -> str:

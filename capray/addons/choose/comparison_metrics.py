@@ -16,7 +16,8 @@ from typing import NamedTuple
 
 from capray.common.plain_data import Row
 from capray.common.theme import format_duration, percent
-from capray.measures.readings import NEVER, read
+from capray.common.vocabulary import metric_name
+from capray.measures.readings import IN_SENTENCE, NEVER, Kind, mark_bound, read
 
 SAME = 0.03  # Fractions of requests that differ by at most this much count as equal.
 # At or below NONE a side counts as unavailable, and at or above ALL as available.
@@ -49,12 +50,41 @@ class Criterion(NamedTuple):
     gives_up: Callable[[float, Row], str]
 
     def value(self, row: Row) -> float | None:
-        """Return this metric's value in a row. A valid verdict is 1, and an invalid one is 0.
+        """Return the number by which a trial is ranked on this metric, which may be a bound.
 
-        The time until an event that never happened is infinite.
+        A valid verdict is 1, and an invalid one is 0. The time until an event that never happened
+        is infinite.
         """
         value = read(row, self.column).rank
         return None if value is None else float(value)
+
+    def describe_gain(self, row: Row) -> str:
+        """Return `gains` for a trial. A lower bound or an unknown value promises no gain."""
+        kind = read(row, self.column).kind
+        value = self.value(row) or 0.0
+        if kind is Kind.UNKNOWN:
+            return f"may do better on {self._name} (unknown in the trial shown)"
+        if kind is Kind.AT_LEAST:
+            return (
+                f"may do better on {self._name} ({mark_bound(self.show(value), kind, IN_SENTENCE)})"
+            )
+        return self._mark_in_phrase(self.gains(value), value, kind)
+
+    def describe_cost(self, row: Row) -> str:
+        """Return `gives_up` for a trial, and say if its value is only a bound or unknown."""
+        kind = read(row, self.column).kind
+        value = self.value(row) or 0.0
+        if kind is Kind.UNKNOWN:
+            return f"an unknown value of {self._name}"
+        return self._mark_in_phrase(self.gives_up(value, row), value, kind)
+
+    @property
+    def _name(self) -> str:
+        return metric_name(self.column).removesuffix("_us")
+
+    def _mark_in_phrase(self, phrase: str, value: float, kind: Kind) -> str:
+        number = self.show(value)
+        return phrase.replace(number, mark_bound(number, kind, IN_SENTENCE), 1)
 
     def apart(self, one: float | None, other: float | None) -> int:
         """Return 1 if the first value is better, -1 if it is worse, and 0 within the tolerance.

@@ -54,7 +54,7 @@ BODY = """
 {figure}<p>{shared}</p>{no}<p>{jitter}</p>
 <details open><summary>All {count} configurations</summary>{table}
 <p class="faint">The large numbers are from seed {seed}, the most typical trial. The small numbers are
-the 95% confidence interval of the mean over all trials.</p></details>
+the 95% confidence interval of the mean over all trials. {bounds}</p></details>
 <details><summary>Commands that reproduce these numbers</summary>{commands}</details>"""
 
 
@@ -83,6 +83,7 @@ def choice_page(answer: Recommendation, whole: Recommendation, trials: Candidate
         count=len(rows),
         table=DisplayTable([list(map(_cell, heads, row)) for row in rows], [heads]).html(),
         seed=answer.seed,
+        bounds=escape(whole.bounds),
         commands="".join(
             f"<p><b>{escape(line.name)}</b></p><pre>{escape(line.command)}</pre>"
             for line in whole.lines

@@ -93,7 +93,7 @@ class RecommendationText:
         ]
 
     def _describe_gain(self, candidate: int, count: Criterion) -> str:
-        return count.gains(count.value(self.found.row(candidate)) or 0.0)
+        return count.describe_gain(self.found.row(candidate))
 
     def _subject(self, candidate: int) -> str:
         """Return the name by which the advice refers to a candidate, such as "Redis".
@@ -308,8 +308,7 @@ class RecommendationText:
                         > 0
                         < findings.apart(second, middle, count)
                     ):
-                        row = findings.row(middle)
-                        gone = count.gives_up(count.value(row) or 0.0, row)
+                        gone = count.describe_cost(findings.row(middle))
                         value = f"{apart[0]}={moved[apart[0]]}"
                         return f"A value in between is worse than both: {value} leads to {gone}."
                 for end in (first, second):

@@ -31,9 +31,10 @@ from capray.addons.choose.question import (
 )
 from capray.addons.choose.ranking import Findings
 from capray.addons.choose.trials import CandidateTrials
+from capray.common.plain_data import Row
 from capray.common.theme import join_names, percent
 from capray.errors import show_us
-from capray.measures.readings import NEVER
+from capray.measures.readings import NEVER, NO_VALUE, Kind, explain_bounds, mark_bound, read
 from capray.policies.common.render_config_files import format_value, render_config_files
 from capray.scenario.scenario import Scenario
 
@@ -125,6 +126,7 @@ class Recommendation(NamedTuple):
         jitter: A description of how jitter changes the result, if that was tested.
         advised: The recommended configurations, from which `to_copy` was built.
         every: Whether all configurations and their confidence intervals were requested.
+        bounds: Sentences that explain the marks of bounds in the table, or "".
     """
 
     about: str
@@ -143,6 +145,7 @@ class Recommendation(NamedTuple):
     jitter: str = ""
     every: bool = False
     advised: tuple[Candidate, ...] = ()
+    bounds: str = ""
 
 
 def build_recommendation(
@@ -175,6 +178,13 @@ def build_recommendation(
             advised, lambda it, values: ConfigSnippet("", render_config_files(it.policy, values))
         ),
         advised=advised,
+        bounds=" ".join(
+            explain_bounds(
+                read(findings.row(number), count.column)
+                for number in numbers
+                for count in table.counts
+            )
+        ),
     )
 
 
@@ -270,9 +280,7 @@ class _Table:
             number=candidate,
             name=self.names[candidate],
             called=self._called(candidate),
-            cells=tuple(
-                _cell(count, count.value(findings.row(candidate))) for count in self.counts
-            ),
+            cells=tuple(_cell(count, findings.row(candidate)) for count in self.counts),
             ranges=tuple(self._range(candidate, count) for count in self.counts),
             gives_up=self._gives_up(candidate),
             command=format_run_command(
@@ -284,14 +292,19 @@ class _Table:
         )
 
     def _range(self, candidate: int, count: Criterion) -> str:
-        summary = self.trials.summary(candidate, count.column)
+        summary = self.found.summaries[candidate][count.column]
         if self.found.means[candidate][count.column] == NEVER:
             return "unbounded"
         if summary.low is None or summary.high is None:
             return ""
+        kind = summary.reading.kind
         most = 1.0 if count.show is percent else summary.high
         low, high = count.show(max(0.0, summary.low)), count.show(min(summary.high, most))
-        return low if low == high else f"{low} to {high}"
+        return (
+            mark_bound(low, kind)
+            if low == high
+            else " to ".join(mark_bound(end, kind) for end in (low, high))
+        )
 
     def _gives_up(self, candidate: int) -> str:
         """Describe a candidate's values on the criteria where a remaining candidate is better, and
@@ -303,10 +316,7 @@ class _Table:
             for count in self.counts
             if count not in lacks and self._loses(count, [candidate]) and count.value(row)
         ]
-        costs = [
-            count.gives_up(count.value(row) or 0.0, row) + self._unavoidable_loss(count)
-            for count in lacks
-        ]
+        costs = [count.describe_cost(row) + self._unavoidable_loss(count) for count in lacks]
         return join_names([*dict.fromkeys(filter(None, costs))]) if any(costs) else ""
 
     def _unavoidable_loss(self, count: Criterion) -> str:
@@ -338,5 +348,8 @@ class _Table:
         return f"{own} with {join_names(others)}" if others else own
 
 
-def _cell(count: Criterion, value: float | None) -> str:
-    return DASH if value is None else count.show(value)
+def _cell(count: Criterion, row: Row) -> str:
+    kind = read(row, count.column).kind
+    if (value := count.value(row)) is None:
+        return NO_VALUE if kind is Kind.UNKNOWN else DASH
+    return mark_bound(count.show(value), kind)

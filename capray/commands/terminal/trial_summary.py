@@ -150,7 +150,7 @@ def _whole(
     table = Table("result column", "value")
     for name, value in measurement.items():
         if value is not None:
-            table.add_row(name, format_measure_value(name, value))
+            table.add_row(name, _format_reading(measurement, name))
     console.print(table)
     renamed = [
         f"{name} ({stored})"

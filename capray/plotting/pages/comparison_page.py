@@ -11,6 +11,7 @@ from typing import Any
 from capray.common.display_table import DisplayTable, TableCell, TableRow
 from capray.common.plain_data import Row
 from capray.common.theme import join_names
+from capray.measures.readings import NO_VALUE, Kind, mark_bound
 from capray.plotting.data.curve_comparison import build_comparison_curves
 from capray.plotting.data.curve_dimensions import label_in_result
 from capray.plotting.data.curve_results import PlottedResult, rows_for_plotting
@@ -39,7 +40,8 @@ ALL = """
 it uses Welch's interval. A difference is significant if its whole interval lies beyond the
 threshold, which is 0 by default, and it survives the correction for the number of tests. A paired
 difference can also be significant over all points of its configuration.
-New anomalies need no test. A tolerated change does not fail a regression test. Durations are in microseconds.{more}</p>"""
+New anomalies need no test. A tolerated change does not fail a regression test. Durations are in microseconds.
+A number with + is a lower bound, and one with &lt;= is an upper bound. The difference of two such bounds can be unknown (n/a).{more}</p>"""
 HEADINGS = {
     "in_every_pair": "large in every pair",
     "told_apart": "significant",
@@ -164,12 +166,20 @@ def _value_table(lines: Sequence[Mapping[str, Any]]) -> str:
         }
         for line in lines[:MOST_DIFFERENCES]
     )
-    rows = [[_cell(line.get(name)) for name in COLUMNS] for line in shown]
+    rows = [[_cell(line.get(name), _kind_of(line, name)) for name in COLUMNS] for line in shown]
     return DisplayTable(rows, [[HEADINGS.get(name, name) for name in COLUMNS]]).html()
 
 
-def _cell(value: Any) -> TableCell:
+def _kind_of(line: Mapping[str, Any], name: str) -> Kind:
+    """Return whether a number of a compared value is exact. An interval is like its difference."""
+    number = "difference" if name in ("low", "high") else name
+    return Kind(line.get(f"{number}_reading", Kind.EXACT.value))
+
+
+def _cell(value: Any, kind: Kind) -> TableCell:
     text = f"{value:.5g}" if isinstance(value, float) else str(value)
     if value is None or isinstance(value, bool):
         text = {None: "null", True: "yes", False: "no"}[value]
+    else:
+        text = NO_VALUE if kind is Kind.UNKNOWN else mark_bound(text, kind)
     return TableCell(text, attributes={"class": "w"} if isinstance(value, str) else NUMBER)

@@ -35,6 +35,7 @@ from capray.errors import InputError
 from capray.measures.definition import Anomaly, Direction
 from capray.measures.directions import flawless_value, worse_direction
 from capray.measures.findings import anomaly_kind_of, unit_of
+from capray.sweep.comparison.compared_bounds import name_bounds
 from capray.sweep.comparison.configuration_tests import pool_points
 from capray.sweep.comparison.multiple_testing import Hypothesis, reject_hypotheses
 from capray.sweep.comparison.point_matching import (
@@ -100,7 +101,7 @@ class _MetricTests(NamedTuple):
     `mean` compares the means. `censoring` compares the fractions of trials that ended before the
     measured event, for example before the replicas converged. `has_tolerance` is false if a
     threshold replaces the tolerance, and `was_inconsistent` says that some baseline trial with the
-    point's label was not linearizable.
+    point's label was not linearizable. `bounds` is the result of `name_bounds`.
     """
 
     coordinates: Line
@@ -112,6 +113,7 @@ class _MetricTests(NamedTuple):
     can_be_new: bool
     has_tolerance: bool
     was_inconsistent: bool
+    bounds: Mapping[str, str]
 
 
 def compare_rows(
@@ -137,7 +139,8 @@ def compare_rows(
     much worse than the baseline's trial with its seed, or than all of them if the seeds differ.
     `worse_if` is the metric's declared direction, without which any change may be for the worse.
     `configuration` is the label without the values of further axes, and `verdict` is the value of a
-    `Verdict`.
+    `Verdict`. If a mean or the difference rests on bounds, `first_reading`, `second_reading` or
+    `difference_reading` is "at least", "at most" or "unknown".
 
     `same_requests` says whether trials with the same seed received the same requests and can be
     paired. Raises InputError if the tables have no point in common.
@@ -188,6 +191,7 @@ def compare_rows(
                 can_be_new,
                 has_tolerance=not limits.replaces_tolerance(measure),
                 was_inconsistent=first_key[0] in inconsistent,
+                bounds=name_bounds(old, new, measure, mean.change.paired),
             )
         )
     pooled = _pool_by_configuration(compared)
@@ -364,6 +368,7 @@ def _judge_metric(
         "always_much_worse": is_always_large
         and bool(_is_worse(tests.direction, shift) or not tests.direction),
         **flags,
+        **tests.bounds,
     }
 
 

@@ -18,7 +18,7 @@ from typing import Any, NamedTuple
 
 from capray.common.plain_data import Row
 from capray.errors import invalid_value
-from capray.measures.readings import read
+from capray.measures.readings import Kind, Reading, read
 from capray.sweep.user_measures import AXIS_PREFIX
 
 DURATION_TOLERANCE = 0.05
@@ -30,15 +30,17 @@ class PointValues(NamedTuple):
 
     Attributes:
         duration_us: The mean partition duration.
-        values: Each metric's non-null values by seed.
+        values: Each metric's non-null values by seed, which include bounds.
         censored: For each metric and every seed, whether the measured event never happened.
         example: The row of one trial, which has the values of the point's axes.
+        inexact: For each metric, the reading of each seed that gives only a bound or is in doubt.
     """
 
     duration_us: float
     values: dict[str, dict[int, Any]]
     censored: Mapping[str, Mapping[int, bool]] = {}
     example: Mapping[str, Any] = {}
+    inexact: Mapping[str, Mapping[int, Reading]] = {}
 
     @property
     def configuration(self) -> str:
@@ -75,19 +77,25 @@ def group_by_point(rows: Iterable[Row], measures: Sequence[str]) -> dict[Place, 
     values: dict[Place, dict[str, dict[int, Any]]] = {}
     censored: dict[Place, dict[str, dict[int, bool]]] = {}
     examples: dict[Place, Row] = {}
+    inexact: dict[Place, dict[str, dict[int, Reading]]] = {}
     for row in sorted(rows, key=lambda row: str(row.get("key"))):
         place = place_of(row)
         durations_us.setdefault(place, []).append(row.get("duration_us") or 0)
         examples.setdefault(place, row)
         known = values.setdefault(place, {})
         censored_flags = censored.setdefault(place, {})
+        doubted = inexact.setdefault(place, {})
         for measure in measures:
             reading = read(row, measure)
             censored_flags.setdefault(measure, {})[row["seed"]] = reading.never_ended
             if reading.position is not None:
                 known.setdefault(measure, {})[row["seed"]] = reading.position
+            if reading.doubts and reading.kind is not Kind.EXACT:
+                doubted.setdefault(measure, {})[row["seed"]] = reading
     return {
-        place: PointValues(sum(us) / len(us), values[place], censored[place], examples[place])
+        place: PointValues(
+            sum(us) / len(us), values[place], censored[place], examples[place], inexact[place]
+        )
         for place, us in durations_us.items()
     }
 

@@ -1,0 +1,66 @@
+"""Say what follows for a comparison if some trials give only a bound of a metric, or no value.
+
+The significance tests take a bound for a value. They can therefore find no change, although the true
+value of the second result is much worse.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+
+from capray.common.plain_data import Row
+from capray.measures.readings import Doubt, Kind, Reading
+from capray.sweep.comparison.point_matching import Place, PointValues, group_by_point, match_points
+
+OPPOSITE = {Kind.AT_LEAST: Kind.AT_MOST, Kind.AT_MOST: Kind.AT_LEAST}
+
+
+def find_newly_unbounded_harms(
+    a: Iterable[Row], b: Iterable[Row], measures: Sequence[str], pairs: Mapping[str, str]
+) -> Iterator[tuple[Place, str, str]]:
+    """Yield the point, the metric and the reason of each harm that `b` may newly understate.
+
+    That is the case if some doubt leaves a larger fraction of the trials of `b` than of `a` without
+    an upper limit. A result therefore passes against itself.
+    """
+    first = group_by_point(a, measures)
+    second = group_by_point(b, measures)
+    for old, new in match_points(first, second, pairs):
+        for measure in second[new].inexact:
+            for doubt in Doubt:
+                before = _list_unbounded(first[old], measure, doubt)
+                after = _list_unbounded(second[new], measure, doubt)
+                share_before = len(before) / len(first[old].censored[measure])
+                if len(after) / len(second[new].censored[measure]) > share_before:
+                    yield new, measure, after[0].doubts[doubt]
+                    break
+
+
+def _list_unbounded(point: PointValues, measure: str, doubt: Doubt) -> list[Reading]:
+    readings = point.inexact.get(measure, {}).values()
+    return [it for it in readings if doubt in it.doubts and it.kind is not Kind.AT_MOST]
+
+
+def name_bounds(
+    old: PointValues, new: PointValues, measure: str, is_paired: bool
+) -> dict[str, str]:
+    """Return the fields that say which of two means and their difference is only a bound.
+
+    A sum of lower and upper bounds is unknown. An exact number gets no field.
+    """
+    first = _kinds_of_bounds(old, new if is_paired else old, measure)
+    second = _kinds_of_bounds(new, old if is_paired else new, measure)
+    difference = second | {OPPOSITE[kind] for kind in first}
+    parts = {"first": first, "second": second, "difference": difference}
+    return {f"{name}_reading": _kind_of_sum(kinds).value for name, kinds in parts.items() if kinds}
+
+
+def _kinds_of_bounds(point: PointValues, partner: PointValues, measure: str) -> set[Kind]:
+    """Return the kinds of bound among a point's trials whose seed has a value in `partner`."""
+    compared = partner.values.get(measure, {})
+    readings = point.inexact.get(measure, {})
+    return {it.kind for seed, it in readings.items() if seed in compared} & OPPOSITE.keys()
+
+
+def _kind_of_sum(kinds: Collection[Kind]) -> Kind:
+    return next(iter(kinds)) if len(kinds) == 1 else Kind.UNKNOWN
