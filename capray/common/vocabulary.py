@@ -47,6 +47,7 @@ CLAIMS = {
 # These names are prefixes of result columns, which a phase, a side and a unit can follow.
 METRICS = {
     "gap_write": "write_outage",
+    "gap_write_node": "slowest_node_write_outage",
     "gap_read": "read_outage",
     "stale_share_ordered": "stale_read_fraction",
     "stale_share": "provably_stale_read_fraction",

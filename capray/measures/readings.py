@@ -18,6 +18,7 @@ from functools import lru_cache
 from statistics import fmean
 from typing import Any, NamedTuple
 
+from capray.common.theme import format_duration
 from capray.measures.consistency.lost_writes import (
     COUNTS_LOSSES,
     LOWER_BOUND,
@@ -26,6 +27,7 @@ from capray.measures.consistency.lost_writes import (
     UNCHECKED,
 )
 from capray.measures.measure import NEVER_HAPPENED, definition_of
+from capray.measures.service.request_gaps import is_resolved
 from capray.measures.stored_doubts import STORED_DOUBTS, with_stored_doubts
 
 Metrics = Mapping[str, Any]
@@ -42,6 +44,8 @@ UPPER_BOUND_NOTE = (
     f"A value with {UPPER_BOUND_MARK} is an upper bound, because the requests were too sparse to "
     "time an outage."
 )
+WRITE_OUTAGE = "gap_write_us"
+NODE_OUTAGE = "gap_write_node_us"  # This is the write outage of the slowest node.
 NO_VERSIONS = "the trial does not record which writes the replicas hold"
 HIDDEN_LOSSES = "on these servers, a lost write goes unnoticed if its key is written again"
 
@@ -61,6 +65,7 @@ class Doubt(Enum):
     """A cause for which a trial gives a bound or nothing instead of an exact value."""
 
     SPARSE_REQUESTS = "the requests were too sparse to time an outage"
+    SLOWER_NODE = "a node had a longer write outage than its side"
     UNSETTLED = "the value could have grown in a longer trial"
     UNAVAILABLE_WRITES = "some acknowledged writes were only on servers that were down at the end"
     UNCHECKED_WRITES = "the loss of some writes cannot be decided"
@@ -135,8 +140,7 @@ _CONTEXT = frozenset(
     {
         *(LOWER_BOUND, UNAVAILABLE, UNCHECKED, "unsettled", "unsettled_loss", "unsettled_outage"),
         *("leader_changes", "divergence_final", "availability", *sum(_TRAFFIC.values(), ())),
-        REACHES_START,
-        STORED_DOUBTS,
+        *(REACHES_START, STORED_DOUBTS, WRITE_OUTAGE, NODE_OUTAGE),
     }
 )
 # The columns that can still grow after a trial that ends with one of these flags.
@@ -212,6 +216,32 @@ def read(row: Metrics, column: str, *, needs_evidence: bool = True) -> Reading:
     """
     if column in row:  # A study does not gain the metrics that it only stores for their doubts.
         row = with_stored_doubts(row)
+    if column in (WRITE_OUTAGE, NODE_OUTAGE) and row.get(NODE_OUTAGE) is not None:
+        return _read_write_outage(row, column)
+    return _read_column(row, column, needs_evidence)
+
+
+def _read_write_outage(row: Metrics, column: str) -> Reading:
+    """Read the write outage of the serving side or of its slowest node, which limit each other.
+
+    The side's value stays exact if a node had a longer outage, but confirms no limit below that one.
+    """
+    side = _read_column(row, WRITE_OUTAGE)
+    node = _read_column(row, NODE_OUTAGE)
+    flags = {row.get(flag_metric_of(it)) for it in (WRITE_OUTAGE, NODE_OUTAGE)}
+    is_same = row[NODE_OUTAGE] == row.get(WRITE_OUTAGE) and len(flags) == 1
+    if column == NODE_OUTAGE:
+        return side._replace(column=column) if is_same else node
+    if is_same or side.never_ended or node.low <= (row.get(WRITE_OUTAGE) or 0):
+        return side
+    length = word(node, format_duration, IN_SENTENCE_AS_LENGTH)
+    reason = f"the slowest node could not write for {length} (slowest_node_write_outage)"
+    return side._replace(
+        high=max(side.high, node.high), doubts={**side.doubts, Doubt.SLOWER_NODE: reason}
+    )
+
+
+def _read_column(row: Metrics, column: str, needs_evidence: bool = True) -> Reading:
     rules = _rules_of(column)
     doubts = _find_doubts(row, rules)
     if needs_evidence and column in _LIMITED_BY_START and row.get(REACHES_START):
@@ -325,6 +355,15 @@ def _missing_success(row: Metrics, kinds: Sequence[str] | None) -> str:
     if len(kinds) != 1 and not row.get("availability", 1):
         return "request"
     return missing[0] if missing else ""
+
+
+def read_slower_node_outage(row: Metrics) -> Reading | None:
+    """Return the slowest node's write outage if it is clearly longer than that of its side."""
+    if Doubt.SLOWER_NODE not in read(row, WRITE_OUTAGE).doubts:
+        return None
+    node = read(row, NODE_OUTAGE)
+    is_similar = is_resolved(row[NODE_OUTAGE] - row[WRITE_OUTAGE], row[NODE_OUTAGE])
+    return None if is_similar and not node.never_ended else node
 
 
 def read_or_provable(row: Metrics, column: str) -> Reading:
@@ -456,6 +495,8 @@ IN_SENTENCE = Wording(
     never_in_some="{text} in {counted} of {trials} trials",
     value_in_some="{text} in {counted} of {trials} trials",
 )
+# This words something that never ended by its length so far, as in "for at least 20 s".
+IN_SENTENCE_AS_LENGTH = IN_SENTENCE._replace(never_after_wait="at least {waited}")
 
 
 def word(reading: Reading, show: Callable[[float], str], wording: Wording = IN_TABLE) -> str:

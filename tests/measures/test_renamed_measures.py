@@ -35,6 +35,7 @@ def test_column_names_convert_between_old_and_current_results(
     renamed: Record,
 ) -> None:
     now = table.measure(renamed)
+    del now["gap_write_node_us"], now["gap_write_node_censored"]  # These are another metric's.
     old = {name.replace("gap_", "pause_"): value for name, value in now.items()}
     assert table.upgrade_column_names(old) == now
     assert table.downgrade_row(old, now) == old

@@ -242,14 +242,15 @@ def _list_outages(trial: TrialSummary, record: Record, measurement: Measurement)
     for kind in ("write",) if "reader_lag_us" in measurement else ("write", "read"):
         outage = read(measurement, f"gap_{kind}_us")
         gap_us = measurement.get(outage.column)
-        is_long = (gap_us or 0) >= LONG_US and trial.was_delayed(kind)
+        slower_node = trial.slower_node if kind == "write" else None
+        is_long = slower_node or (gap_us or 0) >= LONG_US and trial.was_delayed(kind)
         if gap_us is None or (outage.position is not None and not is_long):
             continue
         length_us = NEVER if outage.never_ended else gap_us
         if length_us > shown_us + LONG_US:
             yield (
                 f"{kind.capitalize()} outage",
-                describe_outage(record, kind, outage, trial.outages),
+                describe_outage(record, kind, outage, trial.outages, slower_node),
             )
             shown_us = length_us
     if (lag_us := measurement.get("reader_lag_us") or 0) >= LONG_US:

@@ -34,6 +34,10 @@ gap: The longest time without a durable write, or without a successful read, bet
     and the last request, in microseconds. It is measured for the worst shard and named client
     on the serving side. If an outage never ended, the value is a lower bound and the `_censored`
     flag is true. It is null if there is no fault or no later request.
+gap_write_node: The longest time in which one node on the serving side accepted no write from its
+    own client, in microseconds. It exceeds the side's outage if some nodes recover later than the
+    others. If such an outage never ended, the value is a lower bound and the `_censored` flag is
+    true. It is null if the write outage is null, or if only named clients sent writes.
 outage_unresolved: True if the requests were too sparse to tell the length of the longest write
     outage (`_write`) or read outage (`_read`), whose value is then only an upper bound. It is null
     if the outage is null.
@@ -120,6 +124,14 @@ DEFINITIONS = definitions_from_docstring(
         line="{kind} outage",
         since="2026-12-28",
         always=("gap_read_us", "gap_write_us"),
+    ),
+    Definition(
+        "gap_write_node",
+        "H",
+        worse="higher",
+        how="us",
+        line="write outage of the slowest node",
+        since="2027-01-04",
     ),
     Definition(
         "outage_unresolved",
@@ -408,6 +420,9 @@ def failover_columns(
         if outages.units.clients:
             row[f"outage_lower_bound_{kind}_us"] = outage and outage.proven_us
             row[f"requests_to_resolve_{kind}"] = outage and count_requests_to_resolve(outages, kind)
+    slowest = outages.slowest_node_outage
+    row["gap_write_node_us"] = slowest and slowest.length_us
+    row["gap_write_node_censored"] = slowest and not slowest.ended
     return row
 
 

@@ -10,7 +10,8 @@ request failed in it. Otherwise it counts for as long as a request was waiting. 
 each of several equal sides, and for each data centre to which a consistency level confines its
 clients. A shard that nobody tries again is taken to recover with the cluster (`healthy_periods`).
 
-A data centre does not count while all its nodes are down, nor while they start afterwards.
+A data centre does not count while all its nodes are down, nor while they start afterwards. A
+restarted node that still refuses its own client's connections shows no outage of a shard either.
 
 Each named client is examined alone in the same way (see capray.measures.inputs.request_units). All
 its requests count, at any server, except while a partition separates it from the serving side. If
@@ -35,6 +36,7 @@ from capray.measures.inputs.request_units import RequestUnits
 from capray.measures.inputs.request_waits import prompt_latency_us, request_ends
 from capray.measures.inputs.serving_side import ServingSide, serving_sides
 from capray.measures.inputs.trial_data import TrialData
+from capray.measures.service.node_outages import find_slowest_node_outage
 from capray.measures.service.request_gaps import Outage, UnitRequests
 from capray.record.operation_kinds import DELETES
 
@@ -70,6 +72,11 @@ class OutageFinder:
         """The longest write outage of the serving side."""
         return self.longest("write")
 
+    @cached_property
+    def slowest_node_outage(self) -> Outage | None:
+        """The longest write outage of a node's own client on the serving side."""
+        return find_slowest_node_outage(self)
+
     def longest(
         self, kind: str, nodes: Collection[int] | None = None, *, counts_idle: bool = False
     ) -> Outage | None:
@@ -81,9 +88,9 @@ class OutageFinder:
         if self.calendar.begins is None and not counts_idle:
             return None
         begins, ops = self.calendar.begins or 0, self.ops
-        succeeded, failed = self._outcomes
+        succeeded, failed = self.outcomes
         if nodes is None:
-            served, requested = self._on_side
+            served, requested = self.on_side
             served = served | self.of_counted_clients & ~self._doubtful
             failed = failed | self._doubtful
         else:
@@ -113,6 +120,10 @@ class OutageFinder:
         (_, positions), *shards = self.units.whole_and_shards(np.flatnonzero(good | sent))
         outages.append(requests.longest(positions, None))
         if not has_clients or (sent & ~self.of_counted_clients).any():
+            if nodes is None:
+                requests = requests._replace(
+                    failed=requests.failed & ~self._refused_by_starting_node
+                )
             healthy = [] if counts_idle else requests.healthy_periods()
             for shard, own in shards:
                 outages.append(requests.longest(own, None if counts_idle else shard, healthy))
@@ -179,12 +190,31 @@ class OutageFinder:
                 was_up, is_up = calendar.up_at(before), calendar.up_at(since)
                 if not was_up or not was_up.isdisjoint(datacenter) or is_up.isdisjoint(datacenter):
                     continue
-                accepted = np.array([op.error not in DOWN for op in ops], bool)
-                accepted &= self._sent_to(datacenter) & ~ops.final & (ops.due >= since)
+                accepted = self._accepted & self._sent_to(datacenter) & (ops.due >= since)
                 if accepted.any():
                     next_faults = [fault.at for fault in calendar.faults if fault.at >= since]
                     until = min([int(ops.due[accepted].min()), *next_faults])
                     yield _Start(datacenter, since, until)
+
+    @cached_property
+    def _accepted(self) -> Flags:
+        """Flag the workload's requests whose server accepted the connection."""
+        return np.array([op.error not in DOWN for op in self.ops], bool) & ~self.ops.final
+
+    @cached_property
+    def _refused_by_starting_node(self) -> Flags:
+        """Flag the requests of a restarted node's own client before that node opened its port.
+
+        A node that never opens its port again is not starting, so its requests are not flagged.
+        """
+        ops = self.ops
+        refused = np.zeros(len(ops), bool)
+        for node, spans in self.calendar.down.items():
+            for _, since in spans:
+                later = (ops.node == node) & (ops.due >= since)
+                if (accepted := later & self._accepted).any():
+                    refused |= later & (ops.due < ops.due[accepted].min())
+        return refused & ~self.units.is_named
 
     def _parts_over_time(self, kind: str) -> list[tuple[frozenset[int], ...]]:
         """Return each node's equal side or data centre in every time segment, without duplicates.
@@ -248,7 +278,7 @@ class OutageFinder:
         ops, is_named = self.ops, self.units.is_named
         counted = is_named & ~self.from_other_side
         is_later = ops.invoke >= (self.calendar.begins or 0)
-        expected = (is_named | self._on_side[1]) & is_later & ~self.from_other_side
+        expected = (is_named | self.on_side[1]) & is_later & ~self.from_other_side
         for kind in ("read", "write"):
             if not (expected & ops.of[kind]).any():
                 counted |= is_named & ops.of[kind]
@@ -272,7 +302,7 @@ class OutageFinder:
             doubtful |= (ops.complete >= since) & (ops.complete < until)
         if seen.keys is not None or seen.logs is not None or "txn" in ops.functions:
             doubtful &= self._leaves_no_evidence
-        served, failed = self._on_side[0], self._outcomes[1]
+        served, failed = self.on_side[0], self.outcomes[1]
         return doubtful & self.of_counted_clients & ops.of["write"] & ~served & ~failed
 
     @cached_property
@@ -281,13 +311,13 @@ class OutageFinder:
 
         A server that is known to have lost other writes gets no such benefit of the doubt.
         """
-        succeeded, failed = self._outcomes
+        succeeded, failed = self.outcomes
         losers = set(self.ops.node[self.seen.lost].tolist())
-        is_deposed = self._sent_to(losers) & ~self._on_side[0]
+        is_deposed = self._sent_to(losers) & ~self.on_side[0]
         return (self._doubtful | ~succeeded & ~failed) & ~is_deposed
 
     @cached_property
-    def _outcomes(self) -> tuple[Flags, Flags]:
+    def outcomes(self) -> tuple[Flags, Flags]:
         """Flag the requests that succeeded for good, and those that failed or were lost."""
         ops, lost = self.ops, self.seen.lost
         succeeded, failed = ops.ok.copy(), ~ops.ok
@@ -298,7 +328,7 @@ class OutageFinder:
         return succeeded, failed
 
     @cached_property
-    def _on_side(self) -> tuple[Flags, Flags]:
+    def on_side(self) -> tuple[Flags, Flags]:
         """Flag the requests that the serving side answered, and those that it was to answer.
 
         The second group includes a remote client on that side that only tried other servers.

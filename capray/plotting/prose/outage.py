@@ -18,7 +18,14 @@ from capray.measures.inputs.phases import FaultTimeline, span_of
 from capray.measures.inputs.serving_side import ServingSide
 from capray.measures.inputs.trial_data import TrialData
 from capray.measures.measure import measure
-from capray.measures.readings import IN_SENTENCE, Kind, Reading, read, word
+from capray.measures.readings import (
+    IN_SENTENCE_AS_LENGTH,
+    Kind,
+    Reading,
+    read,
+    read_slower_node_outage,
+    word,
+)
 from capray.measures.service.outages import OutageFinder
 from capray.measures.service.request_gaps import Outage
 from capray.measures.side_names import name_nodes, name_side_by_nodes, name_side_in_words
@@ -31,15 +38,20 @@ MOST_SIDES = 3  # Further sides that acknowledged writes are only counted.
 
 def format_outage(outage: Reading) -> str:
     """Return an outage's length, as in `32 s`, `at most 9 s`, or `at least 20 s` if it never ended."""
-    return word(outage, format_duration, IN_SENTENCE._replace(never_after_wait="at least {waited}"))
+    return word(outage, format_duration, IN_SENTENCE_AS_LENGTH)
 
 
 def describe_outage(
-    record: Record, kind: str, reading: Reading, finder: OutageFinder | None = None
+    record: Record,
+    kind: str,
+    reading: Reading,
+    finder: OutageFinder | None = None,
+    slower_node: Reading | None = None,
 ) -> str:
     """Return a phrase such as `32 s on the majority side, ended by a failover`, followed by the
     outage of another side of a partition if that outage was longer. `reading` is the trial's outage
-    for this kind of request, and `finder` is that of the trial's summary."""
+    for this kind of request, and `finder` is that of the trial's summary. `slower_node` is the
+    outage of the slowest node, if that was clearly longer than the side's."""
     if finder is None:
         calendar = FaultTimeline(record.faults, record.nodes)
         finder = OutageFinder(TrialData(record.history, calendar, record=record))
@@ -60,7 +72,7 @@ def describe_outage(
     )
     where = "the running nodes" if len(side) > 1 else "the running node"
     if is_shared and len(side) + sum(map(len, others)) == record.nodes:
-        where = "every node"
+        where = "the cluster as a whole" if slower_node else "every node"
     elif cut is not None:
         where = _name_side(cut, side)
     if main.nodes and main.nodes != serving.side and not _is_common(finder, kind, main, serving):
@@ -82,6 +94,10 @@ def describe_outage(
         and not _outlasts_fault(record, main)
     ):
         text += ", ended by a failover"
+    if slower_node and (slowest := finder.slowest_node_outage):
+        never = ", never ended" if slower_node.never_ended else ""
+        node = f" ({name_nodes(slowest.nodes)}{never})" if slowest.nodes else ""
+        text += f"; {format_outage(slower_node)} on the slowest node{node}"
     if cut and rest and (nodes := _find_longer_outage(finder, kind, main, others)):
         text += f"; {_describe_side(others[nodes], _name_side(cut, nodes))}"
     return text
@@ -90,7 +106,9 @@ def describe_outage(
 def describe_gap(record: Record, kind: str, gap_us: int) -> str:
     """Describe an outage from its length instead of its reading, as released programs ask for it."""
     column = f"gap_{kind}_us"
-    return describe_outage(record, kind, read({**measure(record), column: gap_us}, column))
+    row = {**measure(record), column: gap_us}
+    slower_node = read_slower_node_outage(row) if kind == "write" else None
+    return describe_outage(record, kind, read(row, column), slower_node=slower_node)
 
 
 def _find_longer_outage(

@@ -39,7 +39,7 @@ from capray.measures.inputs.phases import (
 )
 from capray.measures.inputs.trial_data import TrialData, shared_trial_data, trial_data_of
 from capray.measures.measure import measure
-from capray.measures.readings import Doubt, Kind, Metrics, Reading, read
+from capray.measures.readings import Doubt, Kind, Metrics, Reading, read, read_slower_node_outage
 from capray.measures.service.availability import drop_boot_operations, find_boot_ends
 from capray.measures.service.outages import OutageFinder
 from capray.measures.side_names import name_side_by_nodes, name_side_in_words, side_order
@@ -121,6 +121,7 @@ class TrialSummary(NamedTuple):
     anomalies: tuple[Anomaly, ...] = ()  # The kinds that the trial's metrics show, worst first.
     is_partly_checked: bool = False  # Whether an anomaly could have gone unnoticed.
     write_outage: Reading = Reading("gap_write_us", Kind.NOT_APPLICABLE)
+    slower_node: Reading | None = None  # The slowest node's write outage, if it is clearly longer.
 
     @property
     def unmarked_anomaly(self) -> Anomaly | None:
@@ -215,6 +216,7 @@ def summarize_trial(
         anomalies=anomalies,
         is_partly_checked=_is_partly_checked(row),
         write_outage=read(row, "gap_write_us"),
+        slower_node=read_slower_node_outage(row),
     )
     return summary._replace(
         outages=OutageFinder(seen), running=_tally_running(record, calendar, requests)

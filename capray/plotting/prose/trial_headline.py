@@ -133,6 +133,8 @@ def _describe_write_outage(trial: TrialSummary, record: Record) -> str:
         return ""
     if outage.never_ended:
         return f" The write outage lasted {format_outage(outage)} and never ended."
+    if trial.slower_node is not None:
+        return f" The slowest node could not write for {format_outage(trial.slower_node)}."
     if outage.position is None:
         is_sparse = Doubt.SPARSE_REQUESTS in outage.doubts
         return (

@@ -1,0 +1,121 @@
+"""The slowest node's write outage counts what a node's own client suffered, and nothing else."""
+
+import pytest
+from msgspec.structs import replace
+from support.operations import operation
+from support.record_builders import S, crash_window, partition_window, record
+
+import capray
+from capray.measures.readings import Doubt, Kind, read, read_slower_node_outage
+from capray.plotting.prose.outage import describe_gap
+from capray.record.record import FaultWindow
+
+CUT = partition_window(2 * S, 30 * S, (0,), (1, 2))
+LOSS = FaultWindow(kind="link", at=2 * S, until=30 * S, nodes=(0, 1, 2))
+HEALTHY = "." * 30
+
+
+def trial(*outcomes, fault=CUT, roles=None):
+    """Return a record in which each node writes once a second: `.` succeeds and `x` fails."""
+    history = []
+    for node, line in enumerate(outcomes):
+        for second, outcome in enumerate(line):
+            if outcome != " ":
+                at = second * S
+                write = operation(node, "write", at, at + 1, node=node, key="x", value=len(history))
+                history.append(replace(write, type="ok" if outcome == "." else "fail"))
+    history.sort(key=lambda op: op.invoke)
+    return replace(record(history, None, [fault], end=40 * S), roles=roles)
+
+
+def slower_by_seconds(found):
+    reading = read_slower_node_outage(capray.measure(found))
+    return reading and ("never" if reading.never_ended else reading.exact // S)
+
+
+@pytest.mark.parametrize(
+    ("third_node", "seconds"),
+    [
+        ("..xxxxxxxxxxx.................", 10),
+        ("..x    x    x.................", 10),
+        (
+            "..x         x.................",
+            None,
+        ),  # Two failures do not prove the time between them.
+        ("..                      ......", None),  # The client was idle.
+        ("..xxxxxxxxxxxxxxxxxxxxxxxxxxxx", "never"),
+        ("xxxxxxxxxxxxxxxxxxxxxxxxxxxxxx", None),  # This replica always rejects writes.
+    ],
+)
+def test_a_run_of_failures_is_an_outage_of_its_node(third_node, seconds):
+    assert slower_by_seconds(trial(HEALTHY, HEALTHY, third_node)) == seconds
+
+
+def test_a_node_off_the_serving_side_does_not_count():
+    assert slower_by_seconds(trial("..xxxxxxxxxxx.................", HEALTHY, HEALTHY)) is None
+
+
+def test_a_crashed_node_counts_again_only_after_its_first_success():
+    crash = crash_window(2 * S, 5 * S, 2)
+    assert not slower_by_seconds(trial(HEALTHY, HEALTHY, "..xxxxxxxxxxx......", fault=crash))
+    assert slower_by_seconds(trial(HEALTHY, HEALTHY, "..xxxxx..xxxxxx....", fault=crash)) == 5
+
+
+def test_a_former_primary_that_became_read_only_has_no_outage():
+    roles = [(0, 2, "leader"), (2 * S, 2, "follower"), (2 * S, 1, "leader")]
+    found = trial("x" * 30, "xx" + "." * 28, ".." + "x" * 28, roles=roles)
+    assert slower_by_seconds(found) is None
+
+
+def test_scattered_failures_under_packet_loss_are_no_outage():
+    lossy = "..x.....x...x......x....x....."
+    sparse = "..x    x    x    .    .    .  "
+    assert slower_by_seconds(trial(lossy, HEALTHY, sparse, fault=LOSS)) is None
+    assert slower_by_seconds(trial(lossy, HEALTHY, ".." + "x" * 21 + "...", fault=LOSS)) == 20
+
+
+def test_a_write_that_waits_is_an_outage_of_its_node():
+    found = trial(HEALTHY, HEALTHY, "...")
+    slow = next(op for op in found.history if op.node == 2 and op.invoke == 2 * S)
+    slow.complete = 14 * S
+    assert slower_by_seconds(found) == 12
+
+
+def test_the_slowest_node_leaves_a_smaller_limit_on_its_side_unconfirmed():
+    row = {"gap_write_us": 11 * S, "gap_write_node_us": 30 * S}
+    side = read(row, "gap_write_us")
+    assert (side.exact, side.low, side.high) == (11 * S, 11 * S, 30 * S)
+    assert "30 s" in side.doubts[Doubt.SLOWER_NODE]
+    assert read(row, "gap_write_node_us").exact == 30 * S
+
+
+def test_without_a_slower_node_both_outages_have_the_same_reading():
+    row = {"gap_write_us": 9 * S, "gap_write_node_us": 9 * S, "outage_unresolved_write": True}
+    assert read(row, "gap_write_node_us").kind is Kind.AT_MOST
+    assert Doubt.SLOWER_NODE not in read(row, "gap_write_us").doubts
+
+
+@pytest.mark.repeats
+@pytest.mark.parametrize("seed", range(3))
+def test_zookeepers_observers_wait_longer_than_its_voters(seed):
+    cut = {"shape": "isolate-leader", "at": "5s", "for": "40s"}
+    scenario = {"policy": "zookeeper", "nodes": 5, "faults": [cut], "workload": {"rate": 4}}
+    found = capray.simulate({**scenario, "settings": {"voters": 3}}, seed)
+    row = capray.measure(found)
+    assert row["write_outage"] < 13 * S
+    assert 27 * S < row["slowest_node_write_outage"] < 33 * S
+    assert "on the slowest node" in describe_gap(found, "write", row["write_outage"])
+    only_voters = capray.measure(capray.simulate({**scenario, "settings": {"voters": 0}}, seed))
+    assert read_slower_node_outage(only_voters) is None
+
+
+@pytest.mark.repeats
+@pytest.mark.parametrize("seed", range(3))
+def test_a_starting_node_is_no_outage_of_an_idle_shard(seed):
+    crash = {"kind": "crash-process", "nodes": [0], "at": "10s", "for": "10s"}
+    workload = {"total_rate": 24, "keys": 50}
+    scenario = {"policy": "cassandra", "nodes": 5, "faults": [crash], "workload": workload}
+    row = capray.measure(capray.simulate({**scenario, "clients": []}, seed))
+    assert row["availability_after_write"] < 1
+    assert row["write_outage"] < 2 * S
+    assert row["slowest_node_write_outage"] == row["write_outage"]
