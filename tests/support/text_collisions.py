@@ -15,6 +15,8 @@ from pathlib import Path
 from generators import chromium
 from generators.chromium import Browser, open_browser
 
+from capray.plotting.prose.curves_caption import BOUND_ARROWS
+
 WIDTHS = (830, 1300)
 SLACK = 3  # The box of a text is larger than its letters by about this many pixels.
 Corners = Sequence[tuple[float, float]]
@@ -84,8 +86,10 @@ def _find_faults(browser: Browser) -> Iterator[str]:
         if not all(_is_inside(corners, *frame) for frame in frames):
             yield f"{figure}: {text!r} is cut off"
     for (figure, text, corners, _), (_, other, other_corners, _) in combinations(texts, 2):
-        # The growth marks of coinciding lines coincide like the markers to which they belong.
-        if not text == other == "+" and _overlap(corners, other_corners):
+        # The arrows of coinciding lines coincide like the markers to which they belong.
+        if not (text == other and text in BOUND_ARROWS.values()) and _overlap(
+            corners, other_corners
+        ):
             yield f"{figure}: {text!r} overlaps {other!r}"
 
 

@@ -52,6 +52,8 @@ def axis_range(axis: CurveAxis) -> tuple[float, float]:
     lowest, highest = axis.ticks[0].position, axis.ticks[-1].position
     if not axis.is_numeric:
         return lowest - 0.5, highest + 0.5
+    if 0 < lowest == highest and not axis.is_log:  # A single value lies in the middle.
+        return 0.0, 2 * highest
     if axis.is_log:
         lowest, highest = math.log10(lowest), math.log10(highest)
     margin = 0.04 * (highest - min(lowest, lowest if axis.is_log else 0)) or 1.0
@@ -73,9 +75,11 @@ def readable_ticks(axis: CurveAxis, width_px: float) -> list[Tick]:
     """Return the ticks whose texts do not overlap on an axis of this width.
 
     A linear axis that starts at zero also gets a tick at 0 if its text fits. A linear axis with many
-    values gets round ticks instead.
+    values gets round ticks instead. Categories keep all their ticks.
     """
-    if axis.is_numeric and not axis.is_log and len(axis.ticks) > 6:
+    if not axis.is_numeric:
+        return axis.ticks
+    if not axis.is_log and len(axis.ticks) > 6:
         left, right = axis_range(axis)
         ticks = round_ticks(max(0, left), axis.ticks[-1].position, max(3, int(width_px / 26)))
         return [tick for tick in ticks if tick.position <= right]

@@ -14,10 +14,11 @@ from typing import Any, NamedTuple
 
 from capray.common.plain_data import Row
 from capray.common.text_files import format_csv
+from capray.common.theme import format_duration
 from capray.common.vocabulary import metric_column
 from capray.errors import invalid_value
 from capray.measures.findings import unit_of
-from capray.measures.readings import mark_bound, read
+from capray.measures.readings import combine, read, word
 from capray.plotting.data.applicability import (
     has_remote_clients,
     is_loss_measurable,
@@ -50,6 +51,7 @@ from capray.plotting.data.plot_series import Estimate, read_point
 from capray.plotting.data.summary_by_database import default_size_and_duration
 from capray.plotting.figures.interactive.style import DASHES, MARKERS, LineStyle
 from capray.plotting.prose.curves_caption import (
+    BOUND_ARROWS,
     describe_missing_values,
     name_real_servers,
     warn_of_other_scenarios,
@@ -69,6 +71,7 @@ MOST_OVERLAID = 6  # More lines than this cannot be told apart in one panel.
 MOST_ROWS = 40  # The number of configurations or rows of panels that a figure has room for.
 LONGEST_TITLE = 70  # characters
 MILLISECONDS = "milliseconds"
+LONGEST_TICK = 5  # The characters that fit beside a narrow panel.
 
 
 class Metric(NamedTuple):
@@ -105,15 +108,30 @@ LOST_WRITES = Metric(
 )
 ALL_LOST_WRITES = Metric("lost_writes", "Lost writes", "number of writes", "count")
 CONVERGENCE = Metric("convergence_us", "Time to converge", "seconds", "us")
+SHARE_UNITS = {"availability": AVAILABILITY.unit, "stale": STALE_READS.unit}  # by first word
+# The clients of which an availability is a fraction, by the part of the column that names them.
+CLIENTS = {**dict.fromkeys(("minority", "majority", "largest"), "side's"), "node": "node's"}
+
+
+def _unit_of_share(column: str) -> str:
+    """Return the unit of a fraction, which says of whose requests an availability is a part."""
+    first, *parts = column.split("_")
+    if first != "availability":
+        return SHARE_UNITS.get(first, "")
+    requests = f"{parts[-1]}s" if parts[-1:] in (["read"], ["write"]) else "requests"
+    if owner := next((CLIENTS[part] for part in parts if part in CLIENTS), ""):
+        return f"% of the {owner} {requests}"
+    return AVAILABILITY.unit if requests == "requests" else f"% of {requests}"
+
+
 MINORITY, MAJORITY, WORST_NODE = (
-    AVAILABILITY._replace(column=column, title=f"Availability, {clients}")
+    Metric(column, f"Availability, {clients}", _unit_of_share(column), "share")
     for column, clients in (
         ("availability_during_minority", "minority side"),
         ("availability_during_majority", "majority side"),
         ("availability_worst_node_during", "worst node"),
     )
 )
-SHARE_UNITS = {"availability": AVAILABILITY.unit, "stale": STALE_READS.unit}  # by first word
 
 
 class CurveLine(NamedTuple):
@@ -135,8 +153,8 @@ class CurvePoint(NamedTuple):
     is_median: bool = False
 
     def growth_mark(self, metric: Metric) -> str:
-        """Return the mark of a value that is only a lower or an upper bound, or ""."""
-        return mark_bound("", read_point(self.trials, metric.column).kind)
+        """Return the arrow of a value that is only a lower or an upper bound, or ""."""
+        return BOUND_ARROWS.get(read_point(self.trials, metric.column).kind, "")
 
 
 class CensoredPoint(NamedTuple):
@@ -203,6 +221,7 @@ class Curves(NamedTuple):
     # A report shows this shorter caption, and folds away the other sentences of `caption`.
     caption_in_report: str = ""
     folded_notes: Sequence[str] = ()
+    compares_configurations: bool = False  # Whether they are drawn as the horizontal axis.
 
     @property
     def varies(self) -> bool:
@@ -230,15 +249,34 @@ class Curves(NamedTuple):
         return next((line.name or label for line in self.printed_lines if line.label == label), "")
 
 
+def describe_wait(points: Iterable[CensoredPoint], metric: Metric, as_tick: bool = False) -> str:
+    """Return the bound that holds for all censored trials of these points, such as `>25 s`.
+
+    The text is that of a table. With `as_tick`, a long text has the unit of the axis instead.
+    """
+    readings = (read(row, metric.column) for point in points for row in point.trials)
+    wait = combine(it for it in readings if it.never_ended)
+    text = word(wait, format_duration)
+    if as_tick and len(text) > LONGEST_TICK:
+        return word(wait, lambda us: f"{float(f'{us / metric.divisor:.3g}'):g}")
+    return text
+
+
+def label_band(panels: Sequence[Panel]) -> str:
+    """Return the tick of the band of censored trials that these panels of one metric share."""
+    points = [point for panel in panels for own in panel.censored.values() for point in own]
+    return describe_wait(points, panels[0].metric, as_tick=True) if points else ""
+
+
 def metric_for(column: str, rows: Sequence[Row] = ()) -> Metric:
     """Return the title and the unit for any numeric column of the results in `rows`."""
     for metric in (AVAILABILITY, STALE_READS, LOST_WRITE_TIME, LOST_WRITES, ALL_LOST_WRITES):
         if metric.column == column:
             return metric
     how = unit_of(column)
-    units = {"us": "seconds", "share": SHARE_UNITS.get(column.partition("_")[0], "")}
-    if column.startswith("availability") and column.endswith(("_read", "_write")):
-        units["share"] = f"% of {column.rpartition('_')[2]}s"
+    units = {"us": "seconds", "share": _unit_of_share(column)}
+    if column == "discarded_writes":
+        units[how] = LOST_WRITES.unit
     return Metric(column, title_of(column, rows), units.get(how, ""), how)
 
 
@@ -316,6 +354,8 @@ def build_curves(
     real = _find_real_series(axes)
     caption = write_caption(axes, manifest, metrics, columns, absent, omitted, bool(real))
     columns = [[_with_markers(panel, real) for panel in own] for own in columns]
+    has_one_point = len(axes) == 1 == len(axes[0].ticks) and RESULT not in rows[0]
+    compares_configurations = has_one_point and not (x or series) and overlay is not False
     if overlay is None:
         overlay = bool(metrics or by) and len(shown) <= MOST_OVERLAID
     if overlay and not series:
@@ -339,6 +379,7 @@ def build_curves(
         caption_of_lines=" ".join(caption.of_lines),
         caption_in_report=" ".join(caption.in_report),
         folded_notes=caption.folded,
+        compares_configurations=compares_configurations and bool(columns),
     )
 
 

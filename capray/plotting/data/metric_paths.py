@@ -28,8 +28,10 @@ from capray.plotting.data.metric_titles import title_against
 from capray.sweep.storage.manifest import Manifest
 
 PATHS = "Each path leads from the shortest partition to the longest, which has the large marker."
-NO_VALUE, NEVER = "n/a", "never"  # The bands beside a scale, for the points without a value.
+# The bands beside a scale, for the points without a value. The second is labelled with its bound.
+NO_VALUE, NEVER = "n/a", "never"
 NO_STALE_READS = f"Stale reads do not apply ({NO_VALUE}) to a log, or if no read succeeded."
+SIDEWAYS = "A horizontal arrow marks a bound on the horizontal axis."
 MIXED_OUTCOMES = "Some points combine trials with distinct outcomes."
 
 
@@ -76,6 +78,7 @@ def build_metric_paths(
         curves.caption,
         MIXED_OUTCOMES if any(panel.singles for row in curves.panels for panel in row) else "",
         *_describe_bands(curves),
+        SIDEWAYS if any(_has_bounds(row[0]) for row in curves.panels) else "",
     ]
     return MetricPaths(*curves)._replace(
         title=title_against([it.title for it in metrics if it.column in known], x.title),
@@ -90,6 +93,10 @@ def find_bands(panel: Panel, label: str) -> dict[Tick, str]:
     censored = {point.tick for point in panel.censored.get(label, ())}
     unknown = panel.axis.trials[label].keys() - known
     return {tick: NEVER if tick in censored else NO_VALUE for tick in unknown}
+
+
+def _has_bounds(panel: Panel) -> bool:
+    return any(point.growth_mark(panel.metric) for point in chain(*panel.points.values()))
 
 
 def _describe_bands(curves: Curves) -> Iterator[str]:

@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 from capray.plotting.data.curve_axes import Tick
 from capray.plotting.data.curve_scales import is_log_scale, value_ticks_for
-from capray.plotting.data.curves import CurveLine, CurvePoint, Panel
+from capray.plotting.data.curves import CurveLine, CurvePoint, Panel, label_band
 from capray.plotting.data.metric_paths import NEVER, NO_VALUE, MetricPaths, find_bands
 from capray.plotting.data.plot_series import describe_missing
 from capray.plotting.figures.interactive.label_placement import (
@@ -25,8 +25,13 @@ from capray.plotting.figures.interactive.label_placement import (
     place_label,
 )
 from capray.plotting.figures.interactive.style import format_trial_coverage
+from capray.plotting.figures.point_notes import turn_sideways
 from capray.plotting.figures.static.canvas import text_width, wrap_evenly
-from capray.plotting.figures.static.plot_frame import format_point
+from capray.plotting.figures.static.plot_frame import (
+    BOUND_MARKER,
+    SIDEWAYS_BOUND_MARKER,
+    format_point,
+)
 
 Pixel = tuple[float, float]
 # The distance of a band from its scale, and the room at each end, as fractions of the scale.
@@ -68,6 +73,7 @@ class Scale:
         needed = {band for panel, label in shown for band in find_bands(panel, label).values()}
         places = {NO_VALUE: -BAND_GAP, NEVER: 1 + BAND_GAP}
         self._bands = {name: place for name, place in places.items() if name in needed}
+        self._labels = {NO_VALUE: NO_VALUE, NEVER: label_band(panels)}
         used = [0, 1, *self._bands.values()]
         self.ends = self._value_at(min(used) - PADDING), self._value_at(max(used) + room_at_end)
 
@@ -80,7 +86,8 @@ class Scale:
     @property
     def labelled_ticks(self) -> list[Tick]:
         """The ticks of the values and of the bands."""
-        return [*self.ticks, *(Tick(self._value_at(at), name) for name, at in self._bands.items())]
+        bands = (Tick(self._value_at(at), self._labels[name]) for name, at in self._bands.items())
+        return [*self.ticks, *bands]
 
     @property
     def bands(self) -> list[tuple[float, float]]:
@@ -135,6 +142,13 @@ class PathMarker(NamedTuple):
     growth_mark: str
 
     @property
+    def bound_marker(self) -> str:
+        """The bar that replaces the path's own marker if a coordinate is a bound, or ""."""
+        if not self.growth_mark:
+            return ""
+        return BOUND_MARKER if turn_sideways(self.growth_mark[0]) else SIDEWAYS_BOUND_MARKER
+
+    @property
     def radius(self) -> float:
         return self.size * (1 + RING_GROWTH * self.ring)
 
@@ -155,12 +169,13 @@ class ConfigurationPath(NamedTuple):
 
     @property
     def runs(self) -> list[list[PathMarker]]:
-        """The groups of markers that a line joins. No line leads into or out of a band."""
+        """The groups of markers that a line joins. No line leads to a bound or into a band."""
 
-        def bands(marker: PathMarker) -> list[float | None]:
-            return [None if it.point else it.value for it in (marker.x, marker.y)]
+        def group(marker: PathMarker) -> object:
+            bands = [None if it.point else it.value for it in (marker.x, marker.y)]
+            return marker.duration if marker.growth_mark else bands
 
-        return [list(run) for _, run in groupby(self.markers, bands)]
+        return [list(run) for _, run in groupby(self.markers, group)]
 
 
 class PathPlot:
@@ -229,8 +244,9 @@ class PathPlot:
         return next(ring for ring in count() if ring not in used)
 
     def _growth_mark(self, x: Coordinate, y: Coordinate) -> str:
-        points = ((x.point, self.x.metric), (y.point, self.y.metric))
-        return max(point.growth_mark(metric) if point else "" for point, metric in points)
+        """Return an arrow for each coordinate that is a bound, along the axis of that coordinate."""
+        across = x.point.growth_mark(self.x.metric) if x.point else ""
+        return (y.point.growth_mark(self.y.metric) if y.point else "") + turn_sideways(across)
 
     def _place_name(
         self, path: ConfigurationPath, longest: Tick

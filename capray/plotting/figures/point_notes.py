@@ -9,14 +9,24 @@ from __future__ import annotations
 from itertools import count
 from typing import NamedTuple
 
-from capray.measures.readings import GROWTH_MARK, UPPER_BOUND_MARK
+from capray.measures.readings import Kind
 from capray.plotting.figures.static.canvas import text_width
+from capray.plotting.prose.curves_caption import BOUND_ARROWS
 
 NOTE_SIZE = 9  # pixels
+ARROW_SIZE = 15
 LINE_HEIGHT = 1.3 * NOTE_SIZE  # This is Plotly's line spacing.
 ABOVE_POINT = 7  # pixels from a point to the baseline of the nearest note above it
 BELOW_POINT = 13
 LEFT_OF_ANCHOR = {"start": 0.0, "middle": 0.5, "end": 1.0}  # as fractions of a text's width
+
+
+def turn_sideways(arrow: str) -> str:
+    """Return the arrow of a bound for a horizontal scale, or "" for any other text."""
+    return {
+        BOUND_ARROWS[Kind.AT_LEAST]: "\N{RIGHTWARDS ARROW}",
+        BOUND_ARROWS[Kind.AT_MOST]: "\N{LEFTWARDS ARROW}",
+    }.get(arrow, "")
 
 
 class PointNote(NamedTuple):
@@ -27,19 +37,34 @@ class PointNote(NamedTuple):
     anchor: str = "middle"
 
     @property
+    def is_arrow(self) -> bool:
+        """Whether the note only marks a bound, and is then larger than other notes."""
+        return self.text in BOUND_ARROWS.values()
+
+    @property
+    def size(self) -> float:
+        """The font size in pixels."""
+        return ARROW_SIZE if self.is_arrow else NOTE_SIZE
+
+    @property
     def down(self) -> float:
         """The pixels from the point down to the baseline of the text."""
         further = LINE_HEIGHT * (abs(self.level) - 1)
-        return -ABOVE_POINT - further if self.level > 0 else BELOW_POINT + further
+        nudge = (5 if self.level > 0 else -1) if self.is_arrow else 0  # It touches its bar.
+        return nudge + (-ABOVE_POINT - further if self.level > 0 else BELOW_POINT + further)
 
 
 class NotePlacer:
-    """Remembers the notes of one panel. No note is raised above the pixel `top`."""
+    """Remembers the notes of one panel. No note is raised above the pixel `top`.
 
-    def __init__(self, left: float, right: float, top: float) -> None:
+    The arrow of an upper bound hangs below its point, unless it would cross the pixel `bottom`.
+    """
+
+    def __init__(self, left: float, right: float, top: float, bottom: float) -> None:
         self.left = left
         self.right = right
         self.top = top
+        self.bottom = bottom
         self.placed: list[tuple[str, float, float, float]] = []  # text, left, right and baseline
 
     def place(self, x: float, y: float, text: str, size: float = NOTE_SIZE) -> PointNote:
@@ -54,11 +79,13 @@ class NotePlacer:
             anchor = "end"
         left = x - width * LEFT_OF_ANCHOR[anchor]
         highest = max(1, int((y - self.top) / LINE_HEIGHT))
+        if text == BOUND_ARROWS[Kind.AT_MOST] and y + BELOW_POINT < self.bottom:
+            highest = 0
         for attempt in count(1):
             note = PointNote(text, attempt if attempt <= highest else highest - attempt, anchor)
             covered = self._texts_at(left, left + width, y + note.down)
             # Each line keeps its mark, because a user can hide the others.
-            if text in (GROWTH_MARK, UPPER_BOUND_MARK):
+            if note.is_arrow:
                 covered.discard(text)
             if text in covered:
                 return PointNote()

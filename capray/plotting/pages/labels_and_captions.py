@@ -108,14 +108,16 @@ OUTAGES = ("read_outage_us", "write_outage_us")
 POINT_RULE = "Each point is a mean over seeds with its 95% confidence interval."
 MENU_CAPTION = (
     f"{POINT_RULE} Hollow markers are single trials. A count such as 2/3 says how many trials have "
-    "a value or, at “never”, in how many the event did not happen."
+    "a value or, above the scale, in how many the event had not happened by the end. An arrow marks "
+    "a bound, and points to where the true value can be."
 )
 CAPTIONS = {
     "times": Caption(
         "Failover time by timeout",
         "The plot shows the time from the start of the partition to the first successful request on "
         "the largest side, and the longest outage, for the longest partition of the sweep. "
-        f"{POINT_RULE} A count at the right edge says in how many trials the outage never ended.",
+        f"{POINT_RULE} A count at the right edge says in how many trials the outage never ended. "
+        "An arrow marks a bound, and points to where the true value can be.",
         ("failover_read_us", "failover_write_us", *map(metric_column, OUTAGES)),
     ),
     "signature": Caption(

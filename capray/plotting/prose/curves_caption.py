@@ -10,7 +10,7 @@ from capray.common.plain_data import Row
 from capray.common.theme import format_count, join_names
 from capray.measures.definition import Anomaly
 from capray.measures.findings import anomaly_kind_of
-from capray.measures.readings import explain_bounds
+from capray.measures.readings import GROWTH_MARK, UPPER_BOUND_MARK, Kind, explain_bounds
 from capray.plotting.data.curve_axes import CurveAxis, distinct_trials, line_label, point_of
 from capray.plotting.data.curve_dimensions import RESULT, find_dimensions
 from capray.plotting.data.metric_titles import title_of
@@ -35,6 +35,8 @@ if TYPE_CHECKING:
 
 CONVERGENCE = "convergence_us"
 LINEARIZABLE_TRIALS = "linearizable_trials"  # A comparison plots the verdict as this number.
+# A plot marks a bound with an arrow that points to where the true value can be.
+BOUND_ARROWS = {Kind.AT_LEAST: "\N{UPWARDS ARROW}", Kind.AT_MOST: "\N{DOWNWARDS ARROW}"}
 MOST_SETTINGS = 6  # A result's further settings are only counted.
 
 
@@ -100,8 +102,9 @@ def describe_curves(
         trials = f"{unknown:,} of {format_count(len(rows), 'trial')}"
         missing.append(f"{title_of(CONVERGENCE)}: {trials} had no value.")
     missing += [conditions.convergence, *conditions.notes]
+    readings = (read_point(point, column) for point in points for column in columns)
     unsettled = [
-        *explain_bounds(read_point(point, column) for point in points for column in columns),
+        *map(with_arrows, explain_bounds(readings)),
         describe_unsettled_trials(rows, with_example=False) if may_hide_first_loss(rows) else "",
     ]
 
@@ -131,6 +134,12 @@ def describe_curves(
         assemble(_describe_source(manifest, rows, "lines"), anomalies, "The lines join"),
         assemble(_warn_of_busy_machine(rows), of_drawn_lines.findings, is_brief=True),
     )
+
+
+def with_arrows(note: str) -> str:
+    """Return a table's note on bounds for a plot, which has an arrow in place of the table's mark."""
+    lower, upper = BOUND_ARROWS[Kind.AT_LEAST], BOUND_ARROWS[Kind.AT_MOST]
+    return note.replace(GROWTH_MARK, lower).replace(UPPER_BOUND_MARK, upper)
 
 
 def _describe_faults(rows: Sequence[Row]) -> str:

@@ -45,6 +45,7 @@ WAITED_FOR_HEAL = {
     "availability_during_minority": "waited_for_heal_minority",
     "availability_during": "waited_for_heal",
 }
+OVERWRITTEN = "Overwritten writes were discarded by last-write-wins, and do not count as lost."
 NOTABLE_RISE = 0.02  # A smaller part is hardly visible in a figure.
 
 
@@ -96,6 +97,8 @@ def write_caption(
             is_in_panel = any(panel.metric.is_loss for panel in panels)
             if "discarded_writes" not in plotted:
                 caption = caption.extended(_describe_overwriting(drawn), is_folded=is_in_panel)
+            elif is_in_panel and _describe_overwriting(drawn):
+                caption = caption.extended([OVERWRITTEN], is_folded=True)
         captions[name] = caption
     return merge_captions(captions)
 

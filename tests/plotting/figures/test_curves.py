@@ -267,7 +267,7 @@ def test_pdf_export_without_kaleido_fails_before_the_results_are_read(
 def test_the_default_plot_shows_convergence_only_if_some_replicas_did_not_converge() -> None:
     rows = [row | {"condition_observed_us": 20_000_000} for row in slow_to_converge()]
     figure = capray.plot_curves(rows)
-    assert ">never<" in figure._repr_svg_()
+    assert ">&gt;20 s<" in figure._repr_svg_()
     assert re.search("5 of 9 trials[^.]* not converged[^.]* 20 s", figure.caption)
     assert "converge" not in capray.plot_curves(rows[:3])._repr_svg_()
 

@@ -38,8 +38,8 @@ def count_words(texts):
 @pytest.mark.parametrize(
     ("rows", "options", "warnings"),
     [
-        (ROWS, BY_SIZE, {"overwritten", "+", "of"}),
-        (ROWS, {"where": {"nodes": 3}}, {"overwritten", "+", "already"}),
+        (ROWS, BY_SIZE, {"overwritten", "↑", "of"}),
+        (ROWS, {"where": {"nodes": 3}}, {"overwritten", "↑", "already"}),
         (slow_to_converge(), {"metrics": ["convergence"]}, {"never", "2/3"}),
     ],
     ids=["grid", "rows", "overlay"],
@@ -62,7 +62,8 @@ def test_each_metric_is_a_row_with_one_scale_and_each_line_follows_a_colorway():
     plot = capray.plot_curves(ROWS, **BY_SIZE).to_plotly(as_drawn=True)
     assert [axis.matches for axis in plot.select_yaxes()] == [None, "y", None, "y3", None, "y5"]
     assert [axis.matches for axis in plot.select_xaxes()] == [None, *["x"] * 5]
-    assert [trace.y for trace in plot.data if trace.yaxis == "y5"] == [(12, 24), (20, 40)]
+    # These lost writes are lower bounds, so no line joins them.
+    assert [trace.y for trace in plot.data if trace.yaxis == "y5"] == [(12,), (24,), (20,), (40,)]
     plot.update_layout(colorway=["red", "blue"])
     colours = {(trace.name, trace.line.color) for trace in plot.data}
     assert colours == {("3 nodes", "red"), ("5 nodes", "blue")}

@@ -90,14 +90,15 @@ def test_a_shorter_partition_at_risk_makes_the_first_loss_and_the_count_bounds(e
     assert ("lost acknowledged writes in at least 2 of its 3 trials" in text) == (end is AT_RISK)
 
 
-@pytest.mark.parametrize(("column", "marks"), [("lost_writes", "+"), ("availability_during", "")])
+@pytest.mark.parametrize(("column", "marks"), [("lost_writes", "↑"), ("availability_during", "")])
 def test_curves_mark_only_the_points_that_could_still_grow(column: str, marks: str) -> None:
     rows = normalize_rows([LOSSY | SHORTER, LOSSY | AT_RISK])
     curves = build_curves(rows, {}, [metric_for(column)])
     assert ("settled" in curves.caption) == bool(marks)
-    assert (">+</text>" in curves_as_html(curves)) == bool(marks)
+    assert (">↑</text>" in curves_as_html(curves)) == bool(marks)
     [[panel]] = curves.panels
-    assert list(line_traces(panel, curves.lines[0], ())[0]["text"]) == ["", marks]
+    gap = [""] if marks else []  # It interrupts the line before the bound.
+    assert list(line_traces(panel, curves.lines[0], ())[0]["text"]) == ["", *gap, marks]
 
 
 def test_curves_without_lost_writes_warn_if_a_first_loss_was_still_possible() -> None:
@@ -138,5 +139,5 @@ def test_the_table_and_the_curves_mark_every_kind_of_lower_bound(column, cause, 
         curves = build_curves(normalize_rows([exact | SHORTER, row]), {}, [metric_for(column)])
         assert (f" {cell} " in text) == is_bound
         assert (GROWTH_NOTE in text) == is_bound
-        assert (GROWTH_NOTE in curves.caption) == is_bound
-        assert (">+</text>" in curves_as_html(curves)) == is_bound
+        assert (GROWTH_NOTE.replace("+", "↑") in curves.caption) == is_bound
+        assert (">↑</text>" in curves_as_html(curves)) == is_bound

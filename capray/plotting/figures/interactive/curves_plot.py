@@ -13,14 +13,19 @@ from typing import Any
 
 from capray.common.plain_data import Row
 from capray.plotting.data.curve_axes import CurveAxis, Tick, point_of
+from capray.plotting.data.curve_categories import put_configurations_on_axis
 from capray.plotting.data.curve_scales import (
     axis_fraction,
     axis_range,
     is_log_scale,
     readable_ticks,
 )
-from capray.plotting.data.curves import CurveLine, CurvePoint, Curves, Panel
-from capray.plotting.data.plot_series import describe_missing
+from capray.plotting.data.curves import CurveLine, CurvePoint, Curves, Panel, label_band
+from capray.plotting.figures.category_labels import (
+    LABEL_SIZE,
+    extra_label_height,
+    fit_category_labels,
+)
 from capray.plotting.figures.interactive.restylable import (
     layout_with_template,
     legend_height,
@@ -39,8 +44,11 @@ from capray.plotting.figures.interactive.style import (
 from capray.plotting.figures.point_notes import NOTE_SIZE, NotePlacer, PointNote
 from capray.plotting.figures.static.curves_svg import shared_value_ticks
 from capray.plotting.figures.static.plot_frame import (
+    BOUND_MARKER,
+    BOUND_STROKE,
     BUSY_TRIAL,
     REAL_TRIAL,
+    describe_censored,
     format_point,
     wrap_axis_title,
 )
@@ -55,6 +63,7 @@ TEXT_SIDES = {"start": "right", "middle": "center", "end": "left"}
 
 def plot_curves_figure(curves: Curves, narrow: bool = False) -> dict[str, Any]:
     """Return the figure as plotly.js reads it. With `narrow`, the panels form a single column."""
+    curves = put_configurations_on_axis(curves)
     by_axis = [[side for panel in row for side in panel.drawn] for row in curves.printed_panels]
     panels = [panel for row in by_axis for panel in row]
     drawn = {line for panel in panels for line in curves.lines_on(panel.axis)}
@@ -64,6 +73,9 @@ def plot_curves_figure(curves: Curves, narrow: bool = False) -> dict[str, Any]:
     above = ABOVE + (NAME_HEIGHT if any(panel.axis.configuration for panel in panels) else 0)
     plot_height = PLOT_HEIGHT if narrow or len(curves.panels) > 1 else 2 * PLOT_HEIGHT
     row_height = above + plot_height + BELOW + 15 * (max(map(len, titles)) - 1)
+    gap = (LEFT + 10) / (width - LEFT)
+    cell = (1 + gap) / across
+    row_height += max(extra_label_height(it.axis, (cell - gap) * (width - LEFT)) for it in panels)
     height = row_height * -(-len(panels) // across)
     size = 14 if across < 4 else 12
     headings = [_panel_title(curves, panel, width / across - 8, size) for panel in panels]
@@ -75,8 +87,6 @@ def plot_curves_figure(curves: Curves, narrow: bool = False) -> dict[str, Any]:
     layout |= {"margin": {"l": LEFT, "r": RIGHT, "t": excess, "b": below}, "annotations": []}
     layout["legend"]["traceorder"] = "normal"
     set_wrapped_title(layout, curves.title, width)
-    gap = (LEFT + 10) / (width - LEFT)
-    cell = (1 + gap) / across
     data = []
     for number, panel in enumerate(panels):
         row, column = divmod(number, across)
@@ -146,6 +156,8 @@ def _scalable_horizontal_axis(axis: CurveAxis, width_px: float) -> dict[str, Any
     lowest, _ = scale.pop("range")
     del scale["showgrid"]
     ends = [axis.ticks[0].position, axis.ticks[-1].position]
+    if not axis.is_numeric:
+        ends = list(axis_range(axis))
     starts_at_zero = lowest == 0 and not axis.is_log
     mode = "tozero" if starts_at_zero else "normal"
     return {**scale, "rangemode": mode, "autorangeoptions": {"include": ends}}
@@ -154,7 +166,7 @@ def _scalable_horizontal_axis(axis: CurveAxis, width_px: float) -> dict[str, Any
 def _scalable_vertical_axis(panel: Panel, ticks: Sequence[Tick]) -> dict[str, Any]:
     """Return a vertical axis that includes `ticks`, and whose type a user can change.
 
-    Plotly chooses the ticks, so that they suit any type of axis, unless one of them reads `never`.
+    Plotly chooses the ticks, so that they suit any type of axis, unless one labels censored trials.
     """
     scale = vertical_axis(panel, ticks)
     ends = scale.pop("range")
@@ -168,10 +180,10 @@ def _scalable_vertical_axis(panel: Panel, ticks: Sequence[Tick]) -> dict[str, An
     return scale
 
 
-def horizontal_axis(axis: CurveAxis, width_px: float) -> dict[str, Any]:
+def horizontal_axis(axis: CurveAxis, width_px: float, size: float = LABEL_SIZE) -> dict[str, Any]:
     """Return the scale of a horizontal axis, with the ticks that fit into its width."""
     ticks = readable_ticks(axis, width_px)
-    return {
+    scale: dict[str, Any] = {
         "type": "log" if axis.is_log else "linear",
         "range": axis_range(axis),
         "tickvals": [tick.position for tick in ticks],
@@ -179,12 +191,17 @@ def horizontal_axis(axis: CurveAxis, width_px: float) -> dict[str, Any]:
         "tickangle": 0,
         "showgrid": False,
     }
+    if not axis.is_numeric:
+        labels = fit_category_labels(axis, width_px, size)
+        scale["ticktext"] = ["<br>".join(map(escape_for_plotly, own)) for own in labels.lines]
+        scale |= {"tickangle": -90 if labels.is_upright else 0, "tickfont": {"size": labels.size}}
+    return scale
 
 
 def vertical_axis(panel: Panel, ticks: Sequence[Tick]) -> dict[str, Any]:
     """Return the vertical axis, with a further tick at the top if there are censored trials."""
     if panel.censored:
-        ticks = [*ticks, Tick(_never(ticks), "never")]
+        ticks = [*ticks, Tick(_never(ticks), label_band([panel]))]
     ends = [tick.position for tick in (ticks[0], ticks[-1])]
     low, high = map(math.log10, ends) if is_log_scale(ticks) else ends
     return {
@@ -214,9 +231,17 @@ def line_traces(panel: Panel, line: CurveLine, value_ticks: Sequence[Tick]) -> l
     metric, (colour, marker, dash) = panel.metric, line.style
     by_tick = {point.tick: point for point in panel.points.get(line.label, ())}
     trials_at = panel.axis.trials[line.label]
-    ticks = sorted(trials_at)
-    points = [by_tick.get(tick) for tick in ticks]  # A tick without a mean interrupts the line.
+    bounds = {tick for tick, point in by_tick.items() if point.growth_mark(metric)}
+    ticks: list[Tick] = []
+    points: list[CurvePoint | None] = []  # An entry without a point interrupts the line.
+    for tick in sorted(trials_at):
+        if points and points[-1] and tick in by_tick and bounds & {tick, ticks[-1]}:
+            ticks.append(tick)
+            points.append(None)
+        ticks.append(tick)
+        points.append(by_tick.get(tick))
     estimates = [point.estimate if point else None for point in points]
+    bars = [None if tick in bounds else estimate for tick, estimate in zip(ticks, estimates)]
     shared = {
         "name": escape_for_plotly(line.name),
         "legendgroup": line.label,
@@ -228,7 +253,7 @@ def line_traces(panel: Panel, line: CurveLine, value_ticks: Sequence[Tick]) -> l
     means = scatter(
         [tick.position for tick in ticks],
         [estimate and estimate.mean / metric.divisor for estimate in estimates],
-        mode="lines+markers+text",
+        mode="lines+markers+text" if panel.axis.is_numeric else "markers+text",
         text=[
             f"{it.growth_mark(metric)} {_count(it.estimate.trials, it.trials)}".strip()
             if it
@@ -238,17 +263,27 @@ def line_traces(panel: Panel, line: CurveLine, value_ticks: Sequence[Tick]) -> l
         customdata=[list(point_of(trials_at[tick][0])) for tick in ticks],
         line={"color": colour, "dash": dash, "width": 2},
         marker={"symbol": marker, "size": 8, "color": colour},
-        error_y={**make_error_bars(estimates, lambda y: y / metric.divisor), "color": colour},
+        error_y={**make_error_bars(bars, lambda y: y / metric.divisor), "color": colour},
         hovertext=[point and describe_point(panel, point) for point in points],
         **shared,
     )
+    if bounds:
+        means["marker"] |= {
+            "symbol": [BOUND_MARKER if tick in bounds else marker for tick in ticks],
+            "line": {
+                "width": [
+                    BOUND_STROKE if tick in bounds else int("-open" in marker) for tick in ticks
+                ]
+            },
+        }
     others = [
         (tick.position, estimate.mean / metric.divisor, name_trial(trial), "", trial)
         for group in (panel.singles, panel.real_points)
         for tick, estimate, [trial], _ in group.get(line.label, ())
     ]
-    for tick, censored, trials in panel.censored.get(line.label, ()):
-        texts = describe_missing(trials, metric.column), f"{censored}/{len(trials)}"
+    for point in panel.censored.get(line.label, ()):
+        tick, censored, trials = point
+        texts = escape_for_plotly(describe_censored(point, metric)), f"{censored}/{len(trials)}"
         others.append((tick.position, _never(value_ticks), *texts, trials[0]))
     if not others:
         return [means]
@@ -267,7 +302,7 @@ def separate_notes(
     height: float,
 ) -> None:
     """Move the texts of a panel's traces apart if they collide in a plot area of this size."""
-    placer = NotePlacer(0, width, 0)
+    placer = NotePlacer(0, width, 0, height)
     ends = axis_range(panel.axis)
     low, high = vertical_axis(panel, ticks)["range"]
 
@@ -279,10 +314,11 @@ def separate_notes(
 
     for trace in traces:
         if any(trace["text"]):
-            trace |= notes_as_trace_text(list(map(place, trace["x"], trace["y"], trace["text"])))
+            notes = notes_as_trace_text(list(map(place, trace["x"], trace["y"], trace["text"])))
+            trace |= notes | {"textfont": trace["textfont"] | notes["textfont"]}
 
 
-def notes_as_trace_text(notes: Sequence[PointNote]) -> dict[str, list[str]]:
+def notes_as_trace_text(notes: Sequence[PointNote]) -> dict[str, Any]:
     """Return the texts of a trace and their positions. Blank lines move a text from its point."""
     texts = []
     positions = []
@@ -290,7 +326,8 @@ def notes_as_trace_text(notes: Sequence[PointNote]) -> dict[str, list[str]]:
         blanks = [" "] * (abs(level) - 1)
         texts.append("<br>".join([text, *blanks] if level > 0 else [*blanks, text]))
         positions.append(f"{'top' if level > 0 else 'bottom'} {TEXT_SIDES[anchor]}")
-    return {"text": texts, "textposition": positions}
+    size = [note.size for note in notes] if any(note.is_arrow for note in notes) else NOTE_SIZE
+    return {"text": texts, "textposition": positions, "textfont": {"size": size}}
 
 
 def describe_point(panel: Panel, point: CurvePoint) -> str:

@@ -27,6 +27,7 @@ from capray.plotting.data.curves import (
     metric_for,
 )
 from capray.plotting.data.plot_series import names_by_label, result_by_label
+from capray.plotting.figures.category_labels import extra_label_height
 from capray.plotting.figures.interactive.curves_plot import (
     horizontal_axis,
     line_traces,
@@ -127,6 +128,7 @@ def _plot_with_menu(
     axis: CurveAxis, lines: Sequence[CurveLine], measures: Sequence[MeasureColumn]
 ) -> Plain | None:
     room = grouped_legend_room([line.name for line in lines], LEGEND_WIDTH)
+    room += extra_label_height(axis, NARROWEST)
     # Plotly makes a legend scroll if it takes more than half of the figure's height.
     layout = page_layout("", max(TOP + HIGH + 60, room) + room)
     layout["legend"]["tracegroupgap"] = 0

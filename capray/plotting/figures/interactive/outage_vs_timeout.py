@@ -32,6 +32,8 @@ from capray.plotting.figures.interactive.style import (
     make_line_shape,
     page_layout,
 )
+from capray.plotting.figures.point_notes import ARROW_SIZE, turn_sideways
+from capray.plotting.figures.static.plot_frame import SIDEWAYS_BOUND_MARKER
 
 if TYPE_CHECKING:
     from capray.sweep.storage.manifest import Manifest
@@ -157,4 +159,12 @@ def _marks(rows: Sequence[Row], names: Mapping[str, str], series: Series) -> dic
     panel = build_panel(axis, metric_for(series.column))._replace(censored={}, singles={})
     [trace] = line_traces(panel, line, ())
     trace["error_x"] = trace.pop("error_y")
-    return trace | {"x": trace["y"], "y": trace["x"], "mode": "markers"}
+    # The notes also count the trials without a value, so only the arrows of bounds remain.
+    arrows = [turn_sideways(text[:1]) for text in trace["text"]]
+    if any(arrows):
+        trace["marker"]["symbol"] = [
+            SIDEWAYS_BOUND_MARKER if it else series.marker for it in arrows
+        ]
+        trace |= {"text": arrows, "textposition": "middle right", "textfont": {"size": ARROW_SIZE}}
+    mode = "markers+text" if any(arrows) else "markers"
+    return trace | {"x": trace["y"], "y": trace["x"], "mode": mode}

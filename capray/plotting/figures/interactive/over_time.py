@@ -134,7 +134,7 @@ def _list_panels(counts: Mapping[str, WindowCounts], order: Sequence[str]) -> li
     panels = [
         TimePanel(
             f"{AVAILABILITY.title}, {side}",
-            AVAILABILITY.unit,
+            "% of requests",
             1.0,
             {
                 name: own.availability[side]

@@ -17,7 +17,6 @@ from capray.plotting.data.curve_axes import CurveAxis, Tick
 from capray.plotting.data.curve_scales import is_log_scale
 from capray.plotting.data.curves import CurvePoint, Curves, Panel
 from capray.plotting.data.metric_paths import MetricPaths
-from capray.plotting.data.plot_series import describe_missing
 from capray.plotting.figures.interactive.curves_plot import (
     describe_point,
     horizontal_axis,
@@ -41,14 +40,18 @@ from capray.plotting.figures.interactive.style import (
     with_opacity,
     wrap_for_plotly,
 )
-from capray.plotting.figures.point_notes import NOTE_SIZE
+from capray.plotting.figures.point_notes import NOTE_SIZE, PointNote
 from capray.plotting.figures.static.curve_sheet import UNIT_SIZE, CurveSheet
 from capray.plotting.figures.static.curves_svg import lay_out_panels
 from capray.plotting.figures.static.plot_frame import (
+    BOUND_MARKER,
+    BOUND_SIZE,
+    BOUND_STROKE,
     UNIT_OFFSET,
     Pen,
     PlotArea,
     PlotFrame,
+    describe_censored,
     real_trial_pen,
     single_trial_pen,
     was_busy,
@@ -116,10 +119,15 @@ class PlotlySheet(CurveSheet):
         self.annotations[-1]["text"] += f"  <span style='{style}'>{escape_for_plotly(unit)}</span>"
 
     def add_frame(
-        self, area: PlotArea, axis: CurveAxis, value_ticks: Sequence[Tick], lanes: Sequence[str]
+        self,
+        area: PlotArea,
+        axis: CurveAxis,
+        value_ticks: Sequence[Tick],
+        lanes: Sequence[str],
+        band_label: str = "",
     ) -> PlotFrame:
         """Return the frame of a new subplot."""
-        self.frames.append(PlotlyFrame(self, area, axis, value_ticks, lanes))
+        self.frames.append(PlotlyFrame(self, area, axis, value_ticks, lanes, band_label))
         return self.frames[-1]
 
     def add_legend(self, entries: Sequence[tuple[str, Pen]]) -> None:
@@ -166,14 +174,19 @@ class PlotlySheet(CurveSheet):
         """Return all traces. An entry of the legend that only explains a mark gets an empty one."""
         traces = [trace for frame in self.frames for trace in frame.traces]
         lines_first = sorted(traces, key=lambda trace: "lines" not in trace["mode"])
-        first_traces = {trace["legendrank"]: trace for trace in reversed(lines_first)}
+        # The bar of a bound would hide the line's own marker in the legend.
+        exact = [
+            trace for trace in lines_first if trace.get("marker", {}).get("symbol") != BOUND_MARKER
+        ]
+        first_traces = {trace["legendrank"]: trace for trace in reversed(exact)}
         for rank, (name, pen) in enumerate(self.legend, 1):
             if rank in first_traces:
                 first_traces[rank]["showlegend"] = True
-            else:
-                traces.append(
-                    scatter([None], [None], name=escape_for_plotly(name), **pen_attributes(pen))
-                )
+                continue
+            entry = scatter([None], [None], name=escape_for_plotly(name), **pen_attributes(pen))
+            if any(trace.get("legendrank") == rank for trace in traces):
+                entry |= self.identify_line(name, pen.style) | {"showlegend": True}
+            traces.append(entry)
         return traces
 
 
@@ -187,8 +200,9 @@ class PlotlyFrame(PlotFrame):
         axis: CurveAxis,
         value_ticks: Sequence[Tick],
         lanes: Sequence[str],
+        band_label: str,
     ) -> None:
-        super().__init__(sheet, area, axis, value_ticks, lanes)
+        super().__init__(sheet, area, axis, value_ticks, lanes, band_label)
         self.sheet = sheet
         self.suffix = str(len(sheet.frames) + 1) if sheet.frames else ""
         self.x_id = f"x{self.suffix}"
@@ -201,7 +215,7 @@ class PlotlyFrame(PlotFrame):
         """Define both axes, and tie each to the first one with its scale, so they zoom together."""
         left, _, width, _ = self.area
         look = {"tickfont": {"size": size}, "ticklen": 3, "automargin": False}
-        self.x_axis = horizontal_axis(self.axis, width) | look
+        self.x_axis = look | horizontal_axis(self.axis, width, size)
         self.x_axis["domain"] = [left / self.sheet.width, (left + width) / self.sheet.width]
         self.x_axis |= {"anchor": self.y_id, "showticklabels": has_labels}
         self.y_axis = self._vertical_scale(size) | look
@@ -234,7 +248,7 @@ class PlotlyFrame(PlotFrame):
             return scale | {"tickformat": ".3~%" if is_share else ",~f", "nticks": most}
         ticks = list(self.labelled_ticks(size))
         if self.lanes:
-            ticks.append(Tick(self._value_at(self.top + self.band / 2), "never"))
+            ticks.append(Tick(self._value_at(self.top + self.band / 2), self.band_label))
         positions, texts = zip(*ticks)
         return scale | {"tickvals": positions, "ticktext": texts}
 
@@ -284,7 +298,6 @@ class PlotlyFrame(PlotFrame):
             "xaxis": self.x_id,
             "yaxis": self.y_id,
             "cliponaxis": False,
-            "textfont": {"size": NOTE_SIZE},
             "meta": [escape_for_plotly(name)],
             "hovertemplate": "<b>%{meta[0]}</b><br>%{hovertext}<extra></extra>",
         }
@@ -293,7 +306,7 @@ class PlotlyFrame(PlotFrame):
             *_trial_traces(panel, label, pen.style.colour),
             *self._censored_traces(panel, label, pen),
         ]
-        self.traces += [trace | shared for trace in traces]
+        self.traces += [{"textfont": {"size": NOTE_SIZE}} | trace | shared for trace in traces]
 
     def _centre_traces(
         self, panel: Panel, label: str, pen: Pen, break_at: float
@@ -301,22 +314,26 @@ class PlotlyFrame(PlotFrame):
         notes = self.place_notes(panel, label)
         for run in self.joined_points(panel, label, break_at):
             # A line through one point would be invisible without its marker.
-            has_markers = label not in panel.real_points or len(run) == 1
-            trace = _plot_points(panel, run, pen if has_markers else pen._replace(radius=0))
+            has_markers = label not in panel.real_points or len(run) == 1 or not pen.width
+            is_bound = bool(run[0].growth_mark(panel.metric))
+            own_pen = pen if has_markers else pen._replace(radius=0)
+            trace = _plot_points(panel, run, pen.for_bound() if is_bound else own_pen)
             trace |= notes_as_trace_text([notes[point.tick] for point in run])
+            if notes[run[0].tick].is_arrow:
+                trace["textfont"] |= {"color": pen.style.colour, "weight": 700}
             trace["mode"] += "+text"
             trace["hovertext"] = [describe_point(panel, point) for point in run]
             bars = [it.estimate if it.estimate.low != it.estimate.high else None for it in run]
-            if any(bars):
+            if any(bars) and not is_bound:
                 trace["error_y"] = make_error_bars(bars, lambda y: y / panel.metric.divisor)
-            if pen.fills:
+            if pen.fills and not is_bound:
                 trace |= {"fill": "tozeroy", "fillcolor": with_opacity(pen.style.colour, 0.22)}
             yield trace
 
     def _censored_traces(self, panel: Panel, label: str, pen: Pen) -> Iterator[Plain]:
         if not (points := panel.censored.get(label)):
             return
-        counts = [self.count_censored(point) for point in points]
+        counts = [self.note_censored(point, panel.metric) for point in points]
         yield scatter(
             [point.tick.position for point in points],
             [self._value_at(self.lane_y(label))] * len(points),
@@ -325,7 +342,9 @@ class PlotlyFrame(PlotFrame):
             marker={"symbol": hollow_marker(pen.style.marker), "size": 7},
             text=[text for text, _ in counts],
             textposition=["middle left" if is_left else "middle right" for _, is_left in counts],
-            hovertext=[describe_missing(point.trials, panel.metric.column) for point in points],
+            hovertext=[
+                escape_for_plotly(describe_censored(point, panel.metric)) for point in points
+            ],
         )
 
 
@@ -343,7 +362,7 @@ def _trial_traces(panel: Panel, label: str, colour: str) -> Iterator[Plain]:
             trace = _plot_points(panel, points, pen) | {"hovertext": texts}
             marks = [point.growth_mark(panel.metric) for point in points]
             if any(marks) and pen != single_trial_pen(colour):  # Their mean has the mark.
-                trace |= {"mode": "markers+text", "text": marks, "textposition": "top center"}
+                trace |= {"mode": "markers+text", **notes_as_trace_text([*map(PointNote, marks)])}
             yield trace
 
 
@@ -356,10 +375,13 @@ def pen_attributes(pen: Pen) -> Mapping[str, Any]:
     """Return a pen as the attributes of a trace, whose markers take the colour of its line."""
     colour, marker, dash = pen.style
     parts = [part for part, size in (("lines", pen.width), ("markers", pen.radius)) if size]
+    look: Plain = {"symbol": marker, "size": pen.radius * (3.2 if "-open" in marker else 2.3)}
+    if marker == BOUND_MARKER:
+        look |= {"size": BOUND_SIZE / 1.4, "line": {"width": BOUND_STROKE}}  # Plotly widens a bar.
     return {
         "mode": "+".join(parts),
         "line": {"color": colour, "dash": dash, "width": pen.width},
-        "marker": {"symbol": marker, "size": pen.radius * (3.2 if "-open" in marker else 2.3)},
+        "marker": look,
         "opacity": pen.opacity,
     }
 

@@ -95,6 +95,8 @@ def build_restylable_figure(plain: Mapping[str, Any]) -> go.Figure:
         ]
         assigned.update({rank: colorway[(rank - 1) % len(colorway)] for rank in assigned})
         for trace in own:
+            if trace.textfont.color == trace.line.color:  # The text is the arrow of a bound.
+                trace.textfont.color = assigned[trace.legendrank]
             trace.line.color = assigned[trace.legendrank]
 
     figure.layout.on_change(recolour, "colorway", "template")

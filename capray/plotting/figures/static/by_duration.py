@@ -22,6 +22,7 @@ from capray.plotting.data.curve_points import summarize_point
 from capray.plotting.data.curves import AVAILABILITY, CurvePoint, Panel
 from capray.plotting.data.plot_series import Estimate, names_by_label
 from capray.plotting.data.summary_by_database import DatabaseSummary, PartitionSummary
+from capray.plotting.figures.category_labels import extra_label_height
 from capray.plotting.figures.interactive.style import LineStyle, format_estimate_briefly
 from capray.plotting.figures.static.canvas import PAGE, Drawing, wrap_evenly
 from capray.plotting.figures.static.plot_frame import Pen, PlotArea, PlotFrame, draw_legend
@@ -203,7 +204,9 @@ def draw_panel(place: PanelSubject, lines: Sequence[PanelLine], colours: Mapping
         panel = Panel(axis._replace(trials={"": {}}), AVAILABILITY, {"": points})
         frame.draw_line(panel, "", line.tooltip, line.pen(colours))
         figure.parts += [_spot(frame, ticks[length], length, place, line) for length in line.points]
-    figure.text(RIGHT, "partition duration (s)", 10, "faint", anchor="end", down=TOP + HIGH + 27)
+    extra = extra_label_height(axis, RIGHT - LEFT, 10)
+    down = TOP + HIGH + 27 + extra
+    figure.text(RIGHT, "partition duration (s)", 10, "faint", anchor="end", down=down)
     measured = {length for line in lines for length in line.points}
     if len(measured) == 1 < len(place.lengths):
         text = f"only measured at {format_partition_duration(measured.pop())}"
@@ -211,7 +214,7 @@ def draw_panel(place: PanelSubject, lines: Sequence[PanelLine], colours: Mapping
     elif place.omitted:
         text = f"means omit up to {format_count(place.omitted, 'trial')}"
         figure.text(LEFT, text, 11, "faint", down=TOP - 5)
-    figure.y += HEIGHT
+    figure.y += HEIGHT + extra
     return figure.svg(f"{place.name}, by partition duration")
 
 

@@ -15,8 +15,11 @@ from typing import NamedTuple
 from capray.common.theme import make_units_nonbreaking
 from capray.plotting.data.applicability import overwrites_conflicting_writes
 from capray.plotting.data.curve_axes import NODES, CurveAxis, Tick
+from capray.plotting.data.curve_categories import spread_within_categories
 from capray.plotting.data.curve_scales import is_log_scale
-from capray.plotting.data.curves import Curves, Metric, Panel
+from capray.plotting.data.curves import Curves, Metric, Panel, label_band
+from capray.plotting.data.zero_metrics import WITHOUT_OVERWRITES
+from capray.plotting.figures.category_labels import extra_label_height, width_for_level_labels
 from capray.plotting.figures.static.canvas import text_width
 from capray.plotting.figures.static.curve_rows import describe_zero
 from capray.plotting.figures.static.curve_sheet import UNIT_SIZE, CurveSheet
@@ -33,6 +36,7 @@ SCALE_WIDTH = 46  # pixels to the left of the first column
 GAP = 12  # pixels between two columns
 LEAST_COLUMN = 70  # pixels, including the gap
 MOST_COLUMNS = 6
+TICK_SIZE = 10.5
 BOLD_LETTER = 7.6  # The width in pixels of a letter of a heading.
 BOLD_SIZE = 13.2  # A heading is as wide as regular text of this size.
 
@@ -108,8 +112,8 @@ class GridDrawing:
             for metric in metrics:
                 if not has_one_metric:
                     self._write_title(metric)
-                self._draw_row(band, metric, has_labels=metric == metrics[-1])
-            self.figure.y += 16
+                # A category cannot be told from its position, so every row names it.
+                self._draw_row(band, metric, metric == metrics[-1] or not self.axis.is_numeric)
         centre = (SCALE_WIDTH + self.figure.width - GAP) / 2
         for text in wrap_axis_title(self.axis, self.figure.width - SCALE_WIDTH):
             self.figure.y += 14
@@ -125,9 +129,7 @@ class GridDrawing:
         """Return the number of columns with which the bands are about equally long."""
         words = [word for facet in self.facets for word in facet.name.split()]
         least = max([LEAST_COLUMN, *(BOLD_LETTER * len(word) for word in words)])
-        if not self.axis.is_numeric:  # Every category needs its label.
-            widest = max(len(tick.text) for tick in self.axis.ticks)
-            least = max(least, GAP + len(self.axis.ticks) * (BOLD_LETTER * widest + 5))
+        least = max(least, GAP + width_for_level_labels(self.axis, TICK_SIZE))
         fitting = max(1, int((self.figure.width - SCALE_WIDTH) // least))
         most = min(fitting, self.curves.across or MOST_COLUMNS)
         # The facets of one configuration stay side by side if all have equally many.
@@ -148,7 +150,7 @@ class GridDrawing:
 
     def _write_title(self, metric: Metric) -> None:
         scale = "log scale" if is_log_scale(self.scales[metric]) else ""
-        caveat = "excluding overwritten writes" if metric.is_loss and self.has_overwrites else ""
+        caveat = WITHOUT_OVERWRITES if metric.is_loss and self.has_overwrites else ""
         unit = ", ".join(filter(None, (metric.unit, scale, caveat)))
         write_row_title(self.figure, metric.title, unit)
 
@@ -156,14 +158,19 @@ class GridDrawing:
         """Draw one metric for each facet. All frames get the same lanes, so that their scales agree."""
         panels = [facet.panels.get(metric) for facet in band]
         lanes = list(dict.fromkeys(label for panel in panels if panel for label in panel.censored))
+        band_label = label_band([panel for panel in panels if panel])
         self.figure.y += 12
         for column, panel in enumerate(panels):
-            frame = self.figure.add_frame(self._area(column), self.axis, self.scales[metric], lanes)
-            frame.draw_axes(10.5, has_labels, has_values=column == 0)
+            frame = self.figure.add_frame(
+                self._area(column), self.axis, self.scales[metric], lanes, band_label
+            )
+            frame.draw_axes(TICK_SIZE, has_labels, has_values=column == 0)
             remark = self._draw_lines(frame, panel) if panel else "no values"
             if remark:
                 frame.write_remark(remark, 10)
         self.figure.y += self.height + 3
+        if has_labels:
+            self.figure.y += 16 + extra_label_height(self.axis, self._area(0).width, TICK_SIZE)
 
     def _draw_lines(self, frame: PlotFrame, panel: Panel) -> str:
         """Draw a panel's lines. Return a remark if they are missing or show no anomaly."""
@@ -171,11 +178,13 @@ class GridDrawing:
         if not lines:
             return "no values"
         radius = 3.2 if len(self.axis.ticks) * 30 < frame.area.width else 2.3
+        labels = [line.label for line in lines]
+        spread = spread_within_categories(panel, labels)
         for line in lines:
             mark = self.curves.marks.get((NODES, line.label)) if self.axis.name == NODES else None
             break_at = mark.position if mark else math.inf
-            frame.draw_line(panel, line.label, line.name, Pen(line.style, 1.6, radius), break_at)
-        labels = [line.label for line in lines]
+            pen = Pen(line.style, 1.6, radius).along(self.axis)
+            frame.draw_line(spread, line.label, line.name, pen, break_at)
         if panel.metric.is_anomaly and all(map(panel.is_zero, labels)):
             return describe_zero(panel, labels)
         return ""

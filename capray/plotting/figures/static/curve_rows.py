@@ -29,7 +29,10 @@ from capray.plotting.data.curves import (
     Curves,
     Metric,
     Panel,
+    label_band,
 )
+from capray.plotting.data.zero_metrics import WITHOUT_OVERWRITES
+from capray.plotting.figures.category_labels import extra_label_height, width_for_level_labels
 from capray.plotting.figures.interactive.style import LineStyle
 from capray.plotting.figures.static.canvas import text_width, wrap_evenly
 from capray.plotting.figures.static.curve_sheet import CurveSheet
@@ -54,6 +57,7 @@ SIDE_NAMES = {
 }
 MINORITY_COLOUR = "#b558b0"  # A purple that is legible on light and dark backgrounds.
 ABOVE_MARKERS = 9  # pixels from the top of a panel to the baseline of a label
+TICK_SIZE = 10
 DOES_NOT_APPLY = "does not apply"
 
 
@@ -84,8 +88,10 @@ def draw_configuration_rows(figure: CurveSheet, curves: Curves) -> None:
         by_size = Column("By cluster size", unit, shares, blocks[1][0].value_ticks)
         blocks[:2] = [[*blocks[0], by_size]] if drawing.is_wide else [blocks[0], [by_size]]
     room = figure.width - (NAME_WIDTH if drawing.is_wide else 0)
-    across = max(1, int(room // LEAST_COLUMN))
     for block in blocks:
+        # The other columns are narrower than the average if the first one has both sides.
+        labelled = 1.1 * (SCALE_WIDTH + GAP + width_for_level_labels(block[0].axis, TICK_SIZE))
+        across = max(1, int(room // max(LEAST_COLUMN, labelled)))
         for start in range(0, len(block), across):
             columns = block[start : start + across]
             lines = [
@@ -112,7 +118,9 @@ class RowsDrawing:
         estimates = [estimate for side in panel.drawn for estimate in side.estimates(labels)]
         ticks = value_ticks_for(panel.metric, estimates, 3)
         scale_note = "log scale" if is_log_scale(ticks) else ""
-        unit = ", ".join(filter(None, (panel.metric.unit, scale_note)))
+        units = {side.metric.unit for side in panel.drawn}
+        unit = units.pop() if len(units) == 1 else "% of requests"
+        unit = ", ".join(filter(None, (unit, scale_note)))
         return Column(panel.metric.title, unit, panel.drawn, ticks)
 
     def pen(self, metric: Metric) -> Pen:
@@ -140,7 +148,9 @@ class RowsDrawing:
         if metrics:
             anomalies = (panel.metric for panel in self.curves.panels[0][1:])
             entries += [(metric.title, self.pen(metric)) for metric in anomalies]
-        if any(panel.real_points for panel in panels):  # The lines then have no markers.
+        if not any(panel.axis.is_numeric for panel in panels):
+            entries = [(name, _as_dots(pen)) for name, pen in entries]
+        elif any(panel.real_points for panel in panels):  # The lines then have no markers.
             entries = [(name, pen._replace(radius=0)) for name, pen in entries]
         entries += trial_legend(panels, self.figure.colours["ink"])
         if any(axis == DURATION for axis, _ in self.curves.marks):
@@ -171,6 +181,10 @@ class RowsDrawing:
             )
             for index, weight in enumerate(weights)
         ]
+        below = 16 + max(
+            extra_label_height(column.axis, area.width, TICK_SIZE)
+            for column, area in zip(columns, areas)
+        )
         self.draw_headings(columns, areas)
         for line in lines:
             name_end = self.draw_name(line, height)
@@ -181,7 +195,7 @@ class RowsDrawing:
             for index, (column, area) in enumerate(zip(columns, areas)):
                 frame = self.draw_panel(column, line, area)
                 self.draw_mark(frame, line, not index or column.axis is not columns[0].axis)
-            figure.y = max(figure.y + height + 16, name_end)
+            figure.y = max(figure.y + height + below, name_end)
         spans: dict[str, tuple[CurveAxis, float, float]] = {}
         for column, area in zip(columns, areas):
             start = spans[column.axis.name][1] if column.axis.name in spans else area.left
@@ -191,7 +205,8 @@ class RowsDrawing:
     def draw_tiles(self, column: Column, lines: Sequence[CurveLine]) -> None:
         """Draw a single column as a grid of panels, each below the name of its configuration."""
         figure = self.figure
-        across = min(len(lines), max(1, min(4, int(figure.width // 165))))
+        least = max(165, SCALE_WIDTH + GAP + 4 + width_for_level_labels(column.axis, TICK_SIZE))
+        across = min(len(lines), max(1, min(4, int(figure.width // least))))
         cell = (figure.width - 4) / across
         height = self.curves.plot_height or round(max(50, min(180, 0.36 * cell)))
         whole = PlotArea(SCALE_WIDTH, 0, figure.width - SCALE_WIDTH - MARGIN, 0)
@@ -207,7 +222,7 @@ class RowsDrawing:
                     figure.text(left + 4, text, 12, weight=600, down=18 + 14 * number)
                 area = PlotArea(left + SCALE_WIDTH, top, round(cell - SCALE_WIDTH - GAP), height)
                 self.draw_mark(self.draw_panel(column, line, area), line, True)
-            figure.y += top + height + 16
+            figure.y += top + height + 16 + extra_label_height(column.axis, area.width, TICK_SIZE)
         self.draw_axis_titles([(column.axis, whole.left, whole.left + whole.width)])
 
     def draw_headings(self, columns: Sequence[Column], areas: Sequence[PlotArea]) -> None:
@@ -267,11 +282,12 @@ class RowsDrawing:
     def draw_panel(self, column: Column, line: CurveLine, area: PlotArea) -> PlotFrame:
         """Draw one configuration's lines of a column, and return their frame."""
         lanes = [line.label] if any(line.label in own.censored for own in column.panels) else []
-        frame = self.figure.add_frame(area, column.axis, column.value_ticks, lanes)
+        own = [it._replace(censored={"": it.censored.get(line.label, ())}) for it in column.panels]
+        frame = self.figure.add_frame(area, column.axis, column.value_ticks, lanes, label_band(own))
         mark = self.curves.marks.get((NODES, line.label)) if column.axis.name == NODES else None
         if mark:  # The placement of the replicas decides from this size on, and not the size.
             frame.shade_from(mark.position)
-        frame.draw_axes(10)
+        frame.draw_axes(TICK_SIZE)
         is_alone = len(column.panels) == 1
         for panel in column.panels:
             is_anomaly = panel.metric.is_anomaly
@@ -282,6 +298,7 @@ class RowsDrawing:
                 continue
             pen = self.pen(panel.metric)
             pen = pen._replace(fills=pen.fills and is_alone)
+            pen = pen if column.axis.is_numeric else _as_dots(pen)
             name = f"{line.name}. {panel.metric.title}"
             break_at = mark.position if mark else math.inf
             legend_name = SIDE_NAMES.get(panel.metric, panel.metric.title)
@@ -331,12 +348,17 @@ class RowsDrawing:
             frame.write(centre, frame.top - ABOVE_MARKERS, mark.text, 10.5, "faint", "middle")
 
 
+def _as_dots(pen: Pen) -> Pen:
+    """Return the pen for categories, whose markers are larger because no line joins them."""
+    return pen._replace(width=0, radius=3, fills=False)
+
+
 def describe_zero(panel: Panel, labels: Sequence[str]) -> str:
     """Say what it means that these lines' trials show no stale read or no lost write."""
     rows = panel.axis.restricted_to(labels).rows
     if not panel.metric.is_loss:
         return "none seen" if stale_reads_apply(rows) else DOES_NOT_APPLY
-    return "overwritten" if any(map(overwrites_conflicting_writes, rows)) else "none seen"
+    return WITHOUT_OVERWRITES if any(map(overwrites_conflicting_writes, rows)) else "none seen"
 
 
 def _describe_first_loss(first: Tick, ticks: Mapping[Tick, Sequence[Row]]) -> str:

@@ -20,10 +20,15 @@ class CurveSheet(Drawing):
     """A drawing with panels and a legend. The `top` of an area counts from the current `y`."""
 
     def add_frame(
-        self, area: PlotArea, axis: CurveAxis, value_ticks: Sequence[Tick], lanes: Sequence[str]
+        self,
+        area: PlotArea,
+        axis: CurveAxis,
+        value_ticks: Sequence[Tick],
+        lanes: Sequence[str],
+        band_label: str = "",
     ) -> PlotFrame:
         """Return the frame of a new panel. Panels that share a scale pass the same `value_ticks`."""
-        return PlotFrame(self, area, axis, value_ticks, lanes)
+        return PlotFrame(self, area, axis, value_ticks, lanes, band_label)
 
     def add_legend(self, entries: Sequence[tuple[str, Pen]]) -> None:
         """Draw the legend, and move `y` below it."""

@@ -13,12 +13,18 @@ from collections.abc import Mapping, Sequence
 
 from capray.common.theme import LIGHT, make_units_nonbreaking
 from capray.errors import invalid_value
-from capray.plotting.data.curve_axes import NODES, Tick
+from capray.plotting.data.curve_axes import CONFIGURATION, NODES, Tick
+from capray.plotting.data.curve_categories import (
+    put_configurations_on_axis,
+    spread_within_categories,
+)
 from capray.plotting.data.curve_scales import is_log_scale, value_ticks_for
-from capray.plotting.data.curves import CurveLine, Curves, Metric, Panel
+from capray.plotting.data.curves import CurveLine, Curves, Metric, Panel, label_band
 from capray.plotting.data.metric_paths import MetricPaths
+from capray.plotting.data.zero_metrics import split_off_zero_metrics
+from capray.plotting.figures.category_labels import extra_label_height, width_for_level_labels
 from capray.plotting.figures.static.canvas import Drawing, wrap_evenly
-from capray.plotting.figures.static.curve_grid import GridDrawing
+from capray.plotting.figures.static.curve_grid import GridDrawing, write_row_title
 from capray.plotting.figures.static.curve_rows import draw_configuration_rows
 from capray.plotting.figures.static.curve_sheet import CurveSheet
 from capray.plotting.figures.static.paths_svg import draw_metric_paths
@@ -61,7 +67,8 @@ def fit_to_height(curves: Curves, width: float, height_pt: float, pixels_per_pt:
     """
     panels = (side for row in curves.printed_panels for panel in row for side in panel.drawn)
     lanes = len({label for panel in panels for label in panel.censored})
-    least = LEAST_PLOT_HEIGHT + LANE * (lanes if curves.is_overlay else min(lanes, 1))
+    is_overlay = curves.is_overlay or curves.compares_configurations
+    least = LEAST_PLOT_HEIGHT + LANE * (lanes if is_overlay else min(lanes, 1))
     lowest = _lay_out(curves._replace(plot_height=least), width, LIGHT, True).y
     row_count = _lay_out(curves._replace(plot_height=least + 1), width, LIGHT, True).y - lowest
     spare = height_pt * pixels_per_pt - lowest
@@ -92,10 +99,14 @@ def _lay_out(curves: Curves, width: float, colours: Mapping[str, str], titled: b
 
 def lay_out_panels(figure: CurveSheet, curves: Curves) -> None:
     """Put the legend, the panels and their labels on a sheet, and move `y` below them."""
+    curves, zeros = split_off_zero_metrics(put_configurations_on_axis(curves))
     if curves.is_overlay:
         _draw_overlay(figure, curves)
     else:
         draw_configuration_rows(figure, curves)
+    for metric, text in zeros.items():
+        write_row_title(figure, metric.title, text)
+    figure.y += 8 if zeros else 0
 
 
 def _draw_overlay(figure: CurveSheet, curves: Curves) -> None:
@@ -133,15 +144,17 @@ def _draw_line_legend(
     figure: CurveSheet, lines: Sequence[CurveLine], panels: Sequence[Panel]
 ) -> None:
     with_real = {label for panel in panels for label in panel.real_points}
-    entries = [
-        (
-            line.name,
-            Pen(line.style, 0, REAL_RADIUS)
-            if line.is_real
-            else Pen(line.style, radius=0 if line.label in with_real else 4),
-        )
-        for line in lines
-    ]
+    has_lines = any(panel.axis.is_numeric for panel in panels)
+
+    def pen_of(line: CurveLine) -> Pen:
+        if line.is_real:
+            return Pen(line.style, 0, REAL_RADIUS)
+        if not has_lines:
+            return Pen(line.style, 0)
+        return Pen(line.style, radius=0 if line.label in with_real else 4)
+
+    are_named_by_axis = panels[0].axis.name == CONFIGURATION
+    entries = [] if are_named_by_axis else [(line.name, pen_of(line)) for line in lines]
     figure.add_legend(entries + trial_legend(panels, figure.colours["ink"]))
 
 
@@ -154,10 +167,12 @@ def _draw_panels(
     """Draw panels in rows of equal length, and title a common horizontal axis only once."""
     wanted = len(panels)
     has_one_axis = len({panel.axis.name for panel in panels}) == 1
-    row_count = -(-wanted // max(1, min(curves.across or wanted, int(figure.width // LEAST_CELL))))
+    least = max(LEAST_CELL, *(LEFT + RIGHT + width_for_level_labels(it.axis) for it in panels))
+    row_count = -(-wanted // max(1, min(curves.across or wanted, int(figure.width // least))))
     across = -(-wanted // row_count)
     cell = figure.width / across
-    height = curves.plot_height or round(max(110, min(280, 0.62 * (cell - LEFT - RIGHT))))
+    highest = 280 if least == LEAST_CELL or row_count == 1 else 150
+    height = curves.plot_height or round(max(110, min(highest, 0.62 * (cell - LEFT - RIGHT))))
     breaks = {label: mark.position for (name, label), mark in curves.marks.items() if name == NODES}
     for start in range(0, len(panels), across):
         row = panels[start : start + across]
@@ -172,7 +187,9 @@ def _draw_panels(
             lines = curves.lines_on(panel.axis)
             ticks = scales[panel.metric]
             draw_curve_panel(figure, panel, lines, area, ticks, own_breaks, not has_one_axis)
-        below = 18 if has_one_axis else max(room_below(panel, area) for panel in row)
+        below = max(room_below(panel, area) for panel in row)
+        if has_one_axis:
+            below = 18 + extra_label_height(row[0].axis, area.width)
         figure.y += top + height + below
     if has_one_axis:
         for text in wrap_axis_title(panels[0].axis, figure.width - LEFT):
@@ -183,7 +200,8 @@ def _draw_panels(
 
 def room_below(panel: Panel, area: PlotArea) -> int:
     """Return the height in pixels of a panel's horizontal scale and axis title."""
-    return BELOW + 14 * (len(wrap_axis_title(panel.axis, area.width + 2 * RIGHT)) - 1)
+    title = wrap_axis_title(panel.axis, area.width + 2 * RIGHT)
+    return BELOW + extra_label_height(panel.axis, area.width) + 14 * (len(title) - 1)
 
 
 def shared_value_ticks(panels: Sequence[Panel], lines: Sequence[CurveLine]) -> list[Tick]:
@@ -219,15 +237,16 @@ def draw_curve_panel(
     `breaks` holds the position at which a line is interrupted, by the line's label.
     """
     lanes = [line.label for line in lines if line.label in panel.censored]
-    frame = figure.add_frame(area, panel.axis, value_ticks, lanes)
+    frame = figure.add_frame(area, panel.axis, value_ticks, lanes, label_band([panel]))
     frame.draw_axes()
     axis_title = wrap_axis_title(panel.axis, area.width + 2 * RIGHT) if has_axis_title else []
     for number, text in enumerate(axis_title):
-        y = frame.bottom + 32 + 14 * number
+        y = frame.bottom + 32 + extra_label_height(panel.axis, area.width) + 14 * number
         frame.write(area.left + area.width / 2, y, text, 12, "ink", "middle")
     scale_note = "log scale" if is_log_scale(value_ticks) else ""
     frame.write_unit(", ".join(filter(None, (panel.metric.unit, scale_note))))
+    panel = spread_within_categories(panel, [line.label for line in lines])
     for line in lines:
         radius = 4 if len(panel.axis.ticks) * 20 < area.width else 2.6
-        pen = Pen(line.style, radius=radius)
+        pen = Pen(line.style, radius=radius).along(panel.axis)
         frame.draw_line(panel, line.label, line.name, pen, breaks.get(line.label, math.inf))

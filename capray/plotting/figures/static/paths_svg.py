@@ -134,12 +134,11 @@ def _draw_markers(drawing: Drawing, plot: PathPlot) -> None:
     markers = [(marker, path) for path in plot.paths for marker in path.markers]
     for marker, path in sorted(markers, key=lambda pair: -pair[0].radius):
         x, y = marker.pixel
-        shape = Pen(path.line.style, radius=marker.radius).marker(x, y, marker.ring > 0)
+        style = path.line.style._replace(marker=marker.bound_marker or path.line.style.marker)
+        shape = Pen(style, radius=marker.radius).marker(x, y, marker.ring > 0)
         if drawing.in_page:
             tooltip = escape("\n".join([path.line.name, *marker.tooltip]))
             shape = f'<g pointer-events="all"><title>{tooltip}</title>{shape}</g>'
         drawing.parts.append(shape)
         if marker.growth_mark:
-            drawing.text(
-                x, marker.growth_mark, 9, "faint", anchor="middle", down=marker.box.top - 2
-            )
+            drawing.text(x, marker.growth_mark, 12, "ink", anchor="middle", down=marker.box.top - 2)

@@ -2,7 +2,9 @@
 
 Both layouts of the figure use `PlotFrame`. The markers have
 the shapes that plotly gives to the same names. Every marker lies at its value. Trials in which the
-timed event never happened have no value, so they are counted in a band above the vertical axis.
+timed event never happened have no value, so they are counted in a band above the vertical axis, whose
+tick says for how long they were observed. A bound is a bar with an arrow, and has no line or
+interval.
 """
 
 from __future__ import annotations
@@ -15,7 +17,7 @@ from itertools import groupby, pairwise
 from typing import NamedTuple
 
 from capray.common.plain_data import Row
-from capray.measures.readings import GROWTH_MARK
+from capray.measures.readings import Kind
 from capray.plotting.data.curve_axes import CurveAxis, Tick
 from capray.plotting.data.curve_dimensions import label_in_result, result_name
 from capray.plotting.data.curve_scales import (
@@ -24,11 +26,13 @@ from capray.plotting.data.curve_scales import (
     is_log_scale,
     readable_ticks,
 )
-from capray.plotting.data.curves import CensoredPoint, CurvePoint, Metric, Panel
+from capray.plotting.data.curves import CensoredPoint, CurvePoint, Metric, Panel, describe_wait
 from capray.plotting.data.plot_series import describe_missing
+from capray.plotting.figures.category_labels import LINE_SPACING, fit_category_labels
 from capray.plotting.figures.interactive.style import LineStyle, format_estimate_briefly
 from capray.plotting.figures.point_notes import NOTE_SIZE, NotePlacer, PointNote
 from capray.plotting.figures.static.canvas import Drawing, text_width, wrap_evenly
+from capray.plotting.prose.curves_caption import BOUND_ARROWS
 
 MARK_GAP = 7  # The pixels that two growth marks need between their centres.
 MARGIN = 12  # pixels around a figure
@@ -77,6 +81,9 @@ class PlotArea(NamedTuple):
     height: float
 
 
+# The marker of a bound is a bar at the limit, from which its arrow leads away.
+BOUND_MARKER, SIDEWAYS_BOUND_MARKER = "line-ew-open", "line-ns-open"
+BOUND_SIZE, BOUND_STROKE = 11, 2.2  # pixels
 REAL_RADIUS = 3.6  # The radius of a real trial's marker, in pixels.
 REAL_TRIAL, BUSY_TRIAL = "Trial on real servers", "Real trial on a busy machine (unreliable)"
 
@@ -90,6 +97,14 @@ class Pen(NamedTuple):
     opacity: float = 1
     fills: bool = False
 
+    def along(self, axis: CurveAxis) -> Pen:
+        """Return the pen for an axis. No line joins categories, because nothing lies between them."""
+        return self if axis.is_numeric else self._replace(width=0, fills=False)
+
+    def for_bound(self) -> Pen:
+        """Return the pen of a value that is only a bound."""
+        return self._replace(style=self.style._replace(marker=BOUND_MARKER), radius=4, fills=False)
+
     def stroke(self, path: str) -> str:
         """Return an SVG path as a line."""
         look = f'stroke="{self.style.colour}" stroke-width="{self.width:g}" stroke-linejoin="round"'
@@ -99,6 +114,11 @@ class Pen(NamedTuple):
 
     def marker(self, x: float, y: float, is_open: bool = False) -> str:
         """Return a marker. A marker that the style calls open is larger, to enclose a filled one."""
+        if self.style.marker in (BOUND_MARKER, SIDEWAYS_BOUND_MARKER):
+            half = BOUND_SIZE / 2
+            level, upright = f"m{-half:g} 0h{BOUND_SIZE}", f"m0 {-half:g}v{BOUND_SIZE}"
+            bar = f"M{x:g} {y:g}{level if self.style.marker == BOUND_MARKER else upright}"
+            return f'<path d="{bar}" stroke="{self.style.colour}" stroke-width="{BOUND_STROKE}"/>'
         shape, radius = self.style.marker.removesuffix("-open"), self.radius
         paint = f'fill="{self.style.colour}"'
         if shape != self.style.marker:
@@ -157,14 +177,19 @@ def format_point(point: CurvePoint, metric: Metric) -> str:
     """Format a point with its interval, and say if it is a median with a range."""
     text = format_estimate_briefly(point.estimate, metric.how)
     if mark := point.growth_mark(metric):
-        text += " (lower bound)" if mark == GROWTH_MARK else " (upper bound)"
+        text += " (lower bound)" if mark == BOUND_ARROWS[Kind.AT_LEAST] else " (upper bound)"
     return f"median and range {text}" if point.is_median else text
+
+
+def describe_censored(point: CensoredPoint, metric: Metric) -> str:
+    """Return the tooltip of a point in the band, with its bound and the number of its trials."""
+    return f"{describe_wait([point], metric)} ({describe_missing(point.trials, metric.column)})"
 
 
 class PlotFrame:
     """A plot area with its scales. `area.top` counts from the drawing's `y` at construction.
 
-    `lanes` lists the labels of the lines that have censored trials.
+    `lanes` lists the labels of the lines that have censored trials, and `band_label` is their tick.
     """
 
     def __init__(
@@ -174,6 +199,7 @@ class PlotFrame:
         axis: CurveAxis,
         value_ticks: Sequence[Tick],
         lanes: Sequence[str] = (),
+        band_label: str = "",
     ) -> None:
         self.figure, self.area, self.axis = figure, area, axis
         self.axis_ends = axis_range(axis)
@@ -183,7 +209,8 @@ class PlotFrame:
         self.band = LANE * len(lanes) + 2 if lanes else 0
         self.ceiling = self.top + (self.band + 9 if lanes else 0)  # where the highest tick is
         self.floor = self.bottom - min(8, area.height / 14)  # A line at 0 stays off the axis.
-        self.notes = NotePlacer(area.left, area.left + area.width, self.ceiling)
+        self.notes = NotePlacer(area.left, area.left + area.width, self.ceiling, self.bottom)
+        self.band_label = band_label
 
     def x(self, position: float) -> float:
         """Return the horizontal pixel of a position on the axis."""
@@ -215,9 +242,11 @@ class PlotFrame:
 
     def write_remark(self, text: str, size: float) -> None:
         """Write a remark such as `none seen` into the lower right corner, above any notes there."""
-        right = self.area.left + self.area.width
-        note = self.notes.place(right, self.floor - 2, text, size)
-        self.write(right, self.floor - 2 + note.down, text, size, "faint", "end")
+        right, y = self.area.left + self.area.width, self.floor - 2
+        lines = wrap_evenly(text, max(11, int(self.area.width / (0.55 * size))))
+        note = self.notes.place(right, y, max(lines, key=len), size)
+        for above, line in enumerate(reversed(lines)):
+            self.write(right, y + note.down - (size + 1) * above, line, size, "faint", "end")
 
     def draw_threshold(self, position: float) -> None:
         """Draw a dotted vertical line."""
@@ -244,7 +273,9 @@ class PlotFrame:
         if self.lanes:
             shade(self.figure, PlotArea(left, self.top, width, self.band), 0.4)
         if self.lanes and has_values:
-            self.write(left - 4, self.top + self.band / 2 + 4, "never", size, "faint", "end")
+            self.write(
+                left - 4, self.top + self.band / 2 + 4, self.band_label, size, "faint", "end"
+            )
         grid = "".join(f"M{left:g} {self.y(t.position):g}h{width:g}" for t in self.value_ticks)
         self.figure.path(grid, "rule", 0.6)
         for tick in self.labelled_ticks(size) if has_values else ():
@@ -254,9 +285,29 @@ class PlotFrame:
         ticks = readable_ticks(self.axis, width)
         marks = "".join(f"M{self.x(tick.position):g} {self.bottom:g}v3" for tick in ticks)
         self.figure.path(f"M{left:g} {self.bottom:g}h{width:g}{marks}", "faint", 0.8)
-        for tick in ticks if has_labels else ():
-            y = self.bottom + size + 4
-            self.write(self.x(tick.position), y, tick.text, size, "faint", "middle")
+        if has_labels and not self.axis.is_numeric:
+            self._write_categories(size)
+        elif has_labels:
+            for tick in ticks:
+                y = self.bottom + size + 4
+                self.write(self.x(tick.position), y, tick.text, size, "faint", "middle")
+
+    def _write_categories(self, size: float) -> None:
+        labels = fit_category_labels(self.axis, self.area.width, size)
+        step = LINE_SPACING * labels.size
+        for tick, lines in zip(self.axis.ticks, labels.lines):
+            x = self.x(tick.position)
+            for number, line in enumerate(lines):
+                if not labels.is_upright:
+                    y = self.bottom + size + 4 + step * number
+                    self.write(x, y, line, labels.size, "faint", "middle")
+                    continue
+                baseline = x + step * (number - (len(lines) - 1) / 2) + 0.35 * labels.size
+                self.figure.parts.append(
+                    f'<text transform="translate({baseline:.1f} {self.bottom + 6:g}) rotate(-90)" '
+                    f'font-size="{labels.size:g}" text-anchor="end" '
+                    f'fill="{self.figure.colours["faint"]}">{escape(line)}</text>'
+                )
 
     def draw_line(
         self,
@@ -275,19 +326,21 @@ class PlotFrame:
         if not panel.has(label):
             return
         points = panel.points.get(label, ())
-        parts = [self._connect(panel, label, pen, break_at)]
+        parts = [self._connect(panel, label, pen, break_at)] if pen.width else []
         notes = self.place_notes(panel, label)
         for point in points:
             x, y = self._place(panel, point)
             _, low, high, _ = point.estimate
-            if low is not None and high is not None and low < high:
+            is_bound = bool(point.growth_mark(panel.metric))
+            if low is not None and high is not None and low < high and not is_bound:
                 top, base = (self.y(end / panel.metric.divisor) for end in (high, low))
                 bar = f"M{x - 2:g} {top:g}h4m-2 0V{base:g}m-2 0h4"
                 parts.append(f'<path d="{bar}" fill="none" stroke="{pen.style.colour}"/>')
-            if label not in panel.real_points:
+            if is_bound:
+                parts.append(pen.for_bound().marker(x, y))
+            elif label not in panel.real_points or not pen.width:
                 parts.append(pen.marker(x, y))
-            if (note := notes[point.tick]).text:
-                self.write(x, y + note.down, note.text, NOTE_SIZE, "faint", note.anchor)
+            self._write_note(x, y, notes[point.tick], pen)
         places = dict.fromkeys(self._place(panel, trial) for trial in panel.singles.get(label, ()))
         parts += [single_trial_pen(pen.style.colour).marker(*place) for place in places]
         self.figure.parts.append(pen.group("".join(parts), "curve"))
@@ -295,14 +348,22 @@ class PlotFrame:
             real_pen = real_trial_pen(pen.style.colour, was_busy(point))
             marker = real_pen.marker(*self._place(panel, point))
             self.figure.parts.append(f'<g stroke="{self.figure.colours["ink"]}">{marker}</g>')
-            if mark := point.growth_mark(panel.metric):
-                x, y = self._place(panel, point)
-                self.write(x, y + PointNote().down, mark, NOTE_SIZE, "faint", "middle")
+            arrow = PointNote(point.growth_mark(panel.metric))
+            self._write_note(*self._place(panel, point), arrow, pen)
         self._draw_censored(panel, label, name, pen)
         for point in points if self.figure.in_page else ():
             if point.trials:
                 text = f"{name}: {format_point(point, panel.metric)}"
                 self._add_tooltip(*self._place(panel, point), panel, point.trials, text)
+
+    def _write_note(self, x: float, y: float, note: PointNote, pen: Pen) -> None:
+        if note.is_arrow:
+            self.figure.parts.append(
+                f'<text x="{x:g}" y="{y + note.down:g}" font-size="{note.size:g}" font-weight="700" '
+                f'text-anchor="middle" fill="{pen.style.colour}">{note.text}</text>'
+            )
+        elif note.text:
+            self.write(x, y + note.down, note.text, note.size, "faint", note.anchor)
 
     def _place(self, panel: Panel, point: CurvePoint) -> tuple[float, float]:
         return self.x(point.tick.position), self.y(point.estimate.mean / panel.metric.divisor)
@@ -322,13 +383,14 @@ class PlotFrame:
         return notes
 
     def joined_points(self, panel: Panel, label: str, break_at: float) -> list[list[CurvePoint]]:
-        """Split a line's points at `break_at` and at every tick without a value."""
+        """Split a line's points at `break_at`, at every tick without a value and around each bound."""
         points = {point.tick: point for point in panel.points.get(label, ())}
+        bounds = {tick: tick for tick, it in points.items() if it.growth_mark(panel.metric)}
         runs = groupby(
             sorted({*panel.axis.trials[label], *points}),  # A computed line has no trials.
-            lambda tick: (tick in points, tick.position < break_at),
+            lambda tick: (tick in points, tick.position < break_at, bounds.get(tick)),
         )
-        return [[points[tick] for tick in ticks] for (has_value, _), ticks in runs if has_value]
+        return [[points[tick] for tick in ticks] for (has_value, *_), ticks in runs if has_value]
 
     def _connect(self, panel: Panel, label: str, pen: Pen, break_at: float) -> str:
         """Return the line through the points."""
@@ -346,17 +408,24 @@ class PlotFrame:
         """Return the vertical pixel of a line's markers in the band of censored trials."""
         return self.top + 1 + LANE * (self.lanes.index(label) + 0.5)
 
-    def count_censored(self, point: CensoredPoint) -> tuple[str, bool]:
-        """Return the count beside a marker in the band, and whether it is left of the marker."""
-        if len(point.trials) == 1:
-            return "", False
+    def note_censored(self, point: CensoredPoint, metric: Metric) -> tuple[str, bool]:
+        """Return the text beside a marker in the band, and whether it is left of the marker.
+
+        The text counts the censored trials. If there is room, it begins with the point's own bound,
+        unless the band's tick states that bound.
+        """
         places = [self.x(tick.position) for tick in self.axis.ticks]
-        room = 9 + text_width(f"{len(point.trials)}/{len(point.trials)}", NOTE_SIZE)
         gaps = [right - left for left, right in pairwise(places)]
-        # The last count is left of its marker, and so shares a gap with the one before it.
-        is_crowded = bool(gaps) and (min(gaps) < room + 4 or gaps[-1] < 2 * room)
-        text = str(point.censored) if is_crowded else f"{point.censored}/{len(point.trials)}"
-        if is_crowded:  # Only one digit fits between a panel and the axis of the next.
+        texts = [f"{point.censored}/{len(point.trials)}" if len(point.trials) > 1 else ""]
+        if (wait := describe_wait([point], metric)) != self.band_label:
+            texts.insert(0, f"{wait} ({texts[0]})" if point.censored < len(point.trials) else wait)
+        for text in texts:
+            room = 9 + text_width(text, NOTE_SIZE)
+            # The last text is left of its marker, and so shares a gap with the one before it.
+            if not (text and gaps) or (min(gaps) >= room + 4 and gaps[-1] >= 2 * room):
+                break
+        else:  # Only one digit fits between a panel and the axis of the next.
+            text = str(point.censored)
             room = 6 + text_width(text, NOTE_SIZE) if len(text) > 1 else 0
         return text, self.x(point.tick.position) + room > self.area.left + self.area.width
 
@@ -366,12 +435,13 @@ class PlotFrame:
             x = self.x(point.tick.position)
             y = self.lane_y(label)
             self.figure.parts.append(pen._replace(radius=3.2).marker(x, y, True))
-            text, is_left = self.count_censored(point)
+            text, is_left = self.note_censored(point, panel.metric)
             if text:
                 place, anchor = (x - 6, "end") if is_left else (x + 6, "start")
                 self.write(place, y + 3.2, text, NOTE_SIZE, "ink", anchor)
             if self.figure.in_page:
-                self._add_tooltip(x, y, panel, point.trials, name)
+                text = f"{name}: {describe_wait([point], panel.metric)}"
+                self._add_tooltip(x, y, panel, point.trials, text)
 
     def _add_tooltip(
         self, x: float, y: float, panel: Panel, trials: Sequence[Row], text: str

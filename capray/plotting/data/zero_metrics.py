@@ -1,0 +1,57 @@
+"""Find the metrics of the curves figure that are zero in every trial, which need no panels."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from capray.common.plain_data import Row
+from capray.measures.findings import anomaly_kind_of
+from capray.plotting.data.applicability import (
+    is_loss_measurable,
+    overwrites_conflicting_writes,
+    stale_reads_apply,
+)
+from capray.plotting.data.curves import STALE_READS, Curves, Metric, Panel
+from capray.plotting.data.plot_series import read_point
+
+WITHOUT_OVERWRITES = "excluding overwritten writes"
+
+
+def split_off_zero_metrics(curves: Curves) -> tuple[Curves, dict[Metric, str]]:
+    """Return the figure without these metrics, and the text that stands for each of them.
+
+    A zero that is only a lower bound keeps its panel, and so does a metric that some trial lacks.
+    A figure keeps all its panels if none would remain.
+    """
+    by_metric: dict[Metric, list[Panel]] = {}
+    for panel in (panel for row in curves.printed_panels for panel in row):
+        by_metric.setdefault(panel.metric, []).append(panel)
+    texts = {}
+    for metric, panels in by_metric.items():
+        if all(_is_zero(curves, panel) for panel in panels):
+            rows = (row for it in panels for own in _list_points(curves, it) for row in own)
+            has_overwrites = metric.is_loss and any(map(overwrites_conflicting_writes, rows))
+            unit = ", ".join(filter(None, (metric.unit, WITHOUT_OVERWRITES * has_overwrites)))
+            texts[metric] = "0 in every trial" + (f" ({unit})" if unit else "")
+    remaining = [[panel for panel in row if panel.metric not in texts] for row in curves.panels]
+    return (curves._replace(panels=remaining), texts) if all(remaining) else (curves, {})
+
+
+def _list_points(curves: Curves, panel: Panel) -> list[Sequence[Row]]:
+    lines = curves.lines_on(panel.axis)
+    return [rows for line in lines for rows in panel.axis.trials[line.label].values()]
+
+
+def _is_zero(curves: Curves, panel: Panel) -> bool:
+    metric = panel.metric
+    # A fraction of 0%, such as an availability, is a finding that belongs beside the other panels.
+    if panel.real_points or (metric.how == "share" and not anomaly_kind_of(metric.column)):
+        return False
+    if not all(panel.is_zero(line.label) for line in curves.lines_on(panel.axis)):
+        return False
+    return all(
+        read_point(rows, metric.column).exact == 0
+        and (metric != STALE_READS or stale_reads_apply(rows))
+        and (not metric.is_loss or all(map(is_loss_measurable, rows)))
+        for rows in _list_points(curves, panel)
+    )
