@@ -14,11 +14,12 @@ from capray.addons.configs.advice.checked_lines import CheckedLines
 from capray.addons.configs.advice.find_fix import IMPROVEMENT, Fix
 from capray.addons.configs.advice.instructions import explain_change
 from capray.addons.configs.cluster import ClusterConfig
-from capray.addons.configs.fault_table import FaultTable
+from capray.addons.configs.fault_table import FaultTable, why_cell_is_unconfirmed
 from capray.addons.configs.fault_trials import (
     LEAST_OUTAGE_US,
     MEASURED_BY,
     OUTAGE,
+    STALE,
     FaultRow,
     worst_of_family,
     worst_row,
@@ -28,14 +29,21 @@ from capray.addons.configs.read_routing import describe_read_routing
 from capray.addons.configs.requirements import (
     POWER_FAILURE,
     UNEXPIRED_TIMEOUT,
-    describe_unread_stop_keys,
     describe_unsafe_keys,
 )
+from capray.addons.configs.table_doubts import (
+    describe_loss_doubt_of_row,
+    describe_loss_doubts,
+    describe_unmarked_doubt,
+    format_node_outage,
+    is_confirmed,
+)
+from capray.addons.configs.table_doubts import warning as warning  # noqa: PLC0414
 from capray.addons.configs.usual_faults import leader_word
 from capray.addons.configs.voter_zones import VoterZones, describe_voter_zones
 from capray.common.theme import format_count, format_duration, join_names
 from capray.errors import duration_us
-from capray.measures.readings import IN_SENTENCE, Kind, mark_bound, why_loss_is_unknown
+from capray.measures.readings import IN_SENTENCE, NODE_OUTAGE, Kind, mark_bound
 from capray.policies import load
 from capray.policies.common.render_config_files import format_value
 from capray.policies.display_names import policy_name
@@ -61,17 +69,17 @@ def headline(table: FaultTable) -> str:
     Those are the zones of the voters and the last assumption of the files, because a format ends
     with the assumptions on clients and on failover.
     """
-    worst, config, is_safe = table.worst, table.config, not _why_loss_is_unknown(table, table.rows)
+    worst, config, is_safe = table.worst, table.config, not describe_loss_doubts(table, table.rows)
     if any(worst.outcome):
         level = f" at consistency level {worst.level}" if worst.level else ""
         result = f"if {worst.fault.name}{level}, {_harm(worst, is_safe)}"
     else:
         harms = ["loses a write"] if is_safe else []
-        if not any(row.count_unmeasured(OUTAGE) or row.is_unsettled(OUTAGE) for row in table.rows):
+        if is_confirmed(table, OUTAGE) and not any(row.slower_node_outage for row in table.rows):
             harms.append(f"interrupts writes for {format_duration(LEAST_OUTAGE_US)} or more")
-        if not any(row.count_unmeasured("stale_share_ordered") for row in table.rows):
+        if is_confirmed(table, STALE):
             harms.append("causes a stale read")
-        result = f"none of these faults {join_names(harms or ['has a known result'], 'or')}"
+        result = f"none of these faults {join_names(harms or ['has a confirmed result'], 'or')}"
     clauses = [*(config.deciding[-1:] if config else ()), _voter_zones(table).assumption]
     if assumed := " and that ".join(filter(None, clauses)):
         result += f", assuming that {assumed}"
@@ -87,13 +95,6 @@ def assumptions(config: ClusterConfig) -> list[str]:
     stated = [f"It is assumed that {clause}." for clause in config.deciding[-1:]]
     notes = [note for note in config.notes if note not in stated]
     return [f"{config.nearest}.", *notes] if config.nearest else notes
-
-
-def warning(table: FaultTable) -> str:
-    """Return the sentence on why the headline is unconfirmed, or "" if nothing is in doubt."""
-    reason = _why_loss_is_unknown(table, table.rows)
-    more = "more " if table.worst.outcome.lost_us else ""
-    return reason and f"Whether {more}writes are lost is unknown, because {reason}."
 
 
 def _harm(row: FaultRow, is_safe: bool) -> str:
@@ -116,36 +117,6 @@ def _describe_outage(row: FaultRow) -> str:
     if row.lasts_whole_fault:
         return "until the fault ends"
     return f"for {mark_bound(duration, row.outage.kind, IN_SENTENCE)}"
-
-
-def _why_loss_is_unknown(table: FaultTable, rows: Sequence[FaultRow]) -> str:
-    """Return why the absence of lost writes in `rows` proves nothing, or "" if it is reliable."""
-    doubts = dict.fromkeys(_describe_doubt(row, table.config) for row in rows)
-    return ", and because ".join(
-        filter(
-            None, [describe_unsafe_keys(table.config), *_describe_unmeasured_loss(rows), *doubts]
-        )
-    )
-
-
-def _describe_unmeasured_loss(rows: Sequence[FaultRow]) -> Iterator[str]:
-    """Yield each reason why trials have no count of lost writes, with its faults unless all have it."""
-    faults: dict[str, dict[str, None]] = {}
-    for row in rows:
-        if unknown := [trial for trial in row.all_trials if trial.get("lost_writes") is None]:
-            faults.setdefault(why_loss_is_unknown(unknown[0]), {})[row.fault.name] = None
-    for reason, names in faults.items():
-        is_general = all(row.fault.name in names for row in rows)
-        yield reason if is_general else f"{reason} if {' or '.join(names)}"
-
-
-def _describe_doubt(row: FaultRow, config: ClusterConfig | None) -> str:
-    """Return why a row may show fewer lost writes than the real cluster would have, or ""."""
-    if row.unfinished_restart:
-        return "the rolling restart did not finish"
-    if any(one.is_unsettled("lost_writes") for one in (row, *row.other_lengths)):
-        return "some trials ended before the cluster had settled"
-    return describe_unread_stop_keys(config) if row.fault.is_planned else ""
 
 
 def caveats(table: FaultTable) -> list[str]:
@@ -391,7 +362,8 @@ def _capitalize(text: str) -> str:
 def cells(row: FaultRow, config: ClusterConfig | None = None) -> tuple[str, str, str]:
     """Return the write outage, the lost writes and the stale reads of a row as text.
 
-    A cell says "none" only if every trial has measured it and no unmodelled key could change it.
+    If `--require` would not confirm a value, its cell has a question mark, or says "unknown" in
+    place of no harm.
     """
     _, outage_us, stale_share = row.outcome
     outage = format_duration(outage_us)
@@ -404,17 +376,24 @@ def cells(row: FaultRow, config: ClusterConfig | None = None) -> tuple[str, str,
     else:
         kind = Kind.AT_LEAST if row.is_unsettled(OUTAGE) else row.outage.kind
         outage = mark_bound(outage, kind, IN_SENTENCE)
-    brief = UNKNOWN if row.is_unsettled(OUTAGE) else f"under {format_duration(LEAST_OUTAGE_US)}"
-    is_unknown = describe_unsafe_keys(config) or _describe_doubt(row, config)
-    harmless = (UNKNOWN if is_unknown else "none", brief, "none")
+    no_loss = UNKNOWN if describe_loss_doubt_of_row(row, config) else "none"
+    harmless = (no_loss, f"under {format_duration(LEAST_OUTAGE_US)}", "none")
     loss = _format_row_loss(row) + ("+" if row.loss_grows_with_fault else "")
     harmful = (loss, outage, _format_share(stale_share))
     texts = []
     for value, text, otherwise, metric in zip(row.outcome, harmful, harmless, MEASURED_BY):
         if row.count_unmeasured(metric):
             texts.append(f"{text}*" if value else f"{UNKNOWN}*")
+        elif not value:
+            texts.append(UNKNOWN if why_cell_is_unconfirmed(row, config, metric) else otherwise)
         else:
-            texts.append(text if value else otherwise)
+            texts.append(
+                f"{text}?"
+                if text != UNKNOWN and describe_unmarked_doubt(row, config, metric)
+                else text
+            )
+    if node := row.slower_node_outage:
+        texts[1] += f" ({format_node_outage(node)})"
     return texts[1], texts[0], texts[2]
 
 
@@ -443,6 +422,12 @@ def footnotes(table: FaultTable) -> list[str]:
     is_outage_marked = any(row.lasts_whole_fault and not row.outlasts_trial for row in table.rows)
     if is_outage_marked or any(row.loss_grows_with_fault for row in table.rows):
         notes.append("A + marks a value that grows with the length of the fault.")
+    if any("?" in cell for row in table.rows for cell in cells(row, table.config)):
+        notes.append("A question mark follows a simulated value that is unconfirmed.")
+    if any(row.slower_node_outage for row in table.rows):
+        notes.append(
+            "An outage in parentheses is that of the slowest node, and --require confirms no limit below it."
+        )
     if any(row.outlasts_trial for row in table.rows):
         notes.append('An outage of "over" some time still lasted when the trial ended.')
     if any(row.has("loses_all_writes") for row in table.rows):
@@ -540,11 +525,11 @@ def as_json(
         "lines": table.fix.lines,
         "lines_check": table.fix.check,
         **fix_snippet(table, table.fix).notes_as_json(),
-        "faults": list(map(_row_as_json, table.fix.rows)),
+        "faults": [_row_as_json(row, config) for row in table.fix.rows],
     }
     return {
         **msgspec.json.decode(msgspec.json.encode(config)),
-        "faults": list(map(_row_as_json, table.rows)),
+        "faults": [_row_as_json(row, config) for row in table.rows],
         "manual_promotion_loss_us": table.manual_promotion_loss_us,
         "summary": " ".join(filter(None, [headline(table), warning(table), *caveats(table)])),
         "read_routing": describe_read_routing(table.scenario),
@@ -555,7 +540,7 @@ def as_json(
     }
 
 
-def _row_as_json(row: FaultRow) -> dict[str, Any]:
+def _row_as_json(row: FaultRow, config: ClusterConfig) -> dict[str, Any]:
     def worst(value: float, metric: str) -> float | None:
         return None if row.count_unmeasured(metric) and not value else value
 
@@ -565,13 +550,17 @@ def _row_as_json(row: FaultRow) -> dict[str, Any]:
         "consistency": row.level or None,
         "fault": row.fault.fault,
         "write_outage_us": worst(row.write_outage_us, OUTAGE),
+        "slowest_node_write_outage_us": max(
+            (it[NODE_OUTAGE] for it in row.all_trials if it.get(NODE_OUTAGE) is not None),
+            default=None,
+        ),
         "outage_lasts_whole_fault": row.lasts_whole_fault,
         "outage_outlasts_trial": row.outlasts_trial,
         "lost_write_time_us": worst(row.outcome.lost_us, "lost_writes"),
         "loss_grows_with_fault": row.loss_grows_with_fault,
         "loses_all_writes": row.has("loses_all_writes"),
         "lost_writes": worst(lost_writes, "lost_writes"),
-        "stale_share": worst(row.outcome.stale_share, "stale_share_ordered"),
+        "stale_share": worst(row.outcome.stale_share, STALE),
         "both_sides_write": row.is_split_brain,
         "both_sides_acknowledge": row.has("both_sides_acknowledge"),
         "unfinished_restart": row.unfinished_restart or None,
@@ -580,6 +569,11 @@ def _row_as_json(row: FaultRow) -> dict[str, Any]:
         "worst_seed": row.worst_seed,
         "trials": len(row.all_trials),
         "trials_without_value": {name: row.count_unmeasured(name) for name in MEASURED_BY},
+        "unconfirmed": {
+            name: doubt
+            for name in MEASURED_BY
+            if (doubt := why_cell_is_unconfirmed(row, config, name))
+        },
         "case": row.fault.case
         and {"keys": row.fault.case.keys, "settings": dict(row.fault.case.settings)},
     }

@@ -17,6 +17,8 @@ from capray.addons.configs.advice.find_fix import Fix, find_fix, try_racks
 from capray.addons.configs.cluster import ClusterConfig
 from capray.addons.configs.fault_length import why_fault_is_too_short
 from capray.addons.configs.fault_trials import (
+    LEAST_OUTAGE_US,
+    OUTAGE,
     REQUESTS_PER_SECOND,
     FaultRow,
     FaultRunner,
@@ -30,6 +32,7 @@ from capray.addons.configs.requirements import (
     POWER_FAILURE,
     STOP_HOOK,
     UNEXPIRED_TIMEOUT,
+    describe_unconfirmed_keys,
     describe_unread_stop_keys,
     why_requirements_cannot_pass,
     with_accept_option,
@@ -42,6 +45,7 @@ from capray.addons.configs.usual_faults import (
 )
 from capray.common.plain_data import Raw
 from capray.common.theme import format_duration
+from capray.measures.readings import NODE_OUTAGE
 from capray.ray_actors.engines.engine import Engine, EngineConfig
 from capray.replica import SECOND
 from capray.scenario.scenario import Scenario
@@ -157,7 +161,7 @@ class FaultTable(NamedTuple):
             name = f"{row.fault.name} (at {row.level})" if row.level else row.fault.name
             if any(map(constraint.is_violated_by, row.all_trials)):
                 violated.append(name)
-            elif reason := max(map(constraint.why_unknown, row.all_trials)):
+            elif reason := _why_trials_cannot_decide(constraint, row):
                 unknown.setdefault(reason, []).append(name)
             elif not row.fault.is_short and (
                 reason := max(why_fault_is_too_short(constraint, one) for one in row.all_trials)
@@ -204,6 +208,25 @@ class FaultTable(NamedTuple):
             if (row.fault.family, row.level) not in shown
             and (failing := list(filter(fails, row.other_lengths)))
         ]
+
+
+def _why_trials_cannot_decide(constraint: Constraint, row: FaultRow) -> str:
+    return max(map(constraint.why_unknown, row.all_trials))
+
+
+def why_cell_is_unconfirmed(row: FaultRow, config: ClusterConfig | None, metric: str) -> str:
+    """Return why `--require` would not confirm a row's value of `metric` as a limit, or "".
+
+    The cell of an outage also gives the outage of the slowest node, which is then the limit.
+    """
+    columns = (OUTAGE, NODE_OUTAGE) if metric == OUTAGE else (metric,)
+    largest = max(trial.get(column) or 0 for trial in row.all_trials for column in columns)
+    limit = max(largest, LEAST_OUTAGE_US) if metric == OUTAGE else largest
+    return (
+        describe_unconfirmed_keys(config, metric)
+        or (describe_unread_stop_keys(config) if row.fault.is_planned else "")
+        or _why_trials_cannot_decide(Constraint("", metric, "<=", limit), row)
+    )
 
 
 def _join_rows(names_by_reason: dict[str, list[str]]) -> list[str]:

@@ -22,7 +22,15 @@ from capray.common.plain_data import Raw
 from capray.errors import InputWarning, TrialFailure, TrialsFailed
 from capray.measures.inputs.leadership_spans import leaders_at, promotions
 from capray.measures.measure import measure
-from capray.measures.readings import Doubt, Kind, Reading, is_unsettled, read
+from capray.measures.readings import (
+    NODE_OUTAGE,
+    Doubt,
+    Kind,
+    Reading,
+    is_unsettled,
+    read,
+    read_slower_node_outage,
+)
 from capray.policies.profiles import profile_of
 from capray.ray_actors.engines.engine import Engine
 from capray.record.operation_kinds import READS
@@ -42,8 +50,9 @@ MOST_LOAD_FACTOR = 4
 LEAST_RATE_PER_KEY = 0.5  # With these requests per second, no key goes unwritten during a fault.
 Progress = Callable[[str, int, int], None]  # the stage, the finished trials and all its trials
 OUTAGE = "gap_write_us"  # This is the column of the metric `write_outage`.
+STALE = "stale_share_ordered"
 # The metric that a trial needs for each field of `Outcome`.
-MEASURED_BY = ("lost_writes", OUTAGE, "stale_share_ordered")
+MEASURED_BY = ("lost_writes", OUTAGE, STALE)
 
 
 class Outcome(NamedTuple):
@@ -120,6 +129,16 @@ class FaultRow(NamedTuple):
     def outage(self) -> Reading:
         """The write outage of the trial with the longest gap between writes."""
         return read(max(self.all_trials, key=lambda trial: outcome_of(trial).outage_us), OUTAGE)
+
+    @property
+    def slower_node_outage(self) -> Reading | None:
+        """The write outage of the slowest node, if the row's own outage would hide it."""
+        trial = max(self.all_trials, key=lambda trial: trial.get(NODE_OUTAGE) or 0)
+        if (trial.get(NODE_OUTAGE) or 0) < max(LEAST_OUTAGE_US, self.write_outage_us + 1):
+            return None
+        if not self.outcome.outage_us:
+            return read(trial, NODE_OUTAGE)
+        return read_slower_node_outage(trial | {OUTAGE: self.write_outage_us})
 
     @property
     def why_outage_is_unresolved(self) -> str:

@@ -130,6 +130,6 @@ def _cells(row: FaultRow, is_worst: bool, config: ClusterConfig) -> list[TableCe
         if share:
             style = "worst" if is_worst else ""
         else:
-            style = "" if text.startswith(describe.UNKNOWN) else "harmless"
+            style = "" if text.startswith(describe.UNKNOWN) or "(" in text else "harmless"
         cells.append(TableCell(html=_text(text) + bar, attributes={"class": style}))
     return cells

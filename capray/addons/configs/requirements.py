@@ -145,18 +145,36 @@ def unmodelled_keys(config: ClusterConfig) -> list[str]:
     return [key for key in config.not_modelled if key not in config.reasons]
 
 
-def why_requirements_cannot_pass(config: ClusterConfig | None, column: str = "") -> str:
-    """Return why a cluster confirms no condition on `column` and what to do about it, or ""."""
+def describe_unconfirmed_keys(config: ClusterConfig | None, column: str = "") -> str:
+    """Return clauses on why a cluster's files confirm no value of `column`, or ""."""
     if config is None:
         return ""
-    keys = config.unsafe_for_outages if definition_of(column) in _OF_OUTAGES_AND_LOCKS else []
     clauses = [describe_unsafe_keys(config)] if config.unsafe else []
     clauses += [
         config.reasons.get(key, f"the model ignores {key}, which can change outages or locks")
-        for key in keys
+        for key in _keys_for_outages(config, column)
     ]
-    because = ", and because ".join(clauses)
-    return because and with_accept_option(because, [*config.unsafe, *keys])
+    return ", and because ".join(clauses)
+
+
+def _keys_for_outages(config: ClusterConfig, column: str) -> list[str]:
+    return config.unsafe_for_outages if definition_of(column) in _OF_OUTAGES_AND_LOCKS else []
+
+
+def describe_unconfirmed_results(config: ClusterConfig | None) -> str:
+    """Return a sentence on the results of a trial that the cluster's files leave open, or ""."""
+    if not (reason := describe_unconfirmed_keys(config, "gap_write_us")):
+        return ""
+    if config and config.unsafe:
+        return f"The real outages, stale reads and data loss are unknown, because {reason}."
+    return f"The real availability and outages are unknown, because {reason}."
+
+
+def why_requirements_cannot_pass(config: ClusterConfig | None, column: str = "") -> str:
+    """Return why a cluster confirms no condition on `column` and what to do about it, or ""."""
+    if config is None or not (because := describe_unconfirmed_keys(config, column)):
+        return ""
+    return with_accept_option(because, [*config.unsafe, *_keys_for_outages(config, column)])
 
 
 def with_accept_option(reason: str, names: Sequence[str]) -> str:

@@ -26,7 +26,7 @@ from capray.addons.configs.advice.instructions import explain_change
 from capray.addons.configs.cluster import ClusterConfig
 from capray.addons.configs.fault_table import FaultTable, simulate_manual_promotion
 from capray.addons.configs.requirements import (
-    describe_unsafe_keys,
+    describe_unconfirmed_results,
     why_requirements_cannot_pass,
     with_risks_of_faults,
 )
@@ -133,13 +133,12 @@ def with_pasteable_lines(
     if config is None:
         remarks = dict.fromkeys([answer.remark, *map(_describe_fixed_settings, answer.advised)])
         return answer._replace(remark=" ".join(filter(None, remarks)))
-    unsafe = describe_unsafe_keys(config)
     sentences = [
         config.nearest and f"{config.nearest}.",
         answer.advice,
         _describe_manual_promotion(answer.advised[0].scenario),
         f"This assumes that {join_names(config.deciding, 'and that')}." if config.deciding else "",
-        unsafe and f"Whether writes are lost is unknown, because {unsafe}.",
+        describe_unconfirmed_results(config),
     ]
     return answer._replace(advice=" ".join(filter(None, sentences)))
 

@@ -13,7 +13,10 @@ from functools import partial
 import msgspec
 
 from capray.addons.choose.constraints import Constraint, parse_constraint
-from capray.addons.configs.requirements import describe_unsafe_keys, why_requirements_cannot_pass
+from capray.addons.configs.requirements import (
+    describe_unconfirmed_results,
+    why_requirements_cannot_pass,
+)
 from capray.commands.run import (
     RunRequest,
     check_assumed_roles,
@@ -72,8 +75,8 @@ def run_seeds(request: RunRequest, count: int, scenario_for: Callable[[int], Sce
         print(json.dumps(answer | config))
     else:
         print_wrapped("\n".join(format_seeds_summary(request.scenario, trials, metrics)))
-        if reason := describe_unsafe_keys(request.config):
-            print_wrapped(f"\nThe real data loss is unknown, because {reason}.")
+        if doubt := describe_unconfirmed_results(request.config):
+            print_wrapped(f"\n{doubt}")
     if problems:
         raise TrialsFailed("; ".join(problems))
 

@@ -92,13 +92,37 @@ def test_unmodelled_unsafe_key_makes_data_loss_unknown_until_accepted():
     table = table_of(harm(outage_s=3), unsafe=["unsafe-no-fsync", "force-new-cluster"])
     assert "no acknowledged write is lost" not in summary(table)
     assert "unknown, because unsafe-no-fsync and force-new-cluster can cause" in summary(table)
-    assert describe.cells(table.rows[0], table.config) == ("3 s", "unknown", "none")
+    assert describe.cells(table.rows[0], table.config) == ("3 s?", "unknown", "unknown")
     partly = table._replace(config=accept_unmodelled_keys(table.config, ["unsafe_no_fsync"]))
     [violation] = partly.violations(NO_LOSS)
     assert violation.endswith("add --accept-unmodelled force-new-cluster)")
     accepted = table._replace(config=accept_unmodelled_keys(table.config, table.config.unsafe))
     assert accepted.violations(NO_LOSS) == []
     assert "but no acknowledged write is lost, assuming that unsafe-no-" in summary(accepted)
+
+
+@pytest.mark.parametrize(
+    "doubt", [{}, {"unsafe": ["unsafe-no-fsync"]}, {"unsafe_for_outages": ["leaderServes"]}]
+)
+def test_the_table_states_exactly_the_values_that_a_condition_confirms(doubt):
+    conditions = ["write_outage<=3s", "lost_writes=0", "stale_share_ordered<=0"]
+    for table in (table_of(harm(), **doubt), table_of(harm(outage_s=3), **doubt)):
+        cells = describe.cells(table.rows[0], table.config)
+        for condition, cell in zip(conditions, cells):
+            is_marked = cell == "unknown" or cell.endswith("?")
+            assert is_marked == bool(table.violations([parse_constraint(condition)])), condition
+        assert ("the write outage" in summary(table).lower()) == bool(doubt)
+        assert not (doubt and "interrupts writes" in summary(table))
+
+
+@pytest.mark.parametrize(("side_s", "cell"), [(0, "under 2 s (31 s)"), (11, "11 s (31 s)")])
+def test_the_table_shows_the_slowest_node_that_leaves_a_limit_unconfirmed(side_s, cell):
+    table = table_of(row({"gap_write_us": side_s * SECOND_US, "gap_write_node_us": 31 * SECOND_US}))
+    assert describe.cells(table.rows[0])[0] == cell
+    assert "the slowest node cannot write for 31 s" in summary(table)
+    assert "interrupts writes" not in summary(table)
+    assert "cannot be confirmed" in table.violations([parse_constraint("write_outage<=30s")])[0]
+    assert table.violations([parse_constraint("write_outage<=31s")]) == []
 
 
 def test_accepting_a_key_that_is_not_in_the_config_only_warns():
