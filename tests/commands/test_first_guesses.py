@@ -299,7 +299,8 @@ def test_expectations_distinguish_stale_from_provably_stale_read_fractions():
         ("sweep --policy mongodb --set w=1,majority", "--grid w=1,majority"),
         ("sweep --policy cp --set tickTime=1000,2000", "--grid tickTime=1000,2000"),
         ("sweep --policy ap --grid partition=halves", "shape"),
-        ("run cp", "zookeeper"),
+        ("run cp", "zookeeper for CP"),
+        ("run ca", "mysql for CA. `capray experiment cap_tradeoff --policy ca`"),
         ("run --policy AP", "cassandra"),
     ],
 )

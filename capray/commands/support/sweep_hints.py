@@ -1,9 +1,10 @@
-"""Lead from an unknown option or setting of a sweep to `--grid` or `--partition`."""
+"""Lead from an unknown option or setting of a sweep to `--grid`, `--set` or `--partition`."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 
+from capray.commands.terminal.likely_commands import setting_named_by
 from capray.policies import POLICIES
 from capray.sweep.axes import NON_AXIS_FIELDS, find_field_varied_by_axis
 
@@ -31,6 +32,7 @@ def suggest_sweep_option(
     """
     name = typed.lstrip("-").replace("-", "_")
     if name not in NON_AXIS_FIELDS and any(find_field_varied_by_axis(name, it) for it in policies):
-        return f"Use --grid {name}={values}"
+        is_setting = typed.startswith("--") and setting_named_by(typed)
+        return f"Use --grid {name}={values}" + (f", or --set {name}=VALUE" if is_setting else "")
     guess = GUESSES.get(name.rpartition(".")[2])
     return f"Use {guess}" if guess else ""

@@ -172,18 +172,18 @@ def _refuse_cap_classes(typed: str) -> None:
     """Raise InputError with the example databases if a policy is given as `ca`, `cp` or `ap`."""
     if not re.fullmatch(r"\w\w(,\w\w)*", typed) or Path(typed).is_file():
         return  # Most commands need not import the sweeps.
-    from capray.addons.builtin_studies.partition_sweep import build_partition_sweep
     from capray.commands.support.sweep_axes import is_cap_class
-    from capray.sweep.selection import select_configurations
+    from capray.sweep.selection import cap_class_of
+    from capray.sweep.study_framework.scripts import load_script
 
     words = typed.split(",")
     if all(map(is_cap_class, words)):
-        sweep = build_partition_sweep("default", None)
-        examples = " or ".join(
-            f"{select_configurations(sweep, [it]).variants[0].policy} for {it.upper()}"
-            for it in words
-        )
-        instead = f"`capray sweep --policy {typed}` accepts such classes"
+        policies = {
+            cap_class_of(it): it.policy for it in load_script("cap_tradeoff").CONFIGURATIONS
+        }
+        named = [it for it in words if it.lower() in policies]  # The user may edit that script.
+        examples = " or ".join(f"{policies[it.lower()]} for {it.upper()}" for it in named) or "etcd"
+        instead = f"`capray experiment cap_tradeoff --policy {typed}` accepts such classes"
         raise invalid_value("policy", typed, f"one database, such as {examples}. {instead}")
 
 

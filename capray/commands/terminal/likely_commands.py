@@ -5,13 +5,10 @@ from __future__ import annotations
 import os
 import re
 import shlex
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from contextlib import suppress
 from itertools import pairwise, takewhile
 from pathlib import Path
-from typing import Any
-
-from capray.errors import InputError
 
 LIST_OPTIONS = ("--policy", "--durations", "--nodes")
 DURATION = re.compile(r"[\d.]+(us|ms|s|min|h|d)\b")
@@ -28,8 +25,10 @@ INSTEAD = {
 }
 
 
-def likely_command(arguments: Sequence[str]) -> str:
+def likely_command(arguments: Sequence[str], known: Collection[str] = ()) -> str:
     """Return a correction of a command line that failed, or "" if none is known.
+
+    `known` has the options of the typed command. Any other option may be the name of a setting.
 
     >>> likely_command(["report", "results/mine", "--format=pdf"])
     'capray report results/mine --figures pdf'
@@ -43,32 +42,50 @@ def likely_command(arguments: Sequence[str]) -> str:
     elif is_sweep and words and _is_experiment(Path(words[0])):
         command = "experiment"
     words = _replace_guessed_options(command, words)
+    if known and command in ("run", "sweep"):
+        words = _replace_settings(command, words, known)
     if command == "sweep":
         words = _join_lists(words)
     return "" if [command, *words] == (typed or [""]) else shlex.join(["capray", command, *words])
 
 
-def is_parsable(line: str, commands: Any) -> bool:
-    """Return whether the Click group `commands` parses a command line, and knows its policy.
+def suggest_options(command: str, typed: str, known: Collection[str]) -> str:
+    """Return a sentence on what to type instead of an unknown option, or "" if nothing is known.
 
-    The command does not run. A script's own options are unknown until the script runs.
+    `known` has the command's options.
+
+    >>> suggest_options("run", "--hinted-handoff", ["--set"])
+    'Use --set hinted_handoff=VALUE'
     """
-    from capray.commands.support.trial_options import policy_named_by
+    if instead := INSTEAD.get(command, {}).get(typed):
+        return f"Use {instead.replace('{}', 'VALUE')}"
+    name = setting_named_by(typed) if "--set" in known else ""
+    return name and f"Use --set {name}=VALUE"
 
-    _, name, *words = shlex.split(line)
-    try:
-        # Without the names, the option --help is refused instead of printing its text.
-        given = commands.commands[name].make_context(name, words, help_option_names=[]).params
-        for policy in (given["scenario"], given["policy"]) if name == "run" else ():
-            if policy:
-                policy_named_by(Path(policy))
-    except (InputError, OSError, ValueError):
-        return False
-    except Exception as error:
-        if not hasattr(error, "format_message"):  # Only Click's usage errors have this method.
-            raise
-        return False
-    return True
+
+def setting_named_by(option: str) -> str:
+    """Return the setting of any policy that an option such as `--hinted-handoff` names, or ""."""
+    from capray.policies import POLICIES, load
+    from capray.scenario.parse_settings import fields_of
+
+    name = option.lstrip("-").replace("-", "_")
+    fields = (fields_of(load(policy).Settings) for policy in POLICIES)
+    return name if any(name in own or f"{name}_us" in own for own in fields) else ""
+
+
+def _replace_settings(command: str, words: Sequence[str], known: Collection[str]) -> list[str]:
+    """Turn each unknown option that names a setting into `--set`, or into `--grid` for a list."""
+    corrected, rest = [], list(words)
+    while rest:
+        word = rest.pop(0)
+        name = setting_named_by(word) if word.startswith("--") and word not in known else ""
+        if not name:
+            corrected.append(word)
+            continue
+        value = rest.pop(0) if rest and not rest[0].startswith("--") else "true"
+        option = "--grid" if command == "sweep" and "," in value else "--set"
+        corrected += [option, f"{name}={value}"]
+    return corrected
 
 
 def _replace_plot(words: list[str]) -> tuple[str, list[str]]:

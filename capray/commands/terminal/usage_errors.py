@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
+from capray.commands.terminal.likely_commands import suggest_options
 from capray.commands.terminal.welcome import no_such_command
 from capray.common.vocabulary import nearest_names
 from capray.errors import ask_if_meant, invalid_value
@@ -23,11 +24,13 @@ def describe_usage_error(error: Any, arguments: Sequence[str], commands: Sequenc
         where = f"{context.command_path} --help lists the arguments and options"
         if option := getattr(error, "option_name", ""):
             meant = ask_if_meant(_nearest_options(option, context.command))
+            hint = suggest_options(context.command.name, option, options_of(context.command))
             if context.command.name == "sweep":
                 from capray.commands.support.sweep_hints import suggest_sweep_option
 
-                if hint := suggest_sweep_option(option):
-                    where = f"{where}. {hint}"
+                hint = suggest_sweep_option(option) or hint
+            if hint:
+                where = f"{where}. {hint}"
             return f"No such option: {option}; {where}{meant}"
         return f"{message.rstrip('.?')}; {where}"
     accepts = "a whole number" if "valid int" in message else ""
@@ -38,6 +41,12 @@ def describe_usage_error(error: Any, arguments: Sequence[str], commands: Sequenc
         if accepts and param is not None and option in param.opts:
             return str(invalid_value(option.lstrip("-"), joined if equals else value, accepts))
     return message
+
+
+def options_of(command: Any) -> list[str]:
+    """Return every spelling of the options of a Click command, which may be None."""
+    params = command.params if command else ()
+    return [option for param in params for option in (*param.opts, *param.secondary_opts)]
 
 
 def _nearest_options(typed: str, command: Any) -> list[str]:

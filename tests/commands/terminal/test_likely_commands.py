@@ -2,12 +2,15 @@
 
 import random
 import shlex
+import shutil
+from pathlib import Path
 
 import pytest
 from support.command_line import run_cli
 
 from capray.commands.terminal.likely_commands import likely_command
 
+STORED = Path(__file__).parents[3] / "results" / "quick-start"
 QUORUM = "--set read_consistency=QUORUM --set write_consistency=QUORUM"
 GUESSES = {
     "sweep --policy zookeeper cassandra": "sweep --policy zookeeper,cassandra",
@@ -18,6 +21,10 @@ GUESSES = {
     "run cassandra --consistency QUORUM": f"run cassandra {QUORUM}",
     "run etcd --partition 5s": "run etcd --partition majority --for 5s",
     "run etcd --partition halves --partition-duration 2s": "run etcd --partition halves --for 2s",
+    "run cassandra --hinted-handoff off": "run cassandra --set hinted_handoff=off",
+    "run cassandra --hinted-handoff": "run cassandra --set hinted_handoff=true",
+    "sweep --policy etcd --pre-vote=off": "sweep --policy etcd --set pre_vote=off",
+    "sweep --policy etcd --pre-vote on,off": "sweep --policy etcd --grid pre_vote=on,off",
     "run mine.py --scale ci": "experiment mine.py --scale ci",
     "sweep mine.py": "experiment mine.py",
     "plot 'my results'": "report 'my results'",
@@ -34,10 +41,19 @@ WORK = (
 )
 
 
+@pytest.fixture(scope="module")
+def folder(tmp_path_factory):
+    """Return a directory with a script, and with the results that the guesses name."""
+    path = tmp_path_factory.mktemp("guesses")
+    (path / "mine.py").write_text("capray.run_sweep_script(build_sweep, __doc__)\n")
+    for name in ("my results", "a", "b", "out"):
+        shutil.copytree(STORED, path / name, ignore=shutil.ignore_patterns("*.html", "*.svg"))
+    return path
+
+
 @pytest.mark.parametrize("guess", GUESSES)
-def test_the_error_shows_a_command_that_capray_accepts(guess, monkeypatch, capsys, tmp_path):
-    monkeypatch.chdir(tmp_path)
-    (tmp_path / "mine.py").write_text("capray.run_sweep_script(build_sweep, __doc__)\n")
+def test_the_error_shows_a_command_that_capray_accepts(guess, monkeypatch, capsys, folder):
+    monkeypatch.chdir(folder)
     status, _, error = run_cli(monkeypatch, capsys, *shlex.split(guess))
     assert status == 2
     assert error.endswith(f". Did you mean `capray {GUESSES[guess]}`?\n")
@@ -72,10 +88,35 @@ def test_a_correction_keeps_unusual_arguments_as_text():
         "run --policy postgresql --partition 30s",
         "run etcd --nodes many --partition 30s",
         "sweep --partition-duration 2s --dry-run",
+        "run --policy cp --partition-duration 10s",
+        "run etcd --partition-duration 10",
+        "run etcd --consistency QUORUM",
+        "run etcd --partition 5s --require fast",
+        "sweep --policy etcd --partition-duration 10",
+        "sweep --policy etcd postgresql",
+        "plot missing",
+        "plot a --metric luck",
+        "report a --format gif",
     ],
 )
-def test_a_command_that_does_not_parse_is_not_suggested(guess, monkeypatch, capsys):
+def test_a_command_that_would_fail_is_not_suggested(guess, monkeypatch, capsys, folder):
+    monkeypatch.chdir(folder)
     assert likely_command(guess.split())
     status, output, error = run_cli(monkeypatch, capsys, *guess.split())
     assert (status, output) == (2, "")
     assert "Did you mean `capray" not in error
+
+
+@pytest.mark.parametrize(
+    ("guess", "hint"),
+    [
+        ("run etcd --partition-duration 10", "Use --partition majority --for VALUE"),
+        ("run cassandra --hinted-handoff maybe", "Use --set hinted_handoff=VALUE"),
+        ("search --hinted-handoff off", "Use --set hinted_handoff=VALUE"),
+        ("sweep --hinted-handoff maybe", "or --set hinted_handoff=VALUE"),
+    ],
+)
+def test_without_a_whole_command_the_error_names_the_option(guess, hint, monkeypatch, capsys):
+    status, _, error = run_cli(monkeypatch, capsys, *guess.split())
+    assert status == 2
+    assert hint in error
