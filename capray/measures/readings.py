@@ -357,6 +357,28 @@ def _missing_success(row: Metrics, kinds: Sequence[str] | None) -> str:
     return missing[0] if missing else ""
 
 
+def list_inexact_columns(row: Metrics) -> list[str]:
+    """Return the columns of a row whose stored value is a bound, is unknown or never ended."""
+    lacks_success = any(_missing_success(with_stored_doubts(row), it) for it in _NEEDS_SUCCESS)
+    columns = _columns_with_rules(tuple(row), lacks_success)
+    return [it for it in columns if read(row, it).kind not in (Kind.EXACT, Kind.NOT_APPLICABLE)]
+
+
+@lru_cache(maxsize=64)
+def _columns_with_rules(columns: tuple[str, ...], lacks_success: bool) -> list[str]:
+    """Return the few columns that can be inexact, because reading all columns would be slow."""
+    return [
+        column
+        for column, rules in zip(columns, map(_rules_of, columns))
+        if rules.unsettled_flags
+        or rules.is_raised_by_convergence
+        or rules.counts_losses
+        or rules.flag in columns
+        or times_an_event(column)
+        or (lacks_success and rules.needs_success is not None)
+    ]
+
+
 def read_slower_node_outage(row: Metrics) -> Reading | None:
     """Return the slowest node's write outage if it is clearly longer than that of its side."""
     if Doubt.SLOWER_NODE not in read(row, WRITE_OUTAGE).doubts:

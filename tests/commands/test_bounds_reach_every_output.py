@@ -13,7 +13,7 @@ from support.doubts.states import DOUBTS, STATES
 
 from capray.measures.readings import Doubt, read
 
-QUICK = {"run-require": DOUBTS}
+QUICK = {"require-loss": DOUBTS}
 CASES = dict.fromkeys(list_outputs(), DOUBTS) if os.environ.get("CAPRAY_FULL") else QUICK
 
 

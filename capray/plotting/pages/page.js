@@ -133,7 +133,7 @@
   }
 
   // ---- the table of trials
-  let meta, count, columns;  // These are set when the table is first built.
+  let meta, count, columns, inexact;  // These are set when the table is first built.
   function at(name, i) {
     const c = columns[name];
     if (!c) return null;
@@ -151,6 +151,8 @@
     }
     return Number.isInteger(v) ? String(v) : String(+v.toPrecision(4));
   };
+  // A bound or an unknown value has a text of its own, and is sorted by its stored value.
+  const cellText = (name, i) => inexact?.[i]?.[name] ?? format(name, at(name, i));
   function matches(i) {
     for (const name in state.pick) if (state.pick[name] !== '' && String(at(name, i)) !== state.pick[name]) return false;
     const us = at('duration_us', i) || 0;
@@ -186,7 +188,7 @@
       const tr = el('tr', {tabIndex: 0, className: i === state.on ? 'on' : '', onclick: () => { state.on = i; detail(i); render(); }});
       for (const name of state.shown) {
         const v = at(name, i);
-        tr.append(el('td', {textContent: format(name, v), className: v === null ? 'null' : typeof v === 'number' ? 'n' : 'w'}));
+        tr.append(el('td', {textContent: cellText(name, i), className: v === null ? 'null' : typeof v === 'number' ? 'n' : 'w'}));
       }
       body.append(tr);
     }
@@ -199,7 +201,7 @@
     const box = $('trial-detail'), list = el('dl'), known = Object.keys(columns).filter(name => name !== 'replay' && at(name, i) !== null).sort();
     for (const name of known) {
       const term = el('dt', {textContent: name, title: meta.titles[name] || ''});
-      list.append(el('div', {}, term, el('dd', {textContent: format(name, at(name, i))})));
+      list.append(el('div', {}, term, el('dd', {textContent: cellText(name, i)})));
     }
     const command = el('pre', {textContent: (at('replay', i) || meta.command || '').replace('{seed}', at('seed', i)), id: 'replay-command', tabIndex: 0});
     const copy = el('button', {textContent: 'Copy', onclick: () => navigator.clipboard && navigator.clipboard.writeText(command.textContent)});
@@ -251,7 +253,7 @@
   }
 
   function open() {
-    meta = read('meta'); ({count, columns} = read('rows')); state.shown = meta.columns.slice();
+    meta = read('meta'); ({count, columns, inexact} = read('rows')); state.shown = meta.columns.slice();
     for (const name of meta.pickers) {
       const select = el('select', {ariaLabel: name}, el('option', {value: '', textContent: 'any ' + name}));
       select.onchange = () => { state.pick[name] = select.value; state.page = 0; render(); };

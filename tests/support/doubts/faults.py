@@ -5,15 +5,16 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from .outputs import Texts
-from .states import STATES
+from .states import SLOWER_NODE_S, STATES
 
 Phrases = dict[tuple[str, ...], str]  # Each phrase with the line in which it stands.
 # The ticks of an axis, digests and progress lines change with the values, but state none of them.
 NO_CLAIM = re.compile(r"^\s*\d*[05]\s*$|[0-9a-f]{32}| left, |Best settings after")
 DENIAL = re.compile(
     r"(?<!node )(?<!seed )(?<!=)(?<![\d.,])\b"
-    r"(0(?![.,]\d)|valid|linearizable|consistent|lost no|[Nn]o \w+( \w+)? (was|were))\b"
+    r"(0(?![.,]\d)|valid|linearizable|consistent|lost no|[Nn]o (?!configuration was sig)\w+( \w+)? (was|were))\b"
 )
+PLACEHOLDER = re.compile(r"n/a|\u2013|\b0\b|no value|not measured|not appl|\bnan\b|None|,,")
 BARE_NEVER = re.compile(r"\bnever\b(?![ _]*[a-z])")
 METRIC = re.compile(
     r"(?i)outage|\blost\b|\blos[es]s\b|converge|fail(ed |s )?over|linearizab|overwritten"
@@ -91,8 +92,12 @@ def _split(text: str, base: str) -> Phrases:
     lines = _list_lines(text)
     if base == "exact":
         return _numbers_in_context(lines)
+    if base == "slower node":  # The other numbers of its sentences are no values of that node.
+        phrases = _numbers_in_context(lines)
+        return {it: phrases[it] for it in phrases if str(SLOWER_NODE_S) in it[1]}
     # "Lost no write" and "n/a" show a value without any number.
-    return {(line,): line for line in lines if base != "clean" or DENIAL.search(line)}
+    claim = DENIAL if base == "clean" else PLACEHOLDER
+    return {(line,): line for line in lines if claim.search(line)}
 
 
 def _numbers_in_context(lines: list[str]) -> Phrases:

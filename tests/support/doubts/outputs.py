@@ -27,15 +27,17 @@ COMMANDS = {
     "run": f"run redis {CUT} --all --out out",
     "run-cassandra": f"run cassandra {CUT} --all --out out",
     "run-seeds": f"run redis {CUT} --seeds 2",
-    "run-require": f"run redis {CUT} --require lost_writes<=400 --require write_outage<=50s",
+    # A gate tests one metric, because the large values of other metrics would fail it anyway.
+    "require-loss": f"run redis {CUT} --require lost_writes<=400",
+    "require-outage": f"run redis {CUT} --require write_outage<=50s",
     "run-config": "run --config {root}/docs/samples/patroni.yml --fault isolate-leader --seeds 2"
     " --engine local",
     "choose": "choose redis --nodes 3 --rate 3 --fault crash-host=1s --vary appendonly=no,everysec"
     " --engine local --out out",
     "sweep": f"{SWEEP} --all --out out && report out --figures svg",
     "compare": f"={SWEEP} --out a && {SWEEP} --out b && compare a b --all --out page.html",
-    "compare-worse": GATE,
-    "compare-threshold": f"{GATE} --measure lost_write_time --threshold lost_write_time=5s",
+    "worse-loss": f"{GATE} --measure lost_write_time --threshold lost_write_time=5s",
+    "worse-outage": f"{GATE} --measure write_outage --threshold write_outage=5s",
 }
 FEWER_TRIALS = {
     "ladder": "--policy cassandra",

@@ -4,23 +4,24 @@ import re
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
-from capray.measures.readings import Doubt, Kind, flag_metric_of, read
+from capray.measures.readings import NODE_OUTAGE, WRITE_OUTAGE, Doubt, Kind, flag_metric_of, read
 
 SECOND = 1_000_000
 # The smaller value of each column whose name matches. The large value is about twice as much.
 VALUES = {
     r"lost_write_time_us": 23 * SECOND,
-    r"(lasting_|client_)?gap\w*_node_us": 41 * SECOND,
     r"(lasting_|client_)?gap\w*_read_us": 43 * SECOND,
     r"(lasting_|client_)?gap\w*_us": 47 * SECOND,
-    r"convergence_us": 29 * SECOND,
+    r"convergence_us": 37 * SECOND,
     r"(failover_(read|write)|recovery_first_(read|write)|first_write)_us": 31 * SECOND,
     r"lost_writes(_provable|_seen|_during\w*)?|transfers_lost": 317,
     r"never_visible_writes": 331,
     r"discarded_writes": 347,
-    r"conflicts": 359,
+    r"conflicts": 353,
     r"failed_requests": 373,
 }
+SLOWER_NODE_S = 113  # In the states without it, no node is slower than its side.
+SLOWER_NODE = {NODE_OUTAGE: SLOWER_NODE_S * SECOND}
 CALM = {
     **dict.fromkeys(("unsettled", "unsettled_remedy", "unchecked_writes")),
     **dict.fromkeys(("unsettled_loss", "unsettled_outage", "lost_writes_is_lower_bound"), False),
@@ -55,7 +56,7 @@ UNSETTLED = {
     "unsettled_outage": True,
     "divergence_final": 0.5,
 }
-SPARSE = {f"outage_unresolved_{kind}": True for kind in ("read", "write", "write_node")}
+SPARSE = {f"outage_unresolved_{kind}": True for kind in ("read", "write")}
 NO_WRITE = {"availability_write": 0.0}
 STATES = {
     "large": State(),
@@ -63,12 +64,15 @@ STATES = {
     "clean": State(),  # No anomaly occurred.
     "no convergence": State(null=CONVERGENCE),  # The metric does not apply.
     "no failover": State(null=FAILOVERS),
+    "slower node": State(SLOWER_NODE),
     "unsettled": State(UNSETTLED, resembles="exact"),
     "unchecked": State({"unchecked_writes": "keys expire"}, resembles="exact"),
     "unavailable": State({"unavailable_writes": 5}, resembles="exact"),
     "since start": State({"loss_reaches_start": True}, resembles="exact"),
     "sparse": State(SPARSE, resembles="exact"),
     "never ended": State(unended=OUTAGES, resembles="exact"),
+    "node never wrote": State(SLOWER_NODE, unended=NODE_OUTAGE, resembles="slower node"),
+    "node unsettled": State(SLOWER_NODE | UNSETTLED, resembles="slower node"),
     "never converged": State(unended=CONVERGENCE, null=CONVERGENCE, resembles="no convergence"),
     "never failed over": State(unended=FAILOVERS, null=FAILOVERS, resembles="no failover"),
     "no write": State(NO_WRITE, resembles="clean"),
@@ -81,14 +85,16 @@ def overwrite(row: dict[str, Any], name: str) -> dict[str, Any]:
     state = STATES[name]
     varied = {column: value for column in row if (value := _smaller_value(row, column))}
     _remove_doubts(row, varied)
-    row.update(state.flags)
+    row.update({column: it for column, it in state.flags.items() if column != NODE_OUTAGE})
     row.update({flag_metric_of(it): True for it in varied if re.fullmatch(state.unended, it)})
     for column, value in varied.items():
         row[column] = value
         if re.fullmatch(state.null, column):
             row[column] = None
         elif name != "exact" and read(row, column).kind is Kind.EXACT:
-            row[column] = value * 2 + (SECOND if column.endswith("_us") else 1)
+            row[column] = 2 * (value + (SECOND if column.endswith("_us") else 1))
+    if NODE_OUTAGE in varied:
+        row[NODE_OUTAGE] = state.flags.get(NODE_OUTAGE, row[WRITE_OUTAGE])
     is_clean = "clean" in (name, state.resembles)
     if row.get("linearizable"):
         row["linearizable"] = "valid" if is_clean else "invalid"

@@ -21,6 +21,8 @@ def read_texts(path: Path) -> dict[str, str]:
     if path.suffix == ".csv":  # A line says in one of its cells whether its values are bounds.
         return {str(path): text.replace(" ", "_")}
     embedded = extract_embedded_data(text) if path.suffix == ".html" else {}
+    if "rows" in embedded:
+        embedded["rows"] = list(_list_cells_of_trials(embedded["rows"]))
     return {str(path): strip_markup(text)} | {
         f"{path}#{name}": "\n".join(_list_embedded_lines(value)) for name, value in embedded.items()
     }
@@ -31,6 +33,17 @@ def strip_markup(text: str) -> str:
     text = re.sub(r"(?s)<(script|style)\b.*?</\1>", "", text)
     text = re.sub(r"</(p|tr|li|h\d|text|title|figcaption|div|summary)>", "\n", text)
     return html.unescape(re.sub(r"</?[a-zA-Z!][^>]*>", " ", text))
+
+
+def _list_cells_of_trials(table: dict[str, Any]) -> Iterator[str]:
+    """Yield each cell of the table of all trials after its column's name, as `page.js` shows it."""
+    for name, column in table["columns"].items():
+        column = table["columns"][column["same"]] if "same" in column else column
+        words = [*column.get("words", ()), None]
+        values = column.get("values") or [words[at] for at in column["at"]]
+        for value, inexact in zip(values, table.get("inexact") or [{}] * len(values)):
+            if name in inexact or value is not None:
+                yield f"{name}:{inexact.get(name, value)}"
 
 
 def _list_embedded_lines(value: Any) -> Iterator[str]:
