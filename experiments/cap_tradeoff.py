@@ -40,10 +40,10 @@ METRICS = [
 ]
 
 
-def database(label: str, policy: str, settings: dict, **about: str) -> capray.Variant:
-    """Return a configuration. With `cap="CP"`, it is the example that `--policy cp` selects."""
+def database(label: str, policy: str, settings: dict, cap: str = "") -> capray.Variant:
+    """Return a configuration that the summary describes. `--policy cp` selects `cap="CP"`."""
     return capray.Variant(
-        label=label, policy=policy, settings=settings, shape=PARTITION, about=about
+        label=label, policy=policy, settings=settings, shape=PARTITION, about={"cap": cap}
     )
 
 

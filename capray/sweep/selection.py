@@ -23,6 +23,13 @@ def cap_class_of(variant: Variant) -> str:
     return str(variant.about.get("cap", "")).lower()
 
 
+def without_cap_class(variant: Variant) -> Variant:
+    """Return a changed example without its class, which it may have lost. It stays an example."""
+    return (
+        replace(variant, about={**variant.about, "cap": ""}) if cap_class_of(variant) else variant
+    )
+
+
 def matching_variants(
     variants: Sequence[Variant], word: str, sizes: Sequence[int] = ()
 ) -> list[Variant]:

@@ -20,6 +20,7 @@ from capray.scenario.parse_settings import field_name, fields_of, settings_of
 from capray.sweep.axes import SETTINGS, find_field_varied_by_axis, partition_fields, varies_minority
 from capray.sweep.grid import Point, Sweep, Variant, build_scenario_dict, points
 from capray.sweep.nine_database_sweep import NAMED_AFTER_PARTITION, NAMES
+from capray.sweep.selection import cap_class_of, without_cap_class
 
 Settings = Mapping[str, Any]
 # A name is built for this impossible cluster size, which then becomes the placeholder `{nodes}`.
@@ -42,8 +43,7 @@ def rename_changed_configurations(sweep: Sweep, given: Mapping[str, Settings]) -
                 replaced = dict(_list_changes(variant, own_points, changes))
                 name += _tell_apart(variant, earlier, replaced)
             earlier.append(variant)
-            about = {key: value for key, value in variant.about.items() if key != "cap"}
-            variant = replace(variant, name=name, about=about)
+            variant = replace(without_cap_class(variant), name=name)
         if changes:
             listed = ", ".join(f"{key}={value}" for key, value in changes.items())
             variant = replace(variant, name=f"{variant.name or variant.label} ({listed})")
@@ -80,7 +80,7 @@ def _correct_name(
         outdated = set(before.split(", ")).difference(common) - {""}
         replaced = _find_replaced_settings(variant, own_points, given)
         is_outdated = (
-            (has_other_settings and "cap" in variant.about)
+            (has_other_settings and bool(cap_class_of(variant)))
             or _mentions(variant, [*outdated, *map(str, replaced.values())])
             or _differs_from_sibling(sweep, variant, replaced)
         )

@@ -26,6 +26,7 @@ from capray.sweep.axes import (
     parse_grid_axis_options,
 )
 from capray.sweep.grid import Sweep, Variant
+from capray.sweep.selection import without_cap_class
 
 
 def parse_grid_options(sweep: Sweep, texts: Sequence[str]) -> dict[str, tuple[Any, ...]]:
@@ -178,9 +179,7 @@ def _with_settings(variant: Variant, given: dict[str, Any]) -> Variant:
     struct = load(variant.policy).Settings
     replaced = {field_name(struct, name) for name in given}
     own = {k: v for k, v in variant.settings.items() if field_name(struct, k) not in replaced}
-    # With other settings, the configuration may no longer be an example of CA, CP or AP.
-    about = {key: value for key, value in variant.about.items() if key != "cap"}
-    return replace(variant, settings=own | given, note="", about=about)
+    return replace(without_cap_class(variant), settings=own | given, note="")
 
 
 def _behaviour(variant: Variant) -> Variant:

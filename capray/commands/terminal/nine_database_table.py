@@ -22,7 +22,7 @@ from capray.plotting.prose.headline import (
     describe_cluster_and_workload,
     describe_other_sizes,
     format_mean_count,
-    headline,
+    list_opening_lines,
 )
 from capray.plotting.prose.headline_cells import format_overwritten_count
 from capray.plotting.prose.spread import (
@@ -77,9 +77,9 @@ def format_sweep_table(
     def paragraph(text: str, style: str = "") -> Iterator[Text]:
         return format_paragraph(text, width, style)
 
-    bold, proof = headline(cut, sizes)
-    yield from paragraph(bold, TERMINAL["answer"])
-    yield from paragraph(proof)
+    first, *others = list_opening_lines(cut, starts_with_examples=True)
+    yield from paragraph(first, TERMINAL["answer"])
+    yield from paragraph("\n".join(others))
     yield Text()
     conditions = describe_cluster_and_workload(cut, separator="\n")
     yield from paragraph(conditions)

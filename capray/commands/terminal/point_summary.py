@@ -40,7 +40,7 @@ def print_sweep_summary(
             return
     summary = summarize_sweep(prepare_summary_rows(rows, manifest), manifest, show_all)
     if is_grouped or not has_opening:
-        summary = summary._replace(opening=())
+        summary = summary.without_opening()
     console = Console(file=sys.stdout, highlight=False, soft_wrap=True, markup=False)
     lines = list(format_sweep_summary(summary, columns(), show_all))
     for line in lines if has_opening else lines[1:]:  # An answer already ends with an empty line.
@@ -49,11 +49,17 @@ def print_sweep_summary(
 
 def format_sweep_summary(summary: SweepSummary, width: int, with_ranges: bool) -> Iterator[Text]:
     """Yield the lines of a summary for a terminal with `width` columns."""
-    for index, sentence in enumerate(summary.opening):
-        yield from format_paragraph(sentence, width, "" if index else TERMINAL["answer"])
-    for part in _fit_columns(summary.table, width, with_ranges):
-        yield Text()
-        yield from _format_table(summary.table, part, width, with_ranges)
+    previous = None
+    for block in (*summary.opening, summary.table):
+        if isinstance(block, PointTable):
+            for part in _fit_columns(block, width, with_ranges):
+                yield Text()
+                yield from _format_table(block, part, width, with_ranges)
+        else:
+            if isinstance(previous, PointTable):
+                yield Text()
+            yield from format_paragraph(block, width, "" if previous else TERMINAL["answer"])
+        previous = block
     yield Text()
     if summary.findings:
         yield from format_paragraph("\n".join(summary.findings), width)
@@ -90,11 +96,12 @@ def _fit_columns(table: PointTable, width: int, with_ranges: bool) -> list[list[
     def fits(part: Sequence[PointColumn], gap: int) -> bool:
         return sum(_widths(part, with_ranges)) + gap * len(part) <= width
 
-    if fits(every := [*table.axes, *table.results], DEFAULT_GAP):
-        return [every]
-    first, *others = _spans(
-        column for column in table.results if with_ranges or not column.is_optional
-    )
+    if fits(table.columns, DEFAULT_GAP):
+        return [table.columns]
+    spans = _spans(column for column in table.results if with_ranges or not column.is_optional)
+    if len(spans) == 1:  # The values of an axis share one heading.
+        spans = [[column] for column in spans[0]]
+    first, *others = spans
     parts = [[*table.axes, *first]]
     for span in others:
         if not fits(parts[-1] + span, 1):
@@ -113,9 +120,11 @@ def _format_table(
     longest = max(map(text_width, table.headings.values()))
     named = longest if not table.axes and longest <= -excess else 0
 
+    align = "<" + "".join("<" if column.is_text else ">" for column in part)
+
     def format_row(name: str, cells: Iterable[TableCell]) -> list[Text]:
         row = [TableCell(name, TERMINAL["answer"]), *cells]
-        return DisplayTable([row], (), "<>", [0, *gaps], [named, *widths]).styled_lines()
+        return DisplayTable([row], (), align, [0, *gaps], [named, *widths]).styled_lines()
 
     above, count = "", 0
     for span in _spans(part):

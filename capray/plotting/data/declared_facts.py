@@ -25,6 +25,13 @@ def find_cap_classes(manifest: Manifest | None) -> dict[str, str]:
     }
 
 
+def find_cap_examples(manifest: Manifest) -> list[str]:
+    """Return the labels of the declared examples, including those whose class is empty."""
+    if manifest.get("kind") != "sweep":
+        return []
+    return [it.label for it in sweep_from_manifest(manifest).variants if "cap" in it.about]
+
+
 def is_nine_database_sweep(manifest: Manifest) -> bool:
     """Return whether a result has exactly the points of the nine-database sweep at some scale."""
     return manifest.get("kind") == "sweep" and has_built_in_points(sweep_from_manifest(manifest))

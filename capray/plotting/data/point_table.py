@@ -13,6 +13,9 @@ from typing import NamedTuple
 
 from capray.common.plain_data import Row
 from capray.common.theme import format_duration, percent
+from capray.measures.definition import Anomaly
+from capray.measures.findings import anomaly_kind_of, unit_of
+from capray.measures.measure import definition_of
 from capray.measures.readings import NO_VALUE, Kind, Reading, combine, read, word
 from capray.plotting.data.applicability import (
     has_few_requests,
@@ -34,6 +37,7 @@ from capray.plotting.prose.mean_text import format_mean_count
 from capray.plotting.prose.spread import format_range, format_share_range
 
 Trials = Sequence[Row]  # The result rows of one point.
+LOSS_COLUMNS = ("lost_writes", "lost_write_time_us", "discarded_writes")
 
 
 class PointCell(NamedTuple):
@@ -56,6 +60,7 @@ class PointColumn(NamedTuple):
     below: str
     cells: Sequence[PointCell]
     is_optional: bool = False  # Whether a terminal without room for the column leaves it out.
+    is_text: bool = False  # Whether the cells are words, which are aligned on the left.
 
 
 class PointTable(NamedTuple):
@@ -65,10 +70,17 @@ class PointTable(NamedTuple):
     headings: Mapping[str, str]  # The name above the points of each label.
     axes: Sequence[PointColumn]
     results: Sequence[PointColumn]
+    labels: Sequence[str] = ()  # Each row's key in `headings`, unless it is its trials' label.
+
+    @property
+    def columns(self) -> list[PointColumn]:
+        """The columns in the order in which they are shown."""
+        return [*self.axes, *self.results]
 
     def sections(self) -> Iterator[tuple[str, list[int]]]:
         """Yield the heading of each configuration with the indexes of its points."""
-        for label, own in groupby(range(len(self.points)), lambda it: self.points[it][0]["label"]):
+        labels = self.labels or [trials[0]["label"] for trials in self.points]
+        for label, own in groupby(range(len(labels)), labels.__getitem__):
             yield self.headings[label], list(own)
 
 
@@ -96,7 +108,7 @@ def build_point_table(points: Sequence[Trials], splits: Mapping[str, str]) -> Po
             lambda trials: PointCell(_format_length(trials[0], has_partition)),
         ),
     )
-    rpo = column("", "RPO", lambda trials: _loss_cell(trials, "lost_write_time_us", _format_time))
+    rpo = column("", "RPO", lambda trials: metric_cell(trials, "lost_write_time_us"))
     results = [
         *_availability_columns(points),
         column("Stale", "reads", stale_reads_cell),
@@ -104,7 +116,7 @@ def build_point_table(points: Sequence[Trials], splits: Mapping[str, str]) -> Po
         *([rpo._replace(is_optional=True)] if any(it.is_bad for it in rpo.cells) else []),
         column("Over-", "written", _overwritten_cell),
         column("Linear-", "izable", _linearizable_cell),
-        column("Time to", "converge", _convergence_cell),
+        column("Time to", "converge", lambda trials: metric_cell(trials, "convergence_us")),
     ]
     headings = {
         label: f"{name}, {splits[label]}" if splits.get(label) else name
@@ -183,18 +195,12 @@ def _availability_cells(trials: Trials, sides: Sequence[tuple[str, ...]]) -> lis
 
 def stale_reads_cell(trials: Trials) -> PointCell:
     """Return the fraction of the successful reads during the faults that were stale."""
-    cell = _mean_cell([read_point([row], STALE_COLUMNS[0]) for row in trials], percent)
-    is_stale = bool(cell.reading.position)
-    return (
-        cell._replace(is_bad=is_stale)
-        if is_stale or stale_reads_apply(trials)
-        else PointCell(NO_VALUE)
-    )
+    return metric_cell(trials, STALE_COLUMNS[0])
 
 
 def lost_writes_cell(trials: Trials) -> PointCell:
     """Return the number of acknowledged writes that a whole trial lost."""
-    return _loss_cell(trials, "lost_writes", format_mean_count)
+    return metric_cell(trials, "lost_writes")
 
 
 def _loss_cell(trials: Trials, column: str, show: Callable[[float], str]) -> PointCell:
@@ -203,7 +209,7 @@ def _loss_cell(trials: Trials, column: str, show: Callable[[float], str]) -> Poi
 
 
 def _overwritten_cell(trials: Trials) -> PointCell:
-    cell = _loss_cell(trials, "discarded_writes", format_mean_count)
+    cell = metric_cell(trials, "discarded_writes")
     if not any(map(overwrites_conflicting_writes, trials)):
         return cell._replace(is_bad=False)
     return cell if cell.is_bad else PointCell("some", True)  # Older results lack the count.
@@ -219,5 +225,21 @@ def count_linearizable(mean: Reading) -> str:
     return word(mean, lambda fraction: f"{round(fraction * mean.counted)} of {mean.counted}")
 
 
-def _convergence_cell(trials: Trials) -> PointCell:
-    return _mean_cell([read(row, "convergence_us") for row in trials], _format_time)
+def metric_cell(trials: Trials, column: str) -> PointCell:
+    """Return the cell of any metric. A metric of the table of points gets the cell that it has there."""
+    if column == "linearizable":
+        return _linearizable_cell(trials)
+    format_number = format_mean_count if definition_of(column) else _format_custom_number
+    show = {"us": _format_time, "share": percent}.get(unit_of(column), format_number)
+    if column in LOSS_COLUMNS:
+        return _loss_cell(trials, column, show)
+    cell = _mean_cell([read_point([row], column) for row in trials], show)
+    if anomaly_kind_of(column) is not Anomaly.STALE_READS:
+        return cell
+    if cell.reading.position:
+        return cell._replace(is_bad=True)
+    return cell if stale_reads_apply(trials) else PointCell(NO_VALUE)
+
+
+def _format_custom_number(number: float) -> str:
+    return f"{number:,.0f}" if abs(number) >= 100 else f"{number:.3g}"

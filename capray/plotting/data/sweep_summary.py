@@ -1,7 +1,8 @@
 """Assemble the summary of a sweep: its opening, the table of its points, and the notes below it.
 
-The sentences count trials and state conditions. They never interpret the table, because a
-generated comparison or trend fits only the sweeps for which it was written.
+The opening shows what the further axes changed, and what the examples of CA, CP and AP did. The other
+sentences count trials and state conditions. They never interpret the table, because a generated
+comparison or trend fits only the sweeps for which it was written.
 """
 
 from __future__ import annotations
@@ -20,7 +21,8 @@ from capray.plotting.data.applicability import (
     explain_unknown_loss,
     has_few_requests,
 )
-from capray.plotting.data.declared_facts import find_cap_classes
+from capray.plotting.data.axis_effects import METHOD, configuration_of, find_axis_effects
+from capray.plotting.data.declared_facts import find_cap_examples
 from capray.plotting.data.partition_sides import SIDES
 from capray.plotting.data.plot_series import deadline_of, names_by_label, pick_size_and_duration
 from capray.plotting.data.point_table import (
@@ -36,6 +38,7 @@ from capray.plotting.data.point_thinning import choose_shown_points
 from capray.plotting.data.summary_by_database import summarize_partition
 from capray.plotting.prose.conditions import describe_conditions
 from capray.plotting.prose.headline import describe_examples_at_point
+from capray.plotting.prose.headline_examples import has_example_line
 from capray.plotting.prose.sweep_setup import (
     describe_other_faults,
     describe_trials,
@@ -66,7 +69,8 @@ class SweepSummary(NamedTuple):
     """What the terminal and the report say about all trials of a sweep.
 
     Attributes:
-        opening: The first sentence, and the further lines above the table.
+        heading: The sentence that heads the report. It can be one of `opening` too.
+        opening: The lines and the tables of the axes' effects, which precede the table of the points.
         table: The table of the points.
         findings: A sentence for each result that the table has no column for.
         conditions: The sentences on how the trials ran and how to read the table.
@@ -74,12 +78,17 @@ class SweepSummary(NamedTuple):
         replays: The command that replays an anomalous trial, if the summary offers one.
     """
 
-    opening: Sequence[str]
+    heading: str
+    opening: Sequence[str | PointTable]
     table: PointTable
     findings: Sequence[str]
     conditions: Sequence[str]
     workload: str
     replays: Sequence[Replay]
+
+    def without_opening(self) -> SweepSummary:
+        """Return the summary as it follows another answer."""
+        return self._replace(opening=(), conditions=[it for it in self.conditions if it != METHOD])
 
 
 def summarize_sweep(
@@ -94,12 +103,10 @@ def summarize_sweep(
     conditions = describe_conditions(rows, MAIN_COLUMNS, has_headings=True)
     table = build_point_table([points[index] for index in sorted(shown)], conditions.splits)
     may_hide_loss = may_hide_first_loss(rows)
-    opening = (
-        *describe_failed_sweep(rows, names),
-        describe_sweep_verdict(rows, names),
-        *_describe_examples(rows, manifest),
-        describe_unsettled_trials(rows) if may_hide_loss else "",
-    )
+    heading, opening = _build_opening(rows, names, table, manifest)
+    if may_hide_loss:
+        opening.append(describe_unsettled_trials(rows))
+    effects = [it for it in opening if isinstance(it, PointTable)]
     without_column = _find_anomalies_without_column(points)
     findings = (
         _describe_omitted([it for index, it in enumerate(points) if index not in shown]),
@@ -114,9 +121,11 @@ def summarize_sweep(
         conditions.partition,
         describe_other_faults(rows),
         conditions.period,
-        *_explain_cells(table),
+        METHOD if effects else "",
+        *_explain_cells(table, effects),
     )
     return SweepSummary(
+        heading,
         list(filter(None, opening)),
         table,
         list(filter(None, findings)),
@@ -126,15 +135,47 @@ def summarize_sweep(
     )
 
 
-def _describe_examples(rows: Sequence[Row], manifest: Manifest) -> list[str]:
-    """Say what the declared examples of CA, CP and AP did in the longest partition of one size."""
-    classes = find_cap_classes(manifest)
-    own = [row for row in rows if row["label"] in classes and row["duration_us"]]
+def _build_opening(
+    rows: Sequence[Row], names: Names, table: PointTable, manifest: Manifest
+) -> tuple[str, list[str | PointTable]]:
+    """Return a summary's heading and its opening.
+
+    The count of the configurations with anomalies comes last, and is left out if the opening
+    already has an answer for every configuration.
+    """
+    failures = list(filter(None, describe_failed_sweep(rows, names)))
+    effects = find_axis_effects(table)
+    examples, described = _describe_examples(rows, manifest)
+    verdict = describe_sweep_verdict(rows, names)
+    opening: list[str | PointTable] = [*failures]
+    for axis in effects:
+        opening += filter(None, (axis.sentence, axis.table, axis.note))
+    opening += examples
+    if set(map(configuration_of, rows)).difference(
+        described, *(it.configurations for it in effects)
+    ):
+        opening.append(verdict)
+    return [*failures, *(it.sentence for it in effects if it.table), verdict][0], opening
+
+
+def _describe_examples(rows: Sequence[Row], manifest: Manifest) -> tuple[list[str], set[str]]:
+    """Say what the declared examples did in the longest partition of one size.
+
+    An example is left out if an axis gives it several values. Returns the lines, and the
+    configurations that they describe.
+    """
+    labels: dict[str, set[str]] = {label: set() for label in find_cap_examples(manifest)}
+    for row in rows:
+        labels.get(configuration_of(row), set()).add(row["label"])
+    single = {label for own in labels.values() if len(own) == 1 for label in own}
+    own = [row for row in rows if row["label"] in single and row["duration_us"]]
     if not own:
-        return []
+        return [], set()
     point = pick_size_and_duration((it["nodes"], it["duration"], it["duration_us"]) for it in own)
     summary = summarize_partition(own, *point, deadline_of(manifest), manifest)
-    return describe_examples_at_point(summary)
+    described = {it.label for it in summary.stores if has_example_line(it)}
+    lines = describe_examples_at_point(summary, describes_all=True)
+    return lines, {configuration_of(row) for row in own if row["label"] in described}
 
 
 def _describe_omitted(points: Sequence[Trials]) -> str:
@@ -221,9 +262,9 @@ def _explain_unknown_loss(row: Row) -> str:
     return doubts.get(Doubt.LOSS_SINCE_START, "")
 
 
-def _explain_cells(table: PointTable) -> Iterator[str]:
+def _explain_cells(table: PointTable, effects: Sequence[PointTable]) -> Iterator[str]:
     """Yield the meaning of those marks and columns of the table that are not obvious."""
-    cells = [cell for column in table.results for cell in column.cells]
+    cells = [cell for own in (table, *effects) for column in own.results for cell in column.cells]
     rows = [row for trials in table.points for row in trials]
     has_halves = any(names != SIDES for trials in table.points for names in shown_sides(trials))
     if has_halves and table.results[0].below == SIDES[0]:

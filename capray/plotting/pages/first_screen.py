@@ -27,7 +27,7 @@ from capray.plotting.figures.static.canvas import PAGE
 from capray.plotting.figures.static.headline_bars import draw_headline_bars
 from capray.plotting.pages.html import collapsible_section, embed_json, folded_notes
 from capray.plotting.pages.over_time_section import time_section
-from capray.plotting.pages.point_table_html import render_point_table
+from capray.plotting.pages.point_table_html import render_opening, render_point_table
 from capray.plotting.pages.summary_table import render_summary_table
 from capray.plotting.prose.headline import format_partition_duration, headline
 from capray.plotting.prose.headline_cells import explain_terms
@@ -66,9 +66,14 @@ class SweepOverview(NamedTuple):
     has_bars: bool = True
 
     @property
+    def verdict(self) -> str:
+        """The sentence that counts the anomalies of all trials, or that names a failed cluster."""
+        return headline(self.cuts[self.shown])[0]
+
+    @property
     def sentence(self) -> str:
         """The opening sentence, which covers all trials."""
-        return headline(self.cuts[self.shown])[0]
+        return self.summary.heading if self.summary else self.verdict
 
     def first(self, links: str, heads: bool, curves: str = "") -> str:
         """Return the first section. With `heads`, the page's heading already has the headline."""
@@ -79,8 +84,7 @@ class SweepOverview(NamedTuple):
             body = GROUPED_LEAD.format_map(place) + bars + (curves and CURVES_HEADING + curves)
             body += table and f"<details><summary>Table of the points</summary>{table}</details>"
         else:
-            lines = "<br>".join(escape(line.strip()) for line in self.summary.opening[1:])
-            body = f"<p class=lead>{lines}</p>"
+            body = render_opening(self.summary)
             body += curves + table + (bars and BARS_HEADING + bars) if curves else bars + table
         return FIRST.format(
             heading="" if heads else f"<h2 id=sweep-heading>{escape(self.sentence)}</h2>",
@@ -178,18 +182,18 @@ def build_sweep_overview(
     for (nodes, length), cut in cuts.items():
         point_rows = rows_of_point(rows, nodes, length)
         pieces[nodes, length] = {
-            **(_pieces_of(cut) if has_bars else {"heading": escape(headline(cut)[0])}),
+            **(_pieces_of(cut) if has_bars else {}),
+            "heading": escape(summary.heading),
             "numbers-at": render_summary_table(point_rows, cut),
         }
     return SweepOverview(cuts, pieces, shown, summary, over_time, has_bars)
 
 
 def _pieces_of(summary: PartitionSummary) -> dict[str, str]:
-    """Return the HTML of the headline, the bar figure and their notes, keyed by element id."""
-    bold, proof = headline(summary)
+    """Return the HTML of the bar figure and the lines around it, keyed by element id."""
+    _, proof = headline(summary)
     notes = [*describe_hidden_results(summary.stores), summary.hidden.counts, DOTS_HINT]
     return {
-        "heading": escape(bold),
         "proof": "".join(f"<span>{escape(line)}</span>" for line in proof.splitlines()),
         "replays": render_replays(summary.hidden.replays),
         "dots-notes": escape(" ".join(filter(None, notes))),

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from html import escape
+from itertools import groupby
 
 from capray.common.display_table import DisplayTable, TableCell, TableRow
 from capray.common.theme import make_units_nonbreaking
-from capray.plotting.data.point_table import PointCell, PointColumn
+from capray.plotting.data.point_table import PointCell, PointColumn, PointTable
 from capray.plotting.data.sweep_summary import SweepSummary
 from capray.sweep.notebook_notes import render_replays
 
@@ -16,20 +18,41 @@ def render_point_table(summary: SweepSummary, figure: str = "") -> str:
 
     `figure` is the HTML above the table. The conditions in its caption are not repeated.
     """
-    table = summary.table
-    columns = [*table.axes, *table.results]
+    drawn = _render_table(summary.table, [list(map(_heading, summary.table.columns))])
+    findings = "".join(f"<p>{escape(sentence)}</p>" for sentence in summary.findings)
+    unstated = [it for it in summary.conditions if escape(make_units_nonbreaking(it)) not in figure]
+    conditions = escape(" ".join([*unstated, summary.workload]))
+    notes = f"{findings}<p class=hint>{conditions}</p>{render_replays(summary.replays)}"
+    return f"<div id=points>{drawn}{notes}</div>"
+
+
+def render_opening(summary: SweepSummary) -> str:
+    """Return the lines and the tables that open a summary, apart from the report's heading."""
+    parts = []
+    blocks = (block for block in summary.opening if block != summary.heading)
+    for is_text, run in groupby(blocks, lambda block: isinstance(block, str)):
+        own = [escape(it.strip()) if isinstance(it, str) else _render_effects(it) for it in run]
+        parts.append(f"<p class=lead>{'<br>'.join(own)}</p>" if is_text else "".join(own))
+    return "".join(parts)
+
+
+def _render_effects(table: PointTable) -> str:
+    """Render what an axis changed, with the axis's title above the columns of its values."""
+    span = {"colspan": str(len(table.results))}
+    above: TableRow = [*[""] * len(table.axes), TableCell(table.results[0].above, attributes=span)]
+    return _render_table(table, [above, [column.below for column in table.columns]])
+
+
+def _render_table(table: PointTable, head: Sequence[TableRow]) -> str:
+    columns = table.columns
     rows: list[TableRow] = []
     for name, indexes in table.sections():
         rows.append(
             [TableCell(name, tag="th", attributes={"class": "", "colspan": str(len(columns))})]
         )
         rows += [[_render_cell(column.cells[index]) for column in columns] for index in indexes]
-    drawn = DisplayTable(rows, [list(map(_heading, columns))], align=">").html("points")
-    findings = "".join(f"<p>{escape(sentence)}</p>" for sentence in summary.findings)
-    unstated = [it for it in summary.conditions if escape(make_units_nonbreaking(it)) not in figure]
-    conditions = escape(" ".join([*unstated, summary.workload]))
-    notes = f"{findings}<p class=hint>{conditions}</p>{render_replays(summary.replays)}"
-    return f"<div id=points>{drawn}{notes}</div>"
+    align = "".join("<" if column.is_text else ">" for column in columns)
+    return DisplayTable(rows, head, align).html("points")
 
 
 def _heading(column: PointColumn) -> str:

@@ -18,6 +18,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 
 from capray.common.plain_data import Row
+from capray.plotting.data.axis_effects import TESTED_COLUMNS
 from capray.plotting.data.cap_points import LARGEST
 from capray.plotting.data.correction_notes import correction_paragraph
 from capray.plotting.data.curve_dimensions import describe_setting, describe_swept_values
@@ -104,6 +105,7 @@ DRAWN_FROM = (  # the columns that are kept in memory, besides those of `expand_
     *("never_worked_read", "never_worked_write", "waited_for_heal", "waited_for_heal_minority"),
     "unsettled_remedy",
     *CONDITION_COLUMNS,
+    *TESTED_COLUMNS,
     *COORDINATES,
     *FIRST,
     *LARGEST,
@@ -288,10 +290,7 @@ def _write(
     heading = drawn[0][0] if drawn else ""
     figures = "".join(figure for _, figure in drawn)
     # The nine-database sweep's answer is the usual headline, and its plot is the usual curves.
-    if (
-        answer
-        and html.escape(overview.sentence) not in html.escape(answer.heading) + answer.section
-    ):
+    if answer and html.escape(overview.verdict) not in html.escape(answer.heading) + answer.section:
         heading = answer.heading
         figures = answer.section + figures
     elif figures and (failure := overview.cuts[overview.shown].never_worked).finding:

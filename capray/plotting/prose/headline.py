@@ -39,21 +39,30 @@ def headline(cut: PartitionSummary, sizes: Sequence[PartitionSummary] = ()) -> t
     may hide a configuration's first loss. If a cluster failed before any fault, the sentence says
     that instead. `sizes` has no effect, and remains for programs that pass it.
     """
+    bold, *others = list_opening_lines(cut)
+    return bold, "\n".join(others)
+
+
+def list_opening_lines(cut: PartitionSummary, starts_with_examples: bool = False) -> list[str]:
+    """Return the lines of `headline`. A page needs a heading first, but a terminal does not."""
+    verdict = cut.verdict or f"These are the results with {describe_summarized_faults(cut)}."
+    examples = describe_examples_at_point(cut)
     lines = (
         *cut.never_worked,
-        cut.verdict or f"These are the results with {describe_summarized_faults(cut)}.",
-        *describe_examples_at_point(cut),
+        *([*examples, verdict] if starts_with_examples else [verdict, *examples]),
         _describe_too_few_requests(cut),
         *cut.hidden.findings,
         cut.unsettled,
     )
-    bold, *others = filter(None, lines)
-    return bold, "\n".join(others)
+    return list(filter(None, lines))
 
 
-def describe_examples_at_point(cut: PartitionSummary) -> list[str]:
-    """Return a line that names the point, and an indented line for each example of CA, CP or AP."""
-    lines = list(describe_cap_examples(cut))
+def describe_examples_at_point(cut: PartitionSummary, describes_all: bool = False) -> list[str]:
+    """Return a line that names the point, and an indented line for each example of CA, CP or AP.
+
+    With `describes_all`, every configuration gets such a line.
+    """
+    lines = list(describe_cap_examples(cut, describes_all))
     if cut.is_grouped and cut.shows_theorem:
         lines.append(THEOREM)
     if not lines:

@@ -1,7 +1,8 @@
 """Say what a sweep's declared examples of CA, CP and AP did during the partition.
 
 One run cannot tell a database's class. Redis, for example, looks like CP if the partition ends before
-its failover. A sweep therefore declares its examples, as in `Variant(about={"cap": "CP"})`.
+its failover. A sweep therefore declares its examples, as in `Variant(about={"cap": "CP"})`. An
+example whose class is empty gets its sentence without a class.
 """
 
 from __future__ import annotations
@@ -16,20 +17,23 @@ from capray.plotting.prose.unsettled_trials import mark_growth
 from capray.sweep.selection import CAP_CLASSES
 
 
-def describe_cap_examples(summary: PartitionSummary) -> Iterator[str]:
-    """Yield a sentence for each declared example whose two sides both received writes."""
-    for cap_class in map(str.upper, CAP_CLASSES):
-        for example in summary.stores:
-            has_writes = [side.writes.has_requests for side in example.sides]
-            has_result = not (example.never_worked or example.has_few_requests)
-            if example.cap_class == cap_class and has_writes == [True, True] and has_result:
-                name = _name_with_class(example, summary)
-                yield f"{name} {_describe_service(example)}{_describe_cost(example)}."
+def describe_cap_examples(summary: PartitionSummary, describes_all: bool = False) -> Iterator[str]:
+    """Yield a sentence for each example of a class, or with `describes_all` for every configuration."""
+    by_class = [it for name in CAP_CLASSES for it in summary.stores if it.cap_class == name.upper()]
+    for example in filter(has_example_line, summary.stores if describes_all else by_class):
+        name = _name_with_class(example, summary)
+        yield f"{name} {_describe_service(example)}{_describe_cost(example)}."
+
+
+def has_example_line(example: DatabaseSummary) -> bool:
+    """Return whether a configuration worked, and each side received enough requests for a sentence."""
+    has_writes = all(side.writes.has_requests for side in example.sides)
+    return has_writes and not (example.never_worked or example.has_few_requests)
 
 
 def _name_with_class(example: DatabaseSummary, summary: PartitionSummary) -> str:
     """Return a name such as `Cassandra ONE (AP)`, with its qualifier only if it needs one."""
-    if example.name == example.cap_class or f"({example.cap_class})" in example.name:
+    if example.cap_class in ("", example.name) or f"({example.cap_class})" in example.name:
         return example.name
     short_name = example.name.partition(", ")[0]
     namesakes = [it for it in summary.stores if it.name.partition(", ")[0] == short_name]
@@ -38,6 +42,8 @@ def _name_with_class(example: DatabaseSummary, summary: PartitionSummary) -> str
 
 def _describe_service(example: DatabaseSummary) -> str:
     """Return a predicate that says which sides accepted writes."""
+    if len(example.sides) != 2:
+        return f"served {percent(example.answered)} of the requests"
     smaller, larger = example.sides
     if min(smaller.writes.answered, larger.writes.answered) >= ALL:
         return "accepted writes on both sides"
@@ -64,7 +70,7 @@ def _as_object(side: str) -> str:
 
 
 def _describe_cost(example: DatabaseSummary) -> str:
-    """Return a phrase such as `, with 7 lost writes and <1% stale reads`, or "" for neither."""
+    """Return a phrase such as `, with 7 lost writes and <1% stale reads`, or "" for no anomaly."""
     costs = []
     if example.lost_writes:
         count = mark_growth(format_mean_count(example.lost_writes), example.can_lose_more)
@@ -72,4 +78,9 @@ def _describe_cost(example: DatabaseSummary) -> str:
     if example.stale:
         fraction = mark_growth(percent(example.stale), example.may_miss_stale_reads)
         costs.append(f"{fraction} stale reads")
-    return f", with {' and '.join(costs)}" if costs else ""
+    if costs:
+        return f", with {' and '.join(costs)}"
+    if not example.anomalies:
+        return ""
+    trials = f" in {example.anomalies[example.worst]:,} of {example.trials:,} trials"
+    return f", and {example.worst.value}{trials if example.trials > 1 else ''}"

@@ -1,0 +1,313 @@
+"""Find the metrics that each further axis of a sweep (`--grid`) changed, and put them in a table.
+
+The trials of two values of an axis have the same seeds, so they are tested as `capray compare` tests
+two sweeps, with one error rate for the whole summary. Each value is compared with the first value
+and with its neighbour. A test that finds nothing does not show that the axis has no effect, so the
+table then has the largest differences, and says that they are not significant or untested.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from itertools import pairwise
+from typing import NamedTuple
+
+from capray.common.plain_data import Row
+from capray.common.theme import format_count, join_names
+from capray.measures.findings import unit_of
+from capray.measures.readings import NEVER, Reading, history_only_column
+from capray.plotting.data.applicability import has_few_requests
+from capray.plotting.data.curve_dimensions import DURATION, NODES, Dimension, Tick, find_dimensions
+from capray.plotting.data.metric_titles import title_of
+from capray.plotting.data.partition_sides import AVAILABILITY_OF, SIDES
+from capray.plotting.data.plot_series import LINE_NAME, ZONES, names_by_label
+from capray.plotting.data.point_table import (
+    PointCell,
+    PointColumn,
+    PointTable,
+    Trials,
+    metric_cell,
+    shown_sides,
+)
+from capray.sweep.anomalous_trials import MOST_NAMED
+from capray.sweep.comparison.point_differences import Line, compare_rows, is_significant
+from capray.sweep.comparison.verdicts import is_within_tolerance
+from capray.sweep.user_measures import AXIS_PREFIX, is_user_measure_column
+
+# This is a count, because a fraction would shrink in a trial that runs longer until it has settled.
+STALE_AFTER = "stale_reads_ordered_after"
+# The metrics that are tested besides availability, stale reads and any custom metrics.
+FURTHER_METRICS = (
+    "lost_writes",
+    "lost_write_time_us",
+    "discarded_writes",
+    "linearizable",
+    "convergence_us",
+    "gap_write_us",
+    "latency_p50_read_us",
+    "latency_p50_write_us",
+)
+TESTED_COLUMNS = (STALE_AFTER, history_only_column(STALE_AFTER), *FURTHER_METRICS)
+MOST_UNCONFIRMED = 3  # The rows of a configuration in which no test found a change.
+MOST_VALUES = 5  # Of a longer axis, the table has only the values that differ most.
+CONFIGURATION = f"{AXIS_PREFIX}label"
+METHOD = (
+    "Each difference is shown at the point where it is largest. It is beyond the noise if it is "
+    "significant, or large with each of three or more seeds."
+)
+
+
+class AxisEffects(NamedTuple):
+    """What one axis changed.
+
+    Attributes:
+        sentence: The sentence above the table, or "" if there is no table.
+        table: A row for each configuration and metric, and a column for each value of the axis. It
+            is None if the trials show no difference.
+        note: The sentence on the configurations that the axis varies and the table lacks, or "".
+        configurations: The labels, without the values of axes, of the configurations in the table.
+    """
+
+    sentence: str
+    table: PointTable | None
+    note: str
+    configurations: frozenset[str]
+
+
+class _Series(NamedTuple):
+    """The points that differ only in one axis. `indexes` has their places in the table of points."""
+
+    axis: Dimension
+    configuration: str
+    indexes: Mapping[Tick, int]
+    metrics: Sequence[str]
+
+
+class _Difference(NamedTuple):
+    """The difference in one metric between two points of a series.
+
+    `size` is the distance of the two means, and `relative_size` ranks different metrics.
+    """
+
+    series: _Series
+    metric: str
+    ticks: tuple[Tick, Tick]
+    size: float
+    relative_size: float
+    is_tested: bool
+    is_confirmed: bool
+
+
+def configuration_of(row: Row) -> str:
+    """Return a trial's label without the values of further axes."""
+    return str(row.get(CONFIGURATION) or row["label"])
+
+
+def find_axis_effects(table: PointTable) -> list[AxisEffects]:
+    """Return what each further axis with several values changed at the points of `table`."""
+    dimensions = find_dimensions([trials[0] for trials in table.points])
+    axes = [it for it in dimensions if it.name not in (DURATION, NODES) and it.varies]
+    series = [own for axis in axes for own in _find_series(table.points, axis, axes)]
+    differences = list(_find_differences(table.points, series))
+    names = names_by_label(
+        {"label": configuration_of(row), "name": row.get(LINE_NAME)} for row, *_ in table.points
+    )
+    effects = []
+    for axis in axes:
+        found: dict[str, list[_Difference]] = {
+            it.configuration: [] for it in series if it.axis is axis
+        }
+        for difference in (it for it in differences if it.series.axis is axis):
+            found[difference.series.configuration].append(difference)
+        chosen = [difference for own in found.values() for difference in _choose_rows(own)]
+        effects.append(
+            AxisEffects(
+                _describe_effects(axis, chosen) if chosen else "",
+                _tabulate(table, axis, axes, chosen, names) if chosen else None,
+                _describe_absence(axis, [names[label] for label in found if not found[label]]),
+                frozenset(label for label in found if found[label]),
+            )
+        )
+    return effects
+
+
+# ---- The tests -----------------------------------------------------------------------------------
+def _find_series(
+    points: Sequence[Trials], axis: Dimension, axes: Sequence[Dimension]
+) -> Iterator[_Series]:
+    groups: dict[tuple[object, ...], dict[Tick, int]] = {}
+    for index, (row, *_) in enumerate(points):
+        if tick := axis.tick_of(row):
+            others = (other.tick_of(row) for other in axes if other is not axis)
+            place = configuration_of(row), row[NODES], row[DURATION], *others
+            groups.setdefault(place, {})[tick] = index
+    for (configuration, *_), indexes in groups.items():
+        if len(indexes) > 1:
+            metrics = _choose_metrics([points[index] for index in indexes.values()])
+            yield _Series(axis, str(configuration), indexes, metrics)
+
+
+def _choose_metrics(points: Sequence[Trials]) -> list[str]:
+    """Return the metrics that mean the same at all of these points."""
+    rows = [row for trials in points for row in trials]
+    is_partitioned = all(row["duration_us"] for row in rows)
+    if any(map(has_few_requests, points)):
+        availability = []
+    elif all(SIDES in shown_sides(trials) for trials in points):
+        availability = [AVAILABILITY_OF + side for side in SIDES]
+    else:
+        availability = ["availability_during" if is_partitioned else "availability"]
+    stale = (
+        ["stale_share_ordered_during", STALE_AFTER] if is_partitioned else ["stale_share_ordered"]
+    )
+    if all(row.get(column) is None for row in rows for column in stale):
+        stale = list(map(history_only_column, stale))
+    numbers = {name for row in rows for name in row if isinstance(row[name], int | float)}
+    custom = sorted(filter(is_user_measure_column, numbers - {ZONES}))
+    return [*availability, *stale, *FURTHER_METRICS, *custom]
+
+
+def _find_differences(points: Sequence[Trials], series: Sequence[_Series]) -> Iterator[_Difference]:
+    """Test all series together, and yield the differences that their cells show."""
+    pairs = [(own, ticks) for own in series for ticks in _pair_values(list(own.indexes))]
+    if not pairs:
+        return
+    metrics = list(dict.fromkeys(metric for own in series for metric in own.metrics))
+    labels: dict[tuple[object, ...], str] = {}
+    places = []
+    sides: tuple[list[Row], list[Row]] = [], []
+    for own, ticks in pairs:
+        first, second = (points[own.indexes[tick]] for tick in ticks)
+        # Both points get one label, which their pairs of other sizes and durations share.
+        label = labels.setdefault((first[0]["label"], second[0]["label"]), str(len(labels)))
+        places.append((label, first[0][NODES], first[0][DURATION]))
+        untested = dict.fromkeys(metric for metric in metrics if metric not in own.metrics)
+        changes = {**untested, "label": label, CONFIGURATION: label}
+        for rows, trials in zip(sides, (first, second)):
+            rows += [row | changes for row in trials]
+    lines = {
+        (line["label"], line[NODES], line[DURATION], line["measure"]): line
+        for line in compare_rows(*sides, metrics)
+    }
+    for (own, ticks), place in zip(pairs, places):
+        first, second = (points[own.indexes[tick]] for tick in ticks)
+        is_tested = min(len(first), len(second)) > 1
+        for metric in own.metrics:
+            if sizes := _measure(metric, metric_cell(first, metric), metric_cell(second, metric)):
+                line = lines.get((*place, metric))
+                is_confirmed = is_tested and line is not None and _is_beyond_noise(line)
+                yield _Difference(own, metric, ticks, *sizes, is_tested, is_confirmed)
+
+
+def _pair_values(ticks: Sequence[Tick]) -> list[tuple[Tick, Tick]]:
+    return [*pairwise(ticks), *((ticks[0], tick) for tick in ticks[2:])]
+
+
+def _is_beyond_noise(line: Line) -> bool:
+    if line["in_every_pair"] or line["configuration_told_apart"]:
+        return True
+    if line["new_anomaly"]:  # A regression test fails on a single such trial, which can be chance.
+        return line["low"] is not None and not line["low"] <= 0 <= line["high"]
+    return is_significant(line)
+
+
+def _measure(metric: str, first: PointCell, second: PointCell) -> tuple[float, float] | None:
+    """Return the absolute and the relative difference of two cells, unless it is small or unknown."""
+    if first.reading.rank is None or second.reading.rank is None or first.text == second.text:
+        return None
+    lower, higher = sorted((first.reading, second.reading), key=lambda it: it.rank or 0)
+    if not _is_below(lower, higher):
+        return None
+    least, most = lower.rank or 0, higher.rank or 0
+    if most == NEVER:
+        return NEVER, 1
+    if is_within_tolerance(metric, least, most - least):
+        return None
+    scale = 1 if unit_of(metric) == "share" else max(abs(least), abs(most))
+    return most - least, (most - least) / scale
+
+
+def _is_below(lower: Reading, higher: Reading) -> bool:
+    """Return whether one mean is below another, even if they are only bounds."""
+    return lower.high < ((higher.waited_us or NEVER) if higher.never_ended else higher.low)
+
+
+# ---- The table -----------------------------------------------------------------------------------
+def _choose_rows(differences: Sequence[_Difference]) -> list[_Difference]:
+    """Return one configuration's confirmed differences, or else its largest, one for each metric."""
+    confirmed = [it for it in differences if it.is_confirmed]
+    largest = {it.metric: it for it in sorted(confirmed or differences, key=lambda it: it.size)}
+    if confirmed:
+        return sorted(largest.values(), key=lambda it: it.series.metrics.index(it.metric))
+    return sorted(largest.values(), key=lambda it: -it.relative_size)[:MOST_UNCONFIRMED]
+
+
+def _tabulate(
+    table: PointTable,
+    axis: Dimension,
+    axes: Sequence[Dimension],
+    chosen: Sequence[_Difference],
+    names: Mapping[str, str],
+) -> PointTable:
+    """Return a table with a row for each chosen difference. `names` has each configuration's name."""
+    indexes = [it.series.indexes[it.ticks[0]] for it in chosen]
+    points = [table.points[index] for index in indexes]
+    titles = [PointCell(title_of(it.metric.replace("_during", ""))) for it in chosen]
+    places = [
+        PointColumn("", "Metric", titles, is_text=True),
+        *(column._replace(cells=[column.cells[it] for it in indexes]) for column in table.axes),
+        *(_axis_column(other, points) for other in axes if other is not axis),
+    ]
+    ticks = [tick for tick in axis.phrases if any(tick in it.series.indexes for it in chosen)]
+    if len(ticks) > MOST_VALUES:
+        ticks = [tick for tick in ticks if any(tick in it.ticks for it in chosen)]
+    values = [
+        PointColumn(axis.title, tick.text, [_cell_at(table, it, tick) for it in chosen])
+        for tick in ticks
+    ]
+    labels = [it.series.configuration for it in chosen]
+    return PointTable(points, _name_sections(chosen, names), places, values, labels)
+
+
+def _axis_column(axis: Dimension, points: Sequence[Trials]) -> PointColumn:
+    ticks = (axis.tick_of(trials[0]) for trials in points)
+    return PointColumn("", axis.title, [PointCell(tick.text if tick else "") for tick in ticks])
+
+
+def _cell_at(table: PointTable, difference: _Difference, tick: Tick) -> PointCell:
+    index = difference.series.indexes.get(tick)
+    return PointCell("") if index is None else metric_cell(table.points[index], difference.metric)
+
+
+def _name_sections(chosen: Sequence[_Difference], names: Mapping[str, str]) -> dict[str, str]:
+    """Name each configuration, and say so if only other configurations have confirmed changes."""
+    has_confirmed = any(it.is_confirmed for it in chosen)
+    headings = {}
+    for difference in chosen:
+        label = difference.series.configuration
+        headings[label] = names[label]
+        if has_confirmed and not difference.is_confirmed:
+            doubt = "not significant" if difference.is_tested else "untested"
+            headings[label] += f", largest differences ({doubt})"
+    return headings
+
+
+def _describe_absence(axis: Dimension, names: Sequence[str]) -> str:
+    if not names:
+        return ""
+    subject = join_names(names) if len(names) <= MOST_NAMED else f"{len(names)} configurations"
+    return (
+        f"For {subject}, varying {axis.noun} made no clear difference to the main metrics of these "
+        "trials, which does not rule out an effect."
+    )
+
+
+def _describe_effects(axis: Dimension, chosen: Sequence[_Difference]) -> str:
+    if changed := {it.metric for it in chosen if it.is_confirmed}:
+        metrics = format_count(len(changed), "metric")
+        return f"Varying {axis.noun} changed {metrics} beyond the noise of the seeds."
+    if any(it.is_tested for it in chosen):
+        doubt = "are not significant. More seeds may confirm them"
+    else:
+        doubt = "are untested, because a test needs several seeds"
+    return f"Varying {axis.noun} gave these largest differences, which {doubt}."
