@@ -184,4 +184,5 @@ def _with_settings(variant: Variant, given: dict[str, Any]) -> Variant:
 
 def _behaviour(variant: Variant) -> Variant:
     """Return a configuration without the fields that only describe it."""
-    return replace(variant, label="", name="", note="")
+    about = {key: value for key, value in variant.about.items() if key != "cap"}
+    return replace(variant, label="", name="", note="", about=about)

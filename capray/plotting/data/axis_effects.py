@@ -15,7 +15,13 @@ from typing import NamedTuple
 from capray.common.plain_data import Row
 from capray.common.theme import format_count, join_names
 from capray.measures.findings import unit_of
-from capray.measures.readings import NEVER, Reading, history_only_column
+from capray.measures.readings import (
+    NEVER,
+    NODE_OUTAGE,
+    Reading,
+    history_only_column,
+    read_slower_node_outage,
+)
 from capray.plotting.data.applicability import has_few_requests
 from capray.plotting.data.curve_dimensions import DURATION, NODES, Dimension, Tick, find_dimensions
 from capray.plotting.data.metric_titles import title_of
@@ -47,7 +53,7 @@ FURTHER_METRICS = (
     "latency_p50_read_us",
     "latency_p50_write_us",
 )
-TESTED_COLUMNS = (STALE_AFTER, history_only_column(STALE_AFTER), *FURTHER_METRICS)
+TESTED_COLUMNS = (STALE_AFTER, history_only_column(STALE_AFTER), NODE_OUTAGE, *FURTHER_METRICS)
 MOST_UNCONFIRMED = 3  # The rows of a configuration in which no test found a change.
 MOST_VALUES = 5  # Of a longer axis, the table has only the values that differ most.
 CONFIGURATION = f"{AXIS_PREFIX}label"
@@ -65,13 +71,13 @@ class AxisEffects(NamedTuple):
         table: A row for each configuration and metric, and a column for each value of the axis. It
             is None if the trials show no difference.
         note: The sentence on the configurations that the axis varies and the table lacks, or "".
-        configurations: The labels, without the values of axes, of the configurations in the table.
+        is_confirmed: Whether any difference is beyond the noise of the seeds.
     """
 
     sentence: str
     table: PointTable | None
     note: str
-    configurations: frozenset[str]
+    is_confirmed: bool
 
 
 class _Series(NamedTuple):
@@ -125,7 +131,7 @@ def find_axis_effects(table: PointTable) -> list[AxisEffects]:
                 _describe_effects(axis, chosen) if chosen else "",
                 _tabulate(table, axis, axes, chosen, names) if chosen else None,
                 _describe_absence(axis, [names[label] for label in found if not found[label]]),
-                frozenset(label for label in found if found[label]),
+                any(it.is_confirmed for it in chosen),
             )
         )
     return effects
@@ -164,7 +170,8 @@ def _choose_metrics(points: Sequence[Trials]) -> list[str]:
         stale = list(map(history_only_column, stale))
     numbers = {name for row in rows for name in row if isinstance(row[name], int | float)}
     custom = sorted(filter(is_user_measure_column, numbers - {ZONES}))
-    return [*availability, *stale, *FURTHER_METRICS, *custom]
+    slowest_node = [NODE_OUTAGE] if any(map(read_slower_node_outage, rows)) else []
+    return [*availability, *stale, *FURTHER_METRICS, *slowest_node, *custom]
 
 
 def _find_differences(points: Sequence[Trials], series: Sequence[_Series]) -> Iterator[_Difference]:

@@ -36,6 +36,7 @@ from capray.plotting.data.point_table import (
 )
 from capray.plotting.data.point_thinning import choose_shown_points
 from capray.plotting.data.summary_by_database import summarize_partition
+from capray.plotting.data.voters import describe_observers, describe_voters
 from capray.plotting.prose.conditions import describe_conditions
 from capray.plotting.prose.headline import describe_examples_at_point
 from capray.plotting.prose.headline_examples import has_example_line
@@ -112,7 +113,8 @@ def summarize_sweep(
         _describe_omitted([it for index, it in enumerate(points) if index not in shown]),
         *(_describe_anomaly(kind, own, rows, names) for kind, own in without_column.items()),
         conditions.convergence,
-        *conditions.notes,
+        # The observers' outage follows the number of voters, with which the notes begin.
+        *dict.fromkeys([*describe_voters(rows), *describe_observers(points), *conditions.notes]),
         *_describe_limits(points, names, deadline_of(manifest)),
         summarize_unsettled_trials(rows) if show_all and not may_hide_loss else "",
     )
@@ -140,8 +142,8 @@ def _build_opening(
 ) -> tuple[str, list[str | PointTable]]:
     """Return a summary's heading and its opening.
 
-    The count of the configurations with anomalies comes last, and is left out if the opening
-    already has an answer for every configuration.
+    The count of the configurations with anomalies follows the answer. It is left out if every
+    configuration has an example's line, because such a line names its anomalies.
     """
     failures = list(filter(None, describe_failed_sweep(rows, names)))
     effects = find_axis_effects(table)
@@ -149,20 +151,19 @@ def _build_opening(
     verdict = describe_sweep_verdict(rows, names)
     opening: list[str | PointTable] = [*failures]
     for axis in effects:
-        opening += filter(None, (axis.sentence, axis.table, axis.note))
+        opening += [axis.sentence, axis.table] if axis.table else []
     opening += examples
-    if set(map(configuration_of, rows)).difference(
-        described, *(it.configurations for it in effects)
-    ):
+    if described != names.keys():
         opening.append(verdict)
-    return [*failures, *(it.sentence for it in effects if it.table), verdict][0], opening
+    opening += (axis.note for axis in effects)
+    return [*failures, *(it.sentence for it in effects if it.is_confirmed), verdict][0], opening
 
 
 def _describe_examples(rows: Sequence[Row], manifest: Manifest) -> tuple[list[str], set[str]]:
     """Say what the declared examples did in the longest partition of one size.
 
     An example is left out if an axis gives it several values. Returns the lines, and the
-    configurations that they describe.
+    labels that they describe.
     """
     labels: dict[str, set[str]] = {label: set() for label in find_cap_examples(manifest)}
     for row in rows:
@@ -174,8 +175,7 @@ def _describe_examples(rows: Sequence[Row], manifest: Manifest) -> tuple[list[st
     point = pick_size_and_duration((it["nodes"], it["duration"], it["duration_us"]) for it in own)
     summary = summarize_partition(own, *point, deadline_of(manifest), manifest)
     described = {it.label for it in summary.stores if has_example_line(it)}
-    lines = describe_examples_at_point(summary, describes_all=True)
-    return lines, {configuration_of(row) for row in own if row["label"] in described}
+    return describe_examples_at_point(summary, describes_all=True), described
 
 
 def _describe_omitted(points: Sequence[Trials]) -> str:

@@ -7,13 +7,18 @@ sides. A database's profile declares its voters, and the sweep's specification h
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from statistics import fmean
 
 from capray.common.plain_data import Row
-from capray.common.theme import bracket_qualifier, format_count, join_names
-from capray.plotting.data.plot_series import names_by_label
+from capray.common.theme import bracket_qualifier, format_count, join_names, with_article
+from capray.errors import can_recommend
+from capray.measures.readings import IN_SENTENCE_AS_LENGTH, NODE_OUTAGE, Reading, word
+from capray.plotting.data.plot_series import names_by_label, read_point
+from capray.plotting.prose.mean_text import format_mean_time
 from capray.policies.profiles import registered_profile
 from capray.sweep.grid import points, sweep_from_manifest
 from capray.sweep.storage.manifest import Manifest
+from capray.sweep.user_measures import AXIS_PREFIX
 from capray.sweep.voting_nodes import Voters, voters_at
 
 VOTERS = "voting nodes"  # The column with a row's `Voters`, unless all its nodes vote.
@@ -51,3 +56,50 @@ def describe_voters(rows: Sequence[Row]) -> Iterator[str]:
             f"On {join_names(list(map(str, sizes)))} nodes, {subject} "
             f"{'has' if len(names) == 1 else 'have'} only {format_count(voters.number, 'voter')}{role}."
         )
+
+
+def describe_observers(points: Sequence[Sequence[Row]]) -> Iterator[str]:
+    """Yield the voters' write outage and the slowest node's, for each database with observers.
+
+    Observers can reconnect long after the voters have elected a leader. That lowers the availability
+    of a larger cluster, which a reader would otherwise attribute to its quorums.
+    """
+    by_policy: dict[str, list[Sequence[Row]]] = {}
+    for trials in points:
+        if VOTERS in trials[0] and registered_profile(trials[0]["policy"]).without_observers:
+            by_policy.setdefault(trials[0]["policy"], []).append(trials)
+    for policy, own in by_policy.items():
+        measured = [it for it in own if all(mean.rank is not None for mean in _read_outages(it))]
+        sentences = (
+            [_compare_outages(max(measured, key=_delay_of_slowest_node))] if measured else []
+        )
+        setting = registered_profile(policy).without_observers
+        is_axis = AXIS_PREFIX + setting.partition("=")[0] in own[0][0]
+        if can_recommend("--set") and not is_axis:
+            sentences.append(f"With --set {setting}, all nodes vote and none is an observer.")
+        yield " ".join(sentences)
+
+
+def _read_outages(trials: Sequence[Row]) -> tuple[Reading, Reading]:
+    """Return the mean write outage of the serving side, and that of its slowest node."""
+    return read_point(trials, "gap_write_us"), read_point(trials, NODE_OUTAGE)
+
+
+def _delay_of_slowest_node(trials: Sequence[Row]) -> float:
+    side_us, node_us = (mean.rank or 0 for mean in _read_outages(trials))
+    return node_us - side_us if node_us > side_us else 0
+
+
+def _compare_outages(trials: Sequence[Row]) -> str:
+    row = trials[0]
+    [name] = names_by_label(trials).values()
+    side, node = (word(it, format_mean_time, IN_SENTENCE_AS_LENGTH) for it in _read_outages(trials))
+    point = f"On {row['nodes']} nodes"
+    if row["duration_us"]:
+        point += " with " + with_article(
+            f"{format_mean_time(fmean(it['duration_us'] for it in trials))} partition"
+        )
+    return (
+        f"{point}, the write outage of {name if '(' in name else bracket_qualifier(name)} was {side} "
+        f"for the voters, and {node} for the slowest node, counting the observers."
+    )

@@ -1,4 +1,4 @@
-"""Write the sentence that opens every summary of a sweep, from all trials of the sweep."""
+"""Write the sentence that counts the anomalies of a sweep, from all its trials."""
 
 from __future__ import annotations
 
@@ -30,13 +30,15 @@ def describe_sweep_verdict(rows: Sequence[Row], names: Mapping[str, str]) -> str
     anomalous = {row["label"] for row in rows if findings_of(row).anomalies}
     unchecked = {row["label"] for row in rows if not is_fully_checked(row)} - anomalous
     count = f"{len(anomalous):,} of {len(names):,} configurations"
-    sentence = f"Across {format_count(len(rows), 'trial')}, {count} had anomalies"
+    sentence = f"Across {format_count(len(rows), 'trial')}, {count} "
+    with_worst = len({row["label"] for row in rows if findings_of(row).worst is worst})
+    predicate = describe_anomaly(worst, with_worst)
     if len(anomalous) == 1:
-        sentence += f": {bracket_qualifier(names[anomalous.pop()])} {worst.value}"
+        sentence += f"had anomalies: {bracket_qualifier(names[anomalous.pop()])} {worst.value}"
+    elif with_worst == len(anomalous):
+        sentence += predicate
     else:
-        with_worst = len({row["label"] for row in rows if findings_of(row).worst is worst})
-        subject = format_count(with_worst, "configuration")
-        sentence += f" ({subject} {describe_anomaly(worst, with_worst)})"
+        sentence += f"had anomalies ({format_count(with_worst, 'configuration')} {predicate})"
     if unchecked:
         sentence += f", and {format_count(len(unchecked), 'other')} could not be fully checked"
     return f"{sentence}."

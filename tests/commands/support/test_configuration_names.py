@@ -96,7 +96,7 @@ def test_a_name_from_a_script_is_replaced_if_it_may_state_a_replaced_value(
 def test_a_renamed_configuration_is_no_longer_an_example_of_its_class():
     sweep = Sweep(name="mine", variants=[ONE], grids=[Grid(nodes=[5], durations=["5s"])])
     changed = apply_sweep_changes(sweep, SweepChanges(grid=["read_consistency=ONE,QUORUM"]))
-    assert changed.variants[0].about == {}
+    assert changed.variants[0].about == {"cap": ""}
 
 
 WITHOUT_EXPERIMENTS = """

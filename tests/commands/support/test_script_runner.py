@@ -214,7 +214,7 @@ def test_an_answer_comes_first_and_hides_no_anomaly(monkeypatch, capsys):
     results = run_script(monkeypatch, **functions)
     answer, anomalies, table, _ = capsys.readouterr().out.split("\n\n", 3)
     assert answer == "All <b>3</b> trials were fine. Really."
-    sentence = 'In 1 of 3 trials, the database was not linearizable ("crdt").'
+    sentence = 'In the only trial of "crdt", the database was not linearizable.'
     assert sentence in " ".join(anomalies.split())
     assert "row 49" in table
     for page in (results.path / "report.html").read_text(), capray.draw(results).read_text():

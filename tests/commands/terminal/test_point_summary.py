@@ -61,9 +61,15 @@ def draw_sweep(dice: random.Random) -> capray.Sweep:
     )
 
 
+def split_at_table(text: str) -> list[str]:
+    """Return the table of the points, and the text below that table."""
+    start = text.rindex("\n\n", 0, text.index(" Linear- "))
+    return text[start + 2 :].split("\n\n", 1)
+
+
 def read_table(text: str) -> list[tuple[str, dict[str, str]]]:
     """Return each row's heading and cells. A cell must end exactly where its column's title ends."""
-    _, titles, *lines = text.split("\n\n")[1].splitlines()
+    _, titles, *lines = split_at_table(text)[0].splitlines()
     ends = {it[0]: it.end() for it in re.finditer(r"\w+ half|\w+", titles)}
     rows: list[tuple[str, dict[str, str]]] = []
     heading = ""
@@ -172,7 +178,7 @@ def test_every_cell_and_every_split_of_a_random_sweep_is_right(seed: int, tmp_pa
         assert len(trials) == sweep.seeds
         assert_shows_trials(cells, trials, [sides[it["key"]] for it in trials])
         sizes = (sorted(map(len, sides[it["key"]])) for it in own)
-        stated = re.findall(r"(\d)\|(\d)", heading + text.split("\n\n", 2)[2])
+        stated = re.findall(r"(\d)\|(\d)", heading + split_at_table(text)[1])
         assert set(stated) == {tuple(map(str, it)) for it in sizes if len(it) == 2}
     assert ("flaps" in text) == ("period" in grid.over)
 

@@ -11,7 +11,6 @@ from typing import Any, NamedTuple
 import msgspec
 import pytest
 from support.candidate_rows import candidate_row
-from support.headline_rows import summary_text
 
 import capray
 from capray.addons.choose.anomaly_criteria import anomaly_columns
@@ -141,9 +140,10 @@ def summarize_sweep(results: capray.Results) -> dict[str, str]:
     """Return the sentences of each summary, without the tables, which name every metric."""
     rows, manifest = results.ordered(), results.manifest()
     named = normalize_rows(add_display_names(rows, manifest))
-    pieces = build_sweep_overview(named, manifest).pieces
+    overview = build_sweep_overview(named, manifest)
+    pieces, opening = overview.pieces, overview.summary.opening
     return {
-        "sweep": summary_text(rows, manifest).splitlines()[0],
+        "sweep": " ".join(it for it in opening if isinstance(it, str)),
         "report": html.unescape(next(iter(pieces.values()))["heading"]),
         "caption": capray.plot_curves(results, metrics=["messages"]).caption,
         "notebook": re.split("</p>", results._repr_html_() or "")[0],

@@ -261,7 +261,9 @@ def test_the_terminal_table_has_the_same_rows_and_headings_as_the_figure(width: 
     long = SLOW | {"name": "A database whose name leaves no room for numbers"}
     summary = cut_of(SERVER, long, LOG, EAGER, LOSER)
     lines = [line.plain for line in format_sweep_table(summary, (), width, " |")]
-    assert max(map(len, lines)) <= width and " ".join(lines).startswith(headline(summary)[0])
+    assert max(map(len, lines)) <= width
+    assert lines[0] == "On 5 nodes, during a 20 s network partition:"
+    assert headline(summary)[0] in " ".join(lines[: lines.index("")])
     words = [LOST, "loser", TWO, "eager", "log", ONE, "server", "A database whose"]
     for text in ("\n".join(lines), draw_headline_bars(summary)):
         places = [text.index(word, text.index(LOST)) for word in words]
@@ -374,7 +376,7 @@ def test_the_headline_names_a_loss_that_its_table_lacks() -> None:
     _, proof = headline(cut_of(LOSER, SLOW, SLOW | {"nodes": 9, "lost_writes": 2}))
     assert "slow lost acknowledged writes in at least 1 of its 2 trials." in proof.splitlines()
     bold, _ = headline(cut_of(LOSER, SLOW, SLOW | {"lost_writes_provable": 2}))
-    assert "(2 configurations lost acknowledged writes)" in bold
+    assert "2 of 2 configurations lost acknowledged writes" in bold
 
 
 def test_a_count_over_all_cluster_sizes_does_not_use_the_name_for_one_size() -> None:

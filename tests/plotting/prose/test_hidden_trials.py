@@ -109,7 +109,7 @@ def test_every_summary_mentions_a_random_trial_that_was_made_worse(seed: int, tm
 def test_a_violation_at_another_point_keeps_a_configuration_from_being_called_consistent() -> None:
     rows = EAGER, SERVER, SERVER | {"nodes": 9} | INVALID, SERVER | {"nodes": 3}
     bold, proof = headline(cut_of(*rows))
-    assert "2 of 2 configurations had anomalies" in bold
+    assert "2 of 2 configurations were not linearizable" in bold
     assert "server was not linearizable in 1 of its 3 trials." in proof.splitlines()
     assert f"{ELSEWHERE}\n  server" in terminal_text(*rows)
 
