@@ -27,14 +27,21 @@ from statistics import fmean
 from typing import Any, NamedTuple
 
 from capray import Answer, Grid, Page, Study, Sweep, Variant, answer_from, run_sweep_script
-from capray.addons.builtin_studies.kafka_metrics import FATES, LOST, NO_ANSWER, row_of
+from capray.addons.builtin_studies.findings import describe_worst
+from capray.addons.builtin_studies.kafka_metrics import FATES, LOST, NO_ANSWER, read_fate, row_of
 from capray.common.plain_data import Row
 from capray.common.theme import LIGHT, format_count, percent
+from capray.measures.readings import combine
 from capray.plotting.figures.static.canvas import PAGE, render_responsive
 from capray.plotting.figures.static.message_outcomes_by_config import MessageOutcomes, draw_messages
 from capray.replica import SECOND
-from capray.sweep.study_framework.measured_vs_published import group_by, tabulate_answers
+from capray.sweep.study_framework.measured_vs_published import (
+    group_by,
+    tabulate_answers,
+    word_answer,
+)
 from capray.sweep.study_framework.study import all_answers_section
+from capray.sweep.study_framework.trial_readings import read_trial
 
 
 class TopicConfig(NamedTuple):
@@ -117,7 +124,7 @@ def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
     return [
         answer_from(
             fate,
-            [row[fate] for row in trials],
+            [read_fate(row, fate) for row in trials],
             label,
             metric_title=f"fraction {FATE_TITLES[fate]}",
             **about[label],
@@ -136,8 +143,9 @@ def draw_outcomes_svg(
         exact = f"acks={acks}, {choice.exact}"
         if trials := [row for row in rows if row["label"] == exact]:
             arrived, lost = (fmean(row[fate] for row in trials) for fate in FATES[:2])
+            is_open = any(read_fate(row, LOST).exact is None for row in trials)
             groups.setdefault(_FIGURE_HEADINGS.get(choice.heading, choice.heading), []).append(
-                MessageOutcomes(name, exact, arrived, lost)
+                MessageOutcomes(name + " (more may be lost)" * is_open, exact, arrived, lost)
             )
     return draw_messages(TITLE, groups, wide, colours, titled)
 
@@ -145,9 +153,16 @@ def draw_outcomes_svg(
 def describe_choice(choice: TopicConfig, trials: Sequence[Row]) -> str:
     """Return a sentence with the worst outcomes among the trials of one topic configuration."""
     unanswered = max(row[NO_ANSWER] for row in trials)
-    loss = f"no acknowledged message was lost in {format_count(len(trials), 'trial')}"
-    if lost := max(row[LOST] for row in trials):
-        loss = f"up to <b>{percent(lost)}</b> were acknowledged and then lost"
+    lost = combine([read_trial(row, LOST, like="lost_writes") for row in trials], max)
+    count = combine([read_trial(row, "lost_writes") for row in trials], max)
+    if count.low > 0:
+        loss = f"{describe_worst(count)} acknowledged messages were lost in a trial"
+    elif lost.low > 0:  # The rows of earlier releases have only the fraction.
+        loss = f"{describe_worst(lost, percent)} were acknowledged and then lost"
+    elif lost.exact == 0:
+        loss = f"no acknowledged message was lost in {format_count(len(trials), 'trial')}"
+    else:
+        loss = "it is unknown whether acknowledged messages were lost"
     return (
         f"With {choice.exact}, up to <b>{percent(unanswered)}</b> of the messages were not "
         f"acknowledged, and {loss}."
@@ -165,7 +180,7 @@ def page(sweep: Sweep, rows: Sequence[Row], found: list[Answer]) -> Page:
             found,
             FATE_TITLES,
             corner=f"messages in {ALONE_S + GONE_S} s of faults (mean)",
-            format_cell=lambda answer: percent(answer.simulated),
+            format_cell=lambda answer: word_answer(answer, percent),
         ),
         drawn=render_responsive(lambda wide: draw_outcomes_svg(rows, wide, PAGE, titled=False)),
         parts=[all_answers_section(found)],

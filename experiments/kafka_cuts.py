@@ -21,6 +21,7 @@ from collections.abc import Iterable, Sequence
 from typing import Any
 
 from capray import Answer, Grid, Page, Study, Sweep, Variant, run_sweep_script
+from capray.addons.builtin_studies.findings import describe_costs
 from capray.addons.builtin_studies.kafka_cuts.real_data import (
     AT_S,
     EVENTS,
@@ -31,7 +32,7 @@ from capray.addons.builtin_studies.kafka_cuts.real_data import (
     FaultCase,
     RealMeasurement,
 )
-from capray.addons.builtin_studies.kafka_cuts.trial_metrics import answers, row_of
+from capray.addons.builtin_studies.kafka_cuts.trial_metrics import answers, read_metric, row_of
 from capray.addons.builtin_studies.range_page import RangeReport
 from capray.common.plain_data import Row
 from capray.errors import invalid_value
@@ -156,7 +157,7 @@ def _summarize_main_metrics(rows: Sequence[Row], found: Sequence[Answer]) -> lis
     return [
         summarize_range(
             metric,
-            [row.get(metric) for row in groups[real.name]],
+            [read_metric(row, metric) for row in groups[real.name]],
             f"{_name_fault(real.event)}; {_name_setting(real.setting)}",
             published=medians.get((real.name, metric)),
             event=real.event,
@@ -173,7 +174,8 @@ def page(sweep: Sweep, rows: Sequence[Row], found: list[Answer]) -> Page:
     marks = _summarize_main_metrics(rows, found)
     first = list(dict.fromkeys(mark["event"] for mark in marks))[:PLOTTED_FAULTS]
     plotted = [mark for mark in marks if mark["event"] in first]
-    return RangeReport("kafka_cuts", "Kafka", HEADINGS, OUTAGE).page(marks, found, plotted=plotted)
+    finding = describe_costs("Kafka", marks, "gap_out", "The write outage")
+    return RangeReport("kafka_cuts", "Kafka", HEADINGS, OUTAGE).page(marks, found, finding, plotted)
 
 
 STUDY = Study(

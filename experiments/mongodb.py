@@ -26,6 +26,7 @@ from capray import Answer, Grid, Page, Part, Study, Sweep, Variant, answer_from,
 from capray.addons.builtin_studies.mongodb.concern_report import (
     TITLES,
     count_linearizable,
+    describe_classes,
     format_losses,
     format_mean_share,
     format_outages,
@@ -55,6 +56,7 @@ from capray.sweep.study_framework.partition_options import (
 )
 from capray.sweep.study_framework.study import all_answers_section
 from capray.sweep.study_framework.text_table import TextTable
+from capray.sweep.study_framework.trial_readings import read_trial
 
 
 class ConcernConfig(NamedTuple):
@@ -174,7 +176,12 @@ def answers(sweep: Sweep | None, rows: Sequence[Row]) -> list[Answer]:
     """Return the metrics of each combination of concerns, followed by the real comparisons."""
     groups = group_by(rows, lambda row: str(row["label"]))
     measured = [
-        answer_from(measure, [row[measure] for row in trials], name, metric_title=TITLES[measure])
+        answer_from(
+            measure,
+            [read_trial(row, measure) for row in trials],
+            name,
+            metric_title=TITLES[measure],
+        )
         for name, trials in _group_concern_trials(rows).items()
         for measure in COMPARED_METRICS
     ]
@@ -217,8 +224,14 @@ def page(sweep: Sweep, rows: Sequence[Row], found: list[Answer]) -> Page:
     table: TextTable
     if groups := _group_concern_trials(rows):
         scenarios = [size_and_duration(trials[0]) for trials in groups.values()]
-        finding = f"{PARTITION_TEXT} ({describe_partitions(scenarios)})."
-        if min(seconds for _, seconds in scenarios) < SHORTEST_CONCLUSIVE_S:
+        conditions = f"{PARTITION_TEXT} ({describe_partitions(scenarios)})."
+        conclusive = {
+            name: trials
+            for name, trials in groups.items()
+            if size_and_duration(trials[0])[1] >= SHORTEST_CONCLUSIVE_S
+        }
+        finding = describe_classes(conclusive)
+        if len(conclusive) < len(groups):
             finding += (
                 f" A partition of less than {SHORTEST_CONCLUSIVE_S} s is too short to tell, "
                 "because a failover and enough requests after it take that long."
@@ -226,13 +239,14 @@ def page(sweep: Sweep, rows: Sequence[Row], found: list[Answer]) -> Page:
         heads, lines = tabulate_concerns(rows)
         parts.insert(0, Part("Write and read concerns", render_html_table(heads, lines)))
         table = [(name, *measured) for name, _, *measured in (heads, *lines)]
-        plot = plot_concerns(groups, finding)
+        plot = plot_concerns(groups, conditions)
     else:
-        finding = ""
+        finding = conditions = ""
         table = tabulate_verdicts(found)
         plot = plot_real_comparison(found, "MongoDB")
+    details = f"{conditions} {describe_real_agreement(found)}"
     return Page(
-        answer="<br>".join(filter(None, (finding, describe_real_agreement(found)))),
+        answer="<br>".join(filter(None, (finding.strip(), details.strip()))),
         table=table,
         figures={"mongodb": plot.draw()},
         narrow={"mongodb": plot.draw(narrow=True)},

@@ -19,6 +19,7 @@ from itertools import product
 from typing import Any
 
 from capray import Answer, Grid, Page, Study, Sweep, Variant, run_sweep_script
+from capray.addons.builtin_studies.findings import describe_costs
 from capray.addons.builtin_studies.mysql.real_data import (
     FAULT_AT_S,
     MEASUREMENTS,
@@ -28,11 +29,12 @@ from capray.addons.builtin_studies.mysql.real_data import (
     measured_hosts,
     one_point,
 )
-from capray.addons.builtin_studies.mysql.trial_metrics import measure_trial
+from capray.addons.builtin_studies.mysql.trial_metrics import measure_trial, read_metric
 from capray.addons.builtin_studies.range_page import RangeReport
 from capray.addons.builtin_studies.real_comparison import compare_if_measured, summarize_trials
 from capray.common.plain_data import Row
 from capray.errors import invalid_value
+from capray.measures.readings import Reading
 from capray.sweep.grid import points
 from capray.sweep.study_framework.measured_vs_published import group_by
 from capray.sweep.study_framework.partition_options import (
@@ -133,8 +135,8 @@ def collect_answers(sweep: Sweep | None, rows: Sequence[Row]) -> list[Answer]:
     """Return the metrics of each mode, and then each real median with its simulated range."""
     trials = group_by(rows, lambda row: str(row["label"]))
 
-    def values(label: str, metric: str) -> list[float | None]:
-        return [row[metric] for row in trials[label]]
+    def values(label: str, metric: str) -> list[Reading]:
+        return [read_metric(row, metric) for row in trials[label]]
 
     measured = {run.name for run in REAL}
     labels = [variant.label for variant in sweep.variants] if sweep else COMPARED_MODES
@@ -165,7 +167,8 @@ def build_page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page
         if point.variant.label in shown
     ]
     conditions = f"{FAULT_TEXT} ({describe_partitions(partitions)}). {CONDITIONS}" if modes else ""
-    return RangeReport("mysql", "MySQL", MODE_COLUMNS, conditions).page(modes, answers)
+    finding = describe_costs("MySQL", modes, "write_gap_s", "The longest write outage")
+    return RangeReport("mysql", "MySQL", MODE_COLUMNS, conditions).page(modes, answers, finding)
 
 
 STUDY = Study(

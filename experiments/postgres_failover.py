@@ -27,6 +27,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from capray import Answer, Grid, Page, Study, Sweep, Variant, run_sweep_script
+from capray.addons.builtin_studies.findings import describe_costs
 from capray.addons.builtin_studies.postgres_failover.real_answers import answers
 from capray.addons.builtin_studies.postgres_failover.real_data import (
     APART,
@@ -40,9 +41,7 @@ from capray.addons.builtin_studies.postgres_failover.real_data import (
 from capray.addons.builtin_studies.postgres_failover.trial_metrics import row_of
 from capray.addons.builtin_studies.range_page import RangeReport
 from capray.common.plain_data import Row
-from capray.common.theme import join_names
 from capray.errors import duration_us, warn_input
-from capray.plotting.study_reports.trial_ranges import format_range
 from capray.replica import SECOND
 
 NODES = 3
@@ -147,17 +146,6 @@ def sweep_of(given: Namespace, *, durations: Sequence[str] = ()) -> Sweep:
     )
 
 
-def _is_endless_outage(answer: Answer) -> bool:
-    """Return whether the answer is an outage that lasted from the fault to the end of some trial."""
-    watched_s = duration_us(answer["cut"]) / SECOND + AFTER_S
-    # Writes that were already committed are still acknowledged just after the partition begins.
-    return answer.measure == "gap_majority" and answer["most"] > watched_s - 1
-
-
-def _format_result(answer: Answer) -> str:
-    return format_range(answer) + " or more" * _is_endless_outage(answer)
-
-
 def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
     """Return the table and the plot of the configurations, beginning with the longest partition."""
     labels = [variant.label for variant in sweep.variants if "real" not in variant.about]
@@ -167,10 +155,11 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
         f"The {NODES} hosts are partitioned as {PARTITION}, and host 0 is the first primary. A row's "
         f"name ends with the partition's duration. The metrics count until {AFTER_S} s after the heal."
     )
-    if endless := [f'"{answer.place}"' for answer in compared if _is_endless_outage(answer)]:
-        conditions += f" The outage had not ended by then with {join_names(endless)}."
+    finding = describe_costs(
+        "PostgreSQL", compared, "gap_majority", "The write outage on the majority side"
+    )
     report = RangeReport("postgres_failover", "PostgreSQL", HEADINGS, conditions)
-    return report.page(compared, answers, format_cell=_format_result)
+    return report.page(compared, answers, finding)
 
 
 STUDY = Study(

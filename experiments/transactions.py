@@ -29,7 +29,7 @@ from capray.addons.builtin_studies.real_comparison import (
 )
 from capray.addons.builtin_studies.transactions.configurations import CONFIGURATIONS, Configuration
 from capray.addons.builtin_studies.transactions.real_data import MEASUREMENTS, MEASURES
-from capray.addons.builtin_studies.transactions.trial_metrics import PARTS, row_of
+from capray.addons.builtin_studies.transactions.trial_metrics import PARTS, read_metric, row_of
 from capray.common.plain_data import Row
 from capray.sweep.study_framework.measured_vs_published import group_by, render_html_table
 from capray.sweep.study_framework.study import (
@@ -96,7 +96,7 @@ def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
     for real in MEASUREMENTS.measurements:
         label = real.scenario["configuration"]
         for measure in real.values if label in groups else ():
-            simulated = [row[measure] for row in groups[label]]
+            simulated = [read_metric(row, measure) for row in groups[label]]
             about = {"setting": label, "trials": len(simulated)}
             results.append(
                 compare_if_measured(MEASUREMENTS, real, measure, groups[label], simulated, **about)

@@ -212,7 +212,7 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
         "side. The minority's reads count only until the heal."
     )
     metrics = {metric: TITLES[metric] for metric in PLOTTED}
-    finding = describe_detection(answers, sweep.grids[0].nodes[0]) + "<br>"
+    finding = describe_detection(answers, sweep.grids[0].nodes[0])
     return RangeReport("zookeeper_minority", "ZooKeeper", metrics, conditions).page(
         shown, answers, finding
     )

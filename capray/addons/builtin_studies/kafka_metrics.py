@@ -5,8 +5,10 @@ from __future__ import annotations
 from capray.common.plain_data import Row
 from capray.measures.consistency.list_anomalous_operations import wrong_answers
 from capray.measures.inputs.phases import intended_start_us, is_ok
+from capray.measures.readings import Kind, Reading
 from capray.record.record import Operation, Record
 from capray.scenario.scenario import Scenario
+from capray.sweep.study_framework.trial_readings import as_reading, read_trial
 
 ARRIVED = "arrived"
 LOST = "lost"
@@ -19,6 +21,17 @@ def _fate(append: Operation, is_lost: bool) -> str:
     if is_lost:
         return LOST
     return ARRIVED if is_ok(append) else NO_ANSWER
+
+
+def read_fate(row: Row, fate: str) -> Reading:
+    """Return a trial's fraction of one fate. If more may be lost, then fewer may have arrived."""
+    lost = read_trial(row, LOST, like="lost_writes")
+    if fate == LOST:
+        return lost
+    share = as_reading(row[fate])
+    if fate == ARRIVED and row[fate] and lost.exact is None:
+        return share._replace(kind=Kind.AT_MOST, low=0, doubts=lost.doubts)
+    return share
 
 
 def row_of(scenario: Scenario, record: Record) -> Row:

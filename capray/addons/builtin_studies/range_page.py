@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from html import escape
 from typing import NamedTuple
 
@@ -43,7 +43,6 @@ class RangeReport(NamedTuple):
         shown: Sequence[Answer],
         answers: Sequence[Answer],
         finding: str = "",
-        format_cell: Callable[[Answer], str] = format_range,
         plotted: Sequence[Answer] = (),
     ) -> Page:
         """Return the page with the ranges of the answers `shown`, followed by all `answers`.
@@ -51,10 +50,11 @@ class RangeReport(NamedTuple):
         `finding` is HTML that opens the page. `plotted` limits the plot to some of the shown answers.
         If nothing is shown, the table and the plot compare the simulation with real servers instead.
         """
-        lead, parts = [finding], [real_comparison_section(answers), all_answers_section(answers)]
+        lead = []
+        parts = [real_comparison_section(answers), all_answers_section(answers)]
         if shown:
             lead += [escape(self.conditions, quote=False), describe_trials(shown)]
-            table = tabulate_answers(shown, self.metrics, format_cell=format_cell)
+            table = tabulate_answers(shown, self.metrics, format_cell=format_range)
             parts.insert(0, Part("Ranges of the trials", render_html_table(table[0], table[1:])))
             title = f"{self.database} in a network partition"
             caption = self.conditions
@@ -64,8 +64,9 @@ class RangeReport(NamedTuple):
             plot = RangePlot(plotted or shown, self.metrics, title, caption)
         else:
             table, plot = tabulate_verdicts(answers), plot_real_comparison(answers, self.database)
+        details = " ".join(filter(None, [*lead, describe_real_agreement(answers)]))
         return Page(
-            answer=" ".join(filter(None, [*lead, describe_real_agreement(answers)])),
+            answer="<br>".join(filter(None, [finding, details])),
             table=table,
             figures={self.name: plot.draw()},
             narrow={self.name: plot.draw(narrow=True)},

@@ -8,6 +8,7 @@ range, so an agreement holds with any number of trials, but a difference needs `
 
 from __future__ import annotations
 
+import sys
 from collections import Counter
 from collections.abc import Collection, Iterable, Sequence
 from typing import Any
@@ -18,6 +19,7 @@ from capray.addons.builtin_studies.real_measurements import Measurement, Measure
 from capray.addons.real_servers.agreement import NEVER, judge_agreement
 from capray.common.plain_data import Row
 from capray.measures.inputs.phases import is_ok, kind_of
+from capray.measures.readings import Doubt, Kind, Reading
 from capray.plotting.study_reports.trial_ranges import (
     RangePlot,
     Values,
@@ -34,6 +36,7 @@ from capray.sweep.study_framework.measured_vs_published import (
     group_by,
 )
 from capray.sweep.study_framework.text_table import TextTable
+from capray.sweep.study_framework.trial_readings import as_reading, number_of, read_trial
 
 NEVER_TEXT = "never"  # JSON has no infinity, so an answer holds this text in place of NEVER.
 # Even with a perfect model, a real run falls outside the range of n trials with probability
@@ -79,6 +82,22 @@ def value_as_measured(row: Row, column: str) -> Any:
     return row.get(f"beside_{column}", row[column])
 
 
+def qualify_measured(row: Row, column: str, value: float | None) -> Reading:
+    """Return `value` with the doubts of the standard metric `column`, from which a study derived it.
+
+    The value may have the unit and the definition of a stored measurement.
+    """
+    standard = read_trial(row, column)
+    if standard.kind in (Kind.EXACT, Kind.NOT_APPLICABLE):
+        return as_reading(value)
+    if standard.never_ended:
+        return standard._replace(waited_us=None)
+    if standard.position is None or value is None:
+        return Reading(column, Kind.UNKNOWN, doubts=standard.doubts)
+    low, high = (value, NEVER) if standard.kind is Kind.AT_LEAST else (0, value)
+    return standard._replace(position=value, low=low, high=high)
+
+
 def is_measured_scenario(digests: Collection[str], rows: Sequence[Row]) -> bool:
     """Return whether there are trials, and all of them ran a scenario that has one of the `digests`.
 
@@ -92,17 +111,42 @@ def is_measured_scenario(digests: Collection[str], rows: Sequence[Row]) -> bool:
     return bool(rows) and all(row.get("scenario") in digests for row in rows)
 
 
+def _lacks_only_time(reading: Reading) -> bool:
+    """Return whether a bound was exact when its trial ended, although it could have grown later."""
+    is_lower_bound = reading.kind in (Kind.AT_LEAST, Kind.NEVER_ENDED)
+    return is_lower_bound and reading.doubts.keys() <= {Doubt.UNSETTLED}
+
+
 def is_in_simulated_range(
     stored: MeasurementFile, measurement: Measurement, metric: str, simulated: Values
 ) -> bool | None:
-    """Return whether a real median lies in the trials' range, or None if unknown or not judged."""
+    """Return whether a real median lies in the trials' range, or None if unknown or not judged.
+
+    Only exact values can prove an agreement, and a difference must hold for all that a bound allows.
+    If the real runs ended when the trials do, the values at that time are compared instead.
+    """
     definition = stored.metrics[metric]
     if not definition.is_judged:
         return None
-    if definition.is_event:
-        simulated = [NEVER if value is None else value for value in simulated]
+    exact: list[float | None] = []
+    possible: list[float] = []
+    ends_alike = stored.sources[measurement.source].ends_with_trials
+    for reading in map(as_reading, simulated):
+        if definition.is_event and reading.kind in (Kind.NEVER_ENDED, Kind.NOT_APPLICABLE):
+            exact.append(NEVER)
+        elif reading.kind in (Kind.EXACT, Kind.NOT_APPLICABLE):
+            exact.append(reading.exact)
+        elif ends_alike and _lacks_only_time(reading):
+            exact.append(number_of(reading))
+        else:
+            least = (reading.waited_us or 0) if reading.never_ended else max(reading.low, 0)
+            possible += [least, min(reading.high, sys.float_info.max)]
     real, precision = measurement.values[metric].median, stored.precision_of(measurement, metric)
-    return judge_agreement(real, simulated, precision, is_loss=definition.is_loss).agrees
+    proven, allowed = (
+        judge_agreement(real, values, precision, is_loss=definition.is_loss).agrees
+        for values in (exact, [*exact, *possible])
+    )
+    return None if allowed and not proven else allowed
 
 
 def judge_measurement(
@@ -161,7 +205,7 @@ def compare_measurement(
         about=answer.about | details,
     )
     if within is None and details["is_judged"]:
-        return replace(answer, undecided_because="no simulated trial has a value")
+        return replace(answer, undecided_because=answer.doubt or "no simulated trial has a value")
     return require_enough_trials(answer, len(simulated))
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from textwrap import wrap
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import plotly.graph_objects as go
 
@@ -18,6 +18,7 @@ from capray.plotting.figures.interactive.style import (
 )
 from capray.plotting.study_reports.drawing import make_panels, make_scatter
 from capray.plotting.study_reports.trial_ranges import (
+    BOUND_STYLES,
     describe_trials,
 )
 from capray.sweep.study_framework.measured_vs_published import (
@@ -48,7 +49,7 @@ and the range of the real runs. The lower mark shows the simulated median with i
 interval.</p>
 <p>A cross marks a difference, which means that the real median lies outside the range of the
 simulated trials by more than the precision of the measurement. A hollow circle marks such a value
-if there were too few trials to decide.</p>"""
+if there were too few trials, or too few exact values, to decide.</p>"""
 
 
 class MarkerKind(NamedTuple):
@@ -69,6 +70,7 @@ class MarkerKind(NamedTuple):
 
 
 FITS, APART = assign_line_styles(["within", "not within"]).values()
+BOUNDS = {kind: marker for kind, (_, marker) in BOUND_STYLES.items()}
 BAR = "line-ns-open"
 SIMULATED = MarkerKind(
     "simulated: median and 95% confidence interval", "simulated", FITS, -0.17, False, False
@@ -78,7 +80,7 @@ KINDS = (
     MarkerKind("real: additional runs of the same version", "again", LineStyle(FAINT, BAR, ""), 0),
     SIMULATED,
     MarkerKind(
-        "simulated: too few trials to decide",
+        "simulated: comparison undecided",
         "simulated",
         FITS._replace(marker="circle-open"),
         -0.17,
@@ -125,6 +127,12 @@ def figure(answers: Sequence[Answer], across: int) -> go.Figure:
         drawn.add_scatter(x=[None], y=[None], mode="markers", name=kind.name, marker=marker)
     cuts = join_names(list(dict.fromkeys(answer["cut"] for answer in answers)), "or")
     caption = f"A cluster of 5 nodes is partitioned for {cuts}. {describe_trials(answers)}"
+    if any(
+        answer.reading.kind in BOUNDS and answer.simulated is not None
+        for answer in answers
+        if answer.measure in PANELS
+    ):
+        caption += " A triangle is a bound, and points to the side of the true value."
     servers = "Real and simulated" if is_compared else "Simulated"
     apply_common_layout(drawn, f"{servers} servers in a network partition", caption, height)
     drawn.update_layout(margin_t=140)  # The legend needs five lines above the titles of the panels.
@@ -138,7 +146,10 @@ def _marks(kind: MarkerKind, plotted: Sequence[Answer], y: list[float]) -> go.Sc
         (answer[kind.field], answer[f"{before}low"], answer[f"{before}high"]) for answer in plotted
     ]
     line, hover = {"width": 2, "color": kind.look.colour}, f"{kind.field}: %{{x:.4g}}"
-    return make_scatter(None, x, y, kind.look, marker={"line": line}, hover=hover, showlegend=False)
+    marker: dict[str, Any] = {"line": line}
+    if kind.field == "simulated" and any(answer.bound for answer in plotted):
+        marker["symbol"] = [BOUNDS.get(it.reading.kind, kind.look.marker) for it in plotted]
+    return make_scatter(None, x, y, kind.look, marker=marker, hover=hover, showlegend=False)
 
 
 def name_of(answer: Answer, several: bool) -> str:

@@ -5,10 +5,16 @@ experiments/real_servers.py repeats those runs.
 
 from __future__ import annotations
 
-from capray.addons.builtin_studies.real_comparison import recovery_with_idle_time, value_as_measured
+from capray.addons.builtin_studies.measured_outages import UNENDED, read_outage, unended_column
+from capray.addons.builtin_studies.real_comparison import (
+    qualify_measured,
+    recovery_with_idle_time,
+    value_as_measured,
+)
 from capray.common.plain_data import Row
 from capray.measures.checkers.verdict import NEVER_US
 from capray.measures.inputs.phases import FaultTimeline, is_ok, kind_of
+from capray.measures.readings import Reading
 from capray.measures.service.availability import failover_columns
 from capray.record.record import Record
 from capray.replica import SECOND
@@ -65,11 +71,13 @@ def script_measures(record: Record) -> Row:
     cut, heal = fault.at, fault.until or record.end
     sides = sorted(fault.groups, key=len) or [()]
     row: Row = {"info_applied": None}
+    unended = {}
     # The real runs let a success on any key end an outage, so the shards are left out.
     outages = failover_columns(history, FaultTimeline(record.faults, record.nodes))
     for kind in ("read", "write"):
         gap_us = outages[f"gap_{kind}_us"]
         row[f"maj_gap_{kind[0]}"] = None if gap_us is None else gap_us / SECOND
+        unended[f"beside_maj_gap_{kind[0]}"] = outages[f"gap_{kind}_censored"]
         # Completion times of requests since the partition began, by node.
         ended: dict[int | None, list[int]] = {}
         for op in history:
@@ -81,6 +89,7 @@ def script_measures(record: Record) -> Row:
         )
         row[f"failover_{kind[0]}_all"] = None if slowest == NEVER_US else (slowest - cut) / SECOND
         row[f"min_last_ok_{kind[0]}"] = None if last is None else (last - cut) / SECOND
+    row[UNENDED.removeprefix("beside_")] = unended_column(unended)[UNENDED]
     if record.versions is None:
         return row
     # The last event of each write on each replica. A `late` version was never visible.
@@ -88,6 +97,13 @@ def script_measures(record: Record) -> Row:
     applied = {(key, value) for (_, key, value), kind in last_of.items() if kind == "apply"}
     unknown = [op for op in history if op.type == "info"]
     return {**row, "info_applied": sum((op.key, op.value) in applied for op in unknown)}
+
+
+def read_metric(row: Row, measure: str) -> Reading:
+    """Return what a trial shows about a metric, in the unit of the real runs."""
+    if measure.startswith("maj_gap"):
+        return read_outage(row, COLUMNS[measure])
+    return qualify_measured(row, COLUMNS[measure], value_of(row, measure))
 
 
 def value_of(row: Row, measure: str) -> float | None:

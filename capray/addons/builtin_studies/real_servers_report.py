@@ -22,17 +22,20 @@ from capray.addons.builtin_studies.real_servers_data import (
     repeat_measurement,
 )
 from capray.addons.builtin_studies.real_servers_figure import READING, figure, name_of
-from capray.addons.builtin_studies.real_servers_metrics import value_of
+from capray.addons.builtin_studies.real_servers_metrics import read_metric
 from capray.common.plain_data import Row
-from capray.plotting.study_reports.trial_ranges import describe_trials, format_rounded
+from capray.measures.readings import combine
+from capray.plotting.study_reports.trial_ranges import Values, describe_trials, format_rounded
 from capray.sweep.grid import Sweep
 from capray.sweep.study_framework.measured_vs_published import (
     Answer,
     intervals_overlap,
     tabulate_answers,
+    word_answer,
 )
 from capray.sweep.study_framework.page_content import Page
 from capray.sweep.study_framework.study import all_answers_section, build_mismatch_section
+from capray.sweep.study_framework.trial_readings import number_of
 
 AFTER_S = 20  # How long the clients continue after the heal.
 
@@ -45,15 +48,19 @@ def answer_of(
         system, _, variant = about.partition(" ")
     else:
         system, variant = about["system"], about["variant"]
-    simulated = [value_of(row, measure) for row in rows]
+    simulated = [read_metric(row, measure) for row in rows]
     place = f"{system} {variant}, cut {cut}"
     if published:
         real = index_measurements()[system, variant]
         answer = compare_measurement(MEASUREMENTS, real, measure, simulated, place)
     else:
         answer = summarize_trials(MEASUREMENTS, measure, simulated, place)
-    values = sorted(value for value in simulated if value is not None)
+    values = sorted(value for value in map(number_of, simulated) if value is not None)
     middle, (low, high) = median(values) if values else None, median_interval(values)
+    readings = answer.readings
+    if answer.bound:  # An answer's reading is that of its value, which is the median here.
+        readings = (combine(simulated, median),)
+        low = high = None
     apart = False
     if published and low is not None and high is not None:
         apart = not intervals_overlap(low, high, published.least, published.most)
@@ -67,14 +74,21 @@ def answer_of(
         **repeat_run_columns(system, variant, measure, simulated, published is not None),
     }
     # This study reports the median of the trials, because the real values are medians too.
-    return replace(answer, simulated=middle, low=low, high=high, about=details | answer.about)
+    return replace(
+        answer,
+        simulated=middle,
+        low=low,
+        high=high,
+        readings=readings,
+        about=details | answer.about,
+    )
 
 
 def repeat_run_columns(
     one: str,
     variant: str,
     measure: str,
-    simulated: list[float | None] | float | None,
+    simulated: Values | float | None,
     comparable: bool,
 ) -> dict[str, Any]:
     """Return an answer's `again*` fields, which are None if there were no additional real runs.
@@ -86,7 +100,7 @@ def repeat_run_columns(
     if measured is None:
         return dict.fromkeys(names)
     (runs, spread), again = measured, index_measurements(repeated=True)[one, variant]
-    trials = simulated if isinstance(simulated, list) else [simulated]
+    trials = simulated if isinstance(simulated, Sequence) else [simulated]
     within = judge_measurement(MEASUREMENTS, again, measure, trials)
     return dict(zip(names, (*spread, runs, within)))
 
@@ -110,9 +124,14 @@ HEADINGS = {"maj_gap_w": "write outage (s)", "stale": "stale reads", "lost_acked
 
 def _format_medians(answer: Answer) -> str:
     """Format the simulated median, followed by the real median in brackets if there is one."""
-    simulated = "n/a" if answer.simulated is None else format_rounded(answer.simulated)
+    has_text = answer.simulated is not None or answer.bound
+    simulated = word_answer(answer, format_rounded) if has_text else "n/a"
     real = "" if answer.published is None else f" [{format_rounded(answer.published)}]"
     return answer.with_left_out(simulated + real)
+
+
+def _format_seconds(seconds: float) -> str:
+    return f"{format_rounded(seconds)} s"
 
 
 def describe_comparison(answers: Sequence[Answer]) -> str:
@@ -130,14 +149,15 @@ def describe_comparison(answers: Sequence[Answer]) -> str:
         sentences.append(
             "The median write outage on the majority side was furthest "
             f'off for "{name_of(worst, False)}", with '
-            f"{format_rounded(worst.simulated)} s in the simulation and "
+            f"{word_answer(worst, _format_seconds)} in the simulation and "
             f"{format_rounded(worst.published)} s on real servers."
         )
     elif outages:
         worst = max(outages, key=lambda answer: answer["most"])
         sentences.append(
             f"The longest write outage on the majority side until {AFTER_S} s after the heal was "
-            f"{format_rounded(worst['most'])} s ({name_of(worst, True)})."
+            f"{'at least ' if worst.bound else ''}{_format_seconds(worst['most'])} "
+            f"({name_of(worst, True)})."
         )
     return " ".join([*sentences, describe_trials(answers)])
 

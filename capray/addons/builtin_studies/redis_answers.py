@@ -18,7 +18,13 @@ from capray.plotting.study_reports.trial_ranges import Values, summarize_range
 from capray.replica import SECOND
 from capray.scenario.partition_shapes import parse_groups
 from capray.sweep.grid import Sweep, Variant
-from capray.sweep.study_framework.measured_vs_published import FORMULA, REAL_SERVERS, Answer
+from capray.sweep.study_framework.measured_vs_published import (
+    FORMULA,
+    REAL_SERVERS,
+    Answer,
+    with_verdict,
+)
+from capray.sweep.study_framework.trial_readings import read_trial
 
 # The time from the heal until the minority learns of the new primary. Each of about two dozen
 # connections retries after 1 s, 2 s, 4 s and so on.
@@ -161,7 +167,7 @@ def answers_for_duration(sweep: Sweep, rows: Sequence[Row], cut: str) -> Iterato
     for candidate in [other for other in sweep.variants if other.label != BASELINE] or [first]:
         split = build_split_brain_model(sweep, candidate)
         own = [row for row in trials if row["label"] == candidate.label]
-        lost = [row["lost_writes"] for row in own]
+        lost = [read_trial(row, "lost_writes") for row in own]
         real = compare_real_loss(own, lost)
         answer = summarize_range(
             "lost",
@@ -175,7 +181,6 @@ def answers_for_duration(sweep: Sweep, rows: Sequence[Row], cut: str) -> Iterato
         )
         if fails_over:
             expected = split.lost(cut_s, failover.simulated)
-            least, most = split.accepted(expected, cut_s)
-            within = answer.simulated is not None and least <= answer.simulated <= most
-            answer = replace(answer, published=expected, within=within, expected_from=FORMULA)
+            answer = replace(answer, published=expected, expected_from=FORMULA)
+            answer = with_verdict(answer, split.accepted(expected, cut_s))
         yield answer

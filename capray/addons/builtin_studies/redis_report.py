@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 import plotly.graph_objects as go
 
+from capray.addons.builtin_studies.findings import describe_worst, worst_of
 from capray.addons.builtin_studies.redis_answers import (
     as_real_comparison,
     build_split_brain_model,
@@ -37,17 +38,17 @@ min-replicas-max-lag plus 1 s.</p>"""
 
 def describe_losses(answers: Sequence[Answer]) -> str:
     """Give the largest loss of any trial, and the failover time, for the longest partition."""
-    losses = [answer for answer in answers if answer.measure == "lost" and answer["trials"]]
-    if not losses:
-        return "No trial has a number of lost writes."
+    losses = [answer for answer in answers if answer.measure == "lost"]
+    if not any(answer["trials"] for answer in losses):
+        return "It is unknown whether Redis lost acknowledged writes."
     cut = max((answer["cut"] for answer in losses), key=duration_us)
     by_setting = group_by(
         (answer for answer in losses if answer["cut"] == cut), lambda answer: answer["min_replicas"]
     )
     amounts = []
     for replicas, group in sorted(by_setting.items()):
-        most = max(answer["most"] for answer in group)
-        amount = f"up to <b>{most:,.0f}</b>" if most else "<b>0</b>"
+        worst = worst_of(group)
+        amount = "an unknown number of" if worst.position is None else describe_worst(worst)
         amounts.append(
             f"{amount} acknowledged writes"
             + f" with min-replicas-to-write {replicas}" * bool(replicas)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from capray.addons.builtin_studies.findings import describe_worst, worst_of
 from capray.addons.builtin_studies.zookeeper_metrics import LIMIT, TICK
 from capray.plotting.study_reports.trial_ranges import format_range, format_rounded
 from capray.sweep.study_framework.measured_vs_published import Answer, group_by
@@ -53,15 +54,20 @@ def describe_detection(answers: Sequence[Answer], nodes: int) -> str:
         )
     served = f"kept serving reads for {', and for '.join(times)}" if times else "served no read"
     sentences.append(f"ZooKeeper's minority side {served}.")
-    stalest = max(answer["most"] for answer in found["stale"])
-    sentences.append(
-        f"Reads were up to <b>{format_rounded(stalest)} s</b> stale."
-        if stalest
-        else "No read was stale."
-    )
+    stalest = worst_of(found["stale"])
+    if stalest.exact == 0:
+        sentences.append("No read was stale.")
+    elif stalest.position:
+        seconds = describe_worst(stalest, lambda value: f"{format_rounded(value)} s")
+        sentences.append(f"Reads were {seconds} stale.")
+    else:
+        reason = f", because {stalest.reason}" if stalest.reason else ""
+        sentences.append(f"It is unknown whether reads can be stale{reason}.")
     sentences += [
         "With the leader in the minority, the time until the majority's "
         f"first write was <b>{format_range(answer, 's')}</b>."
+        if answer["trials"] or not answer.reading.never_ended
+        else "With the leader in the minority, the majority never accepted a write again."
         for answer in found.get("leaderless", ())
     ]
     sentences.append(

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from capray.addons.builtin_studies.real_comparison import (
     compare_measurement,
     is_measured_scenario,
+    qualify_measured,
     recovery_with_idle_time,
     value_as_measured,
 )
@@ -17,6 +18,7 @@ from capray.addons.builtin_studies.real_servers_data import LONGER_PARTITIONS, M
 from capray.common.plain_data import Row
 from capray.errors import duration_us
 from capray.measures.inputs.phases import is_ok, kind_of
+from capray.measures.readings import Reading
 from capray.plotting.study_reports.trial_ranges import summarize_range
 from capray.record.record import Record
 from capray.replica import SECOND
@@ -99,12 +101,17 @@ def answers_for_point(
     for measure, metric in REAL_METRICS.items():
         if measure == "leaderless" and where != "leader_cut":
             continue
-        values = [value_of(row, measure) for row in rows]
+        values = [read_metric(row, measure) for row in rows]
         answer = summarize_range(metric, values, place, **about)
         for stored, real in repeated:
             if metric in real.values:
                 answer = compare_measurement(stored, real, metric, values, place, **about)
         yield replace(answer, measure=measure, title=TITLES[measure])
+
+
+def read_metric(row: Row, measure: str) -> Reading:
+    """Return what a trial shows about a metric, in seconds."""
+    return qualify_measured(row, MEASURES[measure][0], value_of(row, measure))
 
 
 def value_of(row: Row, measure: str) -> float | None:

@@ -9,6 +9,7 @@ import re
 
 import pytest
 
+from capray.addons.builtin_studies.measured_outages import UNENDED
 from capray.addons.builtin_studies.mongodb.real_data import MEASURES as MONGODB_METRICS
 from capray.addons.builtin_studies.mongodb.trial_metrics import COMPARED_METRICS
 from capray.addons.builtin_studies.mysql.real_data import METRICS as MYSQL_METRICS
@@ -29,6 +30,7 @@ def report(name, words, measure, seeds=2):
     study, sweep, _ = parse_request(name, ["--scale", "ci", *words])
     rows = [
         coordinates(sweep, point, build_trial_scenario(sweep, point, seed), seed)
+        | {UNENDED: ""}
         | measure(point.variant.label, seed)
         for point in points(sweep)
         for seed in range(seeds)
@@ -83,14 +85,15 @@ def test_kafka_gives_the_outage_and_any_loss_with_acks_all(lost, amount):
     assert [place, "not observed", "30 to 31", amount] in page.table
 
 
-@pytest.mark.parametrize(("outage_s", "words"), [(30, "30"), (180, "180 or more")])
+@pytest.mark.parametrize(("outage_s", "words"), [(30, "30"), (180, "never ended (at least 180)")])
 def test_a_postgres_outage_that_outlasts_the_trial_is_a_lower_bound(outage_s, words):
     def measure(label, seed):
-        return dict.fromkeys(MEASURES, outage_s) | {"lost": seed}
+        unended = "gap_majority" if outage_s == 180 else ""
+        return dict.fromkeys(MEASURES, outage_s) | {"lost": seed, UNENDED: unended}
 
     page, _ = report("postgres_failover", ["--policy", "Patroni 3.0.2"], measure)
     assert page.table[1] == ["Patroni 3.0.2, 120s", words, "0 to 1"]
-    assert ("had not ended" in page.answer) is ("or more" in words)
+    assert ("had not ended" in page.answer) is (outage_s == 180)
 
 
 def test_kafka_reports_a_loss_under_a_fault_that_its_plot_leaves_out():

@@ -13,6 +13,7 @@ from collections.abc import Iterable, Sequence
 
 from capray.addons.builtin_studies.kafka_cuts.real_data import EVENTS, SETTINGS
 from capray.addons.builtin_studies.kafka_cuts.trial_metrics import answers
+from capray.plotting.study_reports.trial_ranges import format_range
 from capray.sweep.results import Results
 from capray.sweep.study_framework.measured_vs_published import (
     UNKNOWN_CAUSE,
@@ -60,7 +61,10 @@ def format_comparison_table(found: Iterable[Answer]) -> str:
 
 def _cell(answer: Answer) -> str:
     """Format the real median and the simulated range, or one number if they are all equal."""
-    real, least, most = (f"{round(value, 1):g}" for value in (answer.published, *_ends(answer)))
+    real = f"{round(answer.published, 1):g}"
+    if answer.bound:
+        return f"{real}; {format_range(answer)}"
+    least, most = (f"{round(value, 1):g}" for value in _ends(answer))
     simulated = least if least == most else f"{least} to {most}"
     return real if simulated == real else f"{real}; {simulated}"
 

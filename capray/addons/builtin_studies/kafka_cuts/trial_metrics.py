@@ -14,13 +14,21 @@ from capray.addons.builtin_studies.kafka_cuts.real_data import (
     REAL,
     RealMeasurement,
 )
+from capray.addons.builtin_studies.measured_outages import (
+    is_unended,
+    read_losses,
+    read_outage,
+    unended_column,
+)
 from capray.addons.builtin_studies.real_comparison import compare_if_measured
 from capray.common.plain_data import Row
+from capray.measures.readings import Reading
 from capray.record.record import Operation, Record
 from capray.replica import SECOND
 from capray.scenario.scenario import Scenario
 from capray.sweep.grid import Sweep
 from capray.sweep.study_framework.measured_vs_published import Answer, group_by
+from capray.sweep.study_framework.trial_readings import as_reading
 
 NO_GAP_S = 0.5  # A shorter gap is no outage, because producers write only every 200 ms.
 
@@ -34,7 +42,11 @@ def row_of(scenario: Scenario, record: Record) -> Row:
     last = max((op.result or [] for op in record.history if op.final), key=len, default=[])
     kept = {value for _, value in last}
     appends = [op for op in record.history if op.f == "append" and op.type == "ok"]
-    polls = [op for op in record.history if op.f == "poll" and op.result and not op.final]
+
+    def succeeded(op: Operation) -> bool:
+        """Return whether a poll returned messages, or a message was acknowledged and kept."""
+        return bool(op.result) if op.f == "poll" else op.type == "ok" and op.value in kept
+
     election_times = [at for at, _, role in record.roles or [] if role == "leader" and at > began]
     row: Row = {
         "record": record.digest(),
@@ -45,13 +57,20 @@ def row_of(scenario: Scenario, record: Record) -> Row:
         "messages": record.counters["messages"],
         "operations": len(record.history),
     }
+    unended = {}
     for client, place in enumerate(record.visitors):
-        ops = (
-            polls if place.group.startswith("news") else [op for op in appends if op.value in kept]
-        )
-        client_ops = [op for op in ops if op.session == client]
-        row[place.group] = _gap(client_ops, began, scenario.load_us)
-    return row
+        requests = [op for op in record.history if op.session == client and not op.final]
+        successes = [op for op in requests if succeeded(op)]
+        row[place.group] = gap_s = _gap(successes, began, scenario.load_us)
+        unended[place.group] = is_unended(requests, gap_s, scenario.load_us, succeeded)
+    return row | unended_column(unended)
+
+
+def read_metric(row: Row, metric: str) -> Reading:
+    """Return what a trial's row shows about one of the metrics of measurements.toml."""
+    if metric.startswith(("gap", "news")) and metric in row:
+        return read_outage(row, metric)
+    return read_losses(row) if metric == "lost" else as_reading(row.get(metric))
 
 
 def _gap(ops: list[Operation], began: int, end: int) -> float:
@@ -99,6 +118,6 @@ def _answer(measure: str, real: RealMeasurement, rows: list[Row]) -> Answer:
     value = measurement.values[measure]
     if measure.startswith("gap") and value.median < NO_GAP_S:
         measurement = replace(measurement, values={measure: replace(value, median=0.0)})
-    simulated = [row.get(measure) for row in rows]
+    simulated = [read_metric(row, measure) for row in rows]
     about: dict[str, Any] = {"event": real.event, "setting": real.setting, "trials": len(rows)}
     return compare_if_measured(MEASUREMENTS, measurement, measure, rows, simulated, **about)

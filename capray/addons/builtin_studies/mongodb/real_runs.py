@@ -12,6 +12,7 @@ from capray.addons.builtin_studies.mongodb.real_data import (
     SOURCES,
     RealMeasurement,
 )
+from capray.addons.builtin_studies.mongodb.trial_metrics import read_metric
 from capray.addons.builtin_studies.real_comparison import compare_if_measured, explain_difference
 from capray.common.plain_data import Row
 from capray.plotting.study_reports.trial_ranges import format_range
@@ -41,7 +42,8 @@ def repeat_real_run(real: RealMeasurement) -> Variant:
 
 def compare_with_real(real: RealMeasurement, measure: str, rows: list[Row]) -> Answer:
     """Compare one real value with the trials that repeat its measurement."""
-    measurement, simulated = MEASUREMENTS.named(real.name), [row[measure] for row in rows]
+    measurement = MEASUREMENTS.named(real.name)
+    simulated = [read_metric(row, measure) for row in rows]
     return compare_if_measured(
         MEASUREMENTS, measurement, measure, rows, simulated, source=real.source
     )

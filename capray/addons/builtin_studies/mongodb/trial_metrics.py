@@ -4,19 +4,29 @@ from __future__ import annotations
 
 from itertools import pairwise
 
+from capray.addons.builtin_studies.measured_outages import read_losses, read_outage, unended_column
 from capray.addons.builtin_studies.mongodb.real_data import AT_S
 from capray.common.plain_data import Row
 from capray.measures.consistency.list_anomalous_operations import wrong_answers
+from capray.measures.readings import Reading
 from capray.record.record import Record
 from capray.replica import SECOND
 from capray.scenario.scenario import Scenario
 from capray.sweep.run import build_default_row
+from capray.sweep.study_framework.trial_readings import as_reading
 
 SHARES = (
     *("stale_share_during", "availability_during_minority_write"),
     "availability_during_minority_read",
 )
 COMPARED_METRICS = ("lost_writes", *SHARES, "gap_write_us")
+
+
+def read_metric(row: Row, metric: str) -> Reading:
+    """Return what the row of a repeated real run shows about one of the metrics in `MEASURES`."""
+    if metric == "longest":
+        return read_outage(row, metric)
+    return read_losses(row) if metric == "lost" else as_reading(row[metric])
 
 
 def row_of(scenario: Scenario, record: Record) -> Row:
@@ -56,5 +66,7 @@ def row_of(scenario: Scenario, record: Record) -> Row:
         "leads_again": first("leader", old=True, since=ended),
         "election": int(first("elected", old=False) is not None),
         "longest": max(end - op.invoke for op, end in zip(writes, ends)) / SECOND,
+        # The latency of a last write without a response is not known.
+        **unended_column({"longest": writes[-1].complete is None}),
         "lost": sum(record.history[at].f == "write" for at in wrong_answers(record)),
     }

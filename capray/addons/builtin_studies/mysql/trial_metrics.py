@@ -11,6 +11,12 @@ from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from itertools import accumulate, pairwise
 
+from capray.addons.builtin_studies.measured_outages import (
+    is_unended,
+    read_losses,
+    read_outage,
+    unended_column,
+)
 from capray.addons.builtin_studies.mysql.real_data import FAULT_AT_S
 from capray.addons.builtin_studies.transactions.trial_metrics import measure_bank, measure_on_call
 from capray.common.plain_data import Row
@@ -18,13 +24,21 @@ from capray.measures.consistency.lost_writes import lost_operations
 from capray.measures.inputs.phases import FaultTimeline
 from capray.measures.inputs.transaction_ledger import has_written, transaction_attempts
 from capray.measures.inputs.trial_data import TrialData
+from capray.measures.readings import Reading
 from capray.record.record import Operation, Record
 from capray.replica import SECOND
 from capray.scenario.scenario import Scenario
+from capray.sweep.study_framework.trial_readings import as_reading, read_trial
 
 FAULT_AT_US = round(FAULT_AT_S * SECOND)
 ERRANT_AT_US = FAULT_AT_US + 29 * SECOND  # when the real servers' GTID sets were compared
 APPLY_WITHIN_US = SECOND  # A replica acknowledges a write first, and applies it a disk sync later.
+# The standard metric whose doubts also apply to a metric of this study.
+DOUBTS_OF = {
+    "read_then_lost": "lost_writes_seen",
+    "errant": "lost_writes",
+    "stalest_s": "staleness_max_us",
+}
 
 
 def _first_s(times_us: Iterable[int]) -> float | None:
@@ -73,6 +87,19 @@ def fallback_s(record: Record, replicas_needed: int) -> float | None:
     )
 
 
+def read_metric(row: Row, metric: str) -> Reading:
+    """Return what a trial's row shows about one of the metrics of measurements.toml."""
+    if metric == "write_gap_s":
+        return read_outage(row, metric)
+    if metric == "lost":
+        return read_losses(row)
+    return (
+        read_trial(row, metric, like=DOUBTS_OF[metric])
+        if metric in DOUBTS_OF
+        else as_reading(row[metric])
+    )
+
+
 def measure_trial(scenario: Scenario, record: Record) -> Row:
     """Return a trial's row, with the metrics that were measured on the real servers."""
     if scenario.clients:
@@ -92,7 +119,7 @@ def measure_replication(record: Record, replicas_needed: int = 1) -> Row:
     healed_us = fault.until or record.end
     writes = [op for op in history if op.f == "write"]
     acknowledged = sorted(op.complete or 0 for op in writes if op.type == "ok")
-    load_ends_us = max(op.invoke for op in writes)
+    load_ends_us = max((op.invoke for op in writes), default=0)
     times = [*acknowledged, load_ends_us]
     late = {op.value for op in writes if op.invoke >= FAULT_AT_US}
     trial = TrialData(history, FaultTimeline(record.faults, record.nodes), record=record)
@@ -108,8 +135,11 @@ def measure_replication(record: Record, replicas_needed: int = 1) -> Row:
     }
     roles = [(at, node, role) for at, node, role in record.roles or () if at > FAULT_AT_US]
     recovering = {node for _, node, role in roles if role == "recovering"}
+    gap_us = max((b - a for a, b in pairwise(times) if b > FAULT_AT_US), default=None)
+    gap_s = None if gap_us is None else gap_us / SECOND
     return {
-        "write_gap_s": max(b - a for a, b in pairwise(times) if b > FAULT_AT_US) / SECOND,
+        "write_gap_s": gap_s,
+        **unended_column({"write_gap_s": is_unended(writes, gap_s or 0, load_ends_us)}),
         "async_s": fallback_s(record, replicas_needed),
         "fresh_s": _first_s(
             version.at for version in versions if version.node == 2 and version.value in late

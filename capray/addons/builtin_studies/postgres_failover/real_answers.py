@@ -12,6 +12,7 @@ from capray.addons.builtin_studies.postgres_failover.real_data import (
     REAL,
     RealMeasurement,
 )
+from capray.addons.builtin_studies.postgres_failover.trial_metrics import read_metric
 from capray.addons.builtin_studies.real_comparison import compare_if_measured, summarize_trials
 from capray.common.plain_data import Row
 from capray.sweep.grid import Sweep
@@ -40,7 +41,8 @@ def _answer(measure: str, rows: list[Row], real: RealMeasurement | None) -> Answ
     """Summarize one metric of a group of trials, and compare it with the real median if there is
     one.
     """
-    simulated, label, cut = [row[measure] for row in rows], rows[0]["label"], rows[0]["duration"]
+    simulated = [read_metric(row, measure) for row in rows]
+    label, cut = rows[0]["label"], rows[0]["duration"]
     about = {"system": label, "cut": cut, "trials": len(rows)}
     if real is None:
         return summarize_trials(MEASUREMENTS, measure, simulated, f"{label}, {cut}", **about)

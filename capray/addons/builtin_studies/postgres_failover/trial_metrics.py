@@ -4,14 +4,32 @@ from __future__ import annotations
 
 from itertools import pairwise
 
+from capray.addons.builtin_studies.measured_outages import (
+    is_unended,
+    read_losses,
+    read_outage,
+    unended_column,
+)
 from capray.addons.builtin_studies.postgres_failover.real_data import AT_S, TOGETHER, WATCHED_S
 from capray.common.plain_data import Row
 from capray.measures.consistency.lost_writes import lost_operations
 from capray.measures.inputs.phases import FaultTimeline
 from capray.measures.inputs.trial_data import TrialData
-from capray.record.record import Record
+from capray.measures.readings import Reading
+from capray.record.record import Operation, Record
 from capray.replica import SECOND
 from capray.scenario.scenario import Scenario
+from capray.sweep.study_framework.trial_readings import as_reading
+
+# The group of clients whose write outage each column has.
+OUTAGES = {"gap_majority": "majority", "gap_old_side": "old side", "gap_patient": "patient"}
+
+
+def read_metric(row: Row, metric: str) -> Reading:
+    """Return what a trial's row shows about one of the metrics of measurements.toml."""
+    if metric in OUTAGES:
+        return read_outage(row, metric)
+    return read_losses(row) if metric == "lost" else as_reading(row[metric])
 
 
 def row_of(scenario: Scenario, record: Record) -> Row:
@@ -31,7 +49,18 @@ def row_of(scenario: Scenario, record: Record) -> Row:
     def gap(group: str) -> float:
         """Return the longest write outage of a group of clients since the fault, in seconds."""
         times = [at for at, client, _ in answered if client == group]
-        return max(b - a for a, b in pairwise([*times, scenario.load_us]) if b > began) / SECOND
+        ends = [*(times or [began]), scenario.load_us]
+        return max(b - a for a, b in pairwise(ends) if b > began) / SECOND
+
+    def writes_of(group: str) -> list[Operation]:
+        writes = (op for op in record.history if op.f == "write" and not op.final)
+        return [op for op in writes if record.visitors[op.session or 0].group == group]
+
+    gaps = {column: gap(group) for column, group in OUTAGES.items()}
+    unended = {
+        column: is_unended(writes_of(group), gaps[column], scenario.load_us)
+        for column, group in OUTAGES.items()
+    }
 
     timeline = FaultTimeline(record.faults, record.nodes)
     roles = record.roles or []
@@ -44,9 +73,8 @@ def row_of(scenario: Scenario, record: Record) -> Row:
         "record": record.digest(),
         "old_last": (old[-1] - began) / SECOND if old else None,
         "promoted": (new[0][0] - began) / SECOND if new else None,
-        "gap_majority": gap("majority"),
-        "gap_old_side": gap("old side"),
-        "gap_patient": gap("patient"),
+        **gaps,
+        **unended_column(unended),
         "lost": len(lost_operations(TrialData(record.history, timeline, record=record))),
         "back": rejoin_time_s(record, ended),
         "returned": len({node for _, node in new}) > 1 and leads[-1] == 0,

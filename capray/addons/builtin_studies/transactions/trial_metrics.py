@@ -12,6 +12,7 @@ from collections import Counter
 from collections.abc import Callable, Sequence
 from itertools import pairwise, product
 
+from capray.addons.builtin_studies.measured_outages import is_unended, read_outage, unended_column
 from capray.addons.builtin_studies.transactions.configurations import FAILS_AT_US, SILENT_AT_US
 from capray.common.plain_data import Row
 from capray.measures.applications.bank import attempt_columns, ledger_columns
@@ -22,9 +23,11 @@ from capray.measures.inputs.transaction_ledger import (
     ledger_at,
     transaction_attempts,
 )
+from capray.measures.readings import Reading
 from capray.record.record import Operation, Record
 from capray.replica import SECOND as S
 from capray.scenario.scenario import Scenario
+from capray.sweep.study_framework.trial_readings import as_reading, read_trial
 
 NEAR = 16  # States that are more commits apart than this are not checked for a long fork.
 
@@ -151,13 +154,17 @@ def measure_failover(record: Record, tries: list[Operation]) -> Row:
         at for attempt in done if attempt.node == 0 and (at := attempt.complete or 0) > FAILS_AT_US
     ]
     new_side = sorted(attempt.complete or 0 for attempt in done if (attempt.session or 0) < 4)
+    gap_s = max(b - a for a, b in pairwise(new_side)) / S
+    attempts = [attempt for attempt in tries if (attempt.session or 0) < 4]
+    is_open = is_unended(attempts, gap_s, max(attempt.invoke for attempt in attempts))
     return {
         "gone": len(gone),
         "gone_new_side": sum((attempt.session or 0) < 4 for attempt in gone),
         "old_last": (max(old) - FAILS_AT_US) / S if old else None,
         "half_gone": sum(now - books.first[row] != ledger[row] for row, now in books.now.items()),
         "unknown": sum(attempt.type == "info" for attempt in tries),
-        "gap": max(b - a for a, b in pairwise(new_side)) / S,
+        "gap": gap_s,
+        **unended_column({"gap": is_open}),
     }
 
 
@@ -169,6 +176,15 @@ PARTS: dict[str, Callable[[Record, list[Operation]], Row]] = {
     "fork": measure_long_fork,
     "failover": measure_failover,
 }
+
+
+def read_metric(row: Row, metric: str) -> Reading:
+    """Return what a trial's row shows about one of the metrics of measurements.toml."""
+    if metric == "gap":
+        return read_outage(row, metric)
+    if metric in ("gone", "gone_new_side"):
+        return read_trial(row, metric, like="transfers_lost")
+    return as_reading(row[metric])
 
 
 def row_of(scenario: Scenario, record: Record) -> Row:
