@@ -67,7 +67,7 @@ def describe_detection(answers: Sequence[Answer], nodes: int) -> str:
         "With the leader in the minority, the time until the majority's "
         f"first write was <b>{format_range(answer, 's')}</b>."
         if answer["trials"] or not answer.reading.never_ended
-        else "With the leader in the minority, the majority never accepted a write again."
+        else "With the leader in the minority, the majority accepted no write before the trials ended."
         for answer in found.get("leaderless", ())
     ]
     sentences.append(

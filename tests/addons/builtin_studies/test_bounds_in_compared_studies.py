@@ -32,7 +32,15 @@ def lost(count, flags=None):
 def write(at_s, outcome="ok"):
     at_us = round(at_s * SECOND)
     return Operation(
-        process=0, node=0, f="write", key="k", value=1, type=outcome, invoke=at_us, complete=at_us
+        process=0,
+        node=0,
+        f="write",
+        key="k",
+        value=1,
+        result=None,
+        type=outcome,
+        invoke=at_us,
+        complete=at_us,
     )
 
 
