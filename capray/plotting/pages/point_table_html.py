@@ -50,7 +50,10 @@ def _render_table(table: PointTable, head: Sequence[TableRow]) -> str:
         rows.append(
             [TableCell(name, tag="th", attributes={"class": "", "colspan": str(len(columns))})]
         )
-        rows += [[_render_cell(column.cells[index]) for column in columns] for index in indexes]
+        rows += [
+            [_render_cell(column.cells[index], column.is_text) for column in columns]
+            for index in indexes
+        ]
     align = "".join("<" if column.is_text else ">" for column in columns)
     return DisplayTable(rows, head, align).html("points")
 
@@ -60,9 +63,12 @@ def _heading(column: PointColumn) -> str:
     return f"{column.above} {column.below}".replace("- ", "").strip()
 
 
-def _render_cell(cell: PointCell) -> TableCell:
+def _render_cell(cell: PointCell, may_wrap: bool) -> TableCell:
     text = escape(f"{cell.text} {cell.scope}".strip())
     return TableCell(
         html=f"<strong>{text}</strong>" if cell.is_bad else text,
-        attributes={"title": cell.spread and f"Range of the trials: {cell.spread}"},
+        attributes={
+            "title": cell.spread and f"Range of the trials: {cell.spread}",
+            "style": "white-space:normal" if may_wrap else "",
+        },
     )
